@@ -4,6 +4,7 @@ first byte, and a service that sleeps costs nothing."""
 from __future__ import annotations
 
 import asyncio
+from contextlib import AsyncExitStack
 from pathlib import Path
 
 import pytest
@@ -87,3 +88,19 @@ async def test_where_replicas_are_told_a_service_without_any_sleeps_until_somebo
         found.urgent = False
         await found.look_again()
         assert found.known() == ()
+
+
+@pytest.mark.looptime
+@pytest.mark.parametrize(("services", "reads_a_second"), [(1, 100), (5, 20), (50, 10)])
+async def test_services_with_held_requests_share_the_reads_of_their_replica_files(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, services: int, reads_a_second: int
+) -> None:
+    reads = []
+    monkeypatch.setattr(Discovery, "look_at_replicas", lambda self: reads.append(self))  # noqa: PLW0108
+    async with AsyncExitStack() as stack:
+        for _ in range(services):
+            found = await stack.enter_async_context(rig("dns://model-pods:8000", running=tmp_path / "none"))
+            found.urgent = True
+            found.discovery.wake()
+        await asyncio.sleep(2)
+    assert len(reads) / services / 2 == pytest.approx(reads_a_second, rel=0.25)

@@ -33,7 +33,7 @@ import socket
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from pathlib import Path
-from typing import NamedTuple
+from typing import ClassVar, NamedTuple
 from urllib.parse import unquote, urlsplit
 
 from noctaya_api.process.supervisor import Supervisor
@@ -138,6 +138,8 @@ class Discovery:
 
     _context: contextvars.Context
     """That of `start`."""
+    _waiting: ClassVar[set[Discovery]] = set()
+    """Those of the process for whose backend a request waits."""
 
     def __init__(
         self,
@@ -247,6 +249,8 @@ class Discovery:
         loop = asyncio.get_running_loop()
         ends = loop.time() + seconds
         while (left := ends - loop.time()) > 0:
+            if self._is_urgent():
+                self._waiting.add(self)
             try:
                 async with asyncio.timeout(min(left, self._pause)):
                     await self._woken.wait()
@@ -254,6 +258,8 @@ class Discovery:
                 self.look_at_replicas()
             else:
                 return
+            finally:
+                self._waiting.discard(self)
 
     @property
     def _pause(self) -> float:
@@ -261,7 +267,7 @@ class Discovery:
         if self._sleeps:
             return SLEEPING_LOOK if self._alone else math.inf
         if self._running.configured and self._is_urgent():
-            return replicas_file.FAST_INTERVAL
+            return min(replicas_file.FAST_SHARE * len(self._waiting), replicas_file.FAST_INTERVAL)
         return (
             replicas_file.INTERVAL
             if self._running.hosts or (self._leaving.configured and self._found)

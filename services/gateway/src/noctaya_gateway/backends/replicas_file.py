@@ -16,7 +16,9 @@ log = logging.getLogger(__name__)
 INTERVAL = 0.25
 """Seconds between looks; a replica gets its SIGTERM two seconds after the operator was told."""
 FAST_INTERVAL = 0.1
-"""The same while somebody waits for a backend."""
+"""The same while a request waits for a backend, at most."""
+FAST_SHARE = 0.01
+"""The same for each service of the process that waits, so that one looks often and hundreds cost little."""
 LIMIT = 64 * 1024
 """Bytes that are read: the addresses of a thousand replicas."""
 

@@ -22,7 +22,7 @@ class Executor:
     activations: ActivationPoller
 
     async def carry_out(self, decision: Decision) -> None:
-        """Write the objects, then the status, then the notices.
+        """Write the objects, then the notices on Pods, for which held requests wait, then the status.
 
         Raises:
             PlanError: a dry run failed; nothing was written.
@@ -31,7 +31,11 @@ class Executor:
         """
         await self.writer.dry_run.check(decision.dry_runs)
         await self.writer.write(decision.writes)
-        await self.reporter.report(decision.service, decision.status)
+        try:
+            for pod, changes in decision.pod_annotations.items():
+                await self.writer.annotate_pod(pod, changes)
+        finally:
+            await self.reporter.report(decision.service, decision.status)
         if (notices := decision.notices) is None:
             return
         self.activations.follow(
@@ -42,5 +46,3 @@ class Executor:
             watchful=notices.failure is not None,
         )
         self.placements.publish(notices)
-        for pod, changes in decision.pod_annotations.items():
-            await self.writer.annotate_pod(pod, changes)
