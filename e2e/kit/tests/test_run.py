@@ -50,7 +50,6 @@ def test_what_mostly_waits_runs_beside_the_others_after_what_it_needs() -> None:
         "KEDA",
         "the cluster's programs",
         "images",
-        "monitoring",
         "e2e",
     ]
 

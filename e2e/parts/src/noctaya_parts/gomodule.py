@@ -62,9 +62,9 @@ class GoProgram:
         shutil.rmtree(source)
 
     def _compile(self, source: Path, target: Path, report: Report) -> None:
-        """With what others leave of the processor. What was compiled stays in Go's cache if we die."""
+        """What was compiled stays in Go's cache if we die."""
         flags = f"-s -w -X {self.module}/{self.version_variable}={self.version}"
-        go: list[str | Path] = ["nice", provide(GO, report), "-C", source]
+        go: list[str | Path] = [provide(GO, report), "-C", source]
         compiler = Child(
             f"go build of {self.name}",
             [

@@ -25,6 +25,8 @@ REACH_SECONDS: Final = 90.0
 WAKE_SECONDS: Final = 150.0
 ZERO_SECONDS: Final = 120.0
 """E8: back to zero within two minutes."""
+POLL_SECONDS: Final = 0.3
+"""Several scenarios poll at once, on the cores that the cluster needs."""
 TOLD: Final = (
     "serving.noctaya.io/v1alpha1/llmservices",
     "keda.sh/v1alpha1/scaledobjects",
@@ -109,7 +111,7 @@ class Scene(World):
 
     def until(self, look: Callable[[], T], *, within: float, what: str) -> T:
         """The first true value; the failure tells what the namespace looks like."""
-        return until(look, within=within, what=what, seen=self.account)
+        return until(look, within=within, what=what, seen=self.account, every=POLL_SECONDS)
 
     def await_status(
         self, holds: Callable[[Object], bool], name: str = "chat", *, within: float = READY_SECONDS
@@ -314,7 +316,8 @@ def holds(status: Object, kind: str) -> bool:
 
 def sample(text: str, name: str, **labels: str) -> float | None:
     """Sum of the samples of a metric that carry these labels, in Prometheus text; None when there is none."""
-    families = text_string_to_metric_families(text)
+    lines = (line for line in text.splitlines() if line.startswith(name))
+    families = text_string_to_metric_families("\n".join(lines))
     samples = (each for family in families for each in family.samples if each.name == name)
     found = [each.value for each in samples if labels.items() <= each.labels.items()]
     return sum(found) if found else None

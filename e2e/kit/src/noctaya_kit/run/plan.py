@@ -74,7 +74,7 @@ ALL: Final = (
     Step("wake", after=KEDA.name),
     Step("demo"),
     Step("images", after=IMAGES.name),
-    Step("monitoring", after=KEDA.name, beside=True),
+    Step("monitoring", after=KEDA.name),
     Step("e2e", after=IMAGES.name, beside=True),
 )
 
