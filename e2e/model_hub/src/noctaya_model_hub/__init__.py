@@ -2,8 +2,7 @@
 
 from noctaya_model_hub.content import Content, Pattern, sha256
 from noctaya_model_hub.faults import Effect, Faults, Match, too_many
-from noctaya_model_hub.repository import Hub
-from noctaya_model_hub.s3_habits import S3Habits
+from noctaya_model_hub.repository import Hub, S3Habits
 from noctaya_model_hub.serving import Served, running_hub
 
 __all__ = [

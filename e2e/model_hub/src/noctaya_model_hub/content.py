@@ -1,33 +1,16 @@
-"""What a file on the hub holds: given bytes, or a pattern of any size.
-
-Both give any range of themselves in pieces, so that a gigabyte costs the hub no memory.
-"""
+"""The bytes of a file. They are produced in pieces, so that a gigabyte costs the hub no memory."""
 
 import functools
 import hashlib
 import random
 from collections.abc import Iterator, Mapping
-from typing import Protocol
 
 PIECE = 1 << 20
 """Bytes that are handed to the socket at once."""
 
 
-class Content(Protocol):
-    """The bytes of one file."""
-
-    size: int
-
-    def __hash__(self) -> int: ...
-
-    def pieces(self, start: int, end: int) -> Iterator[bytes]:
-        """The bytes from `start` up to, not including, `end`, in pieces of at most PIECE bytes."""
-
-
-class Inline:
-    """Bytes in memory."""
-
-    def __init__(self, data: bytes) -> None:
+class Content:
+    def __init__(self, data: bytes = b"") -> None:
         self.size, self._data = len(data), data
 
     def pieces(self, start: int, end: int) -> Iterator[bytes]:
@@ -35,7 +18,7 @@ class Inline:
             yield self._data[position : min(position + PIECE, end)]
 
 
-class Pattern:
+class Pattern(Content):
     """Bytes that look random, are the same for the same seed, and differ from one mebibyte to the next."""
 
     def __init__(self, *, size: int, seed: int = 0) -> None:
@@ -63,7 +46,6 @@ def _digest(content: Content, algorithm: str, start: bytes = b"") -> str:
 
 
 def sha256(content: Content) -> str:
-    """In hexadecimal, as all of these."""
     return _digest(content, "sha256")
 
 
@@ -73,11 +55,9 @@ def git_sha1(content: Content) -> str:
 
 
 def md5(content: Content) -> str:
-    """What S3 gives as ETag of an object that was put in one part."""
     return _digest(content, "md5")
 
 
 def as_contents(files: Mapping[str, Content | bytes | str]) -> dict[str, Content]:
-    """Plain bytes and text as contents; contents as they are."""
     encoded = {path: value.encode() if isinstance(value, str) else value for path, value in files.items()}
-    return {path: Inline(value) if isinstance(value, bytes) else value for path, value in encoded.items()}
+    return {path: Content(value) if isinstance(value, bytes) else value for path, value in encoded.items()}

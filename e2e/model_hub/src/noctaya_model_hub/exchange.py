@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from urllib.parse import parse_qsl, unquote, urlsplit
 
-from noctaya_model_hub.content import Content, Inline
+from noctaya_model_hub.content import Content
 
 _RANGE = re.compile(r"bytes=(\d+)-(\d*)")
 
@@ -36,7 +36,6 @@ class Request:
 
     @property
     def bearer(self) -> str:
-        """The Bearer token, or empty."""
         scheme, _, token = self.headers.get("authorization", "").partition(" ")
         return token.strip() if scheme.lower() == "bearer" else ""
 
@@ -48,16 +47,13 @@ class Request:
 
 @dataclass(frozen=True, kw_only=True)
 class Reply:
-    """An answer. `content` is the whole file, of which `start` to `end` is sent.
-
-    `route` and `path` are what faults are matched against and what the log shows.
-    """
+    """Sends `content` from `start` to `end`. Faults and the log identify it by `route` and `path`."""
 
     route: str
     path: str = ""
     status: int = 200
     headers: Mapping[str, str] = field(default_factory=dict)
-    content: Content = field(default_factory=lambda: Inline(b""))
+    content: Content = field(default_factory=Content)
     start: int = 0
     end: int = 0
 
@@ -66,15 +62,13 @@ Headers = Mapping[str, str] | None
 
 
 def text_reply(route: str, status: int, text: str, *, path: str = "", headers: Headers = None) -> Reply:
-    """A short answer."""
-    data = Inline(text.encode())
+    data = Content(text.encode())
     return Reply(route=route, path=path, status=status, headers=headers or {}, content=data, end=data.size)
 
 
 def json_reply(
     route: str, value: object, *, status: int = 200, path: str = "", headers: Headers = None
 ) -> Reply:
-    """An answer in JSON."""
     shown = {"Content-Type": "application/json; charset=utf-8", **(headers or {})}
     return text_reply(route, status, json.dumps(value), path=path, headers=shown)
 

@@ -4,13 +4,11 @@ import hashlib
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
+from typing import Any
 
 from noctaya_model_hub.content import Content, as_contents, git_sha1, sha256
-from noctaya_model_hub.faults import Faults
-from noctaya_model_hub.log import RequestLog
+from noctaya_model_hub.faults import Faults, RequestLog
 from noctaya_model_hub.registry import Artifacts
-from noctaya_model_hub.s3_habits import S3Habits
-from noctaya_model_hub.sts import Lender
 
 Files = Mapping[str, Content | bytes | str]
 
@@ -27,8 +25,6 @@ def is_large(path: str, content: Content) -> bool:
 
 @dataclass(frozen=True, kw_only=True)
 class Commit:
-    """One state of a repository."""
-
     sha: str
     files: Mapping[str, Content]
 
@@ -48,14 +44,7 @@ class Commit:
 
 @dataclass(kw_only=True)
 class Repository:
-    """One repository.
-
-    Attributes:
-        gated: the listing is public, the files are only given to `allowed` tokens.
-        private: without an allowed token the repository does not exist.
-        commits: all commits by their hash; every one can be downloaded for ever.
-        refs: commit hashes by branch.
-    """
+    """A `gated` one gives files only to `allowed` tokens; a `private` one is hidden from others."""
 
     name: str
     gated: bool = False
@@ -75,70 +64,57 @@ class Repository:
         return made
 
     def find(self, revision: str) -> Commit | None:
-        """The commit that a branch or a commit hash names now; None when nothing is called so."""
         return self.commits.get(self.refs.get(revision, revision))
 
     def large_file(self, digest: str) -> tuple[str, Content] | None:
-        """Path and content of a large file by its SHA-256, in any commit."""
         files = (file for commit in self.commits.values() for file in commit.files.items())
         return next((file for file in files if is_large(*file) and sha256(file[1]) == digest), None)
 
 
 @dataclass(kw_only=True)
-class Hub:
-    """All that the hub serves, and how it misbehaves.
+class S3Habits:
+    """What differs between S3 services."""
 
-    Attributes:
-        tokens: tokens that belong to somebody; any other is refused as invalid.
-        page_size: entries on one page of a listing of Hugging Face or S3.
-        truncate_at: entries after which ModelScope's listing silently ends (the real one: 3,000).
-    """
+    domain: str = ""  # buckets have host names below it
+    refuses_paths: str = ""  # the error code for a bucket that is named in the path
+    region: str = ""  # refuses signatures for other regions
+    lists_by_marker: bool = False  # knows only the first version of ListObjects
+    headers: Mapping[str, str] = field(default_factory=dict)  # sent with every object
+
+
+@dataclass(kw_only=True)
+class Hub:
+    """Everything that the hub serves. A test may change it at any time."""
 
     repositories: dict[str, Repository] = field(default_factory=dict)
-    buckets: dict[str, dict[str, Content]] = field(default_factory=dict)
-    s3_keys: dict[str, str] = field(default_factory=dict)
-    s3: S3Habits = field(default_factory=S3Habits)
-    lender: Lender = field(default_factory=Lender)
     artifacts: dict[str, Artifacts] = field(default_factory=dict)
-    tokens: set[str] = field(default_factory=set)
-    page_size: int = 1000
-    truncate_at: int = 3000
+    buckets: dict[str, dict[str, Content]] = field(default_factory=dict)
+    s3: S3Habits = field(default_factory=S3Habits)
+    s3_keys: dict[str, str] = field(default_factory=dict)  # without any, the buckets are public
+    s3_roles: dict[str, str] = field(default_factory=dict)  # by identity token
+    s3_sessions: dict[str, str] = field(default_factory=dict)  # session tokens by temporary access key
+    tokens: set[str] = field(default_factory=set)  # any other token is invalid
+    page_size: int = 1000  # of Hugging Face's and S3's listings
+    truncate_at: int = 3000  # ModelScope's listing silently ends here
     faults: Faults = field(default_factory=Faults)
     requests: RequestLog = field(default_factory=RequestLog)
 
-    def create(
-        self,
-        name: str,
-        files: Files,
-        *,
-        gated: bool = False,
-        private: bool = False,
-        tokens: Iterable[str] = (),
-    ) -> Repository:
-        """Make a repository `organisation/name` with one commit, replacing an older one.
-
-        `tokens` are the ones with access; they become valid.
-        """
-        allowed = frozenset(tokens)
-        self.tokens |= allowed
-        made = Repository(name=name, gated=gated, private=private, allowed=allowed)
-        made.commit(files)
-        self.repositories[name] = made
-        return made
+    def create(self, name: str, files: Files, *, tokens: Iterable[str] = (), **access: Any) -> Repository:
+        """Make or replace a repository, `gated` or `private` for all but `tokens`."""
+        repository = Repository(name=name, allowed=frozenset(tokens), **access)
+        repository.commit(files)
+        self.tokens |= repository.allowed
+        self.repositories[name] = repository
+        return repository
 
     def bucket(self, name: str, objects: Files) -> dict[str, Content]:
-        """Make an S3 bucket; the returned mapping from key to content may be changed."""
-        made = self.buckets[name] = as_contents(objects)
-        return made
+        self.buckets[name] = as_contents(objects)
+        return self.buckets[name]
 
     def artifact(
         self, name: str, files: Files, *, tag: str = "latest", users: Mapping[str, str] | None = None
     ) -> str:
-        """Push files as an OCI artifact to a repository, which gets these users if any are given.
-
-        Returns:
-            The digest, with its algorithm.
-        """
+        """Push an OCI artifact; returns its digest."""
         repository = self.artifacts.setdefault(name, Artifacts())
         if users is not None:
             repository.users = users

@@ -4,16 +4,12 @@ import ssl
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass
+from functools import partial
 
-from noctaya_model_hub.cdn import Cdn, signed_path
-from noctaya_model_hub.content import Content
-from noctaya_model_hub.control import Control
-from noctaya_model_hub.exchange import Reply, Request, text_reply
-from noctaya_model_hub.huggingface import HuggingFace
-from noctaya_model_hub.modelscope import ModelScope
-from noctaya_model_hub.registry import Registry
+from noctaya_model_hub import cdn, control, huggingface, modelscope, s3
+from noctaya_model_hub.exchange import Reply, Request, json_reply, text_reply
+from noctaya_model_hub.registry import Artifacts
 from noctaya_model_hub.repository import Hub
-from noctaya_model_hub.s3 import S3
 from noctaya_model_hub.server import Answer, Server
 
 
@@ -36,51 +32,46 @@ async def running_hub(
     cdn_host: str = "localhost",
     tls: ssl.SSLContext | None = None,
 ) -> AsyncIterator[Served]:
-    """Serve a hub, which may be changed meanwhile.
+    """Serve hub, CDN and S3 on `ports`. Without `cdn_host`, links use the host that the client called."""
 
-    Args:
-        hub: what is served.
-        host: where to listen; empty is every interface.
-        ports: of hub, content network and S3; 0 is a free one.
-        cdn_host: the content network's name in links; empty: the name by which the client called the hub.
-        tls: serve all three over HTTPS.
+    def url(name: str, port: int) -> str:
+        return f"{'https' if tls else 'http'}://{name or 'localhost'}:{port}"
 
-    Raises:
-        OSError: an address can't be bound.
-    """
-    scheme = "https" if tls else "http"
+    def front(request: Request) -> Reply:
+        name = cdn_host or request.headers.get("host", "").rsplit(":", 1)[0]
+        return _route(hub, request, url(name, cdn_port))
+
+    async def serve(answer: Answer, port: int) -> int:
+        server = Server(answer, faults=hub.faults, log=hub.requests)
+        return await stack.enter_async_context(server.listening(host, port, tls))
+
     async with AsyncExitStack() as stack:
+        cdn_port = await serve(partial(cdn.answer, hub), ports[1])
+        s3_url = url(host, await serve(partial(s3.answer, hub), ports[2]))
+        hub_url = url(host, await serve(front, ports[0]))
+        yield Served(hub=hub, url=hub_url, cdn_url=url(cdn_host or host, cdn_port), s3_url=s3_url)
 
-        async def serve(answer: Answer, port: int) -> int:
-            server = Server(answer, faults=hub.faults, log=hub.requests, host=host, port=port, tls=tls)
-            await server.start()
-            stack.push_async_callback(server.stop)
-            return server.port
 
-        cdn_port = await serve(Cdn(hub).answer, ports[1])
-        s3_port = await serve(S3(hub).answer, ports[2])
-
-        def link(request: Request, repository: str, content: Content) -> str:
-            name = cdn_host or request.headers.get("host", "localhost").rsplit(":", 1)[0]
-            return f"{scheme}://{name}:{cdn_port}{signed_path(repository, content)}"
-
-        dialects = [
-            Control(hub).answer,
-            Registry(hub.artifacts).answer,
-            ModelScope(hub, link).answer,
-            HuggingFace(hub, link).answer,
-        ]
-
-        def front(request: Request) -> Reply:
-            replies = (dialect(request) for dialect in dialects)
-            found = next((reply for reply in replies if reply is not None), None)
-            return found or text_reply("unknown", 404, "nothing is served here")
-
-        port = await serve(front, ports[0])
-        name = host or "localhost"
-        yield Served(
-            hub=hub,
-            url=f"{scheme}://{name}:{port}",
-            cdn_url=f"{scheme}://{cdn_host or name}:{cdn_port}",
-            s3_url=f"{scheme}://{name}:{s3_port}",
-        )
+def _route(hub: Hub, request: Request, cdn_url: str) -> Reply:
+    hugging_face = partial(huggingface.answer, hub, request, cdn_url)
+    match request.segments:
+        case ["_hub", _, *_]:
+            return control.answer(hub, request)
+        case ["v2"] | ["v2", ""]:
+            return json_reply("oci-ping", {})
+        case ["v2", *name, "manifests" | "blobs" as kind, reference] if name:
+            return hub.artifacts.get("/".join(name), Artifacts()).pull(request, kind, reference)
+        case ["api", "v1", "models", owner, model, "repo", *listing]:
+            route = "ms-files" if listing else "ms-file"
+            return modelscope.answer(hub, request, cdn_url, route, f"{owner}/{model}")
+        case ["api", "models", owner, model, "tree", revision, *path]:
+            return hugging_face("tree", f"{owner}/{model}", revision, "/".join(path))
+        case ["api", "models", *name, "revision", revision]:
+            return hugging_face("info", "/".join(name), revision)
+        case ["api", "models", *name]:
+            return hugging_face("info", "/".join(name), "main")
+        case ["api", "resolve-cache", "models", *name, revision, file]:
+            return hugging_face("cache", "/".join(name), revision, file)
+        case [owner, model, "resolve", revision, *path]:
+            return hugging_face("resolve", f"{owner}/{model}", revision, "/".join(path))
+    return text_reply("unknown", 404, "nothing is served here")

@@ -12,11 +12,7 @@ _SAFE = "-_.~"
 
 
 class Refused(Exception):
-    """A request is not signed by somebody we know. `code` is S3's error code."""
-
-    def __init__(self, code: str) -> None:
-        super().__init__(code)
-        self.code = code
+    """The message is S3's error code."""
 
 
 def check_signature(request: Request, keys: Mapping[str, str], *, now: datetime) -> str:

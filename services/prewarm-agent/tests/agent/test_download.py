@@ -33,7 +33,7 @@ def test_m1_a_second_run_asks_the_hub_nothing(served: Served, hub: Hub, target: 
     before = (target / "model.safetensors").stat()
     hub.requests.clear()
     run = fetch(served, target)
-    assert hub.requests.seen == []
+    assert hub.requests == []
     assert run.progress.snapshot().bytesDone == run.progress.snapshot().bytesTotal > 0
     assert (target / "model.safetensors").stat() == before
 

@@ -163,7 +163,7 @@ def test_m1_a_source_that_always_sends_wrong_bytes_gets_no_marker(
 
 def test_m1_a_server_without_ranges_is_read_from_the_start(served: Served, hub: Hub, target: Path) -> None:
     hub.faults.add(CDN, Effect(keep_whole=True))
-    hub.faults.active.reverse()
+    hub.faults.reverse()
     fetch(served, target)
     assert_whole(target, hub)
 

@@ -18,7 +18,7 @@ def token_file(served: Served, hub: Hub, tmp_path: Path, monkeypatch: pytest.Mon
     file.write_text(TOKEN)
     monkeypatch.setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", f"{served.s3_url}/credentials")
     monkeypatch.setenv("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", str(file))
-    hub.lender.roles[TOKEN] = "any"
+    hub.s3_roles[TOKEN] = "any"
     hub.s3_keys["somebody"] = "else"
     hub.bucket("weights", {"m/config.json": "{}", "m/b": "b"})
     return file

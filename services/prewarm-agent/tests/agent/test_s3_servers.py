@@ -76,7 +76,7 @@ def test_the_region_that_a_refusal_names_is_signed_for(
     hub.s3 = S3Habits(region="eu-central-003")
     fetch(served, target, source="s3://weights/m", endpoint=under("MinIO.test"))
     assert (target / "config.json").read_text() == "{}"
-    assert len([seen for seen in hub.requests.seen if seen.status == 400]) == 1
+    assert len([seen for seen in hub.requests if seen.status == 400]) == 1
 
 
 def test_a_server_that_knows_only_the_first_version_of_listings_gives_all_objects(

@@ -175,7 +175,7 @@ def test_m3_a_proxy_with_a_password_forwards_everything(
         monkeypatch.setenv("HTTP_PROXY", f"http://user:pass@{address}")
         fetch(served, target)
         assert_whole(target, hub)
-    assert len(seen) >= len(hub.requests.seen)
+    assert len(seen) >= len(hub.requests)
     assert {method for method, _ in seen} == {"GET"}
 
 

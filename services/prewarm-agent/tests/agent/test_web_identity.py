@@ -26,7 +26,7 @@ def token_file(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def lending(hub: Hub) -> Hub:
-    hub.lender.roles[TOKEN] = ROLE
+    hub.s3_roles[TOKEN] = ROLE
     hub.s3_keys["somebody"] = "else"
     hub.bucket("weights", {"m/config.json": "{}"})
     return hub
@@ -69,7 +69,7 @@ def test_m3_a_model_comes_with_the_keys_that_the_pods_token_is_exchanged_for(
     fetch(served, target, source="s3://weights/m", endpoint=served.s3_url)
     assert (target / "config.json").read_text() == "{}"
     assert len(lending.requests.of("sts")) == 1, "the keys serve for all requests"
-    assert not [seen for seen in lending.requests.seen if TOKEN in seen.target]
+    assert not [seen for seen in lending.requests if TOKEN in seen.target]
 
 
 def test_keys_are_renewed_before_they_end_with_the_token_of_that_moment(
@@ -79,7 +79,7 @@ def test_keys_are_renewed_before_they_end_with_the_token_of_that_moment(
     first = identity.keys()
     clock.ahead = timedelta(minutes=40)
     assert identity.keys() == first
-    lending.lender.roles = {"rotated": ROLE}
+    lending.s3_roles = {"rotated": ROLE}
     token_file.write_text("rotated")
     clock.ahead = timedelta(minutes=50)
     assert identity.keys() != first

@@ -10,9 +10,9 @@ from subprocess import CompletedProcess, run
 
 from noctaya_kit import beside
 from noctaya_model_hub import Faults
-from noctaya_model_hub.content import Inline
+from noctaya_model_hub.content import Content
 from noctaya_model_hub.exchange import Reply, Request, file_reply, json_reply, text_reply
-from noctaya_model_hub.log import RequestLog
+from noctaya_model_hub.faults import RequestLog
 from noctaya_model_hub.server import Answer, Server
 from noctaya_parts import ensure
 from noctaya_parts.registry import PASSWORD, USER
@@ -50,16 +50,13 @@ def pull(reference: str, layout: Path, *, config: Path | None = None) -> "Comple
 
 def serve_beside(answer: Answer, *, faults: Faults | None = None) -> AbstractContextManager[str]:
     """Serve answers from a thread of its own. Gives host and port."""
-    return beside(_serving(Server(answer, faults=faults or Faults(), log=RequestLog())))
+    return beside(_serving(Server(answer, faults=Faults() if faults is None else faults, log=RequestLog())))
 
 
 @asynccontextmanager
 async def _serving(server: Server) -> AsyncIterator[str]:
-    await server.start()
-    try:
-        yield f"127.0.0.1:{server.port}"
-    finally:
-        await server.stop()
+    async with server.listening() as port:
+        yield f"127.0.0.1:{port}"
 
 
 class LyingRegistry:
@@ -110,7 +107,7 @@ class LyingRegistry:
             ),
             "Docker-Content-Digest": name if ":" in name else f"sha256:{sha256(content)}",
         }
-        return file_reply(kind, name, Inline(content), request, etag=name, headers=headers)
+        return file_reply(kind, name, Content(content), request, etag=name, headers=headers)
 
     def _give_token(self, request: Request) -> Reply:
         form = dict(urllib.parse.parse_qsl(request.body.decode()))
