@@ -21,7 +21,6 @@ from .noctaya import noctaya_plane
 
 
 def main(argv: Sequence[str] | None = None) -> int:
-    """The command."""
     parser = argparse.ArgumentParser(prog="noctaya-apiserver", description=__doc__)
     parser.add_argument("--no-keda", dest="keda", action="store_false", help="leave KEDA's CRDs out")
     parser.add_argument("--keep", type=Path, metavar="FOLDER", help="keep data and logs in this new folder")

@@ -21,8 +21,6 @@ rules:
 
 @dataclass(frozen=True)
 class Request:
-    """One request that was answered."""
-
     user: str
     verb: str
     resource: str
@@ -33,11 +31,9 @@ class Request:
     at: str
     """When it came in: RFC 3339 with microseconds, so texts compare as times do."""
     group: str = ""
-    """API group of the resource; empty for the core one."""
 
     @property
     def writes(self) -> bool:
-        """Whether it was meant to change something."""
         return self.verb not in {"get", "list", "watch"}
 
     @property

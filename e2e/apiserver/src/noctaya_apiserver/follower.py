@@ -16,15 +16,9 @@ PASSING: Final = frozenset({404, 409, 410, 429, 500, 503})
 
 
 class Follower:
-    """Calls `seen` with each object as it is and as it becomes, on a thread of its own.
+    """Calls `seen` with each added or changed object of a collection, on a thread that owns `client`.
 
-    A passing refusal of what `seen` wants is left to the next change of the object; any other error ends the
-    thread and is raised by `stop`.
-
-    Args:
-        client: for the thread alone.
-        path: collection to follow.
-        seen: called with the object; not called for deleted ones.
+    It ignores PASSING refusals. Any other error ends the thread and is raised by `stop`.
     """
 
     def __init__(self, client: ApiClient, path: str, seen: Callable[[Object], None]) -> None:
@@ -36,19 +30,13 @@ class Follower:
         self._thread = threading.Thread(target=self._run, name=f"follow {path}", daemon=True)
 
     def start(self) -> None:
-        """Begin."""
         self._thread.start()
 
-    def check(self) -> None:
-        """Raises what ended it."""
-        if self._error is not None:
-            raise self._error
-
     def stop(self) -> None:
-        """End; raises what ended it before."""
         self._stopping.set()
         self._thread.join(WATCH_SECONDS + 10)
-        self.check()
+        if self._error is not None:
+            raise self._error
 
     def _run(self) -> None:
         version = ""

@@ -16,7 +16,6 @@ from .keda import keda_crds
 from .users import User
 
 REPOSITORY: Final = Path(__file__).parents[4]
-"""This package is used in place, from a checkout."""
 CRD_FOLDER: Final = REPOSITORY / "charts" / "operator" / "files" / "crds"
 OPERATOR: Final = "operator"
 """User with the rights of `noctaya_operator.rbac` and no other."""
@@ -28,7 +27,6 @@ _numbers = itertools.count(1)
 
 
 def noctaya_crds() -> list[Object]:
-    """Our CRDs, as the chart ships them."""
     return load_objects(*sorted(CRD_FOLDER.glob("*.yaml")))
 
 
@@ -40,29 +38,20 @@ def noctaya_plane(
     controllers: Iterable[str] = RUNNING_CONTROLLERS,
     report: Report = print,
 ) -> ControlPlane:
-    """A control plane with everything the operator needs, not started; `keda` is whether it knows KEDA.
-
-    `users` are further ones, whose rights are up to the test.
-    """
+    """A control plane with everything the operator needs, not started; `keda` is whether it knows KEDA."""
     objects = [*noctaya_crds(), *(keda_crds(report=report) if keda else []), *operator_rights(OPERATOR)]
     everybody = [User(OPERATOR), *users]
     return ControlPlane(folder, users=everybody, objects=objects, controllers=controllers, report=report)
 
 
 def new_namespace(api: ApiClient) -> str:
-    """Make a namespace of a name not used before in this process."""
     name = f"test-{next(_numbers)}"
     api.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}})
     return name
 
 
 def operator_rights(user: str, *, without: tuple[str, str] = ("", "")) -> list[Object]:
-    """A namespace for the Lease, and for `user` the rules of `noctaya_operator.rbac`, as the chart has them.
-
-    Args:
-        user: a name of the token file.
-        without: group and resource left out, to see what a right is for.
-    """
+    """The rules of `noctaya_operator.rbac` for a user, `without` one group and resource."""
     rules = [
         {**rule.manifest(), "resources": resources}
         for rule in (*CLUSTER_SCOPED, *NAMESPACED)

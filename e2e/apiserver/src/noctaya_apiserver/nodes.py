@@ -27,19 +27,13 @@ class FakeNode:
 
     def register(self) -> None:
         """Make the Node object and a default StorageClass."""
-        node: Object = {
-            "apiVersion": "v1",
-            "kind": "Node",
-            "metadata": {"name": NODE, "labels": {"kubernetes.io/hostname": NODE}},
-        }
+        node = {"metadata": {"name": NODE, "labels": {"kubernetes.io/hostname": NODE}}}
         self._request("POST", "/api/v1/nodes", node)
         # The API server marks each new node as not ready.
         untainted: Object = {"spec": {"taints": []}}
         self._request("PATCH", f"/api/v1/nodes/{NODE}", untainted, content_type=MERGE)
         default = {"storageclass.kubernetes.io/is-default-class": "true"}
         storage: Object = {
-            "apiVersion": "storage.k8s.io/v1",
-            "kind": "StorageClass",
             "metadata": {"name": "standard", "annotations": default},
             "provisioner": "example.com/none",
             "volumeBindingMode": "WaitForFirstConsumer",
@@ -49,58 +43,42 @@ class FakeNode:
     def seen(self, pod: Object) -> None:
         """One step towards the Pod's fate."""
         metadata, spec = pod["metadata"], pod["spec"]
-        path = f"/api/v1/namespaces/{metadata['namespace']}/pods/{metadata['name']}"
         if "deletionTimestamp" in metadata:
             if spec.get("nodeName"):
-                self._request("DELETE", path, {"gracePeriodSeconds": 0})
+                self._request("DELETE", _path(pod), {"gracePeriodSeconds": 0})
             return
         fate = fate_of(pod)
         if fate == "unschedulable":
             if not pod["status"].get("conditions"):
                 self.find_no_node(pod, "0/1 nodes are available: 1 Insufficient gpu.")
         elif not spec.get("nodeName"):
-            binding = {
-                "apiVersion": "v1",
-                "kind": "Binding",
-                "metadata": {"name": metadata["name"], "namespace": metadata["namespace"]},
-                "target": {"apiVersion": "v1", "kind": "Node", "name": NODE},
-            }
-            self._request("POST", f"{path}/binding", binding)
+            binding = {"metadata": {"name": metadata["name"]}, "target": {"kind": "Node", "name": NODE}}
+            self._request("POST", f"{_path(pod)}/binding", binding)
         elif "podIP" not in pod["status"]:
             address = self.address(pod)
             placed = {"podIP": address, "podIPs": [{"ip": address}], "hostIP": "10.0.0.1"}
-            self._report(path, {**_status(pod, fate), **placed})
-
-    def find_no_node(self, pod: Object, why: str) -> None:
-        """The scheduler says that no node suits."""
-        metadata = pod["metadata"]
-        condition = {**_condition("PodScheduled", False), "reason": "Unschedulable", "message": why}
-        path = f"/api/v1/namespaces/{metadata['namespace']}/pods/{metadata['name']}"
-        self._report(path, {"conditions": [condition]})
+            self._report(pod, {**_status(pod, fate), **placed})
 
     def address(self, pod: Object) -> str:
-        """The address that a Pod gets: one that the API server takes and that no packet is ever sent to,
-        since a connection to a group of hosts fails at once."""
+        """A multicast address: the API server accepts it, and connections to it fail at once."""
         high, low = divmod(next(self._addresses), 250)
         return f"239.255.{high % 250}.{low + 1}"
 
-    def loaded(self, pod: Object) -> None:
-        """A slow Pod, as it is now, gets ready after all."""
-        metadata, status = pod["metadata"], pod["status"]
-        over = {"ready": True, "started": True}
-        ready = {
-            "containerStatuses": [{**each, **over} for each in status["containerStatuses"]],
-            "conditions": [
-                each if each["status"] == "True" else _condition(each["type"], True)
-                for each in status["conditions"]
-            ],
-        }
-        self._report(f"/api/v1/namespaces/{metadata['namespace']}/pods/{metadata['name']}", ready)
+    def find_no_node(self, pod: Object, why: str) -> None:
+        condition = {**_condition("PodScheduled", False), "reason": "Unschedulable", "message": why}
+        self._report(pod, {"conditions": [condition]})
 
-    def _report(self, path: str, status: Object) -> None:
-        self._request(
-            "PATCH", f"{path}/status", {"status": status}, content_type="application/merge-patch+json"
-        )
+    def loaded(self, pod: Object) -> None:
+        """Make a slow Pod ready."""
+        status = pod["status"]
+        containers = [{**old, "ready": True, "started": True} for old in status["containerStatuses"]]
+        conditions = [
+            old if old["status"] == "True" else _condition(old["type"], True) for old in status["conditions"]
+        ]
+        self._report(pod, {"containerStatuses": containers, "conditions": conditions})
+
+    def _report(self, pod: Object, status: Object) -> None:
+        self._request("PATCH", f"{_path(pod)}/status", {"status": status}, content_type=MERGE)
 
 
 def fate_of(pod: Object) -> str:
@@ -145,3 +123,7 @@ def _condition(name: str, holds: bool) -> Object:
 
 def _now() -> str:
     return datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+
+
+def _path(pod: Object) -> str:
+    return f"/api/v1/namespaces/{pod['metadata']['namespace']}/pods/{pod['metadata']['name']}"

@@ -12,12 +12,7 @@ LEVELS: Final = ("restricted", "baseline", "privileged")
 
 
 class PodSecurity:
-    """Three namespaces, each enforcing one level; Pods are created in them and not kept.
-
-    Args:
-        api: an administrator.
-        prefix: of the namespaces' names; they are left behind.
-    """
+    """Makes one namespace for each level and tries Pods there with a dry run."""
 
     def __init__(self, api: ApiClient, prefix: str) -> None:
         self._api = api
@@ -31,25 +26,22 @@ class PodSecurity:
             api.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
 
     def namespace(self, level: str) -> str:
-        """The namespace that enforces a level."""
         return f"{self._prefix}-{level}"
 
     def level(self, template: Object) -> str:
-        """The strictest level that lets a Pod of this template in. Refused when it is no Pod at all."""
+        """The strictest level that admits a Pod of this template."""
+        pod = {"metadata": {"name": "trial", "labels": template["metadata"].get("labels", {})}}
+        pod["spec"] = template["spec"]
         for level in LEVELS:
+            pods = f"/api/v1/namespaces/{self.namespace(level)}/pods"
             try:
-                self._create(template, self.namespace(level))
+                self._api.request("POST", pods, pod, dryRun="All", fieldValidation="Strict")
             except Refused as error:
                 if error.status != 403 or "violates PodSecurity" not in error.message:
                     raise
             else:
                 return level
         raise AssertionError("`privileged` lets everything in")
-
-    def _create(self, template: Object, namespace: str) -> None:
-        metadata = {"name": "trial", "namespace": namespace, "labels": template["metadata"].get("labels", {})}
-        pod = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": template["spec"]}
-        self._api.create(pod, dryRun="All", fieldValidation="Strict")
 
 
 def templates(objects: Iterable[Object]) -> Iterator[tuple[str, Object]]:

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import yaml
 
+ADMIN = "admin"
 MASTERS = "system:masters"
 
 
@@ -20,26 +21,8 @@ class User:
     token: str = field(default_factory=lambda: secrets.token_hex(16), repr=False)
 
 
-ADMIN = "admin"
-CONTROLLERS = "controllers"
-
-
-def default_users() -> tuple[User, ...]:
-    """The one behind `kubectl`, and the controller manager."""
-    return User(ADMIN, (MASTERS,)), User(CONTROLLERS, (MASTERS,))
-
-
-def write_token_file(users: tuple[User, ...], file: Path) -> None:
-    """The API server's `--token-auth-file`."""
-    lines = [f'{user.token},{user.name},{user.name},"{",".join(user.groups)}"' for user in users]
-    file.touch(mode=0o600)
-    file.write_text("\n".join(lines) + "\n")
-
-
-def write_kubeconfig(
-    user: User, file: Path, *, server: str, ca_file: Path, name: str = "noctaya-apiserver"
-) -> None:
-    """A kubeconfig with one context, called `name`, for one user; readable by us alone."""
+def write_kubeconfig(user: User, file: Path, *, server: str, ca_file: Path) -> None:
+    name = "noctaya-apiserver"
     config = {
         "apiVersion": "v1",
         "kind": "Config",

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from typing import Any, Final
 
 from noctaya_kit import WAIT_SECONDS, ApiClient, Object, until
 
 from .control_plane import ControlPlane
 from .follower import Follower
-from .keda_stand_in import SCALED_OBJECTS, FakeKeda
+from .keda_stand_in import SCALED_OBJECTS, report_ready
 from .nodes import FakeNode
 
 API: Final = "serving.noctaya.io/v1alpha1"
@@ -44,37 +45,28 @@ class World:
         }
 
     def create(self, name: str = "chat", **spec: Any) -> Object:
-        """Make a service."""
         return self.api.create(self.service(name, **spec))
 
     def path(self, name: str = "chat") -> str:
-        """A service's path."""
         return f"/apis/{API}/namespaces/{self.namespace}/llmservices/{name}"
 
     def change(self, name: str = "chat", **spec: Any) -> Object:
-        """Merge into a service's spec."""
-        changed: Object = self.api.merge(self.path(name), {"spec": spec})
-        return changed
+        return self.api.merge(self.path(name), {"spec": spec})
 
     def delete(self, name: str = "chat", *, propagation: str = "Background") -> None:
-        """Delete a service."""
         self.api.delete(self.path(name), propagation=propagation)
 
     def status(self, name: str = "chat") -> Object:
-        """A service's status, empty when there is none."""
-        status: Object = self.api.get(self.path(name)).get("status") or {}
-        return status
+        return self.api.get(self.path(name)).get("status") or {}
 
     def await_condition(
         self, kind: str, status: str, reason: str, name: str = "chat", *, within: float = WAIT_SECONDS
     ) -> Object:
-        """Wait for a condition; returns the whole status. AssertionError shows the last one."""
         return self.await_status(
             lambda found: condition_of(found, kind) == (status, reason), name, within=within
         )
 
     def await_phase(self, phase: str, name: str = "chat", *, within: float = WAIT_SECONDS) -> Object:
-        """Wait for a phase; returns the whole status."""
         return self.await_status(lambda found: found.get("phase") == phase, name, within=within)
 
     def await_status(
@@ -89,22 +81,16 @@ class World:
             return status if current and holds(status) else None
 
         what = f"the status of {self.namespace}/{name}"
-        found = until(look, within=within, what=what, seen=lambda: self.status(name))
-        assert found is not None
-        return found
+        return until(look, within=within, what=what, seen=lambda: self.status(name))
 
     def get(self, kind_path: str, name: str) -> Object | None:
         """An object by `group/version/plural`, None when it is not there."""
         return self.api.find(self._path(kind_path, name))
 
     def await_object(self, kind_path: str, name: str, *, within: float = WAIT_SECONDS) -> Object:
-        """Wait until an object is there."""
-        found = until(lambda: self.get(kind_path, name), within=within, what=f"{kind_path} {name}")
-        assert found is not None
-        return found
+        return until(lambda: self.get(kind_path, name), within=within, what=f"{kind_path} {name}")
 
     def await_gone(self, kind_path: str, name: str, *, within: float = WAIT_SECONDS) -> None:
-        """Wait until an object is gone."""
         until(lambda: self.get(kind_path, name) is None, within=within, what=f"{kind_path} {name} gone")
 
     def objects(self, *, of: str | None = None) -> dict[str, Object]:
@@ -161,7 +147,7 @@ def stand_ins(plane: ControlPlane, *, keda: bool = True) -> Iterator[None]:
         node.register()
         followers = [Follower(plane.client(), "/api/v1/pods", node.seen)]
         if keda:
-            followers.append(Follower(plane.client(), SCALED_OBJECTS, FakeKeda(plane.client()).seen))
+            followers.append(Follower(plane.client(), SCALED_OBJECTS, partial(report_ready, plane.client())))
         for follower in followers:
             follower.start()
             stack.callback(follower.stop)

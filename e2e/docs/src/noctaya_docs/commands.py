@@ -10,7 +10,6 @@ from markdown_it import MarkdownIt
 from markdown_it.token import Token
 
 REPOSITORY: Final = Path(__file__).parents[4]
-"""This package is used in place, from a checkout."""
 PAGES: Final = tuple(
     page.relative_to(REPOSITORY).as_posix()
     for place, pattern in (

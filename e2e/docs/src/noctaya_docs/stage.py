@@ -36,7 +36,6 @@ FOREIGN_KINDS: Final = (
     ("cert-manager.io", "Issuer", "issuers"),
     ("gateway.networking.k8s.io", "HTTPRoute", "httproutes"),
 )
-"""Of examples."""
 INSTALL: Final = "helm install noctaya charts/operator -n noctaya-system --create-namespace --wait"
 REMOVE: Final = (
     "kubectl delete llmservices,llmgateways --all-namespaces --all",
@@ -51,14 +50,7 @@ class CommandFailed(AssertionError):
 
 
 class Shell:
-    """Runs commands as they stand in a page, in the root of the repository.
-
-    Args:
-        folder: the home of whoever types.
-        kubeconfig: of the cluster, if there is one.
-        names: words of pages and what they stand for.
-        programs: a folder whose programs come first.
-    """
+    """Runs a page's commands in the repository, with `folder` as home and `programs` first on the PATH."""
 
     def __init__(
         self,

@@ -9,10 +9,17 @@ import os
 import signal
 import subprocess
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
+import httpx
+
+from .waiting import until
+
 BOUND_EXEC = Path(__file__).with_name("bound_exec.py")
+START_SECONDS = 180.0
+PORT_TRIES = 5
+PORT_TAKEN = ("in use", "bind: permission denied")
 
 
 class ChildFailed(Exception):
@@ -20,14 +27,7 @@ class ChildFailed(Exception):
 
 
 class Child:
-    """One running process, ended by its own pid.
-
-    Args:
-        name: for messages.
-        argv: program and arguments.
-        log: file that gets its output, appended to.
-        env: variables over a copy of our own; None removes one.
-    """
+    """Appends its output to `log`. `env` overrides this process's variables; None removes one."""
 
     def __init__(
         self, name: str, argv: Sequence[str | Path], *, log: Path, env: Mapping[str, str | None] | None = None
@@ -49,25 +49,20 @@ class Child:
 
     @property
     def pid(self) -> int:
-        """Its process id."""
         return self._process.pid
 
     @property
     def running(self) -> bool:
-        """Whether it has not ended yet."""
         return self._process.poll() is None
 
     @property
     def exit_code(self) -> int | None:
-        """As subprocess has it: negative for a signal, None while it runs."""
         return self._process.poll()
 
     def signal(self, number: signal.Signals) -> None:
-        """Send a signal if it still runs."""
         self._process.send_signal(number)
 
     def wait(self, within: float) -> int:
-        """Its exit code; ChildFailed when it does not end in time."""
         try:
             return self._process.wait(within)
         except subprocess.TimeoutExpired as error:
@@ -82,21 +77,46 @@ class Child:
             return self.kill()
 
     def kill(self) -> int:
-        """SIGKILL; returns its exit code."""
         self._process.kill()
         return self._process.wait()
 
+    def await_ready(self, probe: Callable[[], httpx.Response]) -> None:
+        """Wait until a request succeeds. Raises ChildFailed when the process ends first."""
+
+        def ready() -> bool:
+            try:
+                return probe().is_success
+            except httpx.TransportError:
+                return False
+            finally:
+                self.check_running()  # also after a success: another process may have the port
+
+        until(ready, within=START_SECONDS, what=f"{self.name} is ready", seen=self.last_words, every=0.05)
+
     def output(self) -> str:
-        """All it said since this start."""
+        """Everything that it has written since this start."""
         with self.log.open("rb") as file:
             file.seek(self._log_start)
             return file.read().decode(errors="replace")
 
     def last_words(self, lines: int = 5) -> str:
-        """The end of what it said."""
         return "\n".join(self.output().splitlines()[-lines:])
 
     def check_running(self) -> None:
-        """Raises ChildFailed when it has ended."""
         if not self.running:
             raise ChildFailed(f"{self.name} ended with {self.exit_code}: {self.last_words()}")
+
+
+def start_server(start: Callable[[], Child], probe: Callable[[], httpx.Response]) -> Child:
+    """A server that is ready. `start` picks free ports, and is called again if one was taken meanwhile."""
+    for _ in range(PORT_TRIES):
+        child = start()
+        try:
+            child.await_ready(probe)
+        except BaseException as error:
+            child.kill()
+            if not (isinstance(error, ChildFailed) and any(text in child.output() for text in PORT_TAKEN)):
+                raise
+        else:
+            return child
+    raise ChildFailed(f"{child.name}: its port was taken {PORT_TRIES} times: {child.last_words()}")

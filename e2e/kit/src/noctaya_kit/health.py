@@ -9,12 +9,10 @@ from __future__ import annotations
 
 from enum import StrEnum
 
-from .kubernetes import Object
+from .kubernetes import Object, conditions_of
 
 
 class Health(StrEnum):
-    """kstatus's words."""
-
     CURRENT = "Current"
     IN_PROGRESS = "InProgress"
     FAILED = "Failed"
@@ -29,7 +27,7 @@ def kstatus(resource: Object) -> Health:
     generation = metadata.get("generation")
     if generation is not None and status.get("observedGeneration", generation) != generation:
         return Health.IN_PROGRESS
-    conditions = {each["type"]: each["status"] for each in status.get("conditions") or ()}
+    conditions = conditions_of(resource)
     if conditions.get("Reconciling") == "True":
         return Health.IN_PROGRESS
     if conditions.get("Stalled") == "True":
@@ -38,12 +36,6 @@ def kstatus(resource: Object) -> Health:
 
 
 def argo_health(resource: Object) -> str:
-    """Argo CD's word for a custom resource for which somebody gave it the usual check of `Ready`.
-
-    Without such a check Argo CD does not judge a custom resource at all.
-    """
-    if resource["metadata"].get("deletionTimestamp"):
-        return "Progressing"
-    conditions = (resource.get("status") or {}).get("conditions") or ()
-    ready = any((each["type"], each["status"]) == ("Ready", "True") for each in conditions)
-    return "Healthy" if ready else "Progressing"
+    """Argo CD's verdict with the usual custom check of `Ready`; without one it ignores custom resources."""
+    ready = conditions_of(resource).get("Ready") == "True"
+    return "Healthy" if ready and not resource["metadata"].get("deletionTimestamp") else "Progressing"

@@ -9,28 +9,22 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Mapping
-from types import TracebackType
-from typing import Any, Final, Self
+from typing import Any, Final, Self, TypeVar
 
 import grpc
 import grpc.aio
+from google.protobuf.message import Message
 from noctaya_api.externalscaler import externalscaler_pb2 as pb
 
 from .waiting import WAIT_SECONDS, eventually
 
+Reply = TypeVar("Reply", bound=Message)
 SERVICE: Final = "/externalscaler.ExternalScaler/"
 METADATA: Final = {"targetValue": "10", "metricName": "pending"}
 
 
 class Keda:
-    """A channel to one scaler, and what its StreamIsActive said when; use it as an async context manager.
-
-    Args:
-        address: `host:port` of the scaler.
-        metadata: of the trigger; `METADATA` by default.
-        name, namespace: of the ScaledObject.
-        credentials: for TLS; without them plaintext.
-    """
+    """A channel to one scaler. `metadata` is the trigger's; `name` and `namespace` are the ScaledObject's."""
 
     def __init__(
         self,
@@ -47,7 +41,6 @@ class Keda:
         self.seen: list[tuple[float, bool]] = []
         """What StreamIsActive said, each with its monotonic moment."""
         self.ended_with: grpc.StatusCode | None = None
-        """Status that StreamIsActive ended with."""
         options = [("grpc.enable_http_proxy", 0), ("grpc.use_local_subchannel_pool", 1)]
         self._channel = (
             grpc.aio.insecure_channel(address, options=options)
@@ -59,35 +52,21 @@ class Keda:
     async def __aenter__(self) -> Self:
         return self
 
-    async def __aexit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    async def __aexit__(self, *_: object) -> None:
         if self._watch is not None:
             self._watch.cancel()
             await asyncio.gather(self._watch, return_exceptions=True)
         await self._channel.close(grace=None)
 
     async def is_active(self) -> bool:
-        """IsActive: whether there should be a replica."""
-        reply: pb.IsActiveResponse = await self._unary(
-            "IsActive", pb.ScaledObjectRef, pb.IsActiveResponse, self.ref
-        )
-        return reply.result
+        return (await self._unary("IsActive", self.ref, pb.IsActiveResponse)).result
 
     async def metric_spec(self) -> pb.GetMetricSpecResponse:
-        """GetMetricSpec: names and targets of the metrics."""
-        spec: pb.GetMetricSpecResponse = await self._unary(
-            "GetMetricSpec", pb.ScaledObjectRef, pb.GetMetricSpecResponse, self.ref
-        )
-        return spec
+        return await self._unary("GetMetricSpec", self.ref, pb.GetMetricSpecResponse)
 
     async def metrics(self, name: str = "pending") -> pb.GetMetricsResponse:
-        """GetMetrics: values of one metric."""
         request = pb.GetMetricsRequest(scaledObjectRef=self.ref, metricName=name)
-        values: pb.GetMetricsResponse = await self._unary(
-            "GetMetrics", pb.GetMetricsRequest, pb.GetMetricsResponse, request
-        )
-        return values
+        return await self._unary("GetMetrics", request, pb.GetMetricsResponse)
 
     async def demand(self) -> float:
         """The one value of the metric "pending", which must be the same in both of its fields."""
@@ -110,7 +89,6 @@ class Keda:
         return moment
 
     async def stream_ended(self, within: float = WAIT_SECONDS) -> grpc.StatusCode:
-        """Wait for the end of StreamIsActive; the status it ended with."""
         await eventually(lambda: self.ended_with is not None, within=within, what="StreamIsActive ends")
         assert self.ended_with is not None
         return self.ended_with
@@ -129,10 +107,7 @@ class Keda:
         else:
             self.ended_with = await call.code()
 
-    async def _unary(self, method: str, request: Any, response: Any, message: Any) -> Any:
-        call = self._channel.unary_unary(
-            SERVICE + method,
-            request_serializer=request.SerializeToString,
-            response_deserializer=response.FromString,
-        )
-        return await call(message, timeout=WAIT_SECONDS, wait_for_ready=True)
+    async def _unary(self, method: str, request: Message, reply: type[Reply]) -> Reply:
+        call: Any = self._channel.unary_unary(SERVICE + method, None, None)
+        answer = await call(request.SerializeToString(), timeout=WAIT_SECONDS, wait_for_ready=True)
+        return reply.FromString(answer)

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, cast
 
 import httpx
 import yaml
@@ -43,38 +43,18 @@ CLUSTER_SCOPED: Final = frozenset(
 
 
 class Refused(Exception):
-    """The server's answer was not a success."""
-
-    def __init__(self, status: int, body: Object) -> None:
-        super().__init__(f"{status} {body.get('reason', '')}: {body.get('message', '')}")
-        self.status = status
-        self.body = body
-
-    @property
-    def reason(self) -> str:
-        """`Invalid`, `Conflict`, `NotFound`, ..."""
-        return str(self.body.get("reason", ""))
-
-    @property
-    def message(self) -> str:
-        """In the server's words."""
-        return str(self.body.get("message", ""))
-
-    @property
-    def fields(self) -> list[str]:
-        """The fields it names."""
+    def __init__(self, answer: httpx.Response) -> None:
+        self.body: Object = answer.json() if _is_json(answer) else {"message": answer.text}
+        self.status = answer.status_code
+        self.reason = str(self.body.get("reason", ""))
+        self.message = str(self.body.get("message", ""))
         causes = (self.body.get("details") or {}).get("causes") or []
-        return [str(cause.get("field", "")) for cause in causes]
+        self.fields = [str(cause.get("field", "")) for cause in causes]
+        super().__init__(f"{self.status} {self.reason}: {self.message}")
 
 
 class ApiClient:
-    """One user's view of one API server; close it.
-
-    Args:
-        server: its URL. Plain HTTP is that of a proxy which logs in for us.
-        token: of the user; blank behind a proxy.
-        ca_file: who signed the server's certificate.
-    """
+    """One user's connection to an API server, or to a plain HTTP proxy that logs in for us."""
 
     def __init__(self, server: str, *, token: str = "", ca_file: Path | None = None) -> None:
         headers = {"User-Agent": "noctaya-tests"}
@@ -91,14 +71,12 @@ class ApiClient:
 
     @classmethod
     def of_kubeconfig(cls, file: Path) -> ApiClient:
-        """A client for what a kubeconfig of ours points at."""
         config = yaml.safe_load(file.read_text())
         cluster, user = config["clusters"][0]["cluster"], config["users"][0]["user"]
         ca_file = Path(cluster["certificate-authority"])
         return cls(cluster["server"], token=user["token"], ca_file=ca_file)
 
     def close(self) -> None:
-        """Close the connections."""
         self._http.close()
 
     def request(
@@ -119,52 +97,39 @@ class ApiClient:
             content = body if isinstance(body, bytes) else json.dumps(body).encode()
         answer = self._http.request(method, path, content=content, headers=headers, params=query)
         if not answer.is_success:
-            raise _refused(answer)
+            raise Refused(answer)
         return answer.json() if _is_json(answer) else answer.text
 
     def get(self, path: str, **query: str) -> Any:
-        """GET."""
         return self.request("GET", path, **query)
 
     def find(self, path: str) -> Object | None:
-        """GET, None when it is not there."""
         try:
-            found: Object = self.get(path)
+            return cast(Object, self.get(path))
         except Refused as error:
             if error.status == 404:
                 return None
             raise
-        return found
 
     def items(self, path: str, **query: str) -> list[Object]:
-        """The items of a list."""
-        found: list[Object] = self.get(path, **query)["items"]
-        return found
+        return list(self.get(path, **query)["items"])
 
     def create(self, obj: Mapping[str, Any], **query: str) -> Object:
-        """POST to the object's collection."""
-        found: Object = self.request("POST", path_of(obj, named=False), obj, **query)
-        return found
+        return cast(Object, self.request("POST", path_of(obj, named=False), obj, **query))
 
     def replace(self, obj: Mapping[str, Any], *, subresource: str = "", **query: str) -> Object:
-        """PUT."""
-        found: Object = self.request("PUT", path_of(obj) + _below(subresource), obj, **query)
-        return found
+        return cast(Object, self.request("PUT", f"{path_of(obj)}/{subresource}".rstrip("/"), obj, **query))
 
     def apply(
         self, obj: Mapping[str, Any], *, manager: str = "tests", subresource: str = "", **query: str
     ) -> Object:
-        """Server-side apply, by force."""
         query = {"fieldManager": manager, "force": "true", **query}
-        path = path_of(obj) + _below(subresource)
-        found: Object = self.request("PATCH", path, obj, content_type=APPLY, **query)
-        return found
+        path = f"{path_of(obj)}/{subresource}".rstrip("/")
+        return cast(Object, self.request("PATCH", path, obj, content_type=APPLY, **query))
 
     def merge(self, path: str, body: Object, *, manager: str = "tests", **query: str) -> Object:
-        """JSON merge patch."""
         query = {"fieldManager": manager, **query}
-        found: Object = self.request("PATCH", path, body, content_type=MERGE, **query)
-        return found
+        return cast(Object, self.request("PATCH", path, body, content_type=MERGE, **query))
 
     def delete(self, path: str, *, propagation: str = "Background") -> None:
         """DELETE; an object that is not there is deleted already."""
@@ -175,7 +140,6 @@ class ApiClient:
                 raise
 
     def apply_all(self, objects: Iterable[Mapping[str, Any]], **query: str) -> list[Object]:
-        """Apply in the order given."""
         return [self.apply(obj, **query) for obj in objects]
 
     def install(self, objects: Iterable[Mapping[str, Any]]) -> None:
@@ -192,8 +156,8 @@ class ApiClient:
             until(partial(self._served, path), within=within, what=f"CRD {name}")
 
     def _served(self, path: str) -> bool:
-        crd = self.find(path)
-        if crd is None or not _established(crd):
+        crd = self.find(path) or {}
+        if conditions_of(crd).get("Established") != "True":
             return False
         group, plural = crd["spec"]["group"], crd["spec"]["names"]["plural"]
         served = (f"/apis/{group}/{version['name']}/{plural}" for version in crd["spec"]["versions"])
@@ -206,12 +170,11 @@ class ApiClient:
 
     @contextmanager
     def watch(self, path: str, *, seconds: int = 600, **query: str) -> Iterator[Iterator[Object]]:
-        """Events of a watch, until it ends."""
         params = {"watch": "true", "timeoutSeconds": str(seconds), **query}
         with self._http.stream("GET", path, params=params, timeout=seconds + 30) as answer:
             if not answer.is_success:
                 answer.read()
-                raise _refused(answer)
+                raise Refused(answer)
             yield (json.loads(line) for line in answer.iter_lines() if line)
 
 
@@ -237,7 +200,6 @@ def plural_of(kind: str) -> str:
 
 
 def load_objects(*files: Path) -> list[Object]:
-    """Every document of YAML files."""
     documents = (each for file in files for each in yaml.load_all(file.read_text(), yaml.CSafeLoader))
     return [document for document in documents if document is not None]
 
@@ -246,14 +208,7 @@ def _is_json(answer: httpx.Response) -> bool:
     return "json" in answer.headers.get("content-type", "")
 
 
-def _refused(answer: httpx.Response) -> Refused:
-    return Refused(answer.status_code, answer.json() if _is_json(answer) else {"message": answer.text})
-
-
-def _established(crd: Object) -> bool:
-    conditions = (crd.get("status") or {}).get("conditions") or []
-    return any(each["type"] == "Established" and each["status"] == "True" for each in conditions)
-
-
-def _below(subresource: str) -> str:
-    return f"/{subresource}" if subresource else ""
+def conditions_of(obj: Object) -> dict[str, str]:
+    """The status of each condition, by type."""
+    conditions = (obj.get("status") or {}).get("conditions") or ()
+    return {condition["type"]: condition["status"] for condition in conditions}

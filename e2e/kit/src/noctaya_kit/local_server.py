@@ -9,10 +9,7 @@ from typing import Self
 
 
 class Handler(BaseHTTPRequestHandler):
-    """A request handler without an access log."""
-
     def reply(self, status: int, body: bytes = b"") -> None:
-        """Send a whole response."""
         self.send_response(status)
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
@@ -23,13 +20,7 @@ class Handler(BaseHTTPRequestHandler):
 
 
 class LocalServer:
-    """Listens on loopback, on a thread of its own; a context manager.
-
-    Args:
-        handler: of its requests.
-        outlived: whether connections may be open when it is left; else leaving waits for their clients.
-        tls: serves HTTPS with this context.
-    """
+    """Serves on loopback from a thread. Unless `outlived`, leaving it waits for open connections."""
 
     def __init__(
         self,

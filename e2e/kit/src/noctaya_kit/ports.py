@@ -10,26 +10,24 @@ from __future__ import annotations
 import random
 import socket
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
 LOWEST: Final = 20000
 HIGHEST: Final = 32767
-TRIES: Final = 200
 _RANGE_FILE: Final = Path("/proc/sys/net/ipv4/ip_local_port_range")
 
 
 def free_ports(count: int) -> list[int]:
-    """That many different ports that nothing listens on now. OSError when there are none."""
     top = _below_the_kernels_range()
-    found: set[int] = set()
-    for _ in range(TRIES * count):
-        port = random.randint(LOWEST, top)
-        if port not in found and _is_free(port):
-            found.add(port)
+    found = []
+    for port in random.sample(range(LOWEST, top + 1), 1000):
+        with socket.socket() as probe, suppress(OSError):
+            probe.bind(("127.0.0.1", port))
+            found.append(port)
         if len(found) == count:
-            return list(found)
+            return found
     raise OSError(f"no {count} free ports between {LOWEST} and {top}")
 
 
@@ -47,12 +45,3 @@ def _below_the_kernels_range() -> int:
     except OSError:  # not Linux
         return HIGHEST
     return min(HIGHEST, first - 1) if first > LOWEST + 1000 else HIGHEST
-
-
-def _is_free(port: int) -> bool:
-    with socket.socket() as probe:
-        try:
-            probe.bind(("127.0.0.1", port))
-        except OSError:
-            return False
-        return True

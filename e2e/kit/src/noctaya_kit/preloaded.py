@@ -31,13 +31,7 @@ def preload(*modules: str) -> None:
 def start(
     main: str, environment: Mapping[str, str], *, stdout: IO[bytes] | None = None
 ) -> tuple[BaseProcess, BinaryIO]:
-    """Start `module:function` without arguments; returns its process and what it says on standard error.
-
-    Args:
-        main: as in an entry point of a package.
-        environment: all of it.
-        stdout: where its standard output goes; nowhere without it.
-    """
+    """Start `module:function` with exactly this environment; returns its process and its standard error."""
     ours, theirs = _CONTEXT.Pipe(duplex=False)
     descriptor = os.open(os.devnull, os.O_WRONLY) if stdout is None else os.dup(stdout.fileno())
     output = Connection(descriptor, readable=False)

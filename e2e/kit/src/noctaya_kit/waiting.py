@@ -24,7 +24,7 @@ class NotYet(AssertionError):
 
 
 def until(
-    look: Callable[[], T],
+    look: Callable[[], T | None],
     *,
     within: float = WAIT_SECONDS,
     what: str = "",

@@ -18,15 +18,7 @@ BODY: Final = {"model": "stub", "stream": True, "messages": [{"role": "user", "c
 def clients(
     url: str, count: int, *, pause: float = 0.2, patience: float = 600.0, key: str = ""
 ) -> Iterator[Counter[int]]:
-    """That many clients at work; gives how often which status was answered, 0 for none.
-
-    Args:
-        url: of the gateway.
-        count: of clients.
-        pause: seconds between two requests of one client.
-        patience: seconds after which it gives up and leaves.
-        key: of the clients; blank for none.
-    """
+    """Counts statuses, 0 for no answer. A client leaves after `patience` seconds."""
     statuses: Counter[int] = Counter()
     stopping = threading.Event()
 

@@ -1,9 +1,4 @@
-"""The same alerts in a fraction of their time, so that a test can wait for them. Pure.
-
-An alert that waits ten minutes and looks an hour back says the same about a system whose minutes are seconds.
-What is divided is time: ranges, offsets, `for`. Thresholds stay, save those that a test replaces: waiting
-three minutes for a slow cold start shows no more than waiting three seconds.
-"""
+"""Alerts with their ranges, offsets and `for` shortened, so that a test can wait for them."""
 
 from __future__ import annotations
 
@@ -22,14 +17,7 @@ def quickened(
     factors: Mapping[str, float],
     thresholds: Mapping[str, tuple[str, str]],
 ) -> dict[str, Any]:
-    """The groups of a rules file, `factor` times as fast.
-
-    Args:
-        rules: as Prometheus reads them.
-        factor: by how much times are divided.
-        factors: other factors, by the name of the alert.
-        thresholds: by the name of the alert, a piece of its expression and what stands there instead.
-    """
+    """`factors` and `thresholds` (old and new text of an expression) are exceptions by the alert's name."""
 
     def faster(rule: Mapping[str, Any]) -> dict[str, Any]:
         by = factors.get(rule["alert"], factor)
@@ -44,7 +32,6 @@ def quickened(
 
 
 def divided(expression: str, factor: float) -> str:
-    """An expression with its ranges and offsets divided; numbers that are no times stay."""
     return TIMES.sub(
         lambda found: f"{found[1]}{round(1000 * int(found[2]) * UNITS[found[3]] / factor)}ms", expression
     )

@@ -15,49 +15,34 @@ STEP: Final = 2.0
 
 
 def answers(dashboards: Path, prometheus: Prometheus, *, start: float, end: float) -> dict[str, Any]:
-    """The answers to all queries of a folder of dashboards; `$service` is chat."""
-    found = [json.loads(file.read_text()) for file in sorted(dashboards.glob("*.json"))]
-    return {
-        "source": prometheus.version(),
-        "seconds": round(end - start),
-        "step": STEP,
-        "dashboards": [
-            {
-                "uid": dashboard["uid"],
-                "title": dashboard["title"],
-                "panels": [_panel(each, prometheus, start, end) for each in dashboard["panels"]],
-            }
-            for dashboard in found
-        ],
-    }
+    def series(target: dict[str, Any]) -> Iterator[dict[str, Any]]:
+        for result in prometheus.series(filled(target["expr"]), start=start, end=end, step=STEP):
+            values: list[float | None] = [None] * (round((end - start) / STEP) + 1)
+            for when, text in result["values"]:
+                if math.isfinite(value := float(text)):
+                    values[round((when - start) / STEP)] = float(f"{value:.4g}")
+            name = target["legendFormat"]
+            for placeholder, label in re.findall(r"(\{\{(\w+)\}\})", name):
+                name = name.replace(placeholder, result["metric"].get(label, ""))
+            if any(value is not None for value in values):
+                yield {"name": name, "values": values}
 
+    def record(panel: dict[str, Any]) -> dict[str, Any]:
+        look = panel["fieldConfig"]["defaults"]
+        return {
+            "title": panel["title"],
+            "kind": panel["type"],
+            "unit": look["unit"],
+            "stacked": look["custom"]["stacking"]["mode"] == "normal",
+            "place": panel["gridPos"],
+            "series": [line for target in panel["targets"] for line in series(target)],
+        }
 
-def _panel(panel: dict[str, Any], prometheus: Prometheus, start: float, end: float) -> dict[str, Any]:
-    look = panel["fieldConfig"]["defaults"]
-    return {
-        "title": panel["title"],
-        "kind": panel["type"],
-        "unit": look["unit"],
-        "stacked": look["custom"]["stacking"]["mode"] == "normal",
-        "place": panel["gridPos"],
-        "series": [each for target in panel["targets"] for each in _series(target, prometheus, start, end)],
-    }
-
-
-def _series(
-    target: dict[str, Any], prometheus: Prometheus, start: float, end: float
-) -> Iterator[dict[str, Any]]:
-    expression = filled(target["expr"])
-    for labels, points in prometheus.series(expression, start=start, end=end, step=STEP):
-        values: list[float | None] = [None] * (round((end - start) / STEP) + 1)
-        for when, value in points:
-            if math.isfinite(value):
-                values[round((when - start) / STEP)] = float(f"{value:.4g}")
-        name = target["legendFormat"]
-        for label in re.findall(r"\{\{(\w+)\}\}", name):
-            name = name.replace(f"{{{{{label}}}}}", labels.get(label, ""))
-        if any(value is not None for value in values):
-            yield {"name": name, "values": values}
+    boards = [
+        {"uid": board["uid"], "title": board["title"], "panels": list(map(record, board["panels"]))}
+        for board in (json.loads(file.read_text()) for file in sorted(dashboards.glob("*.json")))
+    ]
+    return {"source": prometheus.version(), "seconds": round(end - start), "step": STEP, "dashboards": boards}
 
 
 def filled(expression: str) -> str:

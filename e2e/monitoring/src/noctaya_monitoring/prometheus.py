@@ -5,24 +5,17 @@ from __future__ import annotations
 import time
 from collections.abc import Iterable, Mapping
 from pathlib import Path
-from typing import Any, Final, Self
+from typing import Any, Self
 
 import httpx
 import yaml
-from noctaya_kit import Child, free_ports, until
+from noctaya_kit import Child, free_ports
+from noctaya_kit.child import start_server
 from noctaya_parts import ensure
-
-PORT_TRIES: Final = 3
 
 
 class Prometheus:
-    """One process that scrapes and evaluates every second; a context manager.
-
-    Args:
-        folder: for configuration, data and log.
-        jobs: its scrape jobs.
-        rules: groups of rules.
-    """
+    """Scrapes `jobs` and evaluates `rules` every second."""
 
     def __init__(self, folder: Path, *, jobs: Iterable[Mapping[str, Any]], rules: Mapping[str, Any]) -> None:
         (folder / "rules.yaml").write_text(yaml.safe_dump(dict(rules)))
@@ -33,29 +26,25 @@ class Prometheus:
         }
         (folder / "prometheus.yaml").write_text(yaml.safe_dump(config))
         self._folder = folder
-        self._child: Child
         self._http = httpx.Client(trust_env=False, timeout=30.0)
         self.started_at = time.time()
 
     def __enter__(self) -> Self:
-        program = ensure("prometheus")["prometheus"]
-        for _ in range(PORT_TRIES):
-            (port,) = free_ports(1)
-            self._url = f"http://127.0.0.1:{port}"
-            argv: list[str | Path] = [
-                program,
-                f"--config.file={self._folder / 'prometheus.yaml'}",
-                f"--storage.tsdb.path={self._folder / 'data'}",
-                f"--web.listen-address=127.0.0.1:{port}",
-                "--enable-feature=exemplar-storage",
-                "--log.level=warn",
-            ]
-            self._child = Child("prometheus", argv, log=self._folder / "prometheus.log")
-            until(lambda: self._ready() or not self._child.running, what="Prometheus")
-            if self._child.running or "address already in use" not in self._child.output():
-                break
-        self._child.check_running()
+        self._child = start_server(self._spawn, lambda: self._http.get(f"{self._url}/-/ready"))
         return self
+
+    def _spawn(self) -> Child:
+        (port,) = free_ports(1)
+        self._url = f"http://127.0.0.1:{port}"
+        argv: list[str | Path] = [
+            ensure("prometheus")["prometheus"],
+            f"--config.file={self._folder / 'prometheus.yaml'}",
+            f"--storage.tsdb.path={self._folder / 'data'}",
+            f"--web.listen-address=127.0.0.1:{port}",
+            "--enable-feature=exemplar-storage",
+            "--log.level=warn",
+        ]
+        return Child("prometheus", argv, log=self._folder / "prometheus.log")
 
     def __exit__(self, *_: object) -> None:
         self._http.close()
@@ -80,34 +69,22 @@ class Prometheus:
         series = f'ALERTS{{alertname="{alert}",alertstate="firing"}}'
         return set(self.values(f"max by (namespace, llmservice, phase, controller) ({when.format(series)})"))
 
-    def series(
-        self, expression: str, *, start: float, end: float, step: float
-    ) -> list[tuple[dict[str, str], list[tuple[float, float]]]]:
-        """An expression over a span of time: labels and points of each series."""
-        found = self._get("query_range", query=expression, start=start, end=end, step=step)["result"]
-        return [
-            (each["metric"], [(float(when), float(value)) for when, value in each["values"]])
-            for each in found
-        ]
-
     def exemplars(self, selector: str) -> list[dict[str, str]]:
-        """Labels of the exemplars of series."""
         end = time.time()
         found = self._get("query_exemplars", query=selector, start=end - 3600, end=end)
         return [each["labels"] for series in found for each in series["exemplars"]]
 
     def version(self) -> str:
-        """Its name and version."""
         return f"Prometheus {self._get('status/buildinfo')['version']}".rstrip()
 
     def rules(self) -> list[dict[str, Any]]:
-        """Every rule with its health and last error."""
         return [rule for group in self._get("rules")["groups"] for rule in group["rules"]]
 
     def targets(self) -> list[dict[str, Any]]:
-        """What is scraped, with labels and health."""
-        found: list[dict[str, Any]] = self._get("targets", state="active")["activeTargets"]
-        return found
+        return list(self._get("targets", state="active")["activeTargets"])
+
+    def series(self, expression: str, **span: float) -> list[dict[str, Any]]:
+        return list(self._get("query_range", query=expression, **span)["result"])
 
     def _get(self, path: str, **query: Any) -> Any:
         self._child.check_running()
@@ -115,12 +92,6 @@ class Prometheus:
         if body["status"] != "success":
             raise ValueError(f"{path} {query}: {body['error']}")
         return body["data"]
-
-    def _ready(self) -> bool:
-        try:
-            return self._http.get(f"{self._url}/-/ready").is_success
-        except httpx.TransportError:  # it does not listen yet
-            return False
 
 
 def _written(labels: Mapping[str, str]) -> str:

@@ -1,9 +1,6 @@
-"""What the Prometheus Operator makes of a ServiceMonitor: a scrape job with its labels. Pure.
+"""The scrape job that the Prometheus Operator makes of a ServiceMonitor, but through a proxy.
 
-A test that scraped with labels of its own would not see that ours are wrong. So Prometheus discovers the
-Endpoints of the API server, which is the Prometheus Operator's default, and chooses among them through the
-selectors and relabelings of `examples/observability`, with the labels that the Prometheus Operator adds. Only
-the way to a Pod is another one: a proxy that knows its process.
+A test that scraped with labels of its own would not notice wrong ones in `examples/observability`.
 """
 
 from __future__ import annotations
