@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 from noctaya_charts.__main__ import main
-from noctaya_charts.generated import CHARTS, NAMES, ChartFault, generated_files
+from noctaya_charts.generated import CHARTS, NAMES, generated_files
+from noctaya_charts.values import ChartFault
 
 
 def test_every_generated_file_is_what_its_sources_give() -> None:

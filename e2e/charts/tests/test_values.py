@@ -6,9 +6,9 @@ import json
 from typing import Any
 
 import pytest
-from noctaya_charts.readme import BEGIN, END, ReadmeFault, render_readme
+from noctaya_charts.generated import BEGIN, END, render_readme
 from noctaya_charts.schema import render_schema
-from noctaya_charts.values import ValuesFault, parse_values
+from noctaya_charts.values import ChartFault, parse_values
 
 TEXT = """\
 # A heading that belongs to nothing.
@@ -76,7 +76,7 @@ def test_the_schema_refuses_other_keys_everywhere_but_in_global() -> None:
     ],
 )
 def test_what_the_generator_can_not_read_is_refused(text: str, fault: str) -> None:
-    with pytest.raises(ValuesFault, match=fault):
+    with pytest.raises(ChartFault, match=fault):
         schema_of(text)
 
 
@@ -92,5 +92,5 @@ def test_the_readme_has_one_row_a_value_and_keeps_what_surrounds_the_table() -> 
 
 
 def test_a_readme_without_a_place_for_the_table_is_refused() -> None:
-    with pytest.raises(ReadmeFault, match="must surround the table"):
+    with pytest.raises(ChartFault, match="must surround the table"):
         render_readme("nothing", parse_values(TEXT))

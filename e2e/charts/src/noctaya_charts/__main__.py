@@ -8,7 +8,8 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from noctaya_charts.generated import REPOSITORY, ChartFault, generated_files
+from noctaya_charts.generated import REPOSITORY, generated_files
+from noctaya_charts.values import ChartFault
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -27,12 +28,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
             path.write_text(text, encoding="utf-8")
             print(f"wrote {name}")
         else:
-            lines = (_current(path).splitlines(), text.splitlines())
-            print(
-                *difflib.unified_diff(*lines, name, f"{name} (generated)", lineterm=""),
-                sep="\n",
-                file=sys.stderr,
-            )
+            lines = (_current(path).splitlines(keepends=True), text.splitlines(keepends=True))
+            sys.stderr.writelines(difflib.unified_diff(*lines, name, f"{name} (generated)"))
     if files and action == "check":
         print("generated files are stale; run: python -m noctaya_charts write", file=sys.stderr)
         return 1

@@ -2,23 +2,21 @@
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
 import yaml
+from noctaya_operator.rbac import CLUSTER_SCOPED, DEMAND_SECRETS, LEADER_ELECTION, NAMESPACED
 
-from noctaya_charts.readme import ReadmeFault, render_readme
-from noctaya_charts.rights import render_rights
 from noctaya_charts.schema import render_schema
-from noctaya_charts.values import ValuesFault, parse_values
+from noctaya_charts.values import ChartFault, Value, parse_values
 
 REPOSITORY: Final = Path(__file__).parents[4]
-"""This package is used in place, from a checkout."""
 CHARTS: Final = REPOSITORY / "charts"
 NAMES: Final = ("operator", "gateway", "aggregate-scaler", "prewarm-agent")
-"""Folders of the charts."""
 SHARED: Final = {
     "_shared.tpl": NAMES,
     "_component.tpl": ("gateway", "aggregate-scaler", "prewarm-agent"),
@@ -27,41 +25,55 @@ SHARED: Final = {
 """Templates of which each of these charts has a copy, so that it installs from a checkout as it is."""
 
 
-_TEMPLATE: Final = re.compile(r'\b(define|include) "noctaya\.')
-
-
-class ChartFault(Exception):
-    """A chart is not written as the generator reads it."""
+BEGIN: Final = "<!-- values: generated from values.yaml -->"
+END: Final = "<!-- end of values -->"
+RIGHTS: Final = {"cluster": CLUSTER_SCOPED, "namespaces": NAMESPACED, "leaderElection": LEADER_ELECTION}
 
 
 def generated_files(charts: Path = CHARTS) -> Iterator[tuple[Path, str]]:
-    """Path and text of every generated file.
-
-    Raises:
-        ChartFault: names the chart and what is wrong with it.
-    """
     for name, users in SHARED.items():
         text = (charts / "shared" / name).read_text(encoding="utf-8")
         for user in users:
-            yield charts / user / "templates" / name, _adopted(text, chart=_name_of(charts / user))
-    yield charts / "operator" / "templates" / "_rights.tpl", render_rights()
+            # Charts that are installed together share one namespace of templates, whatever their versions.
+            prefix = yaml.safe_load((charts / user / "Chart.yaml").read_bytes())["name"]
+            copy = re.sub(r'\b(define|include) "noctaya\.', rf'\1 "{prefix}.', text)
+            yield charts / user / "templates" / name, copy
+    yield charts / "operator/templates/_rights.tpl", "\n".join(_rights()) + "\n"
     for name in NAMES:
-        chart = charts / name
         try:
-            values = parse_values((chart / "values.yaml").read_text(encoding="utf-8"))
-            readme = chart / "README.md"
-            yield chart / "values.schema.json", render_schema(name, values)
+            values = parse_values((charts / name / "values.yaml").read_text(encoding="utf-8"))
+            yield charts / name / "values.schema.json", render_schema(name, values)
+            readme = charts / name / "README.md"
             yield readme, render_readme(readme.read_text(encoding="utf-8"), values)
-        except (ValuesFault, ReadmeFault) as fault:
+        except ChartFault as fault:
             raise ChartFault(f"charts/{name}: {fault}") from fault
 
 
-def _adopted(text: str, *, chart: str) -> str:
-    """The copy of a shared template in one chart. Names of templates are global to everything that is
-    installed together, in whatever versions, so each chart's begin with its own name."""
-    return _TEMPLATE.sub(lambda match: f'{match[1]} "{chart}.', text)
+def render_readme(text: str, values: list[Value]) -> str:
+    before, begin, rest = text.partition(BEGIN)
+    _, end, after = rest.partition(END)
+    if not begin or not end:
+        raise ChartFault(f"the lines {BEGIN!r} and {END!r} must surround the table of values")
+    table = "| Value | Default | |\n|---|---|---|\n"
+    for leaf in (leaf for value in values for leaf in value.leaves()):
+        default = leaf.default if isinstance(leaf.default, str) else json.dumps(leaf.default)
+        empty = leaf.default in (None, "", [], {})
+        cells = f"`{leaf.name}`", "" if empty else f"`{default}`", leaf.description
+        table += "| " + " | ".join(cell.replace("|", r"\|") for cell in cells) + " |\n"
+    return f"{before}{BEGIN}\n{table}{END}{after}"
 
 
-def _name_of(chart: Path) -> str:
-    name: str = yaml.safe_load((chart / "Chart.yaml").read_text(encoding="utf-8"))["name"]
-    return name
+def _rights() -> Iterator[str]:
+    yield "{{/* Generated from noctaya_operator.rbac by `python -m noctaya_charts write`. */}}"
+    for name, rules in RIGHTS.items():
+        yield '\n{{- define "noctaya.rights.' + name + '" -}}'
+        for rule in rules:
+            manifest = rule.manifest()
+            if rule == DEMAND_SECRETS:
+                yield '{{- if include "noctaya.readsSecrets" . }}'
+            yield f"- apiGroups: {json.dumps(manifest['apiGroups'])}"
+            yield f"  resources: [{', '.join(manifest['resources'])}]"
+            yield f"  verbs: [{', '.join(manifest['verbs'])}]"
+            if rule == DEMAND_SECRETS:
+                yield "{{- end }}"
+        yield "{{- end -}}"

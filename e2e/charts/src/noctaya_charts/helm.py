@@ -28,7 +28,6 @@ class Helm:
     kubeconfig: Path | None = None
 
     def at(self, kubeconfig: Path) -> Helm:
-        """The same helm with a cluster."""
         return replace(self, kubeconfig=kubeconfig)
 
     def run(self, *arguments: str | Path, values: Mapping[str, Any] | None = None) -> str:
@@ -59,6 +58,5 @@ class Helm:
         namespace: str = "noctaya-system",
         flags: tuple[str, ...] = (),
     ) -> list[Object]:
-        """Every object that the chart renders. Raises HelmFault."""
         text = self.run("template", release, chart, "--namespace", namespace, *flags, values=values or {})
         return [each for each in yaml.load_all(text, yaml.CSafeLoader) if each is not None]
