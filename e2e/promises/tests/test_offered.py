@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import pytest
-from noctaya_promises import SURFACES, read_offers
+from noctaya_promises.offered import SURFACES, read_offers
 from noctaya_promises.python_api import still_takes
 
 EXACT = sorted(SURFACES.keys() - {"python"})
 
 
 def offers(surface: str) -> list[str]:
-    return [offer.entry for offer in read_offers(surface) if not offer.gone]
+    return [entry for entry, gone in read_offers(surface).items() if not gone]
 
 
 @pytest.mark.parametrize("surface", EXACT)
@@ -26,7 +26,7 @@ def test_functions_and_classes_take_the_calls_they_took() -> None:
 
 @pytest.mark.parametrize("surface", SURFACES)
 def test_what_is_offered_today_is_on_the_list(surface: str) -> None:
-    known = {offer.entry for offer in read_offers(surface)}
+    known = set(read_offers(surface))
     assert set(SURFACES[surface]()) <= known, "run `python -m noctaya_promises`"
 
 

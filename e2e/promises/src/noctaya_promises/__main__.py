@@ -1,25 +1,10 @@
-"""`python -m noctaya_promises`: add to the committed lists what is offered today and not listed yet.
+"""`python -m noctaya_promises`: add today's new entries to the committed lists. It never removes one."""
 
-Nothing is ever taken away: an entry that has to go gets `# gone: ` and the reason by hand.
-"""
-
-from __future__ import annotations
-
-import sys
-
-from .offered import SURFACES, Offer, read_offers, write_offers
-
-
-def main() -> int:
-    """Add, and say how much."""
-    for surface, offered in SURFACES.items():
-        listed = read_offers(surface)
-        known = {offer.entry for offer in listed}
-        new = [Offer(entry) for entry in offered() if entry not in known]
-        write_offers(surface, [*listed, *new])
-        print(f"{surface}: {len(listed)} entries, {len(new)} added")
-    return 0
-
+from .offered import FOLDER, SURFACES, read_offers
 
 if __name__ == "__main__":
-    sys.exit(main())
+    for surface, offered in SURFACES.items():
+        file = FOLDER / f"{surface}.txt"
+        listed, new = file.read_text().splitlines(), set(offered()) - read_offers(surface).keys()
+        file.write_text("".join(f"{line}\n" for line in sorted([*listed, *new])))
+        print(f"{surface}: {len(listed)} entries, {len(new)} added")

@@ -1,39 +1,65 @@
-"""The installed commands: subcommands, options and the words that options take."""
+"""The installed commands: subcommands, options, environment variables, and their choices."""
 
 from __future__ import annotations
 
 import argparse
 import importlib
 from collections.abc import Iterator
-from typing import Any, Final
+from contextlib import suppress
+from enum import Enum
+from typing import Any, Final, Literal, get_args, get_origin
 from unittest.mock import patch
 
 import typer
+from noctaya_aggregate_scaler.settings import ScalerSettings
+from noctaya_api.process.settings import environment_name
 from noctaya_cli.main import app
+from noctaya_gateway.settings import GatewaySettings
+from noctaya_operator.settings import OperatorSettings
+from noctaya_prewarm.settings import AgentSettings
+from pydantic import AliasChoices
+from pydantic_settings import BaseSettings
 
-from .environment import words
-
-PROGRAMS: Final = {
-    "noctaya-aggregate-scaler": "noctaya_aggregate_scaler.app",
-    "noctaya-gateway": "noctaya_gateway.app",
-    "noctaya-operator": "noctaya_operator.app",
-    "noctaya-prewarm": "noctaya_prewarm.cli",
+PROGRAMS: Final[dict[str, tuple[str, type[BaseSettings]]]] = {
+    "noctaya-aggregate-scaler": ("noctaya_aggregate_scaler.app", ScalerSettings),
+    "noctaya-gateway": ("noctaya_gateway.app", GatewaySettings),
+    "noctaya-operator": ("noctaya_operator.app", OperatorSettings),
+    "noctaya-prewarm": ("noctaya_prewarm.cli", AgentSettings),
 }
-"""Commands that parse their arguments with argparse, by the module of their `main`."""
 
 
-class _Parser(BaseException):
-    def __init__(self, parser: argparse.ArgumentParser) -> None:
-        super().__init__()
-        self.parser = parser
+def variables() -> Iterator[str]:
+    for program, (_, model) in PROGRAMS.items():
+        for name, field in model.model_fields.items():
+            alias = field.validation_alias
+            names = [environment_name(model, name)]
+            if isinstance(alias, AliasChoices):
+                names = [choice.upper() for choice in alias.choices if isinstance(choice, str)]
+            for variable in names:
+                yield f"{program} {variable}"
+                yield from (f"{program} {variable}={word}" for word in words(field.annotation))
 
 
-def offered() -> list[str]:
-    """The entries of today."""
-    found = set(_of_typer("noctaya", typer.main.get_command(app)))
-    for program, module in PROGRAMS.items():
-        found |= set(_of_argparse(program, _parser_of(module)))
-    return sorted(found)
+def words(annotation: Any) -> Iterator[str]:
+    """The words that a value may be, if it is one of a few."""
+    if get_origin(annotation) is Literal:
+        yield from map(str, get_args(annotation))
+    elif isinstance(annotation, type) and issubclass(annotation, Enum):
+        yield from (str(member.value) for member in annotation)
+    else:
+        for part in get_args(annotation):
+            yield from words(part)
+
+
+def options() -> Iterator[str]:
+    yield from _of_typer("noctaya", typer.main.get_command(app))
+    for program, (module, _) in PROGRAMS.items():
+        main = importlib.import_module(module).main
+        # Stop `main` when it is about to parse, and take its parser.
+        stop = patch.object(argparse.ArgumentParser, "parse_args", autospec=True, side_effect=SystemExit)
+        with stop as parse_args, suppress(SystemExit):
+            main()
+        yield from _of_argparse(program, parse_args.call_args.args[0])
 
 
 def _of_typer(path: str, command: Any) -> Iterator[str]:
@@ -47,21 +73,6 @@ def _of_typer(path: str, command: Any) -> Iterator[str]:
                 yield from (f"{path} {option} {word}" for word in words(parameter.type_descriptor.annotation))
     for name, below in getattr(command, "commands", {}).items():
         yield from _of_typer(f"{path} {name}", below)
-
-
-def _parser_of(module: str) -> argparse.ArgumentParser:
-    """The parser that a program's `main` makes, taken when it is about to parse."""
-
-    def caught(parser: argparse.ArgumentParser, *_: object, **__: object) -> None:
-        raise _Parser(parser)
-
-    main = importlib.import_module(module).main
-    with patch.object(argparse.ArgumentParser, "parse_args", caught):
-        try:
-            main()
-        except _Parser as found:
-            return found.parser
-    raise AssertionError(f"{module}.main parses no arguments")
 
 
 def _of_argparse(path: str, parser: argparse.ArgumentParser) -> Iterator[str]:

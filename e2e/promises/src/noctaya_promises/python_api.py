@@ -21,9 +21,11 @@ SKIPPED: Final = ("_pb2", "_pb2_grpc")
 """Generated from the .proto files, which KEDA owns."""
 
 
-def offered() -> list[str]:
-    """The entries of today."""
-    return sorted({entry for module in _modules() for entry in _entries(module)})
+def offered() -> Iterator[str]:
+    yield from _entries(noctaya_api)
+    for info in pkgutil.walk_packages(noctaya_api.__path__, "noctaya_api."):
+        if not info.name.endswith(SKIPPED) and "._" not in info.name:
+            yield from _entries(importlib.import_module(info.name))
 
 
 def still_takes(entry: str) -> str:
@@ -47,13 +49,6 @@ def still_takes(entry: str) -> str:
         except TypeError as error:
             return f"{name}{signature}: {error}"
     return ""
-
-
-def _modules() -> Iterator[ModuleType]:
-    yield noctaya_api
-    for info in pkgutil.walk_packages(noctaya_api.__path__, "noctaya_api."):
-        if not info.name.endswith(SKIPPED) and "._" not in info.name:
-            yield importlib.import_module(info.name)
 
 
 def _entries(module: ModuleType) -> Iterator[str]:
@@ -84,25 +79,16 @@ def _of_callable(module: str, name: str, value: Any) -> Iterator[str]:
 
 
 def _parameters(value: Any) -> str:
-    """As a call sees them: `(text, *, within=)`; blank where Python can't tell."""
+    """Without types and with None for every default; blank where Python can't tell."""
     try:
-        found = inspect.signature(value).parameters.values()
+        parameters = inspect.signature(value).parameters.values()
     except (TypeError, ValueError):
         return ""
-    words = []
-    star = False
-    for each in found:
-        if each.kind is each.VAR_POSITIONAL:
-            words.append(f"*{each.name}")
-            star = True
-        elif each.kind is each.VAR_KEYWORD:
-            words.append(f"**{each.name}")
-        else:
-            if each.kind is each.KEYWORD_ONLY and not star:
-                words.append("*")
-                star = True
-            words.append(each.name if each.default is each.empty else f"{each.name}=None")
-    return f"({', '.join(words)})"
+    bare = [
+        inspect.Parameter(old.name, old.kind, default=old.empty if old.default is old.empty else None)
+        for old in parameters
+    ]
+    return str(inspect.Signature(bare)).replace(", /", "")
 
 
 def _calls(parameters: str) -> Iterator[tuple[list[None], dict[str, None]]]:

@@ -1,4 +1,4 @@
-"""The fields of the custom resources, with their types and the words that they take.
+"""The values of the charts, and the fields of the custom resources with their types and choices.
 
 A field that may be left out has a second entry that says so: were it required one day, stored objects would
 be refused.
@@ -12,20 +12,28 @@ from typing import Any, Final
 
 import yaml
 
-CRDS: Final = Path(__file__).parents[4] / "charts/operator/files/crds"
+CHARTS: Final = Path(__file__).parents[4] / "charts"
 
 
-def offered() -> list[str]:
-    """The entries of today."""
-    found: set[str] = set()
-    for file in sorted(CRDS.glob("*.yaml")):
-        spec = yaml.safe_load(file.read_text())["spec"]
+def chart_values() -> Iterator[str]:
+    for file in CHARTS.glob("*/values.yaml"):
+        yield from _keys(f"{file.parent.name} ", yaml.safe_load(file.read_text()))
+
+
+def _keys(path: str, values: Mapping[str, Any]) -> Iterator[str]:
+    for name, value in values.items():
+        yield f"{path}{name}"
+        if isinstance(value, Mapping):
+            yield from _keys(f"{path}{name}.", value)
+
+
+def crd_fields() -> Iterator[str]:
+    for file in CHARTS.glob("operator/files/crds/*.yaml"):
+        spec = yaml.load(file.read_text(), yaml.CSafeLoader)["spec"]
+        names = spec["names"]
         for version in spec["versions"]:
-            schema = version["schema"]["openAPIV3Schema"]
-            found |= set(_fields(f"{spec['names']['kind']} {version['name']} ", schema))
-        names = (spec["names"]["plural"], *spec["names"].get("shortNames", ()))
-        found |= {f"{spec['names']['kind']} as {name}" for name in names}
-    return sorted(found)
+            yield from _fields(f"{names['kind']} {version['name']} ", version["schema"]["openAPIV3Schema"])
+        yield from (f"{names['kind']} as {name}" for name in (names["plural"], *names.get("shortNames", ())))
 
 
 def _fields(path: str, schema: Mapping[str, Any]) -> Iterator[str]:

@@ -1,0 +1,121 @@
+"""The HTTP routes and the metrics of the services, which are built in this process and not started."""
+
+import asyncio
+import tempfile
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from datetime import UTC, datetime
+from itertools import count, product
+from pathlib import Path
+from time import monotonic
+from typing import Any
+from unittest.mock import AsyncMock, Mock
+
+from fastapi import FastAPI
+from noctaya_aggregate_scaler.aggregate import Aggregate
+from noctaya_aggregate_scaler.api import build_api
+from noctaya_aggregate_scaler.metrics import ScalerCollector, ScalerMetrics
+from noctaya_api import names
+from noctaya_api.demand.ledger import DemandLedger
+from noctaya_api.process.supervisor import Supervisor
+from noctaya_gateway.keys.key_file import UNLIMITED, ClientKey
+from noctaya_gateway.operations import operations
+from noctaya_gateway.settings import GatewaySettings
+from noctaya_gateway.wiring import build_gateway
+from noctaya_operator.endpoints import build_health, build_metrics
+from noctaya_operator.kube.cache import Cache
+from noctaya_operator.kube.metrics import KubeMetrics
+from noctaya_operator.kube.objects import Key
+from noctaya_operator.metrics import OperatorMetrics
+from noctaya_prewarm.metrics import ProgressCollector
+from noctaya_prewarm.progress import Progress
+from noctaya_prewarm.status_server import StatusApp
+from prometheus_client import CollectorRegistry, Metric
+from prometheus_client.metrics import MetricWrapperBase
+from starlette.routing import Route
+
+ANY = "any"
+
+
+def routes() -> Iterator[str]:
+    registry = CollectorRegistry()
+    scaler = build_api(version="0", reports=Mock(), registry=registry, readiness=lambda: None)
+    for service, app in (
+        ("aggregate-scaler", scaler),
+        ("gateway", asyncio.run(_gateway())[0]),
+        ("operator", build_health(lambda: [])),
+        ("operator", build_metrics(registry)),
+    ):
+        for route in app.routes:
+            if isinstance(route, Route):
+                yield from (f"noctaya-{service} {method} {route.path}" for method in route.methods or ())
+    agent = StatusApp(Progress(), registry)  # has no list of routes, so each known path is tried
+    paths = [value for name, value in vars(names).items() if name.startswith("PATH_")]
+    for method, path in product(("GET", "HEAD"), paths):
+        send = AsyncMock()
+        asyncio.run(agent({"type": "http", "method": method, "path": path}, None, send))
+        if send.call_args_list[0].args[0]["status"] == 200:
+            yield f"noctaya-prewarm {method} {path}"
+
+
+def metrics() -> Iterator[str]:
+    """Many series exist only after their first event, so each service gets one of every kind."""
+    supervisor = Supervisor()
+    supervisor.failures[ANY] += 1
+    progress = Progress(clock=count().__next__)
+    progress.plan(total=100)
+    progress.add(10)
+    yield from _series("aggregate-scaler", _scaler_metrics(supervisor))
+    yield from _series("gateway", asyncio.run(_gateway())[1])
+    yield from _series("operator", _operator_metrics(supervisor))
+    yield from _series("prewarm", ProgressCollector(progress).collect())
+
+
+def _series(service: str, families: Iterable[Metric]) -> Iterator[str]:
+    for family in families:
+        series: list[tuple[str, Iterable[str]]] = [(sample.name, sample.labels) for sample in family.samples]
+        for name, labels in series or [(family.name, getattr(family, "_labelnames", ()))]:
+            if not name.endswith("_created"):
+                yield f"noctaya-{service} {name}{{{', '.join(sorted(labels))}}}"
+
+
+async def _gateway() -> tuple[FastAPI, list[Metric]]:
+    with tempfile.NamedTemporaryFile(buffering=0) as file:
+        file.write(b"a-key name=somebody\n")
+        keys = Path(file.name)
+        gateway = build_gateway(GatewaySettings(backend_url="http://localhost:1", client_api_key_file=keys))
+        (service,) = gateway.services
+        service.limits.enter(ClientKey(b"a-key", "somebody", UNLIMITED))
+        service.counts.response(200)
+        for event in ("rejection", "upstream_error", "disconnect", "report", "reconnect", "activation"):
+            getattr(service.counts, event)(ANY)
+        gateway.supervisor.failures[ANY] += 1
+        app = operations(gateway.front, gateway.services, gateway.metrics, gateway.supervisor)
+        return app, list(gateway.metrics.collect())
+
+
+def _scaler_metrics(supervisor: Supervisor) -> Iterable[Metric]:
+    scaler = ScalerMetrics()
+    scaler.reports = scaler.rejected = scaler.tls_reloads = Counter([ANY])
+    scaler.certificate_expires = lambda: datetime.now(UTC)
+    scaler.task_failures = supervisor.collect
+    ledger = DemandLedger(max_members=1, max_demand=1, clock=monotonic)
+    return ScalerCollector(scaler, Aggregate(ledger, clock=monotonic)).collect()
+
+
+def _operator_metrics(supervisor: Supervisor) -> Iterable[Metric]:
+    registry, services, scaled_objects = CollectorRegistry(), Cache(), Cache()
+    metadata: dict[str, Any] = {"namespace": ANY, "name": ANY}
+    downloading = {"prewarm": {"bytesDone": 1, "bytesTotal": 2}}
+    services.put(Key(ANY, ANY), {"metadata": metadata, "status": downloading})
+    paused = {"labels": {names.LABEL_LLMSERVICE: ANY}, "annotations": {names.ANNOTATION_KEDA_PAUSED: "true"}}
+    scaled_objects.put(Key(ANY, ANY), {"metadata": metadata | paused})
+    operator = OperatorMetrics(registry)
+    operator.watch_services(services)
+    operator.watch_scaled_objects(scaled_objects)
+    operator.watch_tasks(supervisor)
+    KubeMetrics(registry)
+    for collector in list(registry._collector_to_names):
+        if isinstance(collector, MetricWrapperBase) and collector._labelnames:
+            collector.labels(*[ANY] * len(collector._labelnames))
+    return registry.collect()
