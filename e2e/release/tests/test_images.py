@@ -16,7 +16,7 @@ from noctaya_engine.catalogue import IMAGES, VERSION
 from noctaya_parts.registry import PASSWORD, USER, running_registry
 from noctaya_release import local_cluster
 from noctaya_release.destination import OURS, Destination, short_name
-from noctaya_release.errors import BadRegistry
+from noctaya_release.errors import ReleaseError
 from noctaya_release.images import main
 from noctaya_release.registry import remedy
 
@@ -134,7 +134,7 @@ def test_a_registry_is_a_host_with_a_path(text: str, image: str) -> None:
     ],
 )
 def test_what_is_no_registry_is_refused_with_the_reason(text: str, why: str) -> None:
-    with pytest.raises(BadRegistry, match=why):
+    with pytest.raises(ReleaseError, match=why):
         Destination.parse(text)
 
 

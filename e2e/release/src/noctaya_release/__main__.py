@@ -8,19 +8,16 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from noctaya_engine import EngineError
 from noctaya_engine.catalogue import ROOT
-from noctaya_parts import BuildError
 
 from noctaya_release.destination import EXAMPLE, Destination
-from noctaya_release.errors import ReleaseError
+from noctaya_release.errors import exit_code
 from noctaya_release.registry import Registry
 from noctaya_release.release import make_files, make_images, upload
 from noctaya_release.repository import Repository, check_tag, clone_address
 
 
 def parse(arguments: Sequence[str] | None = None) -> argparse.Namespace:
-    """The command line."""
     parser = argparse.ArgumentParser(prog="./dev release", description=__doc__)
     parser.add_argument("folder", nargs="?", type=Path, default=ROOT / "dist", help="default: dist")
     parser.add_argument("--only", choices=("images", "files"), help="images, or charts, wheels and checksums")
@@ -31,28 +28,23 @@ def parse(arguments: Sequence[str] | None = None) -> argparse.Namespace:
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Entry point; 0, or 1 with one clear message."""
-    options = parse(arguments)
+    return exit_code("./dev release", lambda: release(parse(arguments)))
+
+
+def release(options: argparse.Namespace) -> None:
     folder: Path = options.folder.resolve()
-    try:
-        check_tag(os.environ)
-        repository = Repository.of(os.environ, remote=clone_address())
-        if options.registry:
-            repository = Repository(repository.url, Destination.parse(options.registry))
-        if options.upload:
-            upload(folder, repository, Registry(repository.registry, plain_http=options.plain_http))
-            return 0
-        if options.only != "files":
-            make_images(folder)
-        if options.only != "images":
-            make_files(folder, repository)
-    except (ReleaseError, EngineError, BuildError) as error:
-        print(f"./dev release: {error}", file=sys.stderr)
-        return 1
-    except KeyboardInterrupt:
-        return 130
+    check_tag(os.environ)
+    repository = Repository.of(os.environ, remote=clone_address())
+    if options.registry:
+        repository = Repository(repository.url, Destination.parse(options.registry))
+    if options.upload:
+        upload(folder, repository, Registry(repository.registry, plain_http=options.plain_http))
+        return
+    if options.only != "files":
+        make_images(folder)
+    if options.only != "images":
+        make_files(folder, repository)
     print(f"{folder} has the release for {repository.registry}; `./dev release --upload` publishes it")
-    return 0
 
 
 if __name__ == "__main__":

@@ -8,7 +8,7 @@ from typing import Final
 
 from noctaya_engine.catalogue import IMAGES, REGISTRY, VERSION
 
-from noctaya_release.errors import BadRegistry
+from noctaya_release.errors import ReleaseError
 
 OURS: Final = ("operator", "gateway", "aggregate-scaler", "prewarm-agent")
 """The images that an installation runs."""
@@ -19,26 +19,19 @@ _PATH: Final = re.compile(r"[a-z0-9]+(?:(?:\.|_|__|-+)[a-z0-9]+)*")
 
 @dataclass(frozen=True)
 class Destination:
-    """A registry's host and the path below which the images are.
-
-    Attributes:
-        host: with its port.
-        path: empty for the registry's root.
-    """
-
     host: str
     path: str = ""
 
     @classmethod
     def parse(cls, text: str) -> Destination:
-        """Read `registry.example.com:5000/team`. Raises BadRegistry with what is wrong."""
+        """Read `registry.example.com:5000/team`. Raises ReleaseError with what is wrong."""
         if "://" in text:
-            raise BadRegistry(f"{text!r}: leave out {text.partition('://')[0]}://, as in {EXAMPLE}")
+            raise ReleaseError(f"{text!r}: leave out {text.partition('://')[0]}://, as in {EXAMPLE}")
         host, _, path = text.rstrip("/").partition("/")
         if not _HOST.fullmatch(host) or not (set(".:[") & set(host) or host == "localhost"):
-            raise BadRegistry(f"{text!r} does not begin with a registry's host, as {EXAMPLE} does")
+            raise ReleaseError(f"{text!r} does not begin with a registry's host, as {EXAMPLE} does")
         if path and not all(_PATH.fullmatch(part) for part in path.split("/")):
-            raise BadRegistry(
+            raise ReleaseError(
                 f"{text!r}: {path!r} is no path of a registry: small letters, digits, '-', '_' and '.'"
             )
         return cls(host, path)

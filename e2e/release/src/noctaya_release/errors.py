@@ -1,17 +1,23 @@
-"""What can go wrong, as types; each message names the thing and the remedy."""
+"""The error of both commands, and their exit codes."""
+
+import sys
+from collections.abc import Callable
+
+from noctaya_cluster import ClusterError
+from noctaya_engine import EngineError
+from noctaya_parts import BuildError
 
 
 class ReleaseError(Exception):
-    """Base of everything this package raises on purpose."""
+    """The message names the cause and the remedy."""
 
 
-class BadRegistry(ReleaseError):
-    """What was given names no registry."""
-
-
-class RegistryRefused(ReleaseError):
-    """A registry can't be reached, or doesn't take what it was given."""
-
-
-class NoSuchCluster(ReleaseError):
-    """Images can't be loaded into a cluster of this name."""
+def exit_code(command: str, run: Callable[[], None]) -> int:
+    try:
+        run()
+    except (ReleaseError, EngineError, ClusterError, BuildError) as error:
+        print(f"{command}: {error}", file=sys.stderr)
+        return 1
+    except KeyboardInterrupt:
+        return 130
+    return 0

@@ -9,33 +9,16 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from noctaya_cluster import ClusterError
-from noctaya_engine import EngineError, images
-from noctaya_parts import BuildError
+from noctaya_engine import images
 
 from noctaya_release.destination import EXAMPLE, OURS, Destination
-from noctaya_release.errors import ReleaseError
+from noctaya_release.errors import ReleaseError, exit_code
 from noctaya_release.layout import Layout
-from noctaya_release.local_cluster import KINDS, current_context, load, loader
+from noctaya_release.local_cluster import KINDS, current_context, loader
 from noctaya_release.registry import Registry
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Entry point; 0, or 1 with one clear message."""
-    options = _parse(arguments)
-    try:
-        if options.command == "push":
-            push(Destination.parse(options.registry), plain_http=options.plain_http)
-        else:
-            bring(options.cluster)
-    except (ReleaseError, EngineError, ClusterError, BuildError) as error:
-        print(f"./dev images: {error}", file=sys.stderr)
-        return 1
-    except KeyboardInterrupt:
-        return 130
-    return 0
-
-
-def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="./dev images", description=__doc__)
     commands = parser.add_subparsers(required=True, dest="command", metavar="COMMAND")
     pushing = commands.add_parser("push", help="build the images and push them to a registry")
@@ -45,16 +28,15 @@ def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     loading.add_argument(
         "cluster", metavar="CLUSTER", nargs="?", help=f"{KINDS}; default: what the kubeconfig names"
     )
-    return parser.parse_args(arguments)
+    options = parser.parse_args(arguments)
+    if options.command == "load":
+        return exit_code(parser.prog, lambda: load(options.cluster or current_context()))
+    return exit_code(
+        parser.prog, lambda: push(Destination.parse(options.registry), plain_http=options.plain_http)
+    )
 
 
 def push(destination: Destination, *, plain_http: bool = False) -> None:
-    """Build and push images, and say which values the charts need.
-
-    Raises:
-        EngineError: nothing here can build them, or a build failed.
-        RegistryRefused: with the remedy.
-    """
     built = images.ensure(*OURS, report=_report)
     registry = Registry(destination, plain_http=plain_http)
     with tempfile.TemporaryDirectory(prefix="push-", dir=built[OURS[0]].tar.parent) as folder:
@@ -69,18 +51,15 @@ def push(destination: Destination, *, plain_http: bool = False) -> None:
     )
 
 
-def bring(cluster: str | None) -> None:
-    """Build the images and load them into a cluster of this machine.
-
-    Raises:
-        NoSuchCluster: before anything is built.
-        EngineError: nothing here can build them, or a build failed.
-    """
-    context = cluster or current_context()
-    loader(context)
-    built = images.ensure(*OURS, report=_report)
-    load(context, [image.tar for image in built.values()])
-    print(f"{context} has {', '.join(image.reference for image in built.values())}")
+def load(context: str) -> None:
+    load_archive = loader(context)  # refuses an unknown cluster before anything is built
+    built = images.ensure(*OURS, report=_report).values()
+    for image in built:
+        try:
+            load_archive(image.tar)
+        except ClusterError as error:
+            raise ReleaseError(f"{context} does not take {image.tar.name}: {error}") from error
+    print(f"{context} has {', '.join(image.reference for image in built)}")
 
 
 def _report(line: str) -> None:

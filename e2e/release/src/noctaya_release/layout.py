@@ -13,7 +13,7 @@ import shutil
 import tarfile
 from collections.abc import Iterable, Mapping
 from pathlib import Path
-from typing import IO, Any, Final, cast
+from typing import IO, Any, Final
 
 INDEX: Final = "application/vnd.oci.image.index.v1+json"
 MANIFEST: Final = "application/vnd.oci.image.manifest.v1+json"
@@ -28,12 +28,6 @@ Json = dict[str, Any]
 
 
 class Layout:
-    """A folder that gets images.
-
-    Args:
-        folder: made when it is not there; images that are in it stay.
-    """
-
     def __init__(self, folder: Path) -> None:
         self.folder = folder
         self._layers: dict[str, Json] = {}
@@ -41,33 +35,21 @@ class Layout:
         (folder / "oci-layout").write_text(json.dumps({"imageLayoutVersion": "1.0.0"}))
 
     def add(self, name: str, archives: Iterable[Path], *, labels: Mapping[str, str] | None = None) -> str:
-        """Put an image there; the digest of its index.
-
-        Args:
-            name: what it is called in the layout.
-            archives: of `docker save` and the like, one for each kind of processor.
-            labels: in place of those that the image has.
-        """
+        """Add or replace an image, from one `docker save` archive per architecture; returns its digest."""
         manifests = [self._manifest(archive, labels or {}) for archive in archives]
         index = self._json(INDEX, {"schemaVersion": 2, "mediaType": INDEX, "manifests": manifests})
-        there = [each for each in self._index() if each["annotations"][REFERENCE] != name]
-        listed = [*there, {**index, "annotations": {REFERENCE: name}}]
-        content = {"schemaVersion": 2, "mediaType": INDEX, "manifests": listed}
-        (self.folder / "index.json").write_text(json.dumps(content))
-        return str(index["digest"])
-
-    def _index(self) -> list[Json]:
         file = self.folder / "index.json"
-        return cast("list[Json]", json.loads(file.read_text())["manifests"]) if file.exists() else []
+        listed = json.loads(file.read_text())["manifests"] if file.exists() else []
+        listed = [image for image in listed if image["annotations"][REFERENCE] != name]
+        listed.append({**index, "annotations": {REFERENCE: name}})
+        file.write_text(json.dumps({"schemaVersion": 2, "mediaType": INDEX, "manifests": listed}))
+        return str(index["digest"])
 
     def _manifest(self, archive: Path, labels: Mapping[str, str]) -> Json:
         with tarfile.open(archive) as tar:
-            (image,) = json.load(_member(tar, "manifest.json"))
-            config = json.load(_member(tar, image["Config"]))
+            config, names = read_image(tar)
             digests = config["rootfs"]["diff_ids"]
-            layers = [
-                self._layer(tar, name, digest) for name, digest in zip(image["Layers"], digests, strict=True)
-            ]
+            layers = [self._layer(tar, name, digest) for name, digest in zip(names, digests, strict=True)]
         config["config"]["Labels"] = {**(config["config"].get("Labels") or {}), **labels}
         content = {
             "schemaVersion": 2,
@@ -113,3 +95,9 @@ def _member(tar: tarfile.TarFile, name: str) -> IO[bytes]:
     if file is None:
         raise ValueError(f"{tar.name!s}: {name} is no file")
     return file
+
+
+def read_image(tar: tarfile.TarFile) -> tuple[Json, list[str]]:
+    """The configuration of the archive's image, and the files of its layers."""
+    (image,) = json.load(_member(tar, "manifest.json"))
+    return json.load(_member(tar, image["Config"])), image["Layers"]

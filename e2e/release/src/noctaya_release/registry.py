@@ -12,7 +12,7 @@ from typing import Final
 import noctaya_parts
 
 from noctaya_release.destination import Destination
-from noctaya_release.errors import RegistryRefused
+from noctaya_release.errors import ReleaseError
 from noctaya_release.layout import Layout
 
 LAST_LINES: Final = 5
@@ -21,47 +21,30 @@ DOCKER_HUB: Final = ("docker.io", "https://index.docker.io/v1/")
 
 
 class Registry:
-    """A registry that gets images and charts.
-
-    Args:
-        destination: the registry.
-        plain_http: whether it speaks HTTP without TLS. One on this machine always may.
-        env: the environment, which says where logins are.
-    """
-
-    def __init__(
-        self, destination: Destination, *, plain_http: bool = False, env: Mapping[str, str] = os.environ
-    ) -> None:
-        self.destination = destination
-        self._plain_http = plain_http or is_loopback(destination.host)
-        self._login = next((file for file in login_files(env) if knows(file, destination.host)), None)
+    def __init__(self, destination: Destination, *, plain_http: bool = False) -> None:
+        self.destination, host = destination, destination.host
+        # Like docker, expect no TLS from a registry on this machine.
+        local = host.partition(":")[0] in {"localhost", "127.0.0.1"} or host.startswith("[::1]")
+        self._options = ["plain-http"] if plain_http or local else []
+        if login := next((file for file in login_files(os.environ) if knows(file, host)), None):
+            self._options.append(f"registry-config={login}")
 
     def push_image(self, layout: Layout, name: str) -> str:
-        """Push an image of a layout that has the name it has in the catalogue; its full name.
-
-        Raises RegistryRefused.
-        """
-        reference = self.destination.image(name)
-        oras = noctaya_parts.ensure("oras")["oras"]
-        options = ["--no-tty", "--from-oci-layout", *(["--to-plain-http"] if self._plain_http else [])]
-        if self._login:
-            options.append(f"--to-registry-config={self._login}")
-        self._run([str(oras), "cp", *options, f"{layout.folder}:{name}", reference])
+        """Returns the image's full name."""
+        reference, flags = self.destination.image(name), [f"--to-{option}" for option in self._options]
+        self._run("oras", "cp", "--no-tty", "--from-oci-layout", *flags, f"{layout.folder}:{name}", reference)
         return reference
 
     def push_chart(self, archive: Path) -> None:
-        """Push a chart that `helm package` made. Raises RegistryRefused."""
-        helm = noctaya_parts.ensure("helm")["helm"]
-        options = [*(["--plain-http"] if self._plain_http else [])]
-        if self._login:
-            options.append(f"--registry-config={self._login}")
-        self._run([str(helm), "push", *options, str(archive), self.destination.charts])
+        flags = [f"--{option}" for option in self._options]
+        self._run("helm", "push", *flags, str(archive), self.destination.charts)
 
-    def _run(self, command: list[str]) -> None:
+    def _run(self, program: str, *arguments: str) -> None:
+        command = [str(noctaya_parts.ensure(program)[program]), *arguments]
         done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
         if done.returncode:
-            said = "\n".join((done.stderr or done.stdout).strip().splitlines()[-LAST_LINES:])
-            raise RegistryRefused(f"{remedy(self.destination.host, said)}\n{said}")
+            output = "\n".join((done.stderr or done.stdout).strip().splitlines()[-LAST_LINES:])
+            raise ReleaseError(f"{remedy(self.destination.host, output)}\n{output}")
 
 
 def remedy(host: str, said: str) -> str:
@@ -102,8 +85,3 @@ def knows(file: Path, host: str) -> bool:
     names = DOCKER_HUB if host in DOCKER_HUB else (host,)
     logins = {*(content.get("auths") or {}), *(content.get("credHelpers") or {})}
     return bool(logins & set(names)) or bool(content.get("credsStore"))
-
-
-def is_loopback(host: str) -> bool:
-    """Whether a registry is on this machine; docker lets those do without TLS too."""
-    return host.partition(":")[0] in {"localhost", "127.0.0.1"} or host.startswith("[::1]")

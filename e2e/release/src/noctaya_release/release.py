@@ -7,7 +7,6 @@ At the top of the folder is what people download: charts, wheels, bills of mater
 from __future__ import annotations
 
 import hashlib
-import json
 import shutil
 import subprocess
 import sys
@@ -18,15 +17,14 @@ from pathlib import Path
 from typing import Final
 
 import noctaya_parts
-from noctaya_engine import Built, images
+from noctaya_engine import images
 
 from noctaya_release.destination import OURS, short_name
 from noctaya_release.errors import ReleaseError
-from noctaya_release.layout import Layout
+from noctaya_release.layout import Layout, read_image
 from noctaya_release.registry import Registry
 from noctaya_release.repository import Repository, copy_sources
 
-CHARTS: Final = ("operator", "gateway", "aggregate-scaler", "prewarm-agent")
 CHECKSUMS: Final = "SHA256SUMS"
 """Of the files; their provenance is about the same list."""
 IMAGES: Final = "IMAGES.sha256"
@@ -37,34 +35,22 @@ SOURCE: Final = "org.opencontainers.image.source"
 def make_images(folder: Path) -> None:
     """Build the images for this machine's kind of processor. Raises EngineError."""
     for name, built in images.ensure(*OURS).items():
-        architecture = architecture_of(built)
+        with tarfile.open(built.tar) as tar:
+            architecture = read_image(tar)[0]["architecture"]
         place = folder / "images" / architecture
         place.mkdir(parents=True, exist_ok=True)
         shutil.copyfile(built.tar, place / f"{name}.tar")
         shutil.copyfile(built.sbom, folder / f"{short_name(name)}-{architecture}.cdx.json")
 
 
-def architecture_of(built: Built) -> str:
-    """The kind of processor that an image is for, as registries call it."""
-    with tarfile.open(built.tar) as tar:
-        manifest = tar.extractfile("manifest.json")
-        assert manifest is not None
-        config = tar.extractfile(json.load(manifest)[0]["Config"])
-        assert config is not None
-        return str(json.load(config)["architecture"])
-
-
 def make_files(folder: Path, repository: Repository) -> None:
-    """Package charts and wheels, which are the same for every processor, and list all files.
-
-    Raises ReleaseError with what a tool said.
-    """
+    """Package charts and wheels, which are the same for every processor, and list all files."""
     folder.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(prefix="noctaya-release-") as copy:
         sources = Path(copy)
         copy_sources(sources, registry=repository.registry)
         helm = noctaya_parts.ensure("helm")["helm"]
-        for chart in CHARTS:
+        for chart in OURS:
             _run([helm, "package", sources / "charts" / chart, f"--destination={folder}"])
         _run([sys.executable, sources / "e2e/packages/wheels.py", folder])
     write_checksums(folder)
@@ -80,10 +66,7 @@ def write_checksums(folder: Path) -> None:
 
 
 def upload(folder: Path, repository: Repository, registry: Registry) -> None:
-    """Push images, each under one name for all kinds of processors, and charts.
-
-    Raises ReleaseError: the folder has no images or charts, or the registry refuses.
-    """
+    """Push images, each under one name for all kinds of processors, and charts."""
     layout, lines = Layout(folder / "images" / "layout"), []
     for name in OURS:
         archives = _there(folder.glob(f"images/*/{name}.tar"), f"image {name}", folder)

@@ -25,24 +25,12 @@ NAMED: Final = ("values.yaml", "values.schema.json", "README.md")
 
 @dataclass(frozen=True)
 class Repository:
-    """A repository on GitHub.
-
-    Attributes:
-        url: its page.
-        registry: where it releases images and charts.
-    """
-
     url: str
     registry: Destination
 
     @classmethod
     def of(cls, env: Mapping[str, str], *, remote: str = "") -> Repository:
-        """The one whose workflow this is, else the one that a clone came from.
-
-        Args:
-            env: the environment.
-            remote: the address that git has it from.
-        """
+        """The one whose workflow this is, else the one that a clone came from."""
         url = HOME
         if env.get("GITHUB_REPOSITORY"):
             url = f"{env.get('GITHUB_SERVER_URL', 'https://github.com')}/{env['GITHUB_REPOSITORY']}"
