@@ -14,12 +14,14 @@ import sys
 import tempfile
 import time
 import traceback
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from pathlib import Path
 from typing import Final
 
+import uvloop
+
 from .another import Another
-from .finding import Finding, figures, find_section, not_measured, write
+from .finding import Finding, conditions, figures, find_section, not_measured, write
 from .lab import Lab, describe_python, say
 from .measures import (
     aggregate_scaler,
@@ -35,7 +37,7 @@ from .measures import (
     turns,
 )
 
-MEASURES: Final[dict[str, Callable[[Lab], Finding]]] = {
+MEASURES: Final[dict[str, Callable[[Lab], Finding | Coroutine[None, None, Finding]]]] = {
     "P1": json_requests.cost,
     "P2": event_streams.cost,
     "P3": json_requests.latency,
@@ -60,7 +62,6 @@ SUBJECTS: Final = {"gateway": "P", "operator": "O", "prewarm": "D", "cluster": "
 
 
 def main(argv: Sequence[str] | None = None) -> int:
-    """The command."""
     options = parse_arguments(argv)
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
@@ -69,7 +70,8 @@ def main(argv: Sequence[str] | None = None) -> int:
         for name in options.only:
             say(f"{name} ...")
             findings.append(run(name, Path(folder) / name, options))
-            print(f"\n{figures(findings[-1])}\n{findings[-1].versions}\n", flush=True)
+            print(f"\n{figures(findings[-1])}\n")
+            print(f"{conditions(findings[-1], machine(), quick=options.quick)}\n", flush=True)
             if options.write is not None:
                 write(options.write, findings[-1], machine(), quick=options.quick)
     for finding in findings:
@@ -119,7 +121,6 @@ def parse_arguments(argv: Sequence[str] | None) -> argparse.Namespace:
 
 
 def measure_names(text: str) -> list[str]:
-    """The names in a list with commas; ArgumentTypeError for one that does not exist."""
     names = [name.strip().upper() for name in text.split(",")]
     if unknown := [name for name in names if name not in MEASURES]:
         raise argparse.ArgumentTypeError(f"there is no {', '.join(unknown)}; there are {', '.join(MEASURES)}")
@@ -130,14 +131,9 @@ def run(name: str, folder: Path, options: argparse.Namespace) -> Finding:
     """One measure in a lab of its own; its failure is a finding and does not end the others."""
     begun = time.monotonic()
     try:
-        with Lab(
-            folder,
-            quick=options.quick,
-            another=options.another,
-            python=options.python,
-            baseline=options.baseline,
-        ) as lab:
-            finding = MEASURES[name](lab)
+        with Lab(folder, options.quick, options.another, options.python, options.baseline) as lab:
+            result = MEASURES[name](lab)
+            finding = result if isinstance(result, Finding) else uvloop.run(result)
             finding.versions |= lab.versions
     except Exception as error:  # noqa: BLE001  whatever it is
         traceback.print_exc()
@@ -147,14 +143,12 @@ def run(name: str, folder: Path, options: argparse.Namespace) -> Finding:
 
 
 def machine() -> str:
-    """Cores and processor."""
     lines = Path("/proc/cpuinfo").read_text().splitlines()
     processor = next((line.partition(":")[2].strip() for line in lines if line.startswith("model name")), "")
     return f"{os.cpu_count()} cores {processor or platform.machine()}"
 
 
 def exit_code(findings: Sequence[Finding]) -> int:
-    """See the module."""
     reached = [verdict.reached for finding in findings for verdict in finding.verdicts]
     if False in reached:
         return 1

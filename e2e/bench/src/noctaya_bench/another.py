@@ -21,14 +21,9 @@ QUESTION: Final = {
 
 @dataclass(frozen=True, kw_only=True)
 class Another:
-    """Where it answers, and what it scales."""
-
     url: str
-    """Takes the same question as an engine: `http://ADDRESS/v1/chat/completions`."""
     deployment: str
-    """`NAMESPACE/NAME`."""
     host: str = ""
-    """The `Host` by which it finds the model; empty: that of the URL."""
 
     def __post_init__(self) -> None:
         namespace, _, name = self.deployment.partition("/")

@@ -19,14 +19,11 @@ class Verdict:
 
     @property
     def word(self) -> str:
-        """For people."""
         return {None: "not measured", True: "reached", False: "MISSED"}[self.reached]
 
 
 @dataclass(slots=True)
 class Finding:
-    """Everything that one measure found."""
-
     measure: str
     title: str
     columns: tuple[str, ...] = ()
@@ -34,21 +31,17 @@ class Finding:
     verdicts: list[Verdict] = field(default_factory=list)
     seconds: float = 0.0
     versions: dict[str, str] = field(default_factory=dict)
-    """Of what only some measures have to do with."""
 
     def at_most(self, promise: str, value: float, limit: float, measured: str) -> None:
-        """Judge a promise of the kind "not more than"."""
         self.verdicts.append(Verdict(promise, measured, value <= limit))
 
 
 def not_measured(measure: str, error: Exception) -> Finding:
-    """The finding of a measure that failed."""
     reason = f"{type(error).__name__}: {error}".replace("|", "/").replace("\n", " ")
     return Finding(measure, "Not measured", ("why",), [(reason,)], [Verdict("measure", reason, None)])
 
 
 def figures(finding: Finding) -> str:
-    """The table of one measure under its heading."""
     return f"### {finding.measure} {finding.title}\n\n{table(finding.columns, finding.rows)}"
 
 
@@ -75,6 +68,10 @@ def write(document: Path, finding: Finding, machine: str, *, quick: bool) -> Non
     for verdict in finding.verdicts:
         mark = "" if verdict.reached else ", **missed**"
         lines.append(f"- {verdict.promise}: {verdict.measured}{mark}")
-    versions = "".join(f", {name} {version}" for name, version in finding.versions.items())
-    lines += ["", f"*{datetime.now(UTC):%Y-%m-%d}, {'quick run, ' if quick else ''}{machine}{versions}*", ""]
+    lines += ["", f"*{conditions(finding, machine, quick=quick)}*", ""]
     document.write_text(text[: section.start(2)] + "\n".join(lines) + text[section.end(2) :])
+
+
+def conditions(finding: Finding, machine: str, *, quick: bool) -> str:
+    versions = "".join(f", {name} {version}" for name, version in finding.versions.items())
+    return f"{datetime.now(UTC):%Y-%m-%d}, {'quick run, ' if quick else ''}{machine}{versions}"

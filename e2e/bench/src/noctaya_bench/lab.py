@@ -14,10 +14,11 @@ from typing import Any, Self, TypeVar
 
 import httpx
 import psutil
-from noctaya_kit import WAIT_SECONDS, Child, free_ports, until
+from noctaya_kit import Child, free_ports, until
 from noctaya_parts import ensure
 
 from .another import Another
+from .request import API_KEY
 
 Amount = TypeVar("Amount", int, float)
 
@@ -32,7 +33,6 @@ class Peer:
 
     @property
     def url(self) -> str:
-        """Where it listens."""
         return f"http://127.0.0.1:{self.port}"
 
     def cpu_seconds(self) -> float:
@@ -49,7 +49,6 @@ class Peer:
         Path(f"/proc/{self.process.pid}/clear_refs").write_text("5")
 
     def peak_megabytes(self) -> float:
-        """Highest resident memory so far."""
         return peak_megabytes(self.process.pid)
 
 
@@ -59,31 +58,19 @@ def peak_megabytes(pid: int) -> float:
     return int(found[1]) / 1024 if found else 0.0
 
 
+@dataclass
 class Lab:
-    """A context manager; its processes end with it.
+    """Ends its processes when it is left. The fields after `folder` are the command's options."""
 
-    Args:
-        folder: for their files and logs.
-        quick: less of everything.
-        another: a system on the cluster whose cold starts are measured beside ours.
-        python: runs the gateway.
-        baseline: a commit whose gateway is measured beside today's.
-    """
+    folder: Path
+    quick: bool
+    another: Another | None = None
+    python: str = sys.executable
+    baseline: str = ""
 
-    def __init__(
-        self,
-        folder: Path,
-        *,
-        quick: bool,
-        another: Another | None = None,
-        python: str = sys.executable,
-        baseline: str = "",
-    ) -> None:
-        folder.mkdir(parents=True)
-        self.another, self.python, self.baseline = another, python, baseline
-        self.folder, self.quick = folder, quick
+    def __post_init__(self) -> None:
+        self.folder.mkdir(parents=True)
         self.versions: dict[str, str] = {}
-        """Of the programs of others that were used."""
         self.stack = ExitStack()
         self._http = self.stack.enter_context(httpx.Client(trust_env=False, timeout=60.0))
 
@@ -94,12 +81,10 @@ class Lab:
         self.stack.close()
 
     def pick(self, *, quick: Amount, full: Amount) -> Amount:
-        """The value for this kind of run."""
         return quick if self.quick else full
 
     def program(self, name: str, *version: str) -> str:
-        """Path of a program of others; `version` are the arguments that make it tell its own. Without any the
-        name of its folder has to."""
+        """Notes the program's version: from its output for the arguments `version`, else from its folder."""
         path = ensure(name, report=say)[name]
         if name not in self.versions:
             text = path.parent.parent.name
@@ -111,49 +96,44 @@ class Lab:
         return str(path)
 
     def start(
-        self,
-        name: str,
-        argv: Sequence[str],
-        *,
-        port: int,
-        env: Mapping[str, str] | None = None,
-        within: float = WAIT_SECONDS,
+        self, name: str, argv: Sequence[str], *, port: int, env: Mapping[str, str] | None = None
     ) -> Peer:
-        """Start a process and return when it listens on the port, `within` so many seconds."""
         child = Child(name, argv, log=self.folder / f"{name}-{port}.log", env=env)
         self.stack.callback(child.stop)
-        until(
-            lambda: listens(port) or not child.running,
-            what=f"{name} on port {port}",
-            every=0.02,
-            within=within,
-        )
-        child.check_running()
+
+        def listens() -> bool:
+            child.check_running()
+            with socket.socket() as probe:
+                return probe.connect_ex(("127.0.0.1", port)) == 0
+
+        until(listens, what=f"{name} on port {port}", every=0.02, within=300)  # LiteLLM can take minutes
         return Peer(name, port, psutil.Process(child.pid))
 
-    def start_stub(self, **environment: str) -> Peer:
+    def start_stub(self) -> Peer:
         """Start a model server that answers at once, with a kilobyte."""
         (port,) = free_ports(1)
-        env = {"STUB_TOKEN_DELAY": "0s", "STUB_TOKEN_COUNT": "100", **environment}
+        env = {"STUB_TOKEN_DELAY": "0s", "STUB_TOKEN_COUNT": "100"}
         argv = [command("noctaya-model-stub"), "--host=127.0.0.1", f"--port={port}"]
         return self.start("direct", argv, port=port, env=env)
 
-    def control(self, stub: Peer, **behaviour: Any) -> dict[str, Any]:
-        """Tell a stub how to behave; what it says of itself."""
-        found: dict[str, Any] = (
-            self._http.post(f"{stub.url}/control", json=behaviour).raise_for_status().json()
-        )
-        return found
+    def control(self, stub: Peer, **behaviour: Any) -> Any:
+        """Change a stub's behaviour; returns its counters."""
+        return self._http.post(f"{stub.url}/control", json=behaviour).raise_for_status().json()
+
+    def secret_file(self) -> str:
+        """Holds API_KEY, which serves as the clients' key and as the demand token."""
+        file = self.folder / "secret"
+        if not file.exists():
+            file.write_text(f"{API_KEY}\n")
+        return str(file)
 
     def pending(self, gateway: Peer) -> int:
-        """How many requests a gateway has."""
         metrics = self._http.get(f"{gateway.url}/metrics").raise_for_status().text
         found = re.search(r"^noctaya_gateway_pending (\S+)", metrics, re.MULTILINE)
         assert found is not None
         return int(float(found[1]))
 
     def is_warm(self, gateway: Peer) -> bool:
-        """Whether a gateway has a backend that is ready."""
         return bool(self._http.get(f"{gateway.url}/readyz").json()["backend_ready"])
 
 
@@ -173,12 +153,5 @@ def describe_python(python: str) -> str:
     )
 
 
-def listens(port: int) -> bool:
-    """Whether a port of loopback accepts connections."""
-    with socket.socket() as probe:
-        return probe.connect_ex(("127.0.0.1", port)) == 0
-
-
 def say(line: str) -> None:
-    """Progress."""
     print(line, file=sys.stderr, flush=True)

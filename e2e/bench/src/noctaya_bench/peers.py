@@ -68,16 +68,11 @@ ANSWER: Final = json.dumps(
 LITELLM_ALONE: Final = {
     "LITELLM_LOG": "ERROR",
     "LITELLM_TELEMETRY_DISABLED": "True",
-    **dict.fromkeys(
-        (
-            "LITELLM_LOCAL_ANTHROPIC_BETA_HEADERS",
-            "LITELLM_LOCAL_AUTOROUTER_PRESETS",
-            "LITELLM_LOCAL_BLOG_POSTS",
-            "LITELLM_LOCAL_MODEL_COST_MAP",
-            "LITELLM_LOCAL_POLICY_TEMPLATES",
-        ),
-        "True",
-    ),
+    "LITELLM_LOCAL_ANTHROPIC_BETA_HEADERS": "True",
+    "LITELLM_LOCAL_AUTOROUTER_PRESETS": "True",
+    "LITELLM_LOCAL_BLOG_POSTS": "True",
+    "LITELLM_LOCAL_MODEL_COST_MAP": "True",
+    "LITELLM_LOCAL_POLICY_TEMPLATES": "True",
 }
 """Keeps it from asking other machines for lists."""
 
@@ -85,11 +80,6 @@ LITELLM_ALONE: Final = {
 def start_backend(lab: Lab) -> Peer:
     """What answers JSON requests: nginx with a kilobyte from its configuration, cheaper than any proxy."""
     return run_nginx(lab, DIRECT, f"return 200 '{ANSWER}';", backend=1)
-
-
-def start_nginx(lab: Lab, backend: Peer) -> Peer:
-    """Connections are kept, answers not buffered."""
-    return run_nginx(lab, NGINX, PROXY, backend=backend.port)
 
 
 def run_nginx(lab: Lab, name: str, answer: str, *, backend: int) -> Peer:
@@ -121,13 +111,11 @@ def start_gateway(lab: Lab, backend: Peer, **environment: str) -> Peer:
     drains quickly because many are stopped.
     """
     (port,) = free_ports(1)
-    keys = lab.folder / "client-keys"
-    keys.write_text(f"{API_KEY}\n")
     env = {
         "NOCTAYA_BACKEND_URL": backend.url,
         "NOCTAYA_LISTEN_ADDR": f"127.0.0.1:{port}",
         "NOCTAYA_SCALER_LISTEN_ADDR": "127.0.0.1:0",
-        "NOCTAYA_CLIENT_API_KEY_FILE": str(keys),
+        "NOCTAYA_CLIENT_API_KEY_FILE": lab.secret_file(),
         "NOCTAYA_MAX_QUEUE": "6000",
         "NOCTAYA_LAME_DUCK": "0s",
         "NOCTAYA_DRAIN_TIMEOUT": "1s",
@@ -170,7 +158,7 @@ def start_litellm(lab: Lab, backend: Peer, *, further: int = 0) -> Peer:
     config.write_text(json.dumps({"model_list": models}))
     argv = [lab.program("litellm"), f"--config={config}", "--host=127.0.0.1", f"--port={port}"]
     env = {**LITELLM_ALONE, "LITELLM_MASTER_KEY": API_KEY}
-    return lab.start(LITELLM, argv, port=port, env=env, within=300)
+    return lab.start(LITELLM, argv, port=port, env=env)
 
 
 DIRECT: Final = "direct"
@@ -182,7 +170,7 @@ BASELINE: Final = "gateway, baseline"
 ROUTED: Final = "gateway, by model"
 LITELLM: Final = "litellm"
 STARTERS: Final[dict[str, Callable[[Lab, Peer], Peer]]] = {
-    NGINX: start_nginx,
+    NGINX: lambda lab, backend: run_nginx(lab, NGINX, PROXY, backend=backend.port),
     GATEWAY: start_gateway,
     GO: start_go,
     BASELINE: start_baseline,
@@ -192,5 +180,4 @@ STARTERS: Final[dict[str, Callable[[Lab, Peer], Peer]]] = {
 
 
 def start_peers(lab: Lab, backend: Peer, names: Iterable[str] = (NGINX, GATEWAY, GO)) -> dict[str, Peer]:
-    """Start proxies before a stub, in the order given."""
     return {name: STARTERS[name](lab, backend) for name in names}

@@ -23,7 +23,6 @@ def chat_body(*, stream: bool, size: int = BODY_BYTES) -> bytes:
 
 
 def request_head(path: str, length: int) -> bytes:
-    """The head of a POST with a body of this length."""
     return (
         f"POST {path} HTTP/1.1\r\nHost: bench.local\r\nAuthorization: Bearer {API_KEY}\r\n"
         f"Content-Type: application/json\r\nContent-Length: {length}\r\n\r\n"
@@ -31,6 +30,5 @@ def request_head(path: str, length: int) -> bytes:
 
 
 def stream_request(tokens: int) -> bytes:
-    """A whole request for a stream of so many tokens."""
     body = chat_body(stream=True)
     return request_head(f"{CHAT}?tokens={tokens}", len(body)) + body

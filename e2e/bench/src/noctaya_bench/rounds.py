@@ -6,14 +6,14 @@ import asyncio
 import json
 import subprocess
 import time
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
-from typing import Final, TypeVar
+from collections.abc import Callable, Mapping
+from statistics import median
+from typing import Final
 
 import uvloop
 from noctaya_kit import until
 
-from .figures import paired_ratio
+from .figures import paired_ratio, written
 from .lab import Lab, Peer
 from .request import API_KEY, CHAT, chat_body, stream_request
 from .streams import Streams
@@ -35,61 +35,49 @@ end
 """
 
 
-@dataclass(frozen=True, slots=True)
-class JsonRound:
-    """Requests one after the other on each of some connections."""
-
-    cpu_us: float
-    """CPU microseconds of the proxy a request."""
-    requests: int
-    seconds: float
-    errors: int
-    p50_ms: float
-    p99_ms: float
+Round = dict[str, float]
+"""Figures by name. `cpu_us` is the proxy's CPU time for one request or chunk, `rate` those per second."""
 
 
-@dataclass(frozen=True, slots=True)
-class StreamRound:
-    """A window in which paced streams run and none begins or ends."""
+class Rounds(list[Round]):
+    def values(self, figure: str) -> list[float]:
+        return [figures[figure] for figures in self]
 
-    cpu_us: float
-    """CPU microseconds of the proxy a chunk."""
-    rate: float
-    """Chunks a second that reached the clients."""
-    cut: int
-    """Streams that did not end as they should."""
+    def median(self, figure: str) -> float:
+        return median(self.values(figure))
+
+    def text(self, figure: str) -> str:
+        return written(self.median(figure))
+
+    def total(self, figure: str) -> int:
+        return int(sum(self.values(figure)))
+
+    def ratio(self, other: Rounds, figure: str = "cpu_us") -> float:
+        return paired_ratio(self.values(figure), other.values(figure))
 
 
-Round = TypeVar("Round", JsonRound, StreamRound)
-
-
-def json_round(lab: Lab, peer: Peer, *, connections: int, seconds: int) -> JsonRound:
+def json_round(lab: Lab, peer: Peer, *, connections: int, seconds: int) -> Round:
     """Load a proxy with wrk."""
     script = lab.folder / "chat.lua"
     script.write_text(WRK_SCRIPT % (CHAT, API_KEY, chat_body(stream=False).decode()))
-    argv = [
-        lab.program("wrk", "-v"),
-        "-t1",
-        f"-c{connections}",
-        f"-d{seconds}s",
-        "--timeout=10s",
-        f"-s{script}",
-    ]
+    flags = ["-t1", f"-c{connections}", f"-d{seconds}s", "--timeout=10s", f"-s{script}"]
+    argv = [lab.program("wrk", "-v"), *flags]
     used = peer.cpu_seconds()
     done = subprocess.run([*argv, peer.url], check=True, capture_output=True, text=True)
     used = peer.cpu_seconds() - used
     # A slow proxy still works on abandoned requests, which would disturb the next one's round.
     until(lambda: peer.process.cpu_percent(0.05) < 50, what=f"an idle {peer.name}")
     load = json.loads(done.stdout.splitlines()[-1])
-    return JsonRound(cpu_us=used / max(1, load["requests"]) * 1e6, **load)
+    count = load["requests"]
+    return {"cpu_us": used / max(1, count) * 1e6, "rate": count / load["seconds"], **load}
 
 
 def stream_round(
     lab: Lab, peer: Peer, *, backend: Peer, streams: int, interval: float, seconds: float
-) -> StreamRound:
-    """Let a token come every `interval` seconds in each stream."""
+) -> Round:
+    """Measure a window in which no stream begins or ends, with a token every `interval` seconds in each."""
 
-    async def run() -> StreamRound:
+    async def run() -> Round:
         load = Streams(peer.port, stream_request(round((seconds + SPARE_SECONDS) / interval)))
         async with load:
             await load.open(streams, over=interval)
@@ -100,23 +88,16 @@ def stream_round(
             lasted = time.monotonic() - begun
             lab.control(backend, tokenDelay="0s")  # the rest comes at once
             await load.until(lambda stream: stream.ended)
-        return StreamRound(cpu_us=used / max(1, tokens) * 1e6, rate=tokens / lasted, cut=load.cut)
+        return {"cpu_us": used / max(1, tokens) * 1e6, "rate": tokens / lasted, "cut": load.cut}
 
     lab.control(backend, tokenDelay=f"{interval * 1000:g}ms")
     return uvloop.run(run())
 
 
-def alternate(
-    peers: Mapping[str, Peer], once: Callable[[Peer], Round], *, rounds: int
-) -> dict[str, list[Round]]:
+def alternate(peers: Mapping[str, Peer], once: Callable[[Peer], Round], *, rounds: int) -> dict[str, Rounds]:
     """One round with each proxy, again and again."""
-    results: dict[str, list[Round]] = {name: [] for name in peers}
+    results = {name: Rounds() for name in peers}
     for _ in range(rounds):
         for name, peer in peers.items():
             results[name].append(once(peer))
     return results
-
-
-def cpu_ratio(ours: Sequence[JsonRound | StreamRound], theirs: Sequence[JsonRound | StreamRound]) -> float:
-    """How much more CPU ours takes."""
-    return paired_ratio([one.cpu_us for one in ours], [one.cpu_us for one in theirs])

@@ -19,8 +19,6 @@ AT_ONCE: Final = 64
 
 
 class Stream(asyncio.Protocol):
-    """One request and its answer."""
-
     def __init__(self, load: Streams, request: bytes) -> None:
         self._load = load
         self._request = request
@@ -33,20 +31,17 @@ class Stream(asyncio.Protocol):
         self.whole = False
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """See asyncio.Protocol."""
         self._transport = cast(asyncio.Transport, transport)
         self._transport.write(self._request)
 
     def data_received(self, data: bytes) -> None:
-        """See asyncio.Protocol."""
         self._parser.feed_data(data)
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """See asyncio.Protocol."""
         self.ended = True
 
     def on_body(self, body: bytes) -> None:
-        """See httptools. A line may be cut anywhere."""
+        """A line may be cut anywhere."""
         lines, newline, self._line = (self._line + body).rpartition(b"\n")
         if not newline:
             return
@@ -58,7 +53,6 @@ class Stream(asyncio.Protocol):
         self.whole |= b"data: [DONE]" in lines and self._parser.get_status_code() == 200 and not self._failed
 
     def on_message_complete(self) -> None:
-        """See httptools."""
         self.leave()
 
     def leave(self) -> None:
@@ -98,7 +92,6 @@ class Streams:
         await asyncio.gather(*(connect() for _ in range(count)))
 
     async def until(self, holds: Callable[[Stream], object]) -> None:
-        """Wait until this holds of every stream."""
         await eventually(lambda: all(map(holds, self.all)), what="every stream", every=0.01)
 
     async def __aenter__(self) -> Self:

@@ -9,43 +9,36 @@ from collections.abc import Iterable
 from typing import Final
 
 import httpx
-import uvloop
 from noctaya_kit import free_ports
 from noctaya_kit.keda import Keda
 
 from ..figures import percentile
 from ..finding import Finding
 from ..lab import Lab, command
+from ..request import API_KEY
 
 GATEWAYS: Final = 64
 BEAT_SECONDS: Final = 2.0
 TRANSITIONS_A_SECOND: Final = 50
 READS_A_SECOND: Final = 10
-TOKEN: Final = "bench-token-0123456789abcdef0123456789abcdef"
 Moment = tuple[float, bool]
 """When, and whether there was demand."""
 
 
-def measure(lab: Lab) -> Finding:
+async def measure(lab: Lab) -> Finding:
     """All gateways report 0 but one, which comes and goes; KEDA has to hear of each change."""
-    return uvloop.run(_measure(lab))
-
-
-async def _measure(lab: Lab) -> Finding:
-    token = lab.folder / "demand-token"
-    token.write_text(TOKEN)
     http, grpc = free_ports(2)
     env = {
         "NOCTAYA_AGGREGATOR_LISTEN_ADDR": f"127.0.0.1:{http}",
         "NOCTAYA_SCALER_LISTEN_ADDR": f"127.0.0.1:{grpc}",
-        "NOCTAYA_DEMAND_AUTH_TOKEN_FILE": str(token),
+        "NOCTAYA_DEMAND_AUTH_TOKEN_FILE": lab.secret_file(),
         "NOCTAYA_EXPECTED_GATEWAY_MEMBERS": str(GATEWAYS),
     }
     scaler = lab.start("aggregate scaler", [command("noctaya-aggregate-scaler")], port=http, env=env)
     seconds = lab.pick(quick=8, full=20)
     reads: list[float] = []
     limits = httpx.Limits(max_keepalive_connections=GATEWAYS)
-    headers = {"Authorization": f"Bearer {TOKEN}"}
+    headers = {"Authorization": f"Bearer {API_KEY}"}
     async with (
         httpx.AsyncClient(base_url=scaler.url, headers=headers, limits=limits, trust_env=False) as client,
         Keda(f"127.0.0.1:{grpc}") as keda,

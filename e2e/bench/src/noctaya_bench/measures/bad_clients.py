@@ -7,7 +7,6 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import Any, Final
 
-import uvloop
 from noctaya_kit import eventually
 
 from ..finding import Finding
@@ -25,12 +24,8 @@ TOKENS: Final = 10_000
 Connection = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 
-def measure(lab: Lab) -> Finding:
+async def measure(lab: Lab) -> Finding:
     """Peak memory of the gateway, and the time until the stub sees that a client has left."""
-    return uvloop.run(_measure(lab))
-
-
-async def _measure(lab: Lab) -> Finding:
     backend = lab.start_stub()
     lab.control(backend, tokenSize=len(PIECE))
     gateway = start_gateway(lab, backend)

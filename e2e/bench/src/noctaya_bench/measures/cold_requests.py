@@ -21,23 +21,8 @@ STREAMS: Final = 5000
 HEARTBEAT_SECONDS: Final = 10
 
 
-def held_streams(lab: Lab) -> Finding:
+async def held_streams(lab: Lab) -> Finding:
     """P4: memory after all are held, CPU over whole heartbeat periods, times from the moment of readiness."""
-    title = f"{STREAMS:,} held cold streams, heartbeat {HEARTBEAT_SECONDS} s, release not paced"
-    columns = ("KB a stream", "idle CPU %", "lost", "released s", "all answered s")
-    finding = Finding("P4", title, columns)
-    size, cpu, lost, released, answered = uvloop.run(hold(lab))
-    texts = f"{size:.1f}", f"{cpu:.1f}", str(lost), f"{released:.2f}", f"{answered:.2f}"
-    finding.rows.append(texts)
-    finding.at_most("<= 12 KB a held stream", size, 12, f"{size:.1f} KB")
-    finding.at_most("idle CPU < 3 % of a core", cpu, 3, f"{cpu:.1f} %")
-    finding.at_most("none lost", lost, 0, f"{lost} lost")
-    finding.at_most("released within 1 s", released, 1, f"{released:.2f} s")
-    return finding
-
-
-async def hold(lab: Lab) -> tuple[float, float, int, float, float]:
-    """Hold the streams on a new gateway and release them: the columns of the table."""
     backend = lab.start_stub()
     lab.control(backend, healthy=False)
     heartbeat = f"{HEARTBEAT_SECONDS}s"
@@ -57,7 +42,15 @@ async def hold(lab: Lab) -> tuple[float, float, int, float, float]:
         await load.until(lambda stream: stream.ended)
         released = lab.control(backend)["askedAt"] - ready_at
         answered = max(stream.first_token_at for stream in load.all) - ready_at
-    return (grown - STREAMS * BODY_BYTES / 1024) / STREAMS, used / window * 100, load.cut, released, answered
+    size, cpu = grown / STREAMS - BODY_BYTES / 1024, used / window * 100
+    title = f"{STREAMS:,} held cold streams, heartbeat {HEARTBEAT_SECONDS} s, release not paced"
+    finding = Finding("P4", title, ("KB a stream", "idle CPU %", "lost", "released s", "all answered s"))
+    finding.rows.append((f"{size:.1f}", f"{cpu:.1f}", str(load.cut), f"{released:.2f}", f"{answered:.2f}"))
+    finding.at_most("<= 12 KB a held stream", size, 12, f"{size:.1f} KB")
+    finding.at_most("idle CPU < 3 % of a core", cpu, 3, f"{cpu:.1f} %")
+    finding.at_most("none lost", load.cut, 0, f"{load.cut} lost")
+    finding.at_most("released within 1 s", released, 1, f"{released:.2f} s")
+    return finding
 
 
 def wake_latency(lab: Lab) -> Finding:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import itertools
 import os
 import subprocess
 import sys
@@ -32,8 +31,6 @@ CURL: Final = "curl --parallel, not verified"
 
 @dataclass(frozen=True, slots=True)
 class Download:
-    """What one process took from its start to its end."""
-
     seconds: float
     cpu: float
     peak: float
@@ -91,9 +88,8 @@ def download(lab: Lab, name: str, hub: str, model: str, files: Sequence[str]) ->
             CURL: ["curl", "-sSfL", "--create-dirs", "--parallel", "--parallel-max", f"{CONNECTIONS}"],
         }[name]
         if name == CURL:
-            argv += itertools.chain(
-                *(("-o", f"{target}/{file}", f"{hub}/{model}/resolve/main/{file}") for file in files)
-            )
+            for file in files:
+                argv += ["-o", f"{target}/{file}", f"{hub}/{model}/resolve/main/{file}"]
         env = {
             **os.environ,
             **dict.fromkeys(("NO_PROXY", "no_proxy"), "127.0.0.1"),

@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 from functools import partial
-from statistics import median
 
-from ..figures import written
 from ..finding import Finding
 from ..lab import Lab
 from ..peers import GATEWAY, GO, NGINX, start_peers
-from ..rounds import StreamRound, alternate, cpu_ratio, stream_round
+from ..rounds import Rounds, alternate, stream_round
 
 
 def cost(lab: Lab) -> Finding:
@@ -23,12 +21,13 @@ def cost(lab: Lab) -> Finding:
     columns = ("proxy", "CPU us a chunk", "to nginx", "chunks/s", "streams cut")
     finding = Finding("P2", "SSE, 64 streams, a chunk every 20 ms each", columns)
     for name, rounds in results.items():
-        rate = written(median(one.rate for one in rounds))
-        to_nginx = f"{cpu_ratio(rounds, results[NGINX]):.2f}"
-        finding.rows.append((name, _cpu(rounds), to_nginx, rate, str(_cut(rounds))))
-    ratio = cpu_ratio(results[GATEWAY], results[NGINX])
+        rate = rounds.text("rate")
+        to_nginx = f"{rounds.ratio(results[NGINX]):.2f}"
+        finding.rows.append((name, rounds.text("cpu_us"), to_nginx, rate, str(rounds.total("cut"))))
+    ratio = results[GATEWAY].ratio(results[NGINX])
     finding.at_most("CPU a chunk <= 1.4 x nginx", ratio, 1.4, f"{ratio:.2f} x")
-    _none_cut(finding, results[GATEWAY])
+    cut = results[GATEWAY].total("cut")
+    finding.at_most("no stream cut", cut, 0, f"{cut} cut")
     return finding
 
 
@@ -37,32 +36,21 @@ def growth(lab: Lab) -> Finding:
     backend = lab.start_stub()
     peers = start_peers(lab, backend, (NGINX, GATEWAY) if lab.quick else (NGINX, GATEWAY, GO))
     once = partial(stream_round, lab, backend=backend, seconds=lab.pick(quick=2.0, full=3.0))
-    few: dict[str, list[StreamRound]] = {name: [] for name in peers}
-    many: dict[str, list[StreamRound]] = {name: [] for name in peers}
+    few = {name: Rounds() for name in peers}
+    many = {name: Rounds() for name in peers}
     for _ in range(lab.pick(quick=2, full=3)):
         for name, peer in peers.items():
             few[name].append(once(peer, streams=64, interval=0.02))
             many[name].append(once(peer, streams=1024, interval=0.32))
+    cut = {name: few[name].total("cut") + many[name].total("cut") for name in peers}
     columns = ("proxy", "CPU us a chunk, 64", "CPU us a chunk, 1,024", "growth", "streams cut")
     finding = Finding("P8", "From 64 to 1,024 streams", columns)
     for name in peers:
-        grown = f"{cpu_ratio(many[name], few[name]) - 1:+.0%}"
+        grown = f"{many[name].ratio(few[name]) - 1:+.0%}"
         finding.rows.append(
-            (name, _cpu(few[name]), _cpu(many[name]), grown, str(_cut(few[name] + many[name])))
+            (name, few[name].text("cpu_us"), many[name].text("cpu_us"), grown, str(cut[name]))
         )
-    ours = cpu_ratio(many[GATEWAY], few[GATEWAY]) - 1
+    ours = many[GATEWAY].ratio(few[GATEWAY]) - 1
     finding.at_most("CPU a chunk grows < 20%", ours, 0.2, f"{ours:+.0%}")
-    _none_cut(finding, few[GATEWAY] + many[GATEWAY])
+    finding.at_most("no stream cut", cut[GATEWAY], 0, f"{cut[GATEWAY]} cut")
     return finding
-
-
-def _none_cut(finding: Finding, rounds: list[StreamRound]) -> None:
-    finding.at_most("no stream cut", _cut(rounds), 0, f"{_cut(rounds)} cut")
-
-
-def _cut(rounds: list[StreamRound]) -> int:
-    return sum(one.cut for one in rounds)
-
-
-def _cpu(rounds: list[StreamRound]) -> str:
-    return written(median(one.cpu_us for one in rounds))

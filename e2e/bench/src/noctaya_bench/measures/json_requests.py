@@ -7,11 +7,10 @@ from functools import partial
 from statistics import median
 from typing import Final
 
-from ..figures import paired_ratio, written
 from ..finding import Finding
 from ..lab import Lab
 from ..peers import BASELINE, DIRECT, GATEWAY, GO, LITELLM, NGINX, ROUTED, start_backend, start_peers
-from ..rounds import JsonRound, alternate, cpu_ratio, json_round
+from ..rounds import Rounds, alternate, json_round
 
 FLAT_MB: Final = 2.0
 """What "flat" means: a page or two of an allocator, not a leak."""
@@ -36,11 +35,12 @@ def _compare(
     alternate(peers, partial(once, seconds=1), rounds=1)
     results = alternate(peers, partial(once, seconds=2), rounds=lab.pick(quick=3, full=7))
     finding.columns = ("proxy", "CPU µs a request", "requests/s")
-    finding.rows = [(name, _cpu(rounds), _rate(rounds)) for name, rounds in results.items()]
+    finding.rows = [(name, rounds.text("cpu_us"), rounds.text("rate")) for name, rounds in results.items()]
     for peer, limit in limits.items():
-        ratio = cpu_ratio(results[ours], results[peer])
+        ratio = results[ours].ratio(results[peer])
         finding.at_most(f"CPU a request <= {limit} x {peer}", ratio, limit, f"{ratio:.2f} x")
-    _no_error(finding, [one for rounds in results.values() for one in rounds])
+    errors = sum(rounds.total("errors") for rounds in results.values())
+    finding.at_most("no error", errors, 0, f"{errors} errors")
     return finding
 
 
@@ -58,10 +58,10 @@ def latency(lab: Lab) -> Finding:
     added = 0.0
     for name, rounds in results.items():
         pairs = list(zip(rounds, results[DIRECT], strict=True))
-        p50 = median(one.p50_ms - other.p50_ms for one, other in pairs)
-        p99 = median(one.p99_ms - other.p99_ms for one, other in pairs)
-        more = ("-", "-", "-") if name == DIRECT else (f"{p50:.3f}", f"{p99:.2f}", _cpu(rounds))
-        finding.rows.append((name, f"{_p50(rounds):.3f}", f"{_p99(rounds):.2f}", *more))
+        p50 = median(one["p50_ms"] - other["p50_ms"] for one, other in pairs)
+        p99 = median(one["p99_ms"] - other["p99_ms"] for one, other in pairs)
+        more = ("-", "-", "-") if name == DIRECT else (f"{p50:.3f}", f"{p99:.2f}", rounds.text("cpu_us"))
+        finding.rows.append((name, f"{rounds.median('p50_ms'):.3f}", f"{rounds.median('p99_ms'):.2f}", *more))
         added = p50 if name == GATEWAY else added
     finding.at_most("p50 grows by <= 0.2 ms", added, 0.2, f"{added:.3f} ms")
     return finding
@@ -71,7 +71,7 @@ def endurance(lab: Lab) -> Finding:
     """P6: 256 connections for a minute; memory is compared after the first and after the last round."""
     peers = start_peers(lab, start_backend(lab), (GATEWAY, NGINX))
     seconds = {GATEWAY: lab.pick(quick=7, full=20), NGINX: lab.pick(quick=3, full=7)}
-    results: dict[str, list[JsonRound]] = {name: [] for name in peers}
+    results = {name: Rounds() for name in peers}
     sizes = []
     for _ in range(3):
         for name, peer in peers.items():
@@ -81,37 +81,14 @@ def endurance(lab: Lab) -> Finding:
     columns = ("proxy", "requests", "errors", "requests/s", "p50 ms", "p99 ms", "CPU us a request")
     finding = Finding("P6", f"256 connections, {3 * seconds[GATEWAY]} s", columns)
     for name, rounds in results.items():
-        requests = f"{sum(one.requests for one in rounds):,}"
-        times = f"{_p50(rounds):.1f}", f"{_p99(rounds):.1f}"
-        finding.rows.append((name, requests, str(_errors(rounds)), _rate(rounds), *times, _cpu(rounds)))
-    _no_error(finding, results[GATEWAY])
+        counts = f"{rounds.total('requests'):,}", str(rounds.total("errors"))
+        times = f"{rounds.median('p50_ms'):.1f}", f"{rounds.median('p99_ms'):.1f}"
+        finding.rows.append((name, *counts, rounds.text("rate"), *times, rounds.text("cpu_us")))
+    errors = results[GATEWAY].total("errors")
+    finding.at_most("no error", errors, 0, f"{errors} errors")
     growth = sizes[-1] - sizes[0]
     grown = f"{growth:+.1f} MB ({sizes[0]:.0f} to {sizes[-1]:.0f} MB)"
     finding.at_most(f"RSS flat (<= {FLAT_MB:g} MB)", growth, FLAT_MB, grown)
-    tail = paired_ratio([one.p99_ms for one in results[GATEWAY]], [one.p99_ms for one in results[NGINX]])
+    tail = results[GATEWAY].ratio(results[NGINX], "p99_ms")
     finding.at_most("p99 <= 3 x nginx", tail, 3, f"{tail:.2f} x")
     return finding
-
-
-def _no_error(finding: Finding, rounds: list[JsonRound]) -> None:
-    finding.at_most("no error", _errors(rounds), 0, f"{_errors(rounds)} errors")
-
-
-def _errors(rounds: list[JsonRound]) -> int:
-    return sum(one.errors for one in rounds)
-
-
-def _rate(rounds: list[JsonRound]) -> str:
-    return written(median(one.requests / one.seconds for one in rounds))
-
-
-def _cpu(rounds: list[JsonRound]) -> str:
-    return written(median(one.cpu_us for one in rounds))
-
-
-def _p50(rounds: list[JsonRound]) -> float:
-    return median(one.p50_ms for one in rounds)
-
-
-def _p99(rounds: list[JsonRound]) -> float:
-    return median(one.p99_ms for one in rounds)

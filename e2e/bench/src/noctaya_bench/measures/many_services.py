@@ -15,16 +15,7 @@ from noctaya_kit import eventually
 
 from ..finding import Finding
 from ..lab import Lab, Peer
-from ..peers import (
-    ANSWER,
-    LITELLM,
-    NGINX,
-    ROUTED,
-    start_backend,
-    start_litellm,
-    start_peers,
-    start_routed,
-)
+from ..peers import ANSWER, LITELLM, NGINX, ROUTED, start_backend, start_litellm, start_peers, start_routed
 from ..request import CHAT, MODEL, chat_body, request_head
 
 MB: Final = 2**20
@@ -41,12 +32,8 @@ SETTLE_SECONDS: Final = 5.0
 PAGES: Final = ("/metrics", "/noctaya/services", "/v1/models")
 
 
-def picture(lab: Lab) -> Finding:
+async def picture(lab: Lab) -> Finding:
     """P12: a picture of 10 MB with its model last."""
-    return uvloop.run(_picture(lab))
-
-
-async def _picture(lab: Lab) -> Finding:
     arrivals: list[float] = []
 
     async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

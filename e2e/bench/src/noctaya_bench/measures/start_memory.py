@@ -8,7 +8,6 @@ from ..finding import Finding
 from ..lab import Lab
 from ..peers import GATEWAY, start_gateway, start_peers
 
-TOKEN = "bench-token-0123456789abcdef0123456789abcdef"
 SETTLE_SECONDS = 2.0
 
 
@@ -16,13 +15,11 @@ def measure(lab: Lab) -> Finding:
     """The gateway twice: alone with its own scaler, and as one of several that report to an aggregate."""
     backend = lab.start_stub()
     peers = start_peers(lab, backend)
-    token = lab.folder / "demand-token"
-    token.write_text(TOKEN)
     peers["gateway, one of several: reports, no gRPC"] = start_gateway(
         lab,
         backend,
         NOCTAYA_DEMAND_AGGREGATOR_URL="http://127.0.0.1:1/v1/demand",
-        NOCTAYA_DEMAND_AUTH_TOKEN_FILE=str(token),
+        NOCTAYA_DEMAND_AUTH_TOKEN_FILE=lab.secret_file(),
     )
     time.sleep(SETTLE_SECONDS)
     finding = Finding("P5", "Memory at start", ("proxy", "RSS MB"))
