@@ -19,7 +19,6 @@ PROVIDERS = ("kind", "host", "existing")
 
 
 def main() -> int:
-    """Run the demo."""
     parser = argparse.ArgumentParser(prog="./dev demo", description="Language models woken from zero.")
     parser.add_argument("--keep", action="store_true", help="stay up afterwards and print a curl line to try")
     parser.add_argument("--port", type=int, default=0, help="port of the endpoint; default: any free one")

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import subprocess
 import tempfile
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 from pathlib import Path
 
 import noctaya_parts
@@ -54,13 +53,18 @@ def show(manifests: Path, *, provider: str | None, confirmed: bool, port: int, k
     """Everything, in order; raises when a step does not hold. What it made is gone afterwards either way."""
     with ExitStack() as undo:
         ensure_weights(models_directory())
-        cluster = undo.enter_context(running_cluster(provider, confirmed=confirmed))
+        cluster = choose_provider(provider, confirmed=confirmed)
+        start_cluster(cluster, undo)
         kubectl = cluster.kubectl
         built = images.ensure(*IMAGES, report=print)
         cluster.load_image(*(image.tar for image in built.values()))
-        undo.enter_context(installed(cluster))
+        install(cluster, undo)
         with step("apply") as say:
-            undo.enter_context(namespace(kubectl, manifests))
+            kubectl.run("create", "namespace", NAMESPACE)
+            undo.callback(kubectl.run, "delete", "namespace", NAMESPACE)
+            objects = (HERE, f"--filename={manifests}", "--ignore-not-found")
+            if not kubectl.run("get", *objects, "--output=name"):  # a runtime that was there before stays
+                undo.callback(kubectl.run, "delete", *objects)
             fill_claim(kubectl, image=built[MODEL_IMAGE].reference)
             kubectl.run("apply", HERE, f"--filename={manifests}")
             for state in ("jsonpath={.status.phase}=ScaledToZero", "condition=AutoscalingReady"):
@@ -89,67 +93,37 @@ def show(manifests: Path, *, provider: str | None, confirmed: bool, port: int, k
             stay(address, service)
 
 
-@contextmanager
-def running_cluster(provider: str | None, *, confirmed: bool) -> Iterator[Cluster]:
-    """A cluster with KEDA; one that was not up before is taken down at the end."""
-    cluster = choose_provider(provider, confirmed=confirmed)
+def start_cluster(cluster: Cluster, undo: ExitStack) -> None:
     try:
-        ours = not cluster.status()
+        was_up = bool(cluster.status())
     except ClusterError:
-        ours = True
+        was_up = False
     cluster.start()
-    try:
-        yield cluster
-    finally:
-        if ours:
-            cluster.stop()
+    if not was_up:
+        undo.callback(cluster.stop)
 
 
-@contextmanager
-def installed(cluster: Cluster) -> Iterator[None]:
-    """The operator's chart; one that was there before stays."""
+def install(cluster: Cluster, undo: ExitStack) -> None:
+    """Install the operator's chart, unless it is there."""
     helm = [str(noctaya_parts.ensure("helm")["helm"]), f"--kubeconfig={cluster.kubeconfig}"]
-    where = ("noctaya", f"--namespace={SYSTEM}")
-    if subprocess.run([*helm, "status", *where], capture_output=True, check=False).returncode == 0:
-        yield
+    release = ("noctaya", f"--namespace={SYSTEM}")
+    if subprocess.run([*helm, "status", *release], capture_output=True, check=False).returncode == 0:
         return
-    install = [*helm, "install", *where, "charts/operator", "--create-namespace", "--wait"]
-    with without_new(cluster.kubectl, "customresourcedefinitions"):  # helm would leave them
-        try:
-            subprocess.run(install, check=True, stdout=subprocess.DEVNULL)
-            yield
-        finally:
-            subprocess.run([*helm, "uninstall", *where, "--wait"], check=True, stdout=subprocess.DEVNULL)
-            cluster.kubectl.run("delete", "namespace", SYSTEM)
+    list_crds = ("get", "customresourcedefinitions", "--output=name")
+    before = cluster.kubectl.run(*list_crds).split()
 
+    @undo.callback
+    def delete_new_crds() -> None:  # helm leaves them
+        for name in cluster.kubectl.run(*list_crds).split():
+            if "noctaya.io" in name and name not in before:
+                cluster.kubectl.run("delete", name)
 
-@contextmanager
-def namespace(kubectl: Kubectl, manifests: Path) -> Iterator[None]:
-    """A namespace for the quickstart; it and all that the quickstart makes is gone at the end."""
-    kubectl.run("create", "namespace", NAMESPACE)
-    objects = (HERE, f"--filename={manifests}", "--ignore-not-found")
-    runtime_of_others = kubectl.run("get", *objects, "--output=name")
-    try:
-        yield
-    finally:
-        if not runtime_of_others:
-            kubectl.run("delete", *objects)
-        kubectl.run("delete", "namespace", NAMESPACE)
+    @undo.callback
+    def uninstall() -> None:
+        subprocess.check_output([*helm, "uninstall", *release, "--wait"])
+        cluster.kubectl.run("delete", "namespace", SYSTEM)
 
-
-@contextmanager
-def without_new(kubectl: Kubectl, kind: str) -> Iterator[None]:
-    """Objects of ours that belong to no namespace and were not there before are deleted at the end."""
-
-    def names() -> set[str]:
-        return {name for name in kubectl.run("get", kind, "--output=name").split() if "noctaya.io" in name}
-
-    before = names()
-    try:
-        yield
-    finally:
-        for name in names() - before:
-            kubectl.run("delete", name)
+    subprocess.check_output([*helm, "install", *release, "charts/operator", "--create-namespace", "--wait"])
 
 
 def fill_claim(kubectl: Kubectl, *, image: str) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from .beside import beside
-from .child import BOUND_EXEC, Child, ChildFailed
+from .child import Child, ChildFailed
 from .kubernetes import (
     CLUSTER_SCOPED,
     MERGE,
@@ -22,7 +22,6 @@ from .unavailable import Unavailable
 from .waiting import WAIT_SECONDS, NotYet, during, eventually, until
 
 __all__ = [
-    "BOUND_EXEC",
     "CLUSTER_SCOPED",
     "MERGE",
     "TABLE",

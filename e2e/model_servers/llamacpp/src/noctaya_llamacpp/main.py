@@ -27,13 +27,16 @@ AT_WORK = re.compile(rb"^llamacpp:requests_(?:processing|deferred) [1-9]", re.MU
 
 
 def main() -> None:
-    """Console script `noctaya-llamacpp`."""
     try:
         options = parse_options(sys.argv[1:])
         serve(options)
     except OptionError as error:
-        print(f"noctaya-llamacpp: {error}", file=sys.stderr)
+        log(str(error))
         sys.exit(BAD_OPTION)
+
+
+def log(message: str) -> None:
+    print(f"noctaya-llamacpp: {message}", file=sys.stderr, flush=True)
 
 
 def busy(address: str) -> bool:
@@ -46,10 +49,7 @@ def busy(address: str) -> bool:
 
 
 def serve(options: Options) -> None:
-    """Load the model and serve until SIGTERM or SIGINT.
-
-    Raises OptionError when the engine refuses the model.
-    """
+    """Load the model and serve until SIGTERM or SIGINT."""
     stopped, hurried = threading.Event(), threading.Event()
 
     def stop(number: int, _frame: FrameType | None) -> None:
@@ -73,20 +73,16 @@ def serve(options: Options) -> None:
     parameters.endpoint_metrics = True
     parameters.ui = False
     parameters.verbosity = QUIET
-    print(f"noctaya-llamacpp: loading {options.model.name}", file=sys.stderr, flush=True)
+    log(f"loading {options.model.name}")
     try:
         server = xllamacpp.Server(parameters)
     except RuntimeError as error:
         raise OptionError(f"the engine can't load {options.model}: {error}") from error
     signal.signal(signal.SIGTERM, stop)
     signal.signal(signal.SIGINT, stop)
-    print(
-        f"noctaya-llamacpp: serving {options.alias} on {server.listening_address}",
-        file=sys.stderr,
-        flush=True,
-    )
+    log(f"serving {options.alias} on {server.listening_address}")
     stopped.wait()
-    print("noctaya-llamacpp: stopping", file=sys.stderr, flush=True)
+    log("stopping")
     while busy(server.listening_address) and not hurried.wait(LOOK):
         pass
     del server

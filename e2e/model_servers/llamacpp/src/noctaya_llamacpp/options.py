@@ -1,8 +1,4 @@
-"""Command line of the server, checked before the engine sees it.
-
-The engine answers every bad input with the same exception after a page of log lines; a person (or `kubectl
-logs`) is better served by one sentence, so files and ports are looked at here first.
-"""
+"""The command line. It is checked here because the engine answers all bad input with the same exception."""
 
 import argparse
 import os
@@ -11,13 +7,14 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+RANGES = {"port": (0, 65535), "parallel": (1, 256), "ctx": (64, 1 << 20), "threads": (1, 1024)}
 GGUF_MAGIC = b"GGUF"
 HOST_VARIABLE = "LLAMACPP_HOST"
 """Default of --host: an image sets it to 0.0.0.0, so that the same arguments do in a Pod and on a desk."""
 
 
 class OptionError(Exception):
-    """An option that cannot work; the message is for the person who typed it."""
+    """The message is for the person who typed the option."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,14 +41,10 @@ def parse_options(arguments: Sequence[str]) -> Options:
     parser.add_argument("--port", type=int, default=8000, help="0 takes a free port")
     parser.add_argument("--parallel", type=int, default=4, help="requests decoded at the same time")
     parser.add_argument("--ctx", type=int, default=2048, help="context in tokens for each parallel request")
-    parser.add_argument("--threads", type=int, default=default_threads())
+    # About one thread a physical core: more only spin while they wait for each other.
+    parser.add_argument("--threads", type=int, default=max(1, (os.cpu_count() or 1) // 2))
     given = parser.parse_args(arguments)
-    for name, low, high in (
-        ("port", 0, 65535),
-        ("parallel", 1, 256),
-        ("ctx", 64, 1 << 20),
-        ("threads", 1, 1024),
-    ):
+    for name, (low, high) in RANGES.items():
         value = getattr(given, name)
         if not low <= value <= high:
             raise OptionError(f"--{name} must be within {low}..{high}, not {value}")
@@ -68,18 +61,8 @@ def parse_options(arguments: Sequence[str]) -> Options:
     )
 
 
-def default_threads() -> int:
-    """Half of the logical processors: about one a physical core, where decoding is fastest. More threads
-    only wait for each other, and do so by spinning, which hurts on a busy machine.
-    """
-    return max(1, (os.cpu_count() or 1) // 2)
-
-
 def find_model(path: Path) -> Path:
-    """The GGUF file meant by `path`.
-
-    Raises OptionError when there is none, several, or it is something else.
-    """
+    """The GGUF file meant by `path`."""
     if path.is_dir():
         found = sorted(path.glob("*.gguf"))
         if len(found) != 1:
@@ -98,7 +81,6 @@ def find_model(path: Path) -> Path:
 
 
 def check_address(host: str, port: int) -> None:
-    """Raise OptionError when nothing could listen there."""
     try:
         family, kind, protocol, _, address = socket.getaddrinfo(
             host or None, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE

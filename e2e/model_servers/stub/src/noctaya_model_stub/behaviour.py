@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import dataclass, fields
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 from typing import Any
 
 from .settings import SettingError, seconds, whole_number
@@ -29,18 +29,11 @@ class Behaviour:
 
     def change(self, wanted: Mapping[str, Any]) -> None:
         """Change what is named, all of it or nothing. Raises SettingError."""
-        known = {_camel(field.name): field.name for field in fields(self)}
-        unknown = sorted(wanted.keys() - known.keys())
-        if unknown:
-            raise SettingError(f"{unknown[0]} is not known; known are {', '.join(sorted(known))}")
-        read = {known[name]: _READERS[known[name]](name, value) for name, value in wanted.items()}
-        for name, value in read.items():
-            setattr(self, name, value)
-
-
-def _camel(name: str) -> str:
-    first, *rest = name.split("_")
-    return first + "".join(word.capitalize() for word in rest)
+        if unknown := sorted(wanted.keys() - _FIELDS.keys()):
+            raise SettingError(f"{unknown[0]} is not known; known are {', '.join(sorted(_FIELDS))}")
+        values = {field: read(key, wanted[key]) for key, (field, read) in _FIELDS.items() if key in wanted}
+        for field, value in values.items():
+            setattr(self, field, value)
 
 
 def _flag(name: str, value: object) -> bool | None:
@@ -55,12 +48,12 @@ def _status(name: str, value: object) -> int:
     return whole_number(name, value, lowest=400, highest=599)
 
 
-_READERS = {
-    "healthy": _flag,
-    "health_delay": seconds,
-    "token_delay": seconds,
-    "token_count": lambda name, value: whole_number(name, value, lowest=1),
-    "token_size": whole_number,
-    "fail_status": _status,
-    "cut_after": whole_number,
+_FIELDS: dict[str, tuple[str, Callable[[str, object], object]]] = {
+    "healthy": ("healthy", _flag),
+    "healthDelay": ("health_delay", seconds),
+    "tokenDelay": ("token_delay", seconds),
+    "tokenCount": ("token_count", lambda name, value: whole_number(name, value, lowest=1)),
+    "tokenSize": ("token_size", whole_number),
+    "failStatus": ("fail_status", _status),
+    "cutAfter": ("cut_after", whole_number),
 }

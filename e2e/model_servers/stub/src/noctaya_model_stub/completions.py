@@ -8,13 +8,10 @@ from dataclasses import dataclass
 from typing import Any, ClassVar
 
 CREATED = 1_700_000_000
-"""A fixed time: nothing here depends on the clock."""
 
 
 @dataclass(frozen=True, slots=True)
 class Completion:
-    """One completion that was asked for."""
-
     kind: ClassVar[str] = "text/event-stream"
     """Content type of its stream."""
 

@@ -59,16 +59,13 @@ class Connection(asyncio.Protocol):
         self._transport: asyncio.Transport
 
     def abort(self) -> None:
-        """Break the connection off."""
         self._transport.abort()
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """See asyncio.Protocol."""
         self._transport = cast(asyncio.Transport, transport)
         self._opened.add(self)
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """See asyncio.Protocol."""
         self._opened.discard(self)
         if self._reading or self._answer is not None:
             self._left()
@@ -76,15 +73,12 @@ class Connection(asyncio.Protocol):
             self._answer.cancel()
 
     def pause_writing(self) -> None:
-        """See asyncio.Protocol."""
         self._writable.clear()
 
     def resume_writing(self) -> None:
-        """See asyncio.Protocol."""
         self._writable.set()
 
     def data_received(self, data: bytes) -> None:
-        """See asyncio.Protocol."""
         if self._echo is not None:
             self._echo.receive(data)
             return
@@ -97,27 +91,22 @@ class Connection(asyncio.Protocol):
             self._transport.close()
 
     def on_url(self, url: bytes) -> None:
-        """See httptools."""
         self._reading = True
         path, _, query = url.decode("latin-1").partition("?")
         self._request = Request(path=path, query=parse_qs(query) if query else {})
         self._body.clear()
 
     def on_header(self, name: bytes, value: bytes) -> None:
-        """See httptools."""
         self._request.headers[name.decode("latin-1").lower()] = value.decode("latin-1")
 
     def on_headers_complete(self) -> None:
-        """See httptools."""
         if self._request.headers.get("expect", "").lower() == "100-continue":
             self._transport.write(b"HTTP/1.1 100 Continue\r\n\r\n")
 
     def on_body(self, body: bytes) -> None:
-        """See httptools."""
         self._body.append(body)
 
     def on_message_complete(self) -> None:
-        """See httptools."""
         self._reading = False
         request = self._request
         request.method = self._parser.get_method().decode()
@@ -178,7 +167,6 @@ def head(status: int, *, kind: str, length: int | None, more: bytes = b"") -> by
 
 
 def response(status: int, body: bytes, *, kind: str = "application/json", more: bytes = b"") -> bytes:
-    """A whole response."""
     return head(status, kind=kind, length=len(body), more=more) + body
 
 

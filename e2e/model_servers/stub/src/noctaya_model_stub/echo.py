@@ -10,12 +10,7 @@ from websockets.server import ServerProtocol
 
 
 class Echo:
-    """What a connection speaks after its upgrade.
-
-    Args:
-        request: the head that asked for the upgrade.
-        transport: of the connection.
-    """
+    """Takes over a connection after the `request` for an upgrade."""
 
     def __init__(self, request: bytes, transport: asyncio.Transport) -> None:
         self._protocol = ServerProtocol(max_size=None)
@@ -23,7 +18,6 @@ class Echo:
         self.receive(request)
 
     def receive(self, data: bytes) -> None:
-        """Answer what has come whole."""
         protocol = self._protocol
         protocol.receive_data(data)
         for event in protocol.events_received():

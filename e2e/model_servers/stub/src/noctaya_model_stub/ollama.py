@@ -22,20 +22,15 @@ STATISTICS = {
 
 
 class OllamaCompletion(Completion):
-    """A completion that was asked for on `/api/chat` or `/api/generate`."""
-
     kind = "application/x-ndjson"
 
     def whole(self) -> bytes:
-        """The answer to a request that doesn't stream."""
         return self._document("".join(self._words()), done=True)
 
     def events(self) -> Iterator[bytes]:
-        """One line a token."""
         return (self._document(word, done=False) + b"\n" for word in self._words())
 
     def closing(self) -> bytes:
-        """The line after the last token."""
         return self._document("", done=True) + b"\n"
 
     def _document(self, text: str, *, done: bool) -> bytes:

@@ -73,17 +73,14 @@ class Stub:
 
     @property
     def url(self) -> str:
-        """Where it listens, seen from this machine."""
         return f"http://127.0.0.1:{self.port}"
 
     @property
     def healthy(self) -> bool:
-        """Whether `/health` says 200."""
         told = self.behaviour.healthy
         return time.monotonic() >= self._loaded_at if told is None else told
 
     async def start(self) -> int:
-        """Listen; returns the port."""
         self._server = await asyncio.get_running_loop().create_server(
             lambda: Connection(self._answer, opened=self._connections, left=self._note_left),
             self.settings.host,
@@ -94,12 +91,10 @@ class Stub:
         return self.port
 
     def abort(self) -> None:
-        """Break off every connection."""
         for connection in self._connections:
             connection.abort()
 
     async def close(self) -> None:
-        """Stop listening and break everything off."""
         if self._server is not None:
             # A server that closes while it accepts a connection leaves that one open for ever.
             for listening in self._server.sockets:
@@ -144,16 +139,14 @@ class Stub:
             return self._error(400, str(error), request)
 
     def _health(self, _: Request) -> Answer:
-        if self.behaviour.health_delay:
-            return self._later(self.behaviour.health_delay, self._health_now)
-        return self._health_now()
+        return self._health_after(delay) if (delay := self.behaviour.health_delay) else self._health_now()
+
+    async def _health_after(self, delay: float) -> AsyncGenerator[bytes]:
+        await asyncio.sleep(delay)
+        yield self._health_now()
 
     def _health_now(self) -> bytes:
         return self._json(200, {"status": "ok"}) if self.healthy else self._json(503, {"status": "loading"})
-
-    async def _later(self, delay: float, answer: Callable[[], bytes]) -> AsyncGenerator[bytes]:
-        await asyncio.sleep(delay)
-        yield answer()
 
     def _greet(self, request: Request) -> Answer:
         """What Ollama's readiness is seen by; it has no `/health`."""
@@ -257,7 +250,6 @@ class Stub:
             yield chunk(completion.closing()) + chunk(b"")
 
     def _wanted(self, request: Request) -> Completion:
-        """Raises SettingError."""
         body = _json_object(request.body)
         default = body.get("max_tokens") or body.get("max_completion_tokens") or self.behaviour.token_count
         options = body.get("stream_options")
