@@ -4,19 +4,22 @@ The parser (llhttp, strict) only tells where a response's head and end are and h
 what came with one read is delivered together after it was parsed, so a small response costs its receiver
 one write. A connection is fit for another request only when the response ended exactly where its framing
 said, the request was sent whole, and both sides may keep it open. Anything else - a malformed response,
-bytes nobody asked for - ends it.
+bytes nobody asked for - ends it. A response that repeats an earlier head skips the parser (`head_pattern`).
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
-from typing import Protocol
+import contextlib
+from collections.abc import Callable
 
 import httptools
 
 from noctaya_gateway.backends.arrival import confirmed_bytes
 from noctaya_gateway.backends.balancer import Address
+from noctaya_gateway.backends.receiver import Receiver
+from noctaya_gateway.backends.response_head import response_pattern
+from noctaya_gateway.client.head_pattern import FIRST_PATTERN, NEXT_PATTERN, HeadPattern, UnfitHead
 
 Header = tuple[bytes, bytes]
 
@@ -27,38 +30,6 @@ nonsense."""
 
 _SMALL = 16 * 1024
 """Bytes up to which a copy costs less than a second buffer for the kernel."""
-
-
-class Receiver(Protocol):
-    """Who gets the response. Calls come in the order below; interim and data any number of times."""
-
-    def upstream_interim(self, status: int, reason: bytes, headers: list[Header]) -> None:
-        """A 1xx response other than 100 and 101."""
-
-    def upstream_head(self, status: int, reason: bytes, headers: list[Header]) -> None:
-        """The final response's head, unfiltered."""
-
-    def upstream_data(self, data: bytes) -> None:
-        """Body bytes without their transfer coding."""
-
-    def upstream_flush(self) -> None:
-        """Nothing more came with this read."""
-
-    def upstream_end(self, trailers: Sequence[Header], *, by_closing: bool = False) -> None:
-        """The response is complete. The connection is no longer the receiver's. `by_closing`: it had no
-        other end than that of the connection."""
-
-    def upstream_lost(self, reason: str, *, arrived: bool) -> None:
-        """The connection is gone. `arrived`: the backend may have got some of the request."""
-
-    def upstream_switched(self, reason: bytes, headers: list[Header]) -> None:
-        """The backend switched protocols (101); from now on bytes come as `upstream_data`."""
-
-    def upstream_blocked(self) -> None:
-        """The backend takes no more bytes for now."""
-
-    def upstream_drained(self) -> None:
-        """The backend takes bytes again."""
 
 
 class UpstreamConnection(asyncio.Protocol):
@@ -72,34 +43,11 @@ class UpstreamConnection(asyncio.Protocol):
     """
 
     __slots__ = (
-        "_before",
-        "_body",
-        "_complete",
-        "_extra",
-        "_final_head",
-        "_head_bytes",
-        "_head_only",
-        "_headers",
-        "_heard",
-        "_interims",
-        "_keep",
-        "_on_gone",
-        "_on_idle",
-        "_parser",
-        "_reading_paused",
-        "_reason",
-        "_receiver",
-        "_secure",
-        "_sent",
-        "_status",
-        "_switched",
-        "_transport",
-        "_written",
-        "address",
-        "blocked",
-        "idle_since",
-        "served",
-    )
+        "_before", "_body", "_complete", "_extra", "_final_head", "_head_bytes", "_head_only", "_headers",
+        "_heard", "_interims", "_keep", "_on_gone", "_on_idle", "_parser", "_pattern", "_reading_paused",
+        "_reason", "_receiver", "_secure", "_sent", "_status", "_switched", "_transport", "_unparsed",
+        "_until_pattern", "_written", "address", "blocked", "idle_since", "served",
+    )  # fmt: skip
 
     def __init__(
         self,
@@ -123,27 +71,27 @@ class UpstreamConnection(asyncio.Protocol):
         self._before: int | None = 0
         self._body: list[bytes] = []
         self._interims: list[tuple[int, bytes, list[Header]]] = []
-        self._reset(head_only=False)
-
-    def _reset(self, head_only: bool) -> None:
-        self._head_only = head_only
+        self._pattern: HeadPattern | None = None
+        self._until_pattern = FIRST_PATTERN
+        self._unparsed = 0
+        """Body bytes still to come of a response whose head the parser did not see."""
         self._headers: list[Header] = []
         self._final_head: list[Header] | None = None
-        self._head_bytes = 0
-        self._status = 0
+        self._head_bytes = self._status = 0
         self._reason = b""
-        self._heard = False
-        self._sent = False
-        self._complete = False
-        self._extra = False
-        self._keep = False
+        self._head_only = self._heard = self._sent = self._complete = self._extra = self._keep = False
 
     # What the exchange does
 
-    def attach(self, receiver: Receiver, *, head_only: bool) -> None:
+    def attach(self, receiver: Receiver, head_only: bool) -> None:
         """Take the connection for one exchange; `head_only` when the request is HEAD."""
         self._receiver = receiver
-        self._reset(head_only)
+        self._head_only = head_only
+        self._headers = []
+        self._final_head = None
+        self._head_bytes = self._status = 0
+        self._reason = b""
+        self._heard = self._sent = self._complete = False
         # Under TLS only the kernel knows how many bytes earlier requests took.
         self._before = confirmed_bytes(self._transport) if self._secure else self._written
 
@@ -199,32 +147,21 @@ class UpstreamConnection(asyncio.Protocol):
         elif self._switched:
             receiver.upstream_data(data)
             receiver.upstream_flush()
+        elif self._unparsed:
+            self._count_body(receiver, data)
+        elif (
+            not (self._heard or self._head_only)
+            and self._pattern is not None
+            and (found := self._pattern.match(data)) is not None
+        ):
+            headers, lines, self._unparsed, body = found
+            self._heard = self._keep = True
+            self._final_head = headers
+            receiver.upstream_head(200, b"OK", headers, (lines, self._unparsed, False, False))
+            if self._receiver is receiver:
+                self._count_body(receiver, body)
         else:
-            awaiting_head = self._final_head is None
-            self._heard = True
-            try:
-                self._parser.feed_data(data)
-            except httptools.HttpParserUpgrade as upgrade:
-                self._switch(data[upgrade.args[0] :])
-                return
-            except httptools.HttpParserError as error:
-                if not self._complete:
-                    self._fail(f"The model server's response is not valid HTTP: {error}.")
-                    return
-                self._extra = True
-            if awaiting_head and not self._deliver_head(receiver, len(data)):
-                return
-            body = self._body
-            if body:
-                self._body = []
-                self._head_bytes = 0
-                receiver.upstream_data(body[0] if len(body) == 1 else b"".join(body))
-            if self._receiver is not receiver:
-                return
-            if self._complete:
-                self._end(receiver)
-            elif body or awaiting_head or self._count_head(len(data)):
-                receiver.upstream_flush()
+            self._parse(receiver, data)
 
     def eof_received(self) -> None:
         """The other side sends no more; the transport closes then."""
@@ -290,6 +227,10 @@ class UpstreamConnection(asyncio.Protocol):
         if self._head_only:
             self._complete = True
             self._keep = self._parser.should_keep_alive()
+        elif status == 200:
+            self._until_pattern -= 1
+            if not self._until_pattern:
+                self._learn(headers)
 
     def on_body(self, data: bytes) -> None:
         """Parser callback."""
@@ -304,7 +245,57 @@ class UpstreamConnection(asyncio.Protocol):
             self._complete = True
             self._keep = self._parser.should_keep_alive()
 
+    def _learn(self, headers: list[Header]) -> None:
+        """Keep the head that was just parsed as the pattern for later ones."""
+        parser = self._parser
+        self._until_pattern = NEXT_PATTERN
+        if parser.should_keep_alive() and parser.get_http_version() == "1.1" and not parser.should_upgrade():
+            with contextlib.suppress(UnfitHead):
+                self._pattern = response_pattern(headers)
+
     # Delivery
+
+    def _count_body(self, receiver: Receiver, data: bytes) -> None:
+        left = self._unparsed - len(data)
+        if left < 0:
+            self._extra = bool(data[left:].strip(b"\r\n"))  # the parser skips empty lines too
+            data, left = data[:left], 0
+        self._unparsed = left
+        if data:
+            receiver.upstream_data(data)
+        if self._receiver is not receiver:
+            return
+        if left:
+            receiver.upstream_flush()
+        else:
+            self._end(receiver)
+
+    def _parse(self, receiver: Receiver, data: bytes) -> None:
+        awaiting_head = self._final_head is None
+        self._heard = True
+        try:
+            self._parser.feed_data(data)
+        except httptools.HttpParserUpgrade as upgrade:
+            self._switch(data[upgrade.args[0] :])
+            return
+        except httptools.HttpParserError as error:
+            if not self._complete:
+                self._fail(f"The model server's response is not valid HTTP: {error}.")
+                return
+            self._extra = True
+        if awaiting_head and not self._deliver_head(receiver, len(data)):
+            return
+        body = self._body
+        if body:
+            self._body = []
+            self._head_bytes = 0
+            receiver.upstream_data(body[0] if len(body) == 1 else b"".join(body))
+        if self._receiver is not receiver:
+            return
+        if self._complete:
+            self._end(receiver)
+        elif body or awaiting_head or self._count_head(len(data)):
+            receiver.upstream_flush()
 
     def _deliver_head(self, receiver: Receiver, size: int) -> bool:
         """Hand over what came up to the final head; False when there is none yet."""

@@ -75,7 +75,7 @@ class Conversation(Protocol):
     def begin(self) -> None:
         """The head is complete and it is this request's turn."""
 
-    def body_arrived(self, data: bytes, *, whole: bool) -> None:
+    def body_arrived(self, data: bytes, whole: bool) -> None:
         """Body bytes, possibly none."""
 
     def failed(self, error: GatewayError) -> None:

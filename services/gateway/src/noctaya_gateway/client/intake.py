@@ -9,12 +9,16 @@ client's leaving is still noticed.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 from abc import ABC, abstractmethod
+from collections.abc import Collection
 from typing import Any, Final
 
 import httptools
 
 from noctaya_gateway.client.departure import PausableReading
+from noctaya_gateway.client.head_pattern import FIRST_PATTERN, NEXT_PATTERN, UnfitHead
+from noctaya_gateway.client.request import Header, Request, RequestPattern
 
 BACKLOG_LIMIT: Final = 64 * 1024
 """Bytes of further pipelined requests that are kept before the client is read no more."""
@@ -29,7 +33,10 @@ REQUESTS: Final = 2
 class Intake(ABC):
     """Mixin for a connection's protocol class."""
 
-    __slots__ = ("_backlog", "_begun", "_body_left", "_dropping", "_reading")
+    __slots__ = (
+        "_backlog", "_begun", "_between", "_body_left", "_dropping", "_parts", "_pattern", "_reading",
+        "_until_pattern", "_whole",
+    )  # fmt: skip
 
     loop: asyncio.AbstractEventLoop
     parser: httptools.HttpRequestParser
@@ -45,6 +52,14 @@ class Intake(ABC):
         self._body_left = 0
         """Announced bytes of the present body that did not come yet."""
         self._reading: PausableReading | None = None
+        self.headers: list[Header] = []
+        self.url = b""
+        self._parts: list[bytes] = []
+        self._whole = False
+        self._between = True
+        """The parser holds no part of a request."""
+        self._pattern: RequestPattern | None = None
+        self._until_pattern = FIRST_PATTERN
 
     @property
     @abstractmethod
@@ -65,6 +80,37 @@ class Intake(ABC):
         """Undo `pause_reading`."""
         if self._reading is not None:
             self._reading.resume()
+
+    def on_message_begin(self) -> None:
+        """Parser callback."""
+        self._between = False
+
+    def on_url(self, url: bytes) -> None:
+        """Parser callback."""
+        self.url += url
+
+    def on_header(self, name: bytes, value: bytes) -> None:
+        """Parser callback."""
+        self.headers.append((name, value))
+
+    def on_body(self, body: bytes) -> None:
+        """Parser callback."""
+        self._parts.append(body)
+        self._body_left -= len(body)
+
+    def on_message_complete(self) -> None:
+        """Parser callback."""
+        self._whole = self._between = True
+        if self.headers:  # trailers, which belong to this connection only
+            self.headers = []
+
+    def _learn(self, request: Request, target: bytes, notable: Collection[bytes]) -> None:
+        """Now and then, keep the head that was just parsed as the pattern for later ones."""
+        self._until_pattern -= 1
+        if self._until_pattern <= 0 and not (request.safe or self.parser.should_upgrade()):
+            self._until_pattern = NEXT_PATTERN
+            with contextlib.suppress(UnfitHead):
+                self._pattern = RequestPattern(request, target, notable)
 
     def _parse(self, data: bytes) -> int:
         """Parse as much as may be in one turn; returns how many bytes. Raises the parser's errors."""

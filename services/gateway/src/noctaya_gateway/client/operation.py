@@ -103,7 +103,7 @@ class Operation:
         """Start the application's task."""
         self._connection.run_cycle(self._cycle)
 
-    def body_arrived(self, data: bytes, *, whole: bool) -> None:
+    def body_arrived(self, data: bytes, whole: bool) -> None:
         """Pass a body on."""
         if len(self._cycle.body) < _BODY_LIMIT:
             self._cycle.body += data

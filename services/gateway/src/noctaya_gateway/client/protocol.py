@@ -6,8 +6,8 @@ application. A request for a backend becomes an exchange directly; one for the g
 an `Operation`, that is, uvicorn's ASGI cycle.
 
 The parser's callbacks only take notes; work begins after each read, when everything of that read is known,
-so a request that came in one piece costs one call each way. Requests on a connection are answered one after
-the other.
+so a request that came in one piece costs one call each way. A request that repeats an earlier head skips the
+parser (`head_pattern`). Requests on a connection are answered one after the other.
 """
 
 from __future__ import annotations
@@ -16,7 +16,6 @@ import asyncio
 import logging
 import math
 from collections import deque
-from collections.abc import Sequence
 from typing import Any
 
 import httptools
@@ -28,6 +27,7 @@ from noctaya_gateway.client.conversation import Conversation, Door
 from noctaya_gateway.client.intake import Intake
 from noctaya_gateway.client.operation import Operation, is_operation
 from noctaya_gateway.client.request import Request
+from noctaya_gateway.client.wire import request_bytes
 from noctaya_gateway.client.writer import ResponseWriter
 from noctaya_gateway.errors import BadRequest, GatewayError, HeadTooLarge
 
@@ -53,30 +53,27 @@ class ModelProtocol(Intake, HeadTimeout, HttpToolsProtocol):
 
     # Attributes get slower in CPython when an object has more than 30 outside slots; uvicorn sets 24.
     __slots__ = (
-        "_active", "_advancing", "_blocked", "_ending", "_head_bytes", "_incoming", "_parts", "_peer",
-        "_queue", "_whole", "_writer",
+        "_active", "_advancing", "_blocked", "_ending", "_head_bytes", "_incoming", "_peer", "_queue",
+        "_unparsed", "_writer",
     )  # fmt: skip
 
     door: Door
     idle_age: int
     """Head age given to an idle connection, below 0: it grows by one a second with the default head timeout,
     and at 10 the connection is closed."""
-    on_message_begin = None  # type: ignore[assignment]  # the parser then saves itself the call
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        self.headers = []
-        self.url = b""
         self._queue: deque[tuple[Conversation, list[bytes], bool]] = deque()
         self._active: Conversation | None = None
         self._incoming: Conversation | None = None
-        self._parts: list[bytes] = []
-        self._whole = False
         self._advancing = False
         self._ending = False
         self._head_bytes = 0
         self._blocked = False
         self._peer = b""
+        self._unparsed = 0
+        """Body bytes still to come of a request whose head the parser did not see."""
         self._writer: ResponseWriter = None  # type: ignore[assignment]  # set by connection_made
 
     # asyncio.Protocol
@@ -99,6 +96,21 @@ class ModelProtocol(Intake, HeadTimeout, HttpToolsProtocol):
             return
         if self._backlog or (self._active is not None and self._answering):
             self._keep_back(data)
+        elif self._unparsed:
+            self._count_body(data)
+        elif (
+            self._between
+            and (pattern := self._pattern) is not None
+            and pattern.notable is self.door.notable
+            and (found := pattern.match(data)) is not None
+        ):
+            request, body = found
+            self._unparsed = request.content_length - len(body)
+            self._whole = whole = not self._unparsed
+            conversation = self.door.open(self._writer, request)
+            self._incoming = None if whole else conversation
+            self._begin(conversation)
+            conversation.body_arrived(body, whole)
         else:
             self._feed(data)
 
@@ -133,15 +145,7 @@ class ModelProtocol(Intake, HeadTimeout, HttpToolsProtocol):
         if self._active is None:
             self.transport.close()
 
-    # Parser callbacks
-
-    def on_url(self, url: bytes) -> None:
-        """Parser callback."""
-        self.url += url
-
-    def on_header(self, name: bytes, value: bytes) -> None:
-        """Parser callback."""
-        self.headers.append((name, value))
+    # From bytes to conversations
 
     def on_headers_complete(self) -> None:
         """Parser callback."""
@@ -160,22 +164,11 @@ class ModelProtocol(Intake, HeadTimeout, HttpToolsProtocol):
         self._body_left = request.content_length
         self._parts = []
         self._whole = False
-        self._incoming = (
-            Operation(self, request) if is_operation(request.target) else door.open(self._writer, request)
-        )
-
-    def on_body(self, body: bytes) -> None:
-        """Parser callback."""
-        self._parts.append(body)
-        self._body_left -= len(body)
-
-    def on_message_complete(self) -> None:
-        """Parser callback."""
-        self._whole = True
-        if self.headers:  # trailers, which belong to this connection only
-            self.headers = []
-
-    # From bytes to conversations
+        if is_operation(request.target):
+            self._incoming = Operation(self, request)
+        else:
+            self._learn(request, target, door.notable)
+            self._incoming = door.open(self._writer, request)
 
     @property
     def _answering(self) -> bool:
@@ -214,6 +207,22 @@ class ModelProtocol(Intake, HeadTimeout, HttpToolsProtocol):
         self._malformed(HeadTooLarge(HEAD_LIMIT))
         return False
 
+    def _count_body(self, data: bytes) -> None:
+        body, rest = data[: self._unparsed], data[self._unparsed :]
+        self._unparsed -= len(body)
+        self._parts, self._whole = [body], not self._unparsed
+        self._advance()
+        self._go_on_later(rest)
+
+    def _begin(self, conversation: Conversation) -> None:
+        self._active = conversation
+        self._writer.turn(conversation.request)
+        self.head_age = None
+        self._head_bytes = 0
+        if self._blocked:
+            conversation.client_blocked()
+        conversation.begin()
+
     def _advance(self) -> None:  # noqa: PLR0912
         """Give the active conversation what came for it, or begin the next one, as far as that goes."""
         if self._advancing:
@@ -229,13 +238,7 @@ class ModelProtocol(Intake, HeadTimeout, HttpToolsProtocol):
                 break
             begins = self._active is None
             if begins:
-                self._active = conversation
-                self._writer.turn(conversation.request)
-                self.head_age = None
-                self._head_bytes = 0
-                if self._blocked:
-                    conversation.client_blocked()
-                conversation.begin()
+                self._begin(conversation)
             elif self._active is not conversation:
                 break
             if queued:
@@ -294,13 +297,13 @@ class ModelProtocol(Intake, HeadTimeout, HttpToolsProtocol):
         )
         self.transport.set_protocol(tunnel)
         tunnel.connection_made(self.transport)
-        tunnel.data_received(_request_bytes(request, without=()) + rest)
+        tunnel.data_received(request_bytes(request, without=()) + rest)
 
     def _feed_without_upgrade(self, request: Request, rest: bytes) -> None:
         """Go on as if no upgrade had been asked for; the parser skipped the body, so it starts again."""
         self._incoming, self._parts, self._whole = None, [], False
         self.parser = httptools.HttpRequestParser(self)
-        self._feed(_request_bytes(request, without=(b"connection", b"upgrade", b"http2-settings")) + rest)
+        self._feed(request_bytes(request, without=(b"connection", b"upgrade", b"http2-settings")) + rest)
 
     # What the writer and the operations need
 
@@ -366,11 +369,6 @@ class ModelProtocol(Intake, HeadTimeout, HttpToolsProtocol):
         if self.transport.can_write_eof():
             self.transport.write_eof()
         self.loop.call_later(LINGER, self.transport.close)
-
-
-def _request_bytes(request: Request, *, without: Sequence[bytes]) -> bytes:
-    lines = [b"%b: %b\r\n" % (name, value) for name, value in request.headers if name.lower() not in without]
-    return b"%b %b HTTP/1.1\r\n%b\r\n" % (request.method, request.target, b"".join(lines))
 
 
 def model_protocol(door: Door, *, idle_timeout: float = IDLE_TIMEOUT) -> type[ModelProtocol]:

@@ -8,10 +8,12 @@ through but HTTP or safety does not allow ends up in `fault`, to be answered bef
 
 from __future__ import annotations
 
+import copy
 import itertools
 import os
 from collections.abc import Collection
 
+from noctaya_gateway.client.head_pattern import HeadPattern, UnfitHead
 from noctaya_gateway.client.subprotocols import HEADER as SUBPROTOCOLS
 from noctaya_gateway.client.subprotocols import without_keys
 from noctaya_gateway.errors import BadRequest, GatewayError
@@ -279,3 +281,56 @@ class Request:
         if self.target.startswith(NO_WAKE + b"/"):
             self.target = self.target[len(NO_WAKE) :]
             self.quiet = True
+
+
+_allocate = object.__new__
+
+
+class RequestPattern:
+    """Makes the requests that repeat the head of `request`, which no exchange has changed yet.
+
+    `target` is the one that the client sent, and `notable` what `request` was made with.
+
+    Raises:
+        UnfitHead: it is no plain POST on a connection that stays open, or see HeadPattern.
+    """
+
+    __slots__ = ("_first", "_head", "notable")
+
+    def __init__(self, request: Request, target: bytes, notable: Collection[bytes]) -> None:
+        plain = request.method == b"POST" and request.http11 and request.keep_alive
+        if not plain or request.fault or request.chunked or request.expects_continue:
+            raise UnfitHead
+        self._head = HeadPattern(b"POST %b HTTP/1.1" % target, request.headers, request.passing)
+        self._first = copy.copy(request)
+        self.notable = notable
+
+    def match(self, data: bytes) -> tuple[Request, bytes] | None:
+        """The request that `data` begins and its body so far; None as in HeadPattern."""
+        found = self._head.match(data)
+        if found is None:
+            return None
+        first, request = self._first, _allocate(Request)
+        request.headers, request.passing, request.content_length, body = found
+        if first.own_id:
+            request.request_id = next(_REQUEST_IDS)
+            request.passing[-1] = b"x-request-id: " + request.request_id
+        else:
+            request.request_id = request.headers[self._head.places[b"x-request-id"]][1]
+        request.traceparent = first.traceparent and request.headers[self._head.places[b"traceparent"]][1]
+        request.connection = first.connection
+        request.credentials = first.credentials
+        request.heartbeats = first.heartbeats
+        request.host = first.host
+        request.own_id = first.own_id
+        request.peer = first.peer
+        request.progress = first.progress
+        request.quiet = first.quiet
+        request.target = first.target
+        request.trailers = first.trailers
+        request.method = b"POST"
+        request.http11 = request.keep_alive = True
+        request.chunked = request.expects_continue = request.safe = request.wakes = False
+        request.upgrade = b""
+        request.fault = None
+        return request, body

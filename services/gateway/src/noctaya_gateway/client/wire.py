@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import http
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 
 from noctaya_gateway.client.conversation import Header
+from noctaya_gateway.client.request import Request
 
 CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
 LAST_CHUNK = b"0\r\n\r\n"
@@ -21,6 +22,17 @@ def render_head(status: int, reason: bytes, lines: Iterable[bytes]) -> bytes:
     """A response head; `lines` are the headers, without line ends."""
     top = _STATUS_LINES.get((status, reason)) or b"HTTP/1.1 %d %b" % (status, reason)
     return b"\r\n".join([top, *lines, b"\r\n"])
+
+
+def request_bytes(request: Request, *, without: Sequence[bytes]) -> bytes:
+    """The head of `request` for another parser, `without` the headers of these lower-case names."""
+    lines = [b"%b: %b\r\n" % (name, value) for name, value in request.headers if name.lower() not in without]
+    return b"%b %b HTTP/1.1\r\n%b\r\n" % (request.method, request.target, b"".join(lines))
+
+
+def without(lines: Iterable[bytes], names: Collection[bytes]) -> list[bytes]:
+    """Lines but for those of the headers named, in lower case."""
+    return [line for line in lines if line.partition(b":")[0].lower() not in names]
 
 
 def chunk(data: bytes, *, last: bool) -> bytes:

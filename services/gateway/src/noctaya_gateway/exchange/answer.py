@@ -12,12 +12,14 @@ import time
 from collections.abc import Collection, Sequence
 from email.utils import formatdate
 
+from noctaya_gateway.backends.response_head import FilteredHead, filter_response_head
 from noctaya_gateway.client.conversation import BODILESS, UNKNOWN, Client
 from noctaya_gateway.client.dialects import EVENTS, OPENAI, Dialect, dialect_of
 from noctaya_gateway.client.responses import HEARTBEAT, STREAM_HEADERS, Reply, render_error
+from noctaya_gateway.client.wire import without
 from noctaya_gateway.errors import BackendInterrupted, BackendUnavailable, GatewayError
 from noctaya_gateway.exchange.coding import Decode, decoder_for
-from noctaya_gateway.exchange.forward import filter_response_head, lines_of, without
+from noctaya_gateway.exchange.forward import lines_of
 from noctaya_gateway.exchange.renamed_answer import RenamedAnswer, renamed_answer
 from noctaya_gateway.exchange.sse import Reframing, closing_error
 
@@ -150,20 +152,23 @@ class Answer:
         if self.status == 0:
             self._client.send_interim(status, reason, lines_of(headers))
 
-    def begin(
+    def begin(  # noqa: PLR0917  keywords are slower
         self,
         status: int,
         reason: bytes,
         headers: Sequence[Header],
         extra: list[bytes],
         owned: Collection[bytes],
+        filtered: FilteredHead | None = None,
     ) -> None:
         """Take the backend's head, less the headers `owned` by the gateway; MalformedResponseError when it
         can't be passed on.
         """
-        lines, length, stream, coded = filter_response_head(
-            status, headers, head_only=self._head_only, owned=owned
+        lines, length, stream, coded = filtered or filter_response_head(
+            status, headers, head_only=self._head_only
         )
+        if owned:
+            lines = without(lines, owned)
         self._begun = True
         if self.promised:
             if coded:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import zlib
 from collections.abc import Callable, Iterable
 
-from noctaya_gateway.exchange.forward import MalformedResponseError
+from noctaya_gateway.backends.response_head import MalformedResponseError
 
 Decode = Callable[[bytes], bytes]
 """Takes the next coded bytes and returns what they stand for."""

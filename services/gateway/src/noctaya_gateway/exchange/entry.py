@@ -84,7 +84,7 @@ class Entry(Holdings, ABC):
             request.expects_continue = False
             self._client.send_continue()
 
-    def body_arrived(self, data: bytes, *, whole: bool) -> None:
+    def body_arrived(self, data: bytes, whole: bool) -> None:
         """Body bytes, possibly none; `whole` when they are the last."""
         body = self.body
         phase = self._phase

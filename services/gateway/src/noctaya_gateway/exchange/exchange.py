@@ -20,6 +20,7 @@ from collections.abc import Sequence
 
 from noctaya_gateway.backends.balancer import Address
 from noctaya_gateway.backends.connection import UpstreamConnection
+from noctaya_gateway.backends.response_head import FilteredHead, MalformedResponseError
 from noctaya_gateway.client.conversation import Client
 from noctaya_gateway.client.request import Request
 from noctaya_gateway.client.responses import HEARTBEAT
@@ -29,7 +30,7 @@ from noctaya_gateway.errors import (
     GatewayError,
 )
 from noctaya_gateway.exchange.entry import Entry
-from noctaya_gateway.exchange.forward import MalformedResponseError, body_length, render_request_head
+from noctaya_gateway.exchange.forward import body_length, render_request_head
 from noctaya_gateway.exchange.front import Front
 from noctaya_gateway.exchange.holdings import CONNECTING, DONE, FORWARDING, HELD
 from noctaya_gateway.exchange.sse import expects_events
@@ -201,7 +202,9 @@ class Exchange(Entry):
         """A 1xx."""
         self._answer.interim(status, reason, headers)
 
-    def upstream_head(self, status: int, reason: bytes, headers: list[Header]) -> None:
+    def upstream_head(
+        self, status: int, reason: bytes, headers: list[Header], filtered: FilteredHead | None = None
+    ) -> None:
         """The response begins: from here on nothing can be sent again."""
         service = self._service
         if status >= 400 and (reply := service.stand_in(self.request, status)) is not None:
@@ -217,7 +220,7 @@ class Exchange(Entry):
             service.timeline.first_byte(self._activation_id)
         owned = CORS_OWNED if service.cors_enabled else ()
         try:
-            self._answer.begin(status, reason, headers, self._extra(), owned)
+            self._answer.begin(status, reason, headers, self._extra(), owned, filtered)
         except MalformedResponseError as fault:
             self._malformed(fault)
 

@@ -1,40 +1,25 @@
-"""What changes in a head on its way through the gateway; pure functions.
+"""What changes in a request head on its way to the backend; pure functions.
 
 Everything is passed on in order, duplicates included, but for the headers that belong to one connection only
 (RFC 9110 section 7.6.1), credentials that were meant for the gateway, and the few that the gateway owns:
-the request id, X-Forwarded-For, the framing of the body, and on event streams the two headers that keep
-intermediaries from buffering.
+the request id, X-Forwarded-For and the framing of the body.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Iterable
 
 from noctaya_gateway.client.conversation import BODILESS, UNKNOWN
-from noctaya_gateway.client.request import HOP_BY_HOP, KEEP_ALIVE, NEVER_NAMED, Request
+from noctaya_gateway.client.request import Request
+from noctaya_gateway.client.wire import without
 from noctaya_gateway.exchange.body import RequestBody
 
 Header = tuple[bytes, bytes]
-
-_RESPONSE_NOTABLE = HOP_BY_HOP | {b"content-encoding", b"content-length", b"content-type", b"x-request-id"}
-
-_STREAM_OWNED = (b"cache-control", b"x-accel-buffering")
-
-_STREAM_LINES = (b"cache-control: no-cache, no-transform", b"x-accel-buffering: no")
-
-
-class MalformedResponseError(Exception):
-    """The backend's head promises a framing that can't be passed on."""
 
 
 def lines_of(headers: Iterable[Header]) -> list[bytes]:
     """Headers as lines without their ends."""
     return [b": ".join(header) for header in headers]
-
-
-def without(lines: Iterable[bytes], names: Collection[bytes]) -> list[bytes]:
-    """Lines but for those of the headers named, in lower case."""
-    return [line for line in lines if line.partition(b":")[0].lower() not in names]
 
 
 def body_length(request: Request, body: RequestBody) -> int:
@@ -73,52 +58,3 @@ def render_request_head(
         out.append(b"traceparent: " + traceparent)
     out.append(b"\r\n")
     return b"\r\n".join(out)
-
-
-def filter_response_head(  # noqa: PLR0912  one pass over the headers
-    status: int, headers: Sequence[Header], *, head_only: bool, owned: Collection[bytes] = ()
-) -> tuple[list[bytes], int, bool, bool]:
-    """What of the backend's head reaches the client; names in `owned` are dropped too.
-
-    Returns:
-        The headers as lines; the body's length as in `Client.send_head`; whether it is an event
-        stream; whether it has a content coding.
-
-    Raises:
-        MalformedResponseError: a transfer coding other than a single chunked, or an unreadable length.
-    """
-    lines: list[bytes] = []
-    length = UNKNOWN
-    stream = coded = False
-    drop: tuple[bytes, ...] = ()
-    for header in headers:
-        lower = header[0].lower()
-        if lower in _RESPONSE_NOTABLE:
-            value = header[1]
-            if lower == b"content-length":
-                if not value.strip().isdigit():
-                    raise MalformedResponseError("its Content-Length is not a number")
-                length = int(value)
-            elif lower == b"content-type":
-                stream = value != b"application/json" and value[:17].lower() == b"text/event-stream"
-            elif lower == b"content-encoding":
-                coded = value.strip().lower() not in (b"", b"identity")
-            else:
-                if lower == b"connection" and header not in KEEP_ALIVE:
-                    drop += tuple({token.strip().lower() for token in value.split(b",")} - NEVER_NAMED)
-                elif lower == b"transfer-encoding" and value.strip().lower() != b"chunked":
-                    raise MalformedResponseError("its Transfer-Encoding is not a single chunked")
-                continue
-        lines.append(b": ".join(header))
-    if stream:
-        drop += _STREAM_OWNED
-        if length >= 0 and not head_only:  # so that an error event can be added should the stream break
-            drop += (b"content-length",)
-            length = UNKNOWN
-    if drop or owned:
-        lines = without(lines, {*drop, *owned})
-    if stream:
-        lines += _STREAM_LINES
-    if head_only or status in (204, 304):
-        length = BODILESS
-    return lines, length, stream, coded

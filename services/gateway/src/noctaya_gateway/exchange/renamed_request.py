@@ -11,9 +11,9 @@ import zlib
 from collections.abc import Collection, Iterable, Sequence
 
 from noctaya_gateway.client.request import Request
+from noctaya_gateway.client.wire import without
 from noctaya_gateway.errors import BadRequest, RequestTooLarge
 from noctaya_gateway.exchange.body import RequestBody
-from noctaya_gateway.exchange.forward import without
 from noctaya_gateway.exchange.member_readers import is_coded
 from noctaya_gateway.exchange.members import NamedModel
 

@@ -14,11 +14,11 @@ from urllib.parse import parse_qsl, unquote_to_bytes, urlencode
 
 from noctaya_gateway.client.conversation import Client
 from noctaya_gateway.client.request import NOTABLE, Request
+from noctaya_gateway.client.wire import without
 from noctaya_gateway.errors import BadRequest, GatewayError, ModelRequired, RequestTooLarge
 from noctaya_gateway.exchange.body import MEBIBYTE
 from noctaya_gateway.exchange.entry import STREAM_THRESHOLD
 from noctaya_gateway.exchange.exchange import Exchange
-from noctaya_gateway.exchange.forward import without
 from noctaya_gateway.exchange.front import Front
 from noctaya_gateway.exchange.holdings import BODY, DONE, HELD
 from noctaya_gateway.exchange.model_name import body_fault, find_model, match_model, named_model
@@ -108,7 +108,7 @@ class RoutedExchange(Exchange):
             name = unquote_to_bytes(path[len(LIST_PATH) + 1 :]).decode("utf-8", "replace")
             self._move_to(table.by_name(name, request.credentials))
 
-    def body_arrived(self, data: bytes, *, whole: bool) -> None:
+    def body_arrived(self, data: bytes, whole: bool) -> None:
         """See Entry; nearly every body comes in one piece that says plainly which model it is for."""
         if self._unrouted and self._phase == BODY and not self.body.received:
             try:

@@ -29,6 +29,10 @@ log = logging.getLogger(__name__)
 
 CREDENTIAL_HEADERS = frozenset({b"authorization", b"x-api-key", b"api-key", SUBPROTOCOLS})
 _LENGTHS = frozenset(len(name) for name in CREDENTIAL_HEADERS)
+_FORMS = 4
+"""Ways to present a key that are remembered, on average for each key."""
+_BESIDE_KEY = 512
+"""Bytes that remembered headers may have beside their key."""
 
 
 class Authenticator:
@@ -61,9 +65,8 @@ class Authenticator:
         self._problem = ""
         self._lines: tuple[bytes, ...] = ()
         self._keys: tuple[tuple[bytes, ClientKey], ...] = ()
-        self._accepted: dict[bytes, ClientKey] = {}
-        self._last: tuple[tuple[tuple[bytes, bytes], ...], ClientKey] | None = None
-        """Of the request that was let in last, which may ask again: once to find its service, once there."""
+        self._accepted: dict[tuple[tuple[bytes, bytes], ...], ClientKey] = {}
+        """The keys of credential headers that were let in since the file last changed."""
         self.malformed = False
         """True while the file holds something that can't be understood."""
         self.credential_headers: frozenset[bytes] = CREDENTIAL_HEADERS if file or engine else frozenset()
@@ -112,12 +115,13 @@ class Authenticator:
         file = self._file
         if file is None:
             return None
-        if self._last is not None and self._last[0] is headers:
-            return self._last[1]
         self._current(file)
+        # Looked up by a keyed hash; only what the full comparison once accepted is ever found.
+        if (key := self._accepted.get(headers)) is not None:
+            return key
         for presented in _credentials(headers):
             if (key := self._find(presented)) is not None:
-                self._last = headers, key
+                self._remember(headers, key)
                 return key
         raise Unauthorized
 
@@ -153,25 +157,22 @@ class Authenticator:
             self._problem = problem
             self._on_problem(problem)
 
+    def _remember(self, headers: tuple[tuple[bytes, bytes], ...], key: ClientKey) -> None:
+        if len(self._accepted) >= _FORMS * len(self._keys):
+            self._accepted.clear()
+        if sum(len(name) + len(value) for name, value in headers) <= len(key.secret) + _BESIDE_KEY:
+            self._accepted[headers] = key
+
     def _find(self, presented: bytes) -> ClientKey | None:
-        # Looked up by a keyed hash; only what the full comparison below once accepted is ever found.
-        accepted = self._accepted.get(presented)
-        if accepted is not None:
-            return accepted
         digest = hashlib.sha256(presented).digest()
         found: ClientKey | None = None
         for expected, key in self._keys:
             if hmac.compare_digest(expected, digest) and found is None:
                 found = key
-        if found is not None:
-            self._accepted[presented] = found
         return found
 
 
 def _credentials(headers: Sequence[tuple[bytes, bytes]]) -> Sequence[bytes]:
-    if len(headers) == 1 and headers[0][0] == b"authorization":  # what nearly every client sends
-        value = headers[0][1]
-        return (value[7:],) if value[:7].lower() == b"bearer " else ()
     header_names: set[bytes] = set()
     found: list[bytes] = []
     for name, value in headers:
