@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 import sys
-import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -222,7 +221,7 @@ def open_access_log(kind: str) -> AccessLog | None:
     if kind == NONE or sys.__stdout__ is None:
         return None
     loop = asyncio.get_running_loop()
-    return AccessLog(kind, LineWriter(sys.__stdout__.fileno(), loop=loop), clock=time.monotonic)
+    return AccessLog(kind, LineWriter(sys.__stdout__.fileno(), loop=loop))
 
 
 def _export(

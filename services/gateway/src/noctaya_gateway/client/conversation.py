@@ -28,7 +28,7 @@ BODILESS = -2
 class Client(Protocol):
     """The client's side of one request."""
 
-    def belongs_to(self, service: str, *, ends: bool) -> None:
+    def belongs_to(self, service: str, ends: bool) -> None:
         """The request is for this one of several services; if it `ends`, so does the connection after the
         answer."""
 
@@ -39,7 +39,7 @@ class Client(Protocol):
         """Pass an interim response on; nothing happens for a client that can't take one."""
 
     def send_head(
-        self, status: int, reason: bytes, lines: list[bytes], length: int, *, close: bool = False
+        self, status: int, reason: bytes, lines: list[bytes], length: int, close: bool = False
     ) -> None:
         """Start the response; it may leave together with the first body bytes, at the latest with `flush`.
 
@@ -54,7 +54,7 @@ class Client(Protocol):
     def flush(self) -> None:
         """Let everything go that was handed over so far."""
 
-    def finish(self, trailers: Sequence[Header] = (), *, close: bool = False) -> None:
+    def finish(self, trailers: Sequence[Header] = (), close: bool = False) -> None:
         """The response is complete; with `close` the connection ends after it."""
 
     def abort(self) -> None:

@@ -53,8 +53,8 @@ class ModelProtocol(Intake, HeadTimeout, HttpToolsProtocol):
 
     # Attributes get slower in CPython when an object has more than 30 outside slots; uvicorn sets 24.
     __slots__ = (
-        "_active", "_advancing", "_blocked", "_ending", "_head_bytes", "_incoming", "_peer", "_queue",
-        "_unparsed", "_writer",
+        "_active", "_advancing", "_blocked", "_door", "_ending", "_head_bytes", "_incoming", "_peer",
+        "_queue", "_unparsed", "_writer",
     )  # fmt: skip
 
     door: Door
@@ -72,6 +72,7 @@ class ModelProtocol(Intake, HeadTimeout, HttpToolsProtocol):
         self._head_bytes = 0
         self._blocked = False
         self._peer = b""
+        self._door = self.door  # a slot is quicker to read than an attribute of the class
         self._unparsed = 0
         """Body bytes still to come of a request whose head the parser did not see."""
         self._writer: ResponseWriter = None  # type: ignore[assignment]  # set by connection_made
@@ -101,13 +102,13 @@ class ModelProtocol(Intake, HeadTimeout, HttpToolsProtocol):
         elif (
             self._between
             and (pattern := self._pattern) is not None
-            and pattern.notable is self.door.notable
+            and pattern.notable is self._door.notable
             and (found := pattern.match(data)) is not None
         ):
             request, body = found
             self._unparsed = request.content_length - len(body)
             self._whole = whole = not self._unparsed
-            conversation = self.door.open(self._writer, request)
+            conversation = self._door.open(self._writer, request)
             self._incoming = None if whole else conversation
             self._begin(conversation)
             conversation.body_arrived(body, whole)
@@ -153,7 +154,7 @@ class ModelProtocol(Intake, HeadTimeout, HttpToolsProtocol):
         headers, self.headers = self.headers, []
         target, self.url = self.url, b""
         version = parser.get_http_version()
-        door = self.door
+        door = self._door
         request = Request(parser.get_method(), target, headers, door.notable, version == "1.1", self._peer)
         if version not in _VERSIONS:
             request.refuse("Only HTTP/1.1 and HTTP/1.0 are spoken here.")
@@ -271,7 +272,7 @@ class ModelProtocol(Intake, HeadTimeout, HttpToolsProtocol):
         request.fault = error
         if incoming is not None:
             self._queue.append((incoming, self._parts, True))
-        self._incoming, self._parts, self._whole = self.door.open(self._writer, request), [], True
+        self._incoming, self._parts, self._whole = self._door.open(self._writer, request), [], True
         self._advance()
 
     def _upgrade(self, rest: bytes) -> None:
@@ -319,9 +320,11 @@ class ModelProtocol(Intake, HeadTimeout, HttpToolsProtocol):
 
     def closes_next(self) -> bool:
         """True when the connection can't go on after the active response."""
-        return self._ending or self.door.is_draining() or (self._incoming is self._active and not self._whole)
+        return (
+            self._ending or self._door.is_draining() or (self._incoming is self._active and not self._whole)
+        )
 
-    def answered(self, *, keep: bool) -> None:
+    def answered(self, keep: bool) -> None:
         """The active response is complete; with `keep` the connection goes on."""
         active, self._active = self._active, None
         if active is not None and self._incoming is active and not self._whole:

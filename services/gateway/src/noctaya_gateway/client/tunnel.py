@@ -122,7 +122,7 @@ class Tunnel(asyncio.Protocol):
 
     # Client
 
-    def belongs_to(self, service: str, *, ends: bool) -> None:
+    def belongs_to(self, service: str, ends: bool) -> None:
         """See Client; a tunnel ends by itself."""
 
     def send_continue(self) -> None:
@@ -133,7 +133,7 @@ class Tunnel(asyncio.Protocol):
         self.transport.write(render_head(status, reason, lines))
 
     def send_head(
-        self, status: int, reason: bytes, lines: list[bytes], length: int, *, close: bool = False
+        self, status: int, reason: bytes, lines: list[bytes], length: int, close: bool = False
     ) -> None:
         """See Client."""
         del length, close
@@ -156,7 +156,7 @@ class Tunnel(asyncio.Protocol):
     def flush(self) -> None:
         """See Client; nothing is kept back."""
 
-    def finish(self, trailers: Sequence[Header] = (), *, close: bool = False) -> None:
+    def finish(self, trailers: Sequence[Header] = (), close: bool = False) -> None:
         """See Client."""
         del trailers, close
         self._finished = True

@@ -36,7 +36,7 @@ class Connection(Protocol):
     def closes_next(self) -> bool:
         """The connection can't go on after the active response."""
 
-    def answered(self, *, keep: bool) -> None:
+    def answered(self, keep: bool) -> None:
         """The active response is complete; with `keep` the connection goes on."""
 
     def abort(self) -> None:
@@ -69,7 +69,7 @@ class ResponseWriter:
         self._http11 = request.http11
         self._keep = request.keep_alive
 
-    def belongs_to(self, service: str, *, ends: bool) -> None:
+    def belongs_to(self, service: str, ends: bool) -> None:
         """See Client."""
         self.service = service
         if ends:
@@ -86,7 +86,7 @@ class ResponseWriter:
             self._transport.write(render_head(status, reason, lines))
 
     def send_head(
-        self, status: int, reason: bytes, lines: list[bytes], length: int, *, close: bool = False
+        self, status: int, reason: bytes, lines: list[bytes], length: int, close: bool = False
     ) -> None:
         """See Client."""
         if close or self._connection.closes_next():
@@ -123,7 +123,7 @@ class ResponseWriter:
             head, self._pending = self._pending, b""
             self._transport.write(head)
 
-    def finish(self, trailers: Sequence[Header] = (), *, close: bool = False) -> None:
+    def finish(self, trailers: Sequence[Header] = (), close: bool = False) -> None:
         """See Client."""
         if self._chunked:
             self._chunked = False
@@ -131,7 +131,7 @@ class ResponseWriter:
             self._pending = b""
         elif self._pending:
             self.flush()
-        self._connection.answered(keep=self._keep and not close)
+        self._connection.answered(self._keep and not close)
 
     def abort(self) -> None:
         """See Client. Without chunks the end of the connection is the end of the answer: only a reset says

@@ -63,7 +63,7 @@ class RequestBody:
         self.whole = False
         self.kept = True
 
-    def arrived(self, data: bytes, *, whole: bool, keep: bool) -> None:
+    def arrived(self, data: bytes, whole: bool, keep: bool) -> None:
         """Take note of bytes that came, and hold them if `keep`.
 
         Raises:
@@ -165,8 +165,9 @@ class RequestBody:
         """Nothing of the body is held any more: give its share of the budget back. Idempotent."""
         if self.held:
             self._budget.give(self.held)
-            self.held = 0
-            self.let_go()
+            self.held = self._parts_read = 0
+            self.parts = []
+            self.kept = False
 
 
 class BodyDeadline:

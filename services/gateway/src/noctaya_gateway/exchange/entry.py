@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from typing import TYPE_CHECKING
+from time import monotonic
 
 from noctaya_gateway.errors import BadRequest, BodyTimeout, GatewayError, RequestTooLarge
 from noctaya_gateway.exchange.body import MEBIBYTE
 from noctaya_gateway.exchange.holdings import BODY, DONE, FORWARDING, Holdings
 from noctaya_gateway.exchange.sse import may_expect_events
 from noctaya_gateway.services.cold import cold_error
-
-if TYPE_CHECKING:
-    from noctaya_gateway.services.service import Service
 
 STREAM_THRESHOLD = MEBIBYTE
 """Body bytes after which a request goes on while the rest is still coming."""
@@ -32,39 +29,31 @@ class Entry(Holdings, ABC):
 
     def _observe(self) -> None:
         """Note that there is this request, for whoever wants to know."""
-        front, request = self._front, self.request
+        front = self._front
         front.exchanges.add(self)
-        if front.access is not None:
-            self._record = front.access.open()
+        self._started = monotonic()
         if front.tracing is not None:
+            request = self.request
             self._trace = front.tracing.begin(request.method, request.target, request.headers)
             self._trace.phase("admission")
-
-    def _name_service(self, service: Service) -> None:
-        """Tell logs and traces whose request this is, where there are several services."""
-        if self._record is not None:
-            self._record.llmservice = service.key
-        if self._trace is not None:
-            self._trace.name_service(service.namespace, service.name)
 
     def _enter(self) -> None:
         """Let the request in to its service, answer it, or refuse it."""
         request, front, service = self.request, self._front, self._service
-        if service.namespace:
-            self._name_service(service)
-        request.wakes = service.wakes(request)
+        if self._trace is not None and service.namespace:
+            self._trace.name_service(service.namespace, service.name)
+        if not request.quiet:
+            request.wakes = service.inference.ask(request.method, request.target, request.upgrade != b"")
         try:
             if request.fault is not None:
                 raise request.fault
             if request.safe and (reply := service.answer_open(request, draining=front.draining)) is not None:
                 self._reply(reply, cors=False)
                 return
-            key = service.auth.check(request.credentials)
-            if key is not None:
-                if self._record is not None:
-                    self._record.key = key.name
-                if not request.safe or request.upgrade:
-                    self._permit = service.limits.enter(key)
+            if self._key is None:
+                self._key = service.auth.check(request.credentials)
+            if self._key is not None and (not request.safe or request.upgrade):
+                self._permit = service.limits.enter(self._key)
             if service.auth.engine is not None:
                 request.passing += service.auth.engine_lines()
             if request.content_length > front.max_body:
@@ -92,7 +81,7 @@ class Entry(Holdings, ABC):
             body.whole = whole
             return
         try:
-            body.arrived(data, whole=whole, keep=phase != FORWARDING)
+            body.arrived(data, whole, phase != FORWARDING)
             if whole and body.received < self.request.content_length:
                 raise BadRequest("The request body is shorter than its Content-Length.")
         except GatewayError as error:

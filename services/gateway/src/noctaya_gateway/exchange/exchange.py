@@ -17,11 +17,12 @@ what the backend does, the waiting line when it is this request's turn.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from time import monotonic
 
 from noctaya_gateway.backends.balancer import Address
 from noctaya_gateway.backends.connection import UpstreamConnection
 from noctaya_gateway.backends.response_head import FilteredHead, MalformedResponseError
-from noctaya_gateway.client.conversation import Client
+from noctaya_gateway.client.conversation import BODILESS, UNKNOWN, Client
 from noctaya_gateway.client.request import Request
 from noctaya_gateway.client.responses import HEARTBEAT
 from noctaya_gateway.client.wire import chunk
@@ -30,7 +31,7 @@ from noctaya_gateway.errors import (
     GatewayError,
 )
 from noctaya_gateway.exchange.entry import Entry
-from noctaya_gateway.exchange.forward import body_length, render_request_head
+from noctaya_gateway.exchange.forward import render_request_head
 from noctaya_gateway.exchange.front import Front
 from noctaya_gateway.exchange.holdings import CONNECTING, DONE, FORWARDING, HELD
 from noctaya_gateway.exchange.sse import expects_events
@@ -57,7 +58,7 @@ class Exchange(Entry):
                 self._reply(answer_unwoken(service, request))
                 return
             if self._slot is None and (not request.safe or request.upgrade):
-                self._slot = service.admit(request)
+                self._slot = service.admission.admit() if request.wakes else service.admit_quietly(request)
             # Nobody overtakes the line; what wakes nothing never stands in it.
             address = service.balancer.pick() if not (request.wakes and service.line.length) else None
             if address is not None:
@@ -117,9 +118,10 @@ class Exchange(Entry):
         if self._trace is not None:
             self._trace.phase("upstream")
         service = self._service
-        self._address = address
-        if self._record is not None:
-            self._record.forwarded(address)
+        self._address = self._last_address = address
+        if self._attempts == 0:
+            self._forwarded_at = monotonic()
+        self._attempts += 1
         service.balancer.opened(address)
         # A body that can't be sent twice does not go out on a connection that may be dead already.
         connection = service.pool.checkout(address) if self.body.whole else None
@@ -154,15 +156,13 @@ class Exchange(Entry):
         self._phase = FORWARDING
         self._connection = connection
         request, body = self.request, self.body
-        connection.attach(self, head_only=request.method == b"HEAD")
+        connection.attach(self, request.method == b"HEAD")
         if self._answer.blocked:
             connection.pause_reading()
-        head = render_request_head(
-            request,
-            length=body_length(request, body),
-            traceparent=self._trace.traceparent if self._trace is not None else b"",
-            identity_coding=self._answer.promised or (self._ticket is not None and self._beats),
-        )
+        traceparent = self._trace.traceparent if self._trace is not None else b""
+        identity_coding = self._answer.promised or (self._ticket is not None and self._beats)
+        length = (body.received if body.whole else UNKNOWN) if request.chunked else BODILESS
+        head = render_request_head(request, length, traceparent, identity_coding)
         if body.whole and len(body.parts) == 1:  # the usual case; a call with * is slow
             connection.send(head, body.parts[0], last=True)
         elif body.whole:
@@ -214,8 +214,7 @@ class Exchange(Entry):
             self.body.let_go()
         else:
             self.body.release()
-        if self._record is not None:
-            self._record.answered()
+        self._answered_at = monotonic()
         if self._ticket is not None:
             service.timeline.first_byte(self._activation_id)
         owned = CORS_OWNED if service.cors_enabled else ()
@@ -239,7 +238,7 @@ class Exchange(Entry):
         """No more for the moment."""
         self._answer.flush()
 
-    def upstream_end(self, trailers: Sequence[Header], *, by_closing: bool = False) -> None:
+    def upstream_end(self, trailers: Sequence[Header], by_closing: bool = False) -> None:
         """The response is complete; the connection is not ours any more."""
         self._connection = None
         answer = self._answer
@@ -271,8 +270,7 @@ class Exchange(Entry):
             self._uplink = self._uplink or self._new_uplink()
             if self._uplink.replay(address):
                 self._phase = CONNECTING
-                if self._record is not None:
-                    self._record.forwarded(address)
+                self._attempts += 1
                 return
         self._service.counts.upstream_cut()
         self.failed(self._answer.lost(reason))

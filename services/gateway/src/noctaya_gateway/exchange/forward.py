@@ -9,10 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from noctaya_gateway.client.conversation import BODILESS, UNKNOWN
+from noctaya_gateway.client.conversation import UNKNOWN
 from noctaya_gateway.client.request import Request
 from noctaya_gateway.client.wire import without
-from noctaya_gateway.exchange.body import RequestBody
 
 Header = tuple[bytes, bytes]
 
@@ -22,21 +21,14 @@ def lines_of(headers: Iterable[Header]) -> list[bytes]:
     return [b": ".join(header) for header in headers]
 
 
-def body_length(request: Request, body: RequestBody) -> int:
-    """Body bytes to announce to the backend: a number, UNKNOWN for chunks, or BODILESS."""
-    if request.chunked:
-        return body.received if body.whole else UNKNOWN
-    return request.content_length if request.content_length >= 0 else BODILESS
-
-
 def render_request_head(
-    request: Request, *, length: int, traceparent: bytes = b"", identity_coding: bool = False
+    request: Request, length: int, traceparent: bytes = b"", identity_coding: bool = False
 ) -> bytes:
     """The head to send to the backend.
 
     Args:
         request: what the client sent.
-        length: body bytes that will follow; UNKNOWN for chunks, BODILESS to announce nothing.
+        length: bytes of a body that came in chunks; UNKNOWN to send chunks, BODILESS to add no framing.
         traceparent: replaces the client's own when not empty.
         identity_coding: ask for an uncompressed answer, because its head is already on its way to the client.
     """

@@ -15,6 +15,7 @@ from noctaya_gateway.errors import Draining, GatewayError
 from noctaya_gateway.exchange.answer import Answer
 from noctaya_gateway.exchange.body import RequestBody
 from noctaya_gateway.exchange.forward import lines_of
+from noctaya_gateway.reports.access_log import AccessRecord
 
 if TYPE_CHECKING:
     from noctaya_gateway.backends.balancer import Address
@@ -22,8 +23,8 @@ if TYPE_CHECKING:
     from noctaya_gateway.client.responses import Reply
     from noctaya_gateway.exchange.front import Front
     from noctaya_gateway.exchange.uplink import Uplink
+    from noctaya_gateway.keys.key_file import ClientKey
     from noctaya_gateway.keys.limits import Permit
-    from noctaya_gateway.reports.access_log import AccessRecord
     from noctaya_gateway.reports.tracing import RequestTrace
     from noctaya_gateway.services.admission import Slot
     from noctaya_gateway.services.service import Service
@@ -38,30 +39,15 @@ class Holdings:
     """See the module; `Exchange` tells the story in between."""
 
     __slots__ = (
-        "_activation_id",
-        "_address",
-        "_answer",
-        "_client",
-        "_connection",
-        "_earlier",
-        "_front",
-        "_permit",
-        "_phase",
-        "_record",
-        "_service",
-        "_slot",
-        "_ticket",
-        "_trace",
-        "_uplink",
-        "body",
-        "request",
-        "waited",
-    )
+        "_activation_id", "_address", "_answer", "_answered_at", "_attempts", "_client", "_connection",
+        "_earlier", "_forwarded_at", "_front", "_key", "_last_address", "_permit", "_phase", "_service",
+        "_slot", "_started", "_ticket", "_trace", "_uplink", "body", "request", "waited",
+    )  # fmt: skip
 
     def __init__(self, front: Front, service: Service, client: Client, request: Request) -> None:
         self.request = request
         self.body = RequestBody(front.max_body, service.budget, request.headers)
-        self.waited = -1.0
+        self.waited = self._started = self._forwarded_at = self._answered_at = -1.0
         self._front = front
         self._service = service
         self._client = client
@@ -74,7 +60,9 @@ class Holdings:
         self._connection: UpstreamConnection | None = None
         self._trace: RequestTrace | None = None
         self._permit: Permit | None = None
-        self._record: AccessRecord | None = None
+        self._key: ClientKey | None = None
+        self._last_address: Address | None = None
+        self._attempts = 0
         self._activation_id = ""
         self._earlier: Moments | None = None
 
@@ -133,17 +121,28 @@ class Holdings:
 
     def _note(self, outcome: str, status: int, code: str = "") -> None:
         """Write the line of the access log; the last thing that happens."""
-        record, access = self._record, self._front.access
-        if record is None or access is None:
-            return
+        access = self._front.access
         waited = self.waited if self._ticket is not None else -1.0
-        if not access.wants(outcome, status, waited):
+        if access is None or not access.wants(outcome, status, waited):
             return
-        record.outcome, record.status, record.waited, record.code = outcome, status, waited, code
-        record.received, record.sent = self.body.received, self._answer.sent
-        record.sent_status, record.activation_id = self._answer.status, self._activation_id
-        if self._trace is not None:
-            record.trace_id = self._trace.trace_id
+        record = AccessRecord(
+            outcome=outcome,
+            status=status,
+            sent_status=self._answer.status,
+            code=code,
+            llmservice=self._service.key if self._service.namespace else "",
+            key="" if self._key is None else self._key.name,
+            received=self.body.received,
+            sent=self._answer.sent,
+            started=self._started,
+            waited=waited,
+            forwarded_at=self._forwarded_at,
+            answered_at=self._answered_at,
+            address=self._last_address,
+            attempts=self._attempts,
+            activation_id=self._activation_id,
+            trace_id="" if self._trace is None else self._trace.trace_id,
+        )
         access.write(record, self.request)
 
     def _end(self, status: int | None) -> None:
@@ -160,7 +159,8 @@ class Holdings:
         if self._uplink is not None:
             self._uplink.cancel()
         if self._address is not None:
-            self.leave()
+            self._service.balancer.closed(self._address)
+            self._address = None
         if self._slot is not None:
             self._slot.release()
         if self._permit is not None:

@@ -25,12 +25,15 @@ from noctaya_gateway.exchange.model_name import body_fault, find_model, match_mo
 from noctaya_gateway.exchange.renamed_request import rename_plain, rename_request
 from noctaya_gateway.keys.authenticator import CREDENTIAL_HEADERS
 from noctaya_gateway.reports.turns import Turns
+from noctaya_gateway.services.inference import ANTHROPIC, OLLAMA, OPENAI
 from noctaya_gateway.services.models import LIST_PATH
 from noctaya_gateway.services.service import Service
 from noctaya_gateway.services.table import ServiceTable
 
 SMALL: Final = 16 * 1024
 """Bytes of a body that comes with its head, or right after it."""
+_PLAIN_TARGETS: Final = frozenset(path.encode() for path in (*OPENAI, *ANTHROPIC, *OLLAMA))
+"""Frequent targets that name no model."""
 
 
 class RoutedExchange(Exchange):
@@ -58,7 +61,7 @@ class RoutedExchange(Exchange):
             if request.fault is None:
                 if (service := table.by_host(request.host)) is not None:
                     self._move_to(service)
-                elif request.target.find(b"model") >= 0:
+                elif request.target not in _PLAIN_TARGETS:
                     self._read_target()
                 if self._unrouted and not request.safe:
                     if request.expects_continue:
@@ -118,16 +121,17 @@ class RoutedExchange(Exchange):
                     self._await_name()
             except GatewayError as error:
                 self.failed(error)
-        Exchange.body_arrived(self, data, whole=whole)
+        Exchange.body_arrived(self, data, whole)
 
     def _follow(self, model: re.Match[bytes], data: bytes) -> bytes:
         """Go to the service that the whole body names; returns the body for its engine."""
         name = model[1].decode()
-        self._move_to(self._table.by_name(name, self.request.credentials))
+        service, self._key = self._table.resolve(name, self.request.credentials)
+        self._move_to(service)
         self._body_names = self._awaits_name = False
         self._routed_by_body = True
         self._enter()
-        served = self._service.names.for_engine(name)
+        served = service.names.for_engine(name)
         if served == name:
             return data
         self._answer.rename(name)
@@ -204,7 +208,7 @@ class RoutedExchange(Exchange):
         """The request is for `service`: from here on it is as if it had come to that alone."""
         self.body.charge(service.budget)
         self._service = service
-        self._client.belongs_to(service.key, ends=service.leaving)
+        self._client.belongs_to(service.key, service.leaving)
         self._unrouted = False
         if not service.auth.credential_headers:
             self.request.pass_credentials()

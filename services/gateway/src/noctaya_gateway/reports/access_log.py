@@ -10,7 +10,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 from json.encoder import encode_basestring_ascii
-from typing import Final
+from typing import Final, NamedTuple
 
 from noctaya_gateway.backends.balancer import Address
 from noctaya_gateway.client.request import Request
@@ -24,50 +24,26 @@ _HEX: Final = frozenset(b"0123456789abcdef")
 _FINE: Final = frozenset(("answered", "local"))
 
 
-class AccessRecord:
-    """What is noted of one request while it goes on; times are monotonic, -1 for what did not happen."""
+class AccessRecord(NamedTuple):
+    """What happened to one request; times are monotonic, -1 for what did not happen."""
 
-    __slots__ = (
-        "_clock",
-        "activation_id",
-        "address",
-        "answered_at",
-        "attempts",
-        "code",
-        "forwarded_at",
-        "key",
-        "llmservice",
-        "outcome",
-        "received",
-        "sent",
-        "sent_status",
-        "started",
-        "status",
-        "trace_id",
-        "waited",
-    )
-
-    def __init__(self, clock: Callable[[], float]) -> None:
-        self._clock = clock
-        self.started = clock()
-        self.forwarded_at = self.answered_at = self.waited = -1.0
-        self.attempts = self.received = self.sent = 0
-        self.status = self.sent_status = 0
-        self.key = self.code = self.outcome = self.trace_id = self.activation_id = ""
-        self.llmservice = ""
-        """`namespace/name`, where several services are served."""
-        self.address: Address | None = None
-
-    def forwarded(self, address: Address) -> None:
-        """The request goes to a backend, perhaps not for the first time."""
-        self.attempts += 1
-        self.address = address
-        if self.attempts == 1:
-            self.forwarded_at = self._clock()
-
-    def answered(self) -> None:
-        """The backend's answer begins."""
-        self.answered_at = self._clock()
+    outcome: str
+    status: int
+    sent_status: int
+    code: str
+    llmservice: str
+    """`namespace/name`, where several services are served."""
+    key: str
+    received: int
+    sent: int
+    started: float
+    waited: float
+    forwarded_at: float
+    answered_at: float
+    address: Address | None
+    attempts: int
+    activation_id: str
+    trace_id: str
 
 
 class AccessLog:
@@ -76,7 +52,6 @@ class AccessLog:
     Args:
         kind: `all`, `cold` or `errors`.
         writer: takes the lines.
-        clock: monotonic seconds; not the event loop's, which stands still for a turn of the loop.
         wall: Unix time in seconds.
     """
 
@@ -85,20 +60,14 @@ class AccessLog:
         kind: str,
         writer: LineWriter,
         *,
-        clock: Callable[[], float],
         wall: Callable[[], float] = time.time,
     ) -> None:
         self._all = kind == ALL
         self._waits = kind in (ALL, COLD)
-        self._clock = clock
         self._wall = wall
         self._second = -1
         self._stamp = ""
         self.writer = writer
-
-    def open(self) -> AccessRecord:
-        """A record for a request that begins now."""
-        return AccessRecord(self._clock)
 
     def wants(self, outcome: str, status: int, waited: float) -> bool:
         """Whether a request that ended with this outcome, status and wait gets a line."""
@@ -107,7 +76,7 @@ class AccessLog:
 
     def write(self, record: AccessRecord, request: Request) -> None:
         """Write the line of a request that is over."""
-        self.writer.put(render(record, request, now=self._clock(), stamp=self._time()))
+        self.writer.put(render(record, request, now=time.monotonic(), stamp=self._time()))
 
     def _time(self) -> str:
         now = self._wall()

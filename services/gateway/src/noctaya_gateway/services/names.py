@@ -12,14 +12,13 @@ import logging
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from noctaya_gateway.services.documents import ServiceDocument
 from noctaya_gateway.services.hosts import comparable_host
 
 log = logging.getLogger(__name__)
 
-_MOST_HEADERS: Final = 1000
 """`Host` headers whose service is remembered: a name can be written in many ways."""
 
 
@@ -99,7 +98,6 @@ class Names:
         self._entries: dict[str, _Entry] = {}
         self._names = _Claims()
         self._hosts = _Claims()
-        self._headers: dict[str, str | None] = {}
         self._listed: dict[str, ListedService] = {}
         self._elsewhere: dict[str, Mapping[str, str]] = {}
         """Names that were last reported not to lead to their service."""
@@ -130,14 +128,7 @@ class Names:
 
     def find_host(self, header: str) -> str | None:
         """The key of the service that a `Host` header names; None when it names none."""
-        try:
-            return self._headers[header]
-        except KeyError:
-            found = self._hosts.owners.get(comparable_host(header))
-        if len(self._headers) >= _MOST_HEADERS:
-            self._headers.clear()
-        self._headers[header] = found
-        return found
+        return self._hosts.owners.get(comparable_host(header))
 
     def listed(self, key: str) -> ListedService:
         """A service as clients see it."""
@@ -179,7 +170,6 @@ class Names:
 
     def _changed(self, entries: Iterable[_Entry]) -> None:
         """The names of `entries` may lead to others now; log whose came or went."""
-        self._headers.clear()
         self._listed.clear()
         concerned: dict[str, None] = {}
         for entry in entries:

@@ -81,6 +81,14 @@ class Service:
         jitter: chance, from 0 to 1, by which clients are spread.
     """
 
+    # Attributes get slower in CPython when an object has more than 30 outside slots.
+    __slots__ = (
+        "__weakref__", "_created", "_logged", "_timers", "_watch", "activation", "admission", "auth",
+        "balancer", "budget", "cors", "cors_enabled", "counts", "delivery", "demand", "failures",
+        "heartbeats", "inference", "key", "leaving", "limits", "line", "models", "name", "names", "namespace",
+        "notable", "pool", "prewarming", "progress", "reject_cold", "settings", "source", "timeline",
+    )  # fmt: skip
+
     pool: UpstreamPool
     """Connections to the backends, from `connect` on."""
     budget: BufferBudget
@@ -224,16 +232,8 @@ class Service:
             return State.ASLEEP if notice.asleep else State.PREWARMING
         return State.ACTIVATING if self.activation.pending else State.COLD
 
-    def wakes(self, request: AdmittedView) -> bool:
-        """True when `request` may start a backend and wait for it."""
-        if request.quiet:
-            return False
-        return self.inference.ask(request.method, request.target, request.upgrade != b"")
-
-    def admit(self, request: AdmittedView) -> Slot:
-        """A slot for `request`, which is demand when it wakes the model, or when it lasts."""
-        if request.wakes:
-            return self.admission.admit()
+    def admit_quietly(self, request: AdmittedView) -> Slot:
+        """A slot for a request that wakes nothing; it counts as demand when it lasts."""
         slot = self.admission.admit(quiet=True)
         if not request.quiet:
             self._timers.call_at(self._timers.time() + LASTING, slot.become_demand)

@@ -19,6 +19,7 @@ from noctaya_gateway.errors import (
     Unauthorized,
 )
 from noctaya_gateway.keys.cors import Cors
+from noctaya_gateway.keys.key_file import ClientKey
 from noctaya_gateway.services.contents import Change, Removed
 from noctaya_gateway.services.documents import ServiceDocument
 from noctaya_gateway.services.folder import ServiceFolder
@@ -44,6 +45,9 @@ log = logging.getLogger(__name__)
 Credentials = tuple[Header, ...]
 _AT_A_TIME: Final = 100
 """Services whose files are looked at before others have their turn."""
+_MOST_HOSTS: Final = 4096
+_LONGEST_HOST: Final = 260
+"""So many Host headers of at most so many bytes are remembered."""
 
 
 class ServiceTable:
@@ -82,6 +86,7 @@ class ServiceTable:
         self._following: asyncio.Task[None] | None = None
         self._services: dict[str, Service] = {}
         self._names = Names()
+        self._by_host: dict[bytes, Service | None] = {}
         self._closing: set[asyncio.Task[Any]] = set()
 
     def __iter__(self) -> Iterator[Service]:
@@ -131,6 +136,7 @@ class ServiceTable:
             except Exception:
                 log.exception("a service can't be served as described", extra={"llmservice": document.key})
         self._names.put(described)
+        self._by_host.clear()
         self.lobby.cors = Cors(
             sorted({origin for service in self for origin in service.settings.cors_origins})
         )
@@ -159,11 +165,23 @@ class ServiceTable:
 
     def by_host(self, host: bytes) -> Service | None:
         """The service that a Host header names, if any."""
-        key = self._names.find_host(host.decode("latin-1"))
-        return None if key is None else self._services[key]
+        try:
+            return self._by_host[host]
+        except KeyError:
+            key = self._names.find_host(host.decode("latin-1"))
+        service = None if key is None else self._services[key]
+        if len(self._by_host) >= _MOST_HOSTS:
+            self._by_host.clear()
+        if len(host) <= _LONGEST_HOST:
+            self._by_host[host] = service
+        return service
 
     def by_name(self, name: str, credentials: Credentials) -> Service:
-        """The service that a client calls `name`.
+        """The service that a client calls `name`. Raises as `resolve`."""
+        return self.resolve(name, credentials)[0]
+
+    def resolve(self, name: str, credentials: Credentials) -> tuple[Service, ClientKey | None]:
+        """The service that a client calls `name`, and the client's key if the service asks for one.
 
         Raises:
             UnknownModel: there is none, or its key may not use it.
@@ -174,11 +192,9 @@ class ServiceTable:
         if key is not None:
             service = self._services[key]
             try:
-                service.auth.check(credentials)
+                return service, service.auth.check(credentials)
             except Unauthorized:
                 pass
-            else:
-                return service
         raise unknown_model(name, self._listed(credentials))
 
     def names(self, credentials: Credentials) -> Iterator[str]:
