@@ -20,6 +20,7 @@ from noctaya_gateway.backends.balancer import Address
 from noctaya_gateway.backends.receiver import Receiver
 from noctaya_gateway.backends.response_head import response_pattern
 from noctaya_gateway.client.head_pattern import FIRST_PATTERN, NEXT_PATTERN, HeadPattern, UnfitHead
+from noctaya_gateway.client.outbox import Outbox
 
 Header = tuple[bytes, bytes]
 
@@ -45,8 +46,8 @@ class UpstreamConnection(asyncio.Protocol):
     __slots__ = (
         "_before", "_body", "_complete", "_extra", "_final_head", "_head_bytes", "_head_only", "_headers",
         "_heard", "_interims", "_keep", "_on_gone", "_on_idle", "_parser", "_pattern", "_reading_paused",
-        "_reason", "_receiver", "_secure", "_sent", "_status", "_switched", "_transport", "_unparsed",
-        "_until_pattern", "_written", "address", "blocked", "idle_since", "served",
+        "_reason", "_receiver", "_request", "_secure", "_sent", "_status", "_switched", "_transport",
+        "_unparsed", "_until_pattern", "_written", "address", "blocked", "idle_since", "served",
     )  # fmt: skip
 
     def __init__(
@@ -68,6 +69,7 @@ class UpstreamConnection(asyncio.Protocol):
         self._reading_paused = False
         self.blocked = False
         self._written = 0
+        self._request = b""
         self._before: int | None = 0
         self._body: list[bytes] = []
         self._interims: list[tuple[int, bytes, list[Header]]] = []
@@ -98,13 +100,23 @@ class UpstreamConnection(asyncio.Protocol):
     def send(self, *parts: bytes, last: bool) -> None:
         """Send request bytes; `last` when the request ends with them."""
         self._sent = last
-        if len(parts) == 1 or (len(parts) == 2 and len(parts[1]) < _SMALL):
-            data = b"".join(parts)
-            self._written += len(data)
-            self._transport.write(data)
+        self._written += sum(map(len, parts))
+        self._transport.writelines(parts)
+
+    def send_whole(self, head: bytes, body: bytes, outbox: Outbox) -> None:
+        """Send a whole request; a small one goes through `outbox`."""
+        if len(body) < _SMALL:
+            self._request = head + body
+            outbox.add(self._write_request)
         else:
-            self._written += sum(map(len, parts))
-            self._transport.writelines(parts)
+            self.send(head, body, last=True)
+
+    def _write_request(self) -> None:
+        request, self._request = self._request, b""
+        if not self._transport.is_closing():
+            self._sent = True
+            self._written += len(request)
+            self._transport.write(request)
 
     def pause_reading(self) -> None:
         """Take no more response bytes from the backend for now."""

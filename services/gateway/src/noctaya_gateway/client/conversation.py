@@ -13,6 +13,7 @@ import asyncio
 from collections.abc import Collection, Sequence
 from typing import Protocol
 
+from noctaya_gateway.client.outbox import Outbox
 from noctaya_gateway.client.request import Request
 from noctaya_gateway.errors import GatewayError
 
@@ -102,6 +103,7 @@ class Door(Protocol):
     """Where the requests of a listening address go."""
 
     loop: asyncio.AbstractEventLoop
+    outbox: Outbox
 
     @property
     def notable(self) -> Collection[bytes]:

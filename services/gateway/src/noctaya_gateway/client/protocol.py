@@ -83,7 +83,7 @@ class ModelProtocol(Intake, HeadTimeout, HttpToolsProtocol):
         """The transport is there."""
         self.head_age = 0
         self.transport = transport  # type: ignore[assignment]
-        self._writer = ResponseWriter(self)
+        self._writer = ResponseWriter(self, self._door.outbox)
         self.connections.add(self)
         self.server = get_local_addr(self.transport)
         self.client = get_remote_addr(self.transport)

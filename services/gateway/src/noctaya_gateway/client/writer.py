@@ -14,6 +14,7 @@ from collections.abc import Sequence
 from typing import Protocol
 
 from noctaya_gateway.client.conversation import UNKNOWN, Header
+from noctaya_gateway.client.outbox import Outbox
 from noctaya_gateway.client.request import Request
 from noctaya_gateway.client.wire import CONTINUE, last_chunk, render_head
 
@@ -52,9 +53,14 @@ class Connection(Protocol):
 class ResponseWriter:
     """See the module."""
 
-    __slots__ = ("_chunked", "_connection", "_http11", "_keep", "_pending", "_transport", "service")
+    __slots__ = (
+        "_chunked", "_connection", "_http11", "_keep", "_length", "_outbox", "_pending", "_transport",
+        "service",
+    )  # fmt: skip
 
-    def __init__(self, connection: Connection) -> None:
+    def __init__(self, connection: Connection, outbox: Outbox) -> None:
+        self._outbox = outbox
+        self._length = UNKNOWN
         self._connection = connection
         self._transport = connection.transport
         self._http11 = True
@@ -92,6 +98,7 @@ class ResponseWriter:
         if close or self._connection.closes_next():
             self._keep = False
         self._chunked = False
+        self._length = length
         if length == UNKNOWN:
             if self._http11:
                 self._chunked = True
@@ -114,6 +121,8 @@ class ResponseWriter:
                 self._transport.writelines((head, data) if head else (data,))
         elif self._chunked:
             self._transport.write(b"%b%x\r\n%b\r\n" % (head, len(data), data))
+        elif len(data) == self._length:
+            self._pending = head + data  # `finish` follows
         else:
             self._transport.write(head + data if head else data)
 
@@ -130,8 +139,18 @@ class ResponseWriter:
             self._transport.write(self._pending + last_chunk(trailers))
             self._pending = b""
         elif self._pending:
+            if self._keep and not close:
+                self._outbox.add(self._send_whole)
+                return
             self.flush()
         self._connection.answered(self._keep and not close)
+
+    def _send_whole(self) -> None:
+        """The response stays the active one until it is written, so nothing overtakes or cuts it."""
+        if not self._transport.is_closing():
+            response, self._pending = self._pending, b""
+            self._transport.write(response)
+            self._connection.answered(True)
 
     def abort(self) -> None:
         """See Client. Without chunks the end of the connection is the end of the answer: only a reset says

@@ -163,8 +163,8 @@ class Exchange(Entry):
         identity_coding = self._answer.promised or (self._ticket is not None and self._beats)
         length = (body.received if body.whole else UNKNOWN) if request.chunked else BODILESS
         head = render_request_head(request, length, traceparent, identity_coding)
-        if body.whole and len(body.parts) == 1:  # the usual case; a call with * is slow
-            connection.send(head, body.parts[0], last=True)
+        if body.whole and len(body.parts) == 1:
+            connection.send_whole(head, body.parts[0], self._front.outbox)
         elif body.whole:
             connection.send(head, *body.parts, last=True)
         else:
@@ -282,6 +282,7 @@ class Entrance:
     def __init__(self, front: Front, service: Service) -> None:
         self.front = front
         self.loop = front.loop
+        self.outbox = front.outbox
         self._service = service
 
     @property

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING, Protocol
 
+from noctaya_gateway.client.outbox import Outbox
 from noctaya_gateway.services.budget import BufferBudget
 
 if TYPE_CHECKING:
@@ -59,6 +60,7 @@ class Front:
         """True from SIGTERM on; readiness of this process, not of a backend."""
         self.exchanges: set[OpenExchange] = set()
         self.loop = asyncio.get_running_loop()
+        self.outbox = Outbox(self.loop, self.exchanges)
         self._older: set[OpenExchange] = set()
         self.loop.call_later(SILENCE, self._look_again)
 

@@ -220,6 +220,7 @@ class SharedEntrance:
     def __init__(self, front: Front, table: ServiceTable) -> None:
         self.front = front
         self.loop = front.loop
+        self.outbox = front.outbox
         self.notable = NOTABLE | CREDENTIAL_HEADERS
         self._table = table
 

@@ -19,8 +19,6 @@ from noctaya_gateway.services.hosts import comparable_host
 
 log = logging.getLogger(__name__)
 
-"""`Host` headers whose service is remembered: a name can be written in many ways."""
-
 
 class ListedService(NamedTuple):
     """What clients may know of a service."""
