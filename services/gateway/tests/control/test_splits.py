@@ -75,7 +75,7 @@ class Taker:
     def upstream_interim(self, status: int, reason: bytes, headers: list[Any]) -> None:
         self.told.append((status, reason, headers))
 
-    def upstream_head(self, status: int, reason: bytes, headers: list[Any]) -> None:
+    def upstream_head(self, status: int, reason: bytes, headers: list[Any], filtered: Any = None) -> None:
         self.told.append((status, reason, headers))
 
     def upstream_data(self, data: bytes) -> None:

@@ -101,7 +101,10 @@ class UpstreamConnection(asyncio.Protocol):
         """Send request bytes; `last` when the request ends with them."""
         self._sent = last
         self._written += sum(map(len, parts))
-        self._transport.writelines(parts)
+        if len(parts) == 1:
+            self._transport.write(parts[0])
+        else:
+            self._transport.writelines(parts)
 
     def send_whole(self, head: bytes, body: bytes, outbox: Outbox) -> None:
         """Send a whole request; a small one goes through `outbox`."""

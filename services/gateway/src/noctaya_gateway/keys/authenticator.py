@@ -105,7 +105,7 @@ class Authenticator:
             self._now("")
         return (b"Authorization: Bearer " + key,)
 
-    def check(self, headers: tuple[tuple[bytes, bytes], ...]) -> ClientKey | None:
+    def check(self, headers: Sequence[tuple[bytes, bytes]]) -> ClientKey | None:
         """The key the request came with, None when none is asked for.
 
         Raises:
@@ -116,6 +116,7 @@ class Authenticator:
         if file is None:
             return None
         self._current(file)
+        headers = tuple(headers)
         # Looked up by a keyed hash; only what the full comparison once accepted is ever found.
         if (key := self._accepted.get(headers)) is not None:
             return key
