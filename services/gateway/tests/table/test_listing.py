@@ -7,6 +7,7 @@ import pytest
 from noctaya_gateway.client.responses import Reply, error_document
 from noctaya_gateway.services.listing import (
     closest_name,
+    describe_models,
     list_models,
     show_model,
     unknown_model,
@@ -38,7 +39,7 @@ QWEN, LLAMA = listed(
 
 
 def test_models_are_listed_with_their_state_and_service() -> None:
-    found = content(list_models([(QWEN, State.COLD), (LLAMA, State.READY)]))
+    found = content(list_models(describe_models(QWEN, State.COLD) + describe_models(LLAMA, State.READY)))
     assert found == {
         "object": "list",
         "data": [

@@ -79,9 +79,8 @@ class RoutedExchange(Exchange):
         """Answer with the list of models; of thousands it takes a while, in which other requests go on."""
         turns, listed = Turns(), []
         try:
-            for model in self._table.listed(self.request.credentials):
-                if model is not None:
-                    listed.append(model)
+            for entries in self._table.list_entries(self.request):
+                listed += entries
                 await turns.pause()
                 if self._phase == DONE:
                     return

@@ -6,8 +6,8 @@ import asyncio
 import time
 from typing import Final
 
-LONGEST: Final = 0.002
-"""Seconds of work after which others have their turn."""
+LONGEST: Final = 0.0005
+"""Seconds of work after which others have their turn. A request needs several turns."""
 
 
 class Turns:

@@ -23,13 +23,13 @@ _ALIKE: Final = 0.6
 """How alike two names are, from 0 to 1, for one to be taken for the other."""
 
 
-def list_models(services: Iterable[tuple[ListedService, State]]) -> Reply:
+def describe_models(service: ListedService, state: State) -> list[str]:
+    """The entries of a service for `list_models`."""
+    return [_model(model_id, service.key, service.created, state) for model_id in service.ids]
+
+
+def list_models(models: Iterable[str]) -> Reply:
     """The answer to `GET /v1/models`."""
-    models = [
-        _model(model_id, service.key, service.created, state)
-        for service, state in services
-        for model_id in service.ids
-    ]
     return text_reply(f'{{"object":"list","data":[{",".join(models)}]}}')
 
 

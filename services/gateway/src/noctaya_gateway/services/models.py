@@ -78,7 +78,7 @@ class Models:
             listed = [self._model(model_id, state) for model_id in self.ids]
             return json_reply(200, {"object": "list", "data": listed})
         if path == OLLAMA_LIST_PATH:
-            return list_ollama_models((name, self._created) for name in self.ids)
+            return list_ollama_models(describe_ollama_models(self.ids, self._created))
         if not path.startswith(LIST_PATH + b"/"):
             return None
         wanted = unquote_to_bytes(path[len(LIST_PATH) + 1 :]).decode("utf-8", "replace")
@@ -96,13 +96,17 @@ class Models:
         }
 
 
-def list_ollama_models(models: Iterable[tuple[str, int]]) -> Reply:
-    """The answer to `GET /api/tags`, by which clients of Ollama ask for the list: names, and when they were
-    created, with every member that they may read. What only the engine knows is empty."""
-    listed = []
-    for model_id, created in models:
-        name, modified = quoted(model_id), datetime.fromtimestamp(created, UTC).isoformat()
-        listed.append(f'{{"name":{name},"model":{name},"modified_at":"{modified}",{_UNKNOWN}}}')
+def describe_ollama_models(ids: Iterable[str], created: int) -> list[str]:
+    """Entries for `list_ollama_models`, with every member that clients may read. What only the engine knows
+    is empty."""
+    modified = datetime.fromtimestamp(created, UTC).isoformat()
+    return [
+        f'{{"name":{name},"model":{name},"modified_at":"{modified}",{_UNKNOWN}}}' for name in map(quoted, ids)
+    ]
+
+
+def list_ollama_models(listed: Iterable[str]) -> Reply:
+    """The answer to `GET /api/tags`, by which clients of Ollama ask for the list."""
     return text_reply(f'{{"models":[{",".join(listed)}]}}')
 
 

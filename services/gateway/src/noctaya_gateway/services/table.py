@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, Final
 from urllib.parse import unquote_to_bytes
 
@@ -23,14 +23,14 @@ from noctaya_gateway.keys.key_file import ClientKey
 from noctaya_gateway.services.contents import Change, Removed
 from noctaya_gateway.services.documents import ServiceDocument
 from noctaya_gateway.services.folder import ServiceFolder
-from noctaya_gateway.services.listing import list_models, show_model, unknown_model
+from noctaya_gateway.services.listing import describe_models, list_models, show_model, unknown_model
 from noctaya_gateway.services.lobby import Lobby
 from noctaya_gateway.services.models import (
     LIST_PATH,
     OLLAMA_LIST_PATH,
     ModelNames,
-    State,
     answer_check,
+    describe_ollama_models,
     is_check,
     list_ollama_models,
 )
@@ -213,23 +213,24 @@ class ServiceTable:
         asks = path == OLLAMA_LIST_PATH or path.rstrip(b"/") == LIST_PATH
         return asks and self.lobby.preflight(request) is None
 
-    def listed(self, credentials: Credentials) -> Iterator[tuple[ListedService, State] | None]:
-        """What the list has for these credentials, with None in place of each service that they don't open.
+    def list_entries(self, request: AdmittedView) -> Iterator[list[str]]:
+        """The entries of each service for `render_list`; none for one that the request's key does not open.
         Services may come and go meanwhile. Raises as `let_in`, at the end.
         """
-        for service in self._opened(credentials):
+        ollama = request.target.startswith(OLLAMA_LIST_PATH)
+        for service in self._opened(request.credentials):
             if service is None or service.leaving or self._services.get(service.key) is not service:
-                yield None
+                yield []
+            elif ollama:
+                listed = self._names.listed(service.key)
+                yield describe_ollama_models(listed.ids, listed.created)
             else:
-                yield self._names.listed(service.key), service.state
+                yield describe_models(self._names.listed(service.key), service.state)
 
-    def render_list(self, request: AdmittedView, listed: Collection[tuple[ListedService, State]]) -> Reply:
+    def render_list(self, request: AdmittedView, entries: Iterable[str]) -> Reply:
         """The answer to a request for the list."""
-        if request.target.startswith(OLLAMA_LIST_PATH):
-            return list_ollama_models(
-                (name, service.created) for service, _ in listed for name in service.ids
-            )
-        return list_models(listed)
+        ollama = request.target.startswith(OLLAMA_LIST_PATH)
+        return list_ollama_models(entries) if ollama else list_models(entries)
 
     def answer(self, request: AdmittedView) -> Reply:
         """The answer to a safe request that names no service. Raises its refusal."""
