@@ -99,7 +99,7 @@ def operations(front: Front, services: Services, metrics: GatewayMetrics, superv
     async def show_services(service: Annotated[str | None, Query(description=_SERVICE)] = None) -> Response:
         """Every service of this gateway, with its state and its names."""
         found = await list_services(services, _chosen(services, service))
-        return Response(found.to_json(), media_type="application/json")
+        return Response(found, media_type="application/json")
 
     @app.exception_handler(StarletteHTTPException)
     async def refuse(_request: Request, error: HTTPException) -> Response:

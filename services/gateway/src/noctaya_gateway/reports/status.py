@@ -73,14 +73,16 @@ async def readiness(services: Iterable[Service], supervisor: Supervisor, *, drai
     )
 
 
-async def list_services(services: Services, chosen: Iterable[Service]) -> ServiceList:
-    """The document of `/noctaya/services` about the chosen ones."""
+async def list_services(services: Services, chosen: Iterable[Service]) -> bytes:
+    """The document of `/noctaya/services` about the chosen ones, serialized one service at a time."""
     turns, listed = Turns(), []
     for service in sorted(chosen, key=lambda service: service.key):
         if services.get(service.key) is service:  # it may have gone meanwhile
-            listed.append(_listed(service, services.unreachable(service.key)))
+            entry = _listed(service, services.unreachable(service.key))
+            listed.append(entry.model_dump_json(by_alias=True).encode())
         await turns.pause()
-    return ServiceList(services=tuple(listed), revisions=services.revisions)
+    empty = ServiceList(services=(), revisions=services.revisions).to_json()
+    return empty.replace(b'"services":[]', b'"services":[%b]' % b",".join(listed), 1)
 
 
 def _listed(service: Service, unreachable_names: Mapping[str, str]) -> ListedService:
