@@ -35,7 +35,7 @@ class Intake(ABC):
 
     __slots__ = (
         "_backlog", "_begun", "_between", "_body_left", "_dropping", "_parts", "_pattern", "_reading",
-        "_until_pattern", "_whole",
+        "_until_pattern", "_whole", "headers", "url",
     )  # fmt: skip
 
     loop: asyncio.AbstractEventLoop
