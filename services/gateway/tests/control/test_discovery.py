@@ -279,6 +279,27 @@ async def test_files_of_sleeping_services_take_turns() -> None:
     assert set(looks.values()) <= {1, 2}, "all are looked at in the first round"
 
 
+async def test_a_request_ends_the_long_pause_of_many_sleeping_services(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    class File:
+        asleep, looks = True, 0
+
+        def look(self) -> None:
+            self.looks += 1
+
+    monkeypatch.setattr("noctaya_gateway.backends.endpoint_files.IDLE_INTERVAL", 3600)
+    files, followed = EndpointFiles(Supervisor()), [File() for _ in range(3 * ASLEEP)]
+    for file in followed:
+        files.follow(file)
+    await eventually(lambda: followed[-1].looks == 1)
+    files.wake(followed[-1])
+    await eventually(lambda: followed[-1].looks == 2)
+    assert followed[-2].looks == 1
+    for file in followed:
+        await files.leave(file)
+
+
 async def test_what_a_file_brings_about_belongs_to_its_service(tmp_path: Path) -> None:
     """Whichever service looked first began the task that looks for all."""
     service = contextvars.ContextVar("service", default="")

@@ -1,12 +1,13 @@
 """When the endpoints files of services are looked at.
 
 Ten times a second, if a service has a backend or somebody waits for one. The files of services that sleep
-take turns, at most a thousand a second, so that even thousands of them cost next to nothing.
+take turns, a hundred in a round. While more than a hundred services all sleep, a round comes once a second.
 """
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
 from collections import deque
 from typing import Protocol
 
@@ -14,6 +15,8 @@ from noctaya_api.process.supervisor import Supervisor
 
 INTERVAL = 0.1
 """Seconds between two rounds."""
+IDLE_INTERVAL = 1.0
+"""The same while many services sleep and none is awake."""
 ASLEEP = 100
 """Files of sleeping services that are looked at in a round."""
 
@@ -36,18 +39,20 @@ class EndpointFiles:
         self._supervisor = supervisor
         self._files: deque[EndpointsFile] = deque()
         self._awake: set[EndpointsFile] = set()
+        self._woken = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
 
     def follow(self, file: EndpointsFile) -> None:
         """Look at it from now on."""
         self._files.append(file)
-        self._awake.add(file)
+        self.wake(file)
         if self._task is None:
             self._task = self._supervisor.start("discovery", self._follow)
 
     def wake(self, file: EndpointsFile) -> None:
         """Somebody waits for a backend of this service."""
         self._awake.add(file)
+        self._woken.set()
 
     async def leave(self, file: EndpointsFile) -> None:
         """Look at it no more."""
@@ -60,7 +65,13 @@ class EndpointFiles:
 
     async def _follow(self) -> None:
         while True:
-            await asyncio.sleep(INTERVAL)
+            if self._awake or len(self._files) <= ASLEEP:
+                await asyncio.sleep(INTERVAL)
+            else:
+                self._woken.clear()
+                with contextlib.suppress(TimeoutError):
+                    async with asyncio.timeout(IDLE_INTERVAL):
+                        await self._woken.wait()
             self.look()
 
     def look(self) -> None:
