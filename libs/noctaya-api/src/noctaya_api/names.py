@@ -148,6 +148,8 @@ DEMAND_TOKEN_KEY: Final = "token"  # noqa: S105  the name of a Secret key, not a
 SCALER_METRIC: Final = "pending"
 SCALER_METADATA_METRIC_NAME: Final = "metricName"
 SCALER_METADATA_TARGET_VALUE: Final = "targetValue"
+SCALER_METADATA_SLOW_POLLING: Final = "slowPollingSeconds"
+SCALER_METADATA_READY_SINCE: Final = "scalerReadySince"
 SCALER_METADATA_LINGER: Final = "lingerSeconds"
 
 # Environment of the gateway

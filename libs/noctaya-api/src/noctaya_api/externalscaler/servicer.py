@@ -7,6 +7,9 @@ than that: KEDA writes the ScaledObject's status for each one, and also asks by 
 Where the trigger's metadata has `lingerSeconds`, activity outlasts demand by so long: requests that follow
 each other closely are then one activity, and not a message each.
 
+With `slowPollingSeconds` the scaler makes up for the missing polls. It repeats `true` at least every
+`lingerSeconds` while activity lasts, and the poll of an idle service without a stream waits for demand.
+
 A service that isn't known may be so in a moment: its unary calls are UNAVAILABLE, its stream waits.
 
 On a stop every stream ends with status OK: only a clean end resets KEDA's reconnect back-off, which otherwise
@@ -14,6 +17,7 @@ grows to a minute.
 """
 
 import asyncio
+import contextlib
 import math
 import time
 from collections.abc import Callable
@@ -32,7 +36,7 @@ __all__ = ["DemandSource", "ExternalScalerServicer"]
 
 _INT64_MAX = 2**63 - 1
 _LONGEST_REPEAT = 30.0
-"""Seconds; KEDA's polling interval is no longer than that."""
+"""Seconds; KEDA's usual polling interval is no longer than that."""
 
 
 class ExternalScalerServicer(GeneratedServicer):
@@ -89,6 +93,8 @@ class ExternalScalerServicer(GeneratedServicer):
     ) -> pb.IsActiveResponse:
         """Whether there is demand, or was a moment ago."""
         trigger = await self._check(request, context)
+        if trigger.slow_polling:
+            await self._await_stream_or_demand(request, trigger)
         state = await self._known(request, context)
         return pb.IsActiveResponse(result=self._activity_left(state, trigger) > 0)
 
@@ -158,6 +164,21 @@ class ExternalScalerServicer(GeneratedServicer):
             if self._find(stream.ref) is not stream.source:
                 stream.wake()
 
+    async def _await_stream_or_demand(self, ref: pb.ScaledObjectRef, trigger: Trigger) -> None:
+        """Hold a poll until the next one is due, while its answer is the only way to wake the service."""
+        next_poll = self._clock() + trigger.slow_polling
+        while not self._ending and self._clock() < next_poll:
+            source = self._find(ref)
+            if not isinstance(source, ServiceSource) or source.streams:
+                return
+            state = source.snapshot()
+            if state is None or self._activity_left(state, trigger) > 0:
+                return
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(self._repeat):
+                    if await source.changed(state.version) is None:
+                        return
+
     async def _push(
         self,
         stream: "_Stream",
@@ -166,6 +187,7 @@ class ExternalScalerServicer(GeneratedServicer):
     ) -> None:
         told: bool | None = None
         repeat, repeated_at, over_at = self._repeat, 0.0, math.inf
+        refresh = max(trigger.linger, self._repeat) if trigger.slow_polling else math.inf
         while not self._ending:
             source = self._find(stream.ref)
             stream.follow(source)
@@ -182,12 +204,13 @@ class ExternalScalerServicer(GeneratedServicer):
             # The activity before may have ended unseen, and KEDA have stopped the model since.
             begins = state.active and now >= over_at
             over_at = math.inf if state.active else now + left
+            repeat_at = repeated_at + (min(repeat, refresh) if state.active else refresh)
             if active != told or begins:
                 told, repeat = active, self._repeat
-            elif state.active and now >= repeated_at + repeat:
+            elif active and now >= repeat_at:
                 repeat = repeat * 2 if repeat * 2 <= _LONGEST_REPEAT else math.inf
             else:
-                due = repeated_at + repeat - now if state.active else left
+                due = min(repeat_at - now, left)
                 await self._wait(stream, state, due if active and due < math.inf else None)
                 continue
             repeated_at = now

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from noctaya_api.names import (
     SCALER_METADATA_LINGER,
     SCALER_METADATA_METRIC_NAME,
+    SCALER_METADATA_SLOW_POLLING,
     SCALER_METADATA_TARGET_VALUE,
     SCALER_METRIC,
 )
@@ -30,6 +31,8 @@ class Trigger:
     """Demand one replica shall carry; finite and above 0."""
     linger: float = 0.0
     """Seconds for which demand that has ended still counts as activity."""
+    slow_polling: float = 0.0
+    """Seconds between KEDA's polls if they are too rare to rely on, else 0."""
 
     @property
     def whole_target(self) -> int:
@@ -42,7 +45,8 @@ def parse_trigger(metadata: Mapping[str, str], *, metric_name: str = METRIC_NAME
 
     Raises:
         InvalidTrigger: another `metricName` than `metric_name`, or a `targetValue` that is missing or not a
-            finite decimal number above 0; a `lingerSeconds` that is no finite decimal number.
+            finite decimal number above 0; a `lingerSeconds` or `slowPollingSeconds` that is no finite
+            decimal number.
     """
     name = metadata.get(SCALER_METADATA_METRIC_NAME, "") or metric_name
     if name != metric_name:
@@ -53,12 +57,19 @@ def parse_trigger(metadata: Mapping[str, str], *, metric_name: str = METRIC_NAME
     target = _number(text)
     if not (math.isfinite(target) and target > 0):
         raise InvalidTrigger(f"targetValue {text!r} is not a finite number above 0")
-    linger = _number(metadata.get(SCALER_METADATA_LINGER, "0"))
-    if not math.isfinite(linger):
-        raise InvalidTrigger(
-            f"lingerSeconds {metadata[SCALER_METADATA_LINGER]!r} is not a finite number from 0 on"
-        )
-    return Trigger(metric_name=name, target=target, linger=linger)
+    return Trigger(
+        metric_name=name,
+        target=target,
+        linger=_seconds(metadata, SCALER_METADATA_LINGER),
+        slow_polling=_seconds(metadata, SCALER_METADATA_SLOW_POLLING),
+    )
+
+
+def _seconds(metadata: Mapping[str, str], key: str) -> float:
+    seconds = _number(metadata.get(key, "0"))
+    if not math.isfinite(seconds):
+        raise InvalidTrigger(f"{key} {metadata[key]!r} is not a finite number from 0 on")
+    return seconds
 
 
 def _number(text: str) -> float:

@@ -22,6 +22,7 @@ from noctaya_operator.decide.writes import (
 )
 from noctaya_operator.gateways.attach import placed, released, unwanted_names
 from noctaya_operator.gateways.cooldown import safe_change
+from noctaya_operator.gateways.slow_polling import slow_polling
 from noctaya_operator.kube.objects import Key, Object, annotations_of, labels_of, metadata_of
 from noctaya_operator.ownership import check_ownership
 from noctaya_operator.plan.error import PlanError
@@ -77,7 +78,7 @@ def decide(snapshot: Snapshot) -> Decision:
     try:
         _check_names(snapshot)
         weights = _weights(snapshot, backend)
-        objects = _render(snapshot, backend, hold=weights.held)
+        objects, polling_due = slow_polling(_render(snapshot, backend, hold=weights.held), snapshot)
         dry_runs = [new for new in objects if needs_dry_run(new, snapshot.objects.get(new.ref), plan)]
         for write in _writes(snapshot, objects, weights):
             writes.append(write)  # noqa: PERF402  those before a refusal still count
@@ -105,6 +106,7 @@ def decide(snapshot: Snapshot) -> Decision:
             snapshot.expires,
             state.look_again,
             notice_due,
+            polling_due,
             weights.retry,
             plan.override.wait(now),
             SECRET_RECHECK if plan.aggregated else None,

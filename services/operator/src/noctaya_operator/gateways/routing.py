@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from typing import Final
 
+from noctaya_api import names
+
 from noctaya_operator.gateways.catalog import GatewayCatalog
 from noctaya_operator.gateways.courier import Courier
 from noctaya_operator.gateways.documents import Documents
 from noctaya_operator.gateways.shards import services_of
+from noctaya_operator.gateways.slow_polling import ready_since
 from noctaya_operator.kinds import LLM_GATEWAYS, LLM_SERVICES
 from noctaya_operator.kube.objects import Key, Object, key_of, labels_of
 from noctaya_operator.kube.resources import CONFIGMAPS, PODS
@@ -63,6 +66,14 @@ def route_gateways(
         for service in known.list(namespace):
             services.add(key_of(service), lane=LANE)
 
+    def scaler_changed(old: Object | None, new: Object | None) -> None:
+        """ScaledObjects follow a shared scaler that has become ready, so that KEDA connects to it."""
+        if new is None or names.LABEL_SCALER not in labels_of(new) or gateway_of(new) is None:
+            return
+        if ready_since([new]) not in {"", ready_since([old] if old else [])}:
+            selection_changed(key_of(new).namespace)
+
+    caches.reflectors[PODS].subscribe(scaler_changed)
     caches.reflectors[LLM_GATEWAYS].subscribe(gateway_changed)
     for resource in (*WRITTEN, PODS):
         caches.reflectors[resource].subscribe(object_changed)
