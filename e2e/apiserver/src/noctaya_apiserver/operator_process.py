@@ -21,6 +21,8 @@ class OperatorProcess:
         self._name = name
         self._kubeconfig = kubeconfig
         self._flags = flags
+        self.launcher: list[str] = []
+        """What precedes the command, such as another Python."""
         self._child: Child | None = None
         self._health = ""
         self.metrics_address = ""
@@ -41,6 +43,7 @@ class OperatorProcess:
     def _spawn(self) -> Child:
         self._health, self.metrics_address = (f"127.0.0.1:{port}" for port in free_ports(2))
         command: list[str | Path] = [
+            *self.launcher,
             Path(sys.executable).with_name("noctaya-operator"),
             f"--health-probe-bind-address={self._health}",
             f"--metrics-bind-address={self.metrics_address}",

@@ -7,7 +7,7 @@ import json
 import re
 import shutil
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -39,6 +39,7 @@ class Container:
         resolve: finds a port of a host.
         backends: file with the addresses of the service's engines.
         extra: variables over what is rendered.
+        launcher: precedes the command, such as another Python.
 
     Raises:
         NotYet: a Secret or the aggregate scaler is not there.
@@ -54,6 +55,7 @@ class Container:
         resolve: Callable[[str, int], str | None],
         backends: Path,
         extra: Mapping[str, str],
+        launcher: Sequence[str] = (),
     ) -> None:
         spec = pod["spec"]["containers"][0]
         wanted = [port["containerPort"] for port in spec["ports"]]
@@ -90,7 +92,7 @@ class Container:
             ]
         log = folder / f"{self.pod}.log"
         self.child = Child(
-            self.pod, [program_path(program), *arguments], log=log, env={**env, **QUICK, **extra}
+            self.pod, [*launcher, program_path(program), *arguments], log=log, env={**env, **QUICK, **extra}
         )
 
     def address(self, port: int) -> str:

@@ -6,7 +6,7 @@ cluster, on loopback, and ends with this process.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any, Final, Self
@@ -41,9 +41,13 @@ class Fleet:
     Args:
         folder: for data and logs.
         gateways: how many each service of a namespace has, by namespace.
+        launcher: precedes the commands of operators and containers, such as another Python.
     """
 
-    def __init__(self, folder: Path, *, gateways: Mapping[str, int] = GATEWAYS) -> None:
+    def __init__(
+        self, folder: Path, *, gateways: Mapping[str, int] = GATEWAYS, launcher: Sequence[str] = ()
+    ) -> None:
+        self._launcher = list(launcher)
         self._folder = folder
         self._gateways = gateways
         self._stack = ExitStack()
@@ -66,6 +70,7 @@ class Fleet:
     def _start(self) -> None:
         self._stack.enter_context(self.plane)
         self.node = Node(self.plane.client(), self._folder / "node")
+        self.node.launcher = self._launcher
         self.node.start()
         self._stack.callback(self.node.stop)
         self.keda = Keda(self.plane.kubeconfig(), self._folder / "keda", self.node.resolve)
@@ -88,6 +93,7 @@ class Fleet:
                 name=f"operator-{namespace}",
             )
             self._stack.callback(operator.kill)
+            operator.launcher = self._launcher
             operator.start()
 
     def world(self, namespace: str = MODELS) -> World:

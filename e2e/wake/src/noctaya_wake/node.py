@@ -42,6 +42,8 @@ class Node(FakeNode):
         """How many the node has; None: enough for all."""
         self.job_address = ""
         """That of Pods of Jobs, whose processes are up to the test."""
+        self.launcher: list[str] = []
+        """What precedes the command of each container, such as another Python."""
         self._api = api
         self._folder = folder
         self._pods: dict[str, Object] = {}
@@ -164,6 +166,7 @@ class Node(FakeNode):
             secret=lambda name: self._api.find(f"/api/v1/namespaces/{namespace}/secrets/{name}"),
             config_map=lambda name: self._api.find(f"/api/v1/namespaces/{namespace}/configmaps/{name}"),
             resolve=self.resolve,
+            launcher=self.launcher,
             backends=self._backends(namespace, service),
             extra=self.extra[service if is_engine else metadata["labels"].get(names.LABEL_LLMGATEWAY, "")],
         )

@@ -9,6 +9,10 @@ from __future__ import annotations
 
 import argparse
 import asyncio
+import os
+import subprocess
+import sys
+import sysconfig
 import tempfile
 import time
 from collections.abc import Iterable
@@ -22,6 +26,7 @@ from noctaya_apiserver.noctaya import OPERATOR
 from noctaya_apiserver.users import ADMIN
 from noctaya_apiserver.world import runtime
 from noctaya_kit import Object, until
+from noctaya_operator.gateways.slow_polling import SLOW_POLLING_SECONDS
 
 from .fleet import HEALTH, IMAGE, MODELS, Fleet
 
@@ -31,9 +36,12 @@ KEDA_REQUESTS: Final = 20
 WRITTEN: Final = ("deployments", "scaledobjects")
 
 
-def measure(folder: Path, *, services: int, woken: int, seconds: float) -> Iterable[str]:
+def measure(
+    folder: Path, *, services: int, woken: int, seconds: float, python: str = sys.executable
+) -> Iterable[str]:
     """One line for each figure."""
-    with Fleet(folder, gateways={MODELS: 1}) as fleet:
+    packages = os.pathsep.join(sys.path[sys.path.index(sysconfig.get_path("purelib")) :])
+    with Fleet(folder, gateways={MODELS: 1}, launcher=["env", f"PYTHONPATH={packages}", python]) as fleet:
         api, world = fleet.plane.client(), fleet.world()
         fleet.node.accelerators = 0
         api.apply(
@@ -60,6 +68,7 @@ def measure(folder: Path, *, services: int, woken: int, seconds: float) -> Itera
         until(asleep, within=1800, what="all services asleep", every=2)
         yield f"{services} services were asleep after {time.monotonic() - began:.0f} s"
         until(lambda: _known(fleet) >= 2 * services, within=600, what="both gateways know them", every=2)
+        until(lambda: _polled_slowly(fleet) >= services, within=600, what="slow polling", every=5)
 
         time.sleep(30)
         processes = _processes(fleet)
@@ -115,6 +124,11 @@ def _awake(fleet: Fleet) -> int:
     return sum(bool(one["spec"]["replicas"]) for one in engines)
 
 
+def _polled_slowly(fleet: Fleet) -> int:
+    found = fleet.plane.client().items(f"/apis/keda.sh/v1alpha1/namespaces/{MODELS}/scaledobjects")
+    return sum(scaled["spec"]["pollingInterval"] == SLOW_POLLING_SECONDS for scaled in found)
+
+
 def _known(fleet: Fleet) -> int:
     """How many services the gateways have documents of, together."""
     count = 0
@@ -146,16 +160,31 @@ def _attached(service: Object) -> bool:
     return status.get("phase") == "ScaledToZero" and conditions.get("AutoscalingReady") == "True"
 
 
+def _interpreter(path: str) -> str:
+    """The path of a Python that can import the packages of this one."""
+    code = "import sysconfig; print(sysconfig.get_python_version())"
+    try:
+        version = subprocess.check_output([path, "-c", code], text=True).strip()
+    except (OSError, subprocess.CalledProcessError) as error:
+        raise argparse.ArgumentTypeError(str(error)) from error
+    if version != sysconfig.get_python_version():
+        raise argparse.ArgumentTypeError(f"must be a Python {sysconfig.get_python_version()}, like this one")
+    return path
+
+
 def main() -> None:
     """Measure and print."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--services", type=int, default=1000)
     parser.add_argument("--woken", type=int, default=200)
-    parser.add_argument("--seconds", type=float, default=60.0)
+    parser.add_argument(
+        "--seconds", type=float, default=SLOW_POLLING_SECONDS, help="at rest; less may miss KEDA's polls"
+    )
+    parser.add_argument("--python", type=_interpreter, default=sys.executable, help="runs our processes")
     options = parser.parse_args()
     with tempfile.TemporaryDirectory() as folder:
         size = {"services": options.services, "woken": options.woken, "seconds": options.seconds}
-        for line in measure(Path(folder), **size):
+        for line in measure(Path(folder), python=options.python, **size):
             print(line, flush=True)
 
 
