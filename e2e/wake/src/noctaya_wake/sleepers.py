@@ -16,6 +16,7 @@ import sysconfig
 import tempfile
 import time
 from collections.abc import Iterable
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -100,9 +101,7 @@ async def _wake(fleet: Fleet, models: list[str]) -> str:
         asking = [
             asyncio.create_task(http.post(url, json={"model": name, "messages": messages})) for name in models
         ]
-        await asyncio.to_thread(
-            lambda: until(lambda: _awake(fleet) >= len(models), within=600, what="all awake", every=0.5)
-        )
+        await asyncio.to_thread(_await_replicas, fleet, models)
         took = time.monotonic() - began
         for task in asking:
             task.cancel()
@@ -118,10 +117,15 @@ async def _wake(fleet: Fleet, models: list[str]) -> str:
     )
 
 
-def _awake(fleet: Fleet) -> int:
-    found = fleet.plane.client().items(f"/apis/apps/v1/namespaces/{MODELS}/deployments")
-    engines = (one for one in found if names.LABEL_RUNTIME in one["spec"]["template"]["metadata"]["labels"])
-    return sum(bool(one["spec"]["replicas"]) for one in engines)
+def _await_replicas(fleet: Fleet, models: list[str]) -> None:
+    """Read one Deployment at a time: lists of a thousand would take CPU from what is measured."""
+    api = fleet.plane.client()
+
+    def replicas(name: str) -> int:
+        return int(api.get(f"/apis/apps/v1/namespaces/{MODELS}/deployments/{name}")["spec"]["replicas"])
+
+    for name in models:
+        until(partial(replicas, name), within=600, what=f"a replica of {name}", every=0.1)
 
 
 def _polled_slowly(fleet: Fleet) -> int:
