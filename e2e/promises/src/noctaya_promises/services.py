@@ -17,6 +17,7 @@ from noctaya_aggregate_scaler.api import build_api
 from noctaya_aggregate_scaler.metrics import ScalerCollector, ScalerMetrics
 from noctaya_api import names
 from noctaya_api.demand.ledger import DemandLedger
+from noctaya_api.demand.report import ServicesReport
 from noctaya_api.process.supervisor import Supervisor
 from noctaya_gateway.keys.key_file import UNLIMITED, ClientKey
 from noctaya_gateway.operations import operations
@@ -67,6 +68,7 @@ def metrics() -> Iterator[str]:
     progress.add(10)
     yield from _series("aggregate-scaler", _scaler_metrics(supervisor))
     yield from _series("gateway", asyncio.run(_gateway())[1])
+    yield from _series("gateway", asyncio.run(_shared_gateway_metrics()))
     yield from _series("operator", _operator_metrics(supervisor))
     yield from _series("prewarm", ProgressCollector(progress).collect())
 
@@ -94,12 +96,19 @@ async def _gateway() -> tuple[FastAPI, list[Metric]]:
         return app, list(gateway.metrics.collect())
 
 
+async def _shared_gateway_metrics() -> list[Metric]:
+    with tempfile.TemporaryDirectory() as folder:
+        gateway = build_gateway(GatewaySettings(backend_url="", services_dir=Path(folder)))
+        return [family for family in gateway.metrics.collect() if family.samples]
+
+
 def _scaler_metrics(supervisor: Supervisor) -> Iterable[Metric]:
     scaler = ScalerMetrics()
     scaler.reports = scaler.rejected = scaler.tls_reloads = Counter([ANY])
     scaler.certificate_expires = lambda: datetime.now(UTC)
     scaler.task_failures = supervisor.collect
     ledger = DemandLedger(max_members=1, max_demand=1, clock=monotonic)
+    ledger.record(ServicesReport(member_id=ANY, sequence=1, services={f"{ANY}/{ANY}": 1}))
     return ScalerCollector(scaler, Aggregate(ledger, clock=monotonic)).collect()
 
 
