@@ -11,6 +11,7 @@ import difflib
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
+from functools import cache
 from pathlib import Path as FilePath
 from typing import Any, Final
 
@@ -179,7 +180,6 @@ class _Loading:
     gateways: list[LLMGateway] = field(default_factory=list)
     seen: dict[tuple[str, str, str], Note] = field(default_factory=dict)
     objects: dict[tuple[str, str, str], _Object] = field(default_factory=dict)
-    schemas: dict[str, Schema] = field(default_factory=dict)
 
     def read(self, file: FilePath) -> None:
         try:
@@ -222,7 +222,7 @@ class _Loading:
             self.notes.append(found.note(f"ignored: {version} is not an API of Noctaya"))
 
     def _model(self, found: _Object, model: type[_Model]) -> None:
-        schema = self._schema(model)
+        schema = _schema(model)
         problems = [found.note(_unknown(schema, path), path) for path in unknown_fields(schema, found.value)]
         try:
             parsed = model.model_validate(found.value)
@@ -261,13 +261,12 @@ class _Loading:
         message = f"the same object stands at {first.file}:{first.line} already"
         return [found.note(message, ("metadata", "name"))]
 
-    def _schema(self, model: type[_Model]) -> Schema:
-        name = model.__name__
-        if name not in self.schemas:
-            schema = structural_schema(model)
-            schema["properties"]["metadata"] = _METADATA
-            self.schemas[name] = schema
-        return self.schemas[name]
+
+@cache
+def _schema(model: type[_Model]) -> Schema:
+    schema = structural_schema(model)
+    schema["properties"]["metadata"] = _METADATA
+    return schema
 
 
 def _identity(item: _Model) -> tuple[str, str, str]:
