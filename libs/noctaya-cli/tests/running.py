@@ -25,8 +25,9 @@ spec:
     args: ["--host", "127.0.0.1", "--port", "8000", "--stub-token-delay", "100ms", {arguments}]
     port: {{}}
   health:
-    startup: {{httpGet: {{path: /health, port: http}}, periodSeconds: 1, failureThreshold: 60}}
-    readiness: {{httpGet: {{path: /health, port: 8000}}, periodSeconds: 1}}
+    startup:
+      {{httpGet: {{path: /health, port: http}}, periodSeconds: 1, timeoutSeconds: 30, failureThreshold: 60}}
+    readiness: {{httpGet: {{path: /health, port: 8000}}, periodSeconds: 1, timeoutSeconds: 30}}
   lifecycle: {{preStopDrain: true}}
 ---
 apiVersion: serving.noctaya.io/v1alpha1
@@ -86,7 +87,7 @@ class Run:
 
     def events(self, kind: str) -> list[dict[str, Any]]:
         file = self.directory / "events.jsonl"
-        lines = file.read_text().splitlines() if file.exists() else []
+        lines = file.read_text().split("\n")[:-1] if file.exists() else []  # whole lines only
         return [event for event in map(json.loads, lines) if event["event"] == kind]
 
     def below(self) -> list[psutil.Process]:

@@ -1,6 +1,7 @@
 """Output where the encoding has no signs."""
 
 import io
+import os
 import subprocess
 import sys
 
@@ -27,7 +28,7 @@ def test_a_stream_with_unicode_is_left_alone() -> None:
 def test_a_command_ends_as_it_should_where_output_is_ascii() -> None:
     done = subprocess.run(
         [sys.executable, "-m", "noctaya_cli", "validate", "fichier-é-✖.yaml"],
-        env={"PYTHONIOENCODING": "ascii", "PATH": "/usr/bin:/bin", "PYTHONUTF8": "1"},
+        env={**os.environ, "PYTHONIOENCODING": "ascii", "PYTHONUTF8": "1"},
         capture_output=True,
         check=False,
     )

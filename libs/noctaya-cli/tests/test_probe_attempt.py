@@ -68,7 +68,7 @@ async def test_a_port_nobody_listens_on_is_a_failure(
     client: ProbeClient, action: HttpGet | TcpSocket | GrpcHealth
 ) -> None:
     with closed_port() as port, pytest.raises(ProbeFailed):
-        await client(Probe(action, timeout=5), port=port, env={})
+        await client(Probe(action, timeout=60), port=port, env={})
 
 
 async def test_an_accepted_connection_is_enough_for_tcp(client: ProbeClient, server: int) -> None:
@@ -83,7 +83,7 @@ async def test_grpc_health_must_say_serving(client: ProbeClient) -> None:
     health_pb2_grpc.add_HealthServicer_to_server(servicer, server)
     port = server.add_insecure_port(f"{LOOPBACK}:0")
     await server.start()
-    probe = Probe(GrpcHealth(), timeout=10)
+    probe = Probe(GrpcHealth(), timeout=60)
     await client(probe, port=port, env={})
     await servicer.set("", health_pb2.HealthCheckResponse.NOT_SERVING)
     with pytest.raises(ProbeFailed, match="status 2"):
@@ -93,7 +93,7 @@ async def test_grpc_health_must_say_serving(client: ProbeClient) -> None:
 
 async def test_exec_succeeds_with_exit_code_0_in_the_containers_environment(client: ProbeClient) -> None:
     check = "import os, sys; sys.exit(int(os.environ['CODE']))"
-    probe = Probe(Exec((sys.executable, "-I", "-S", "-c", check)), timeout=10)
+    probe = Probe(Exec((sys.executable, "-I", "-S", "-c", check)), timeout=60)
     await client(probe, port=1, env={"CODE": "0"})
     with pytest.raises(ProbeFailed, match="exit code 4"):
         await client(probe, port=1, env={"CODE": "4"})

@@ -144,7 +144,7 @@ async def play(actions: list[tuple[str, Any]]) -> None:
 def test_whatever_happens_the_wanted_replicas_are_kept_and_nothing_is_left(
     actions: list[tuple[str, Any]],
 ) -> None:
-    loop = looptime.new_event_loop(start=0)
+    loop = looptime.new_event_loop(start=0, noop_cycles=0)
     try:
         loop.run_until_complete(play(actions))
     finally:

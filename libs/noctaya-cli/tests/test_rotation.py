@@ -177,7 +177,7 @@ def test_whoever_is_asked_gets_accelerators_and_never_more_than_there_are(
         running.cancel()
         await asyncio.gather(*(model.replicas.close() for model in models))
 
-    loop = looptime.new_event_loop(start=0)
+    loop = looptime.new_event_loop(start=0, noop_cycles=0)
     try:
         loop.run_until_complete(play())
     finally:

@@ -60,8 +60,11 @@ async def eventually(
     what: str = "",
     every: float = 0.005,
 ) -> T:
-    """`until` for code that shares our event loop; `look` may be a coroutine function."""
-    end = time.monotonic() + within
+    """`until` for code that shares our event loop; `look` may be a coroutine function.
+
+    Pauses begin at `every` and grow to 50 ms, so that a long wait leaves the processor to what it waits for.
+    """
+    end, pause = time.monotonic() + within, every
     while True:
         found = look()
         value: T = await found if isawaitable(found) else found
@@ -69,7 +72,8 @@ async def eventually(
             return value
         if time.monotonic() >= end:
             raise NotYet(f"not within {within:g} s: {what or look}")
-        await asyncio.sleep(every)
+        await asyncio.sleep(pause)
+        pause = max(every, min(pause * 1.1, 0.05))
 
 
 def during(

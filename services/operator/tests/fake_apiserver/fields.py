@@ -6,9 +6,10 @@ by that key; every other list is one atomic value.
 
 from __future__ import annotations
 
-import copy
 import json
 from typing import Any
+
+from fake_apiserver.copies import copied
 
 Path = tuple[str, ...]
 
@@ -96,7 +97,7 @@ def merge(live: Any, patch: Any, name: str = "") -> Any:
         by_step = {_step(item, keys): item for item in live}
         ours = [merge(by_step.pop(_step(item, keys), None), item) for item in patch]
         return ours + list(by_step.values())
-    return copy.deepcopy(patch)
+    return copied(patch)
 
 
 def prune(obj: dict[str, Any], path: Path) -> None:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import copy
 from dataclasses import dataclass
 from typing import Any
 
+from fake_apiserver.copies import copied
 from fake_apiserver.fields import Path, from_fields_v1, leaves, merge, prune, to_fields_v1
 
 
@@ -72,9 +72,9 @@ def applied(
     live: dict[str, Any] | None, patch: dict[str, Any], manager: Manager, *, force: bool, now: str
 ) -> dict[str, Any]:
     """The object after server-side apply of `patch`. Raises `ApplyConflict` unless forced."""
-    patch = copy.deepcopy(patch)
+    patch = copied(patch)
     new = leaves(patch)
-    base: dict[str, Any] = copy.deepcopy(live) if live is not None else {}
+    base: dict[str, Any] = copied(live) if live is not None else {}
     owners = owners_of(base)
     current = leaves(base)
     before = owners.get(manager, set())
@@ -116,10 +116,10 @@ def updated(
         for other, paths in owners_of(known).items()
     }
     owners[manager] = owners.get(manager, set()) | changed
-    result = copy.deepcopy(new)
+    result = copied(new)
     if live is not None and "managedFields" in live.get("metadata", {}):
         entries = known.get("metadata", {}).get("managedFields")
-        result.setdefault("metadata", {})["managedFields"] = copy.deepcopy(entries)
+        result.setdefault("metadata", {})["managedFields"] = copied(entries)
     set_owners(result, owners, now)
     return result
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import copy
 from collections.abc import Iterable
 from types import TracebackType
 from typing import Any, Self
@@ -15,6 +14,7 @@ from noctaya_operator.kube.objects import Key, key_of
 from noctaya_operator.kube.resources import BUILT_IN, Resource, resource_of
 
 from fake_apiserver.api import Api, Broken
+from fake_apiserver.copies import copied
 from fake_apiserver.direct import DirectTransport
 from fake_apiserver.faults import Faults
 from fake_apiserver.protocol import WRITES, Asked, Object, Recorded, Stream
@@ -160,7 +160,7 @@ class FakeApiServer:
 
     def put(self, obj: Object) -> Object:
         """Write an object as it is, status included; uid, generation and creation time are filled in."""
-        obj = copy.deepcopy(obj)
+        obj = copied(obj)
         metadata = obj.setdefault("metadata", {})
         resource, key = self.resource_of(obj), key_of(obj)
         live = self.api.store.get(resource, key)
@@ -184,7 +184,7 @@ class FakeApiServer:
         obj = self.api.store.get(resource, key)
         if obj is None:
             raise LookupError(f"{resource} {key}")
-        obj["status"] = copy.deepcopy(status)
+        obj["status"] = copied(status)
         return self.api.store.write(resource, key, obj) or {}
 
     def find(self, resource: Resource, namespace: str, name: str) -> Object | None:

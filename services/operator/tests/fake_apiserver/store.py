@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import asyncio
-import copy
 from collections import deque
 from collections.abc import Iterable
 from dataclasses import dataclass
+from itertools import takewhile
 from typing import Any
 
 from noctaya_operator.kube.objects import Key
 from noctaya_operator.kube.resources import Resource
+
+from fake_apiserver.copies import copied
 
 Object = dict[str, Any]
 
@@ -42,15 +44,13 @@ class Store:
 
     def get(self, resource: Resource, key: Key) -> Object | None:
         """A copy of the object."""
-        return copy.deepcopy(self._objects.get(resource, {}).get(key))
+        return copied(self._objects.get(resource, {}).get(key))
 
     def all(self, resource: Resource, namespace: str | None = None) -> list[Object]:
         """Copies in key order."""
         objects = self._objects.get(resource, {})
         return [
-            copy.deepcopy(objects[key])
-            for key in sorted(objects)
-            if namespace is None or key.namespace == namespace
+            copied(objects[key]) for key in sorted(objects) if namespace is None or key.namespace == namespace
         ]
 
     def everything(self) -> Iterable[tuple[Resource, Key, Object]]:
@@ -63,21 +63,21 @@ class Store:
         old = kept.get(key)
         self.version += 1
         if obj is None:
-            removed = copy.deepcopy(kept.pop(key))
+            removed = copied(kept.pop(key))
             removed.setdefault("metadata", {})["resourceVersion"] = str(self.version)
             self._record(Change(self.version, resource, key, removed, None))
             return removed
-        stored = copy.deepcopy(obj)
+        stored = copied(obj)
         stored.setdefault("metadata", {})["resourceVersion"] = str(self.version)
         kept[key] = stored
         self._record(Change(self.version, resource, key, old, stored))
-        return copy.deepcopy(stored)
+        return copied(stored)
 
     def since(self, version: int) -> list[Change]:
         """Writes after `version`. Raises `TooOld`."""
         if version < self._oldest:
             raise TooOld(f"too old resource version: {version} ({self._oldest})")
-        return [change for change in self._history if change.version > version]
+        return list(takewhile(lambda change: change.version > version, reversed(self._history)))[::-1]
 
     def has_since(self, version: int) -> bool:
         """Whether `since` would give anything."""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import copy
 import uuid
 from collections.abc import Callable
 from datetime import UTC, datetime
@@ -11,6 +10,7 @@ from typing import Any
 from noctaya_operator.kube.objects import Key
 from noctaya_operator.kube.resources import Resource
 
+from fake_apiserver.copies import copied
 from fake_apiserver.defaulting import with_defaults
 from fake_apiserver.ownership import ApplyConflict, Manager, applied, updated
 from fake_apiserver.protocol import Object, Refused, Target
@@ -34,7 +34,7 @@ class Writer:
 
     def create(self, target: Target, obj: Object, manager: str) -> Object:
         """POST. Refuses existing names and terminating namespaces."""
-        obj = copy.deepcopy(obj)
+        obj = copied(obj)
         metadata = obj.setdefault("metadata", {})
         if not metadata.get("name") and metadata.get("generateName"):
             metadata["name"] = metadata["generateName"] + uuid.uuid4().hex[:5]
@@ -148,15 +148,15 @@ class Writer:
         return live
 
     def _change(self, target: Target, live: Object, wanted: Object, manager: str) -> Object:
-        new = copy.deepcopy(wanted)
+        new = copied(wanted)
         if target.subresource == "status":
-            new = {**copy.deepcopy(live), **({"status": new["status"]} if "status" in new else {})}
+            new = {**copied(live), **({"status": new["status"]} if "status" in new else {})}
             if "status" not in wanted:
                 new.pop("status", None)
         elif target.resource.kind not in NO_STATUS:
             new.pop("status", None)
             if "status" in live:
-                new["status"] = copy.deepcopy(live["status"])
+                new["status"] = copied(live["status"])
         metadata = new.setdefault("metadata", {})
         for field in (*SERVER_FIELDS, "name", "namespace"):
             metadata.pop(field, None)
@@ -204,7 +204,7 @@ class Writer:
 
     def admit(self, verb: str, target: Target, obj: Object) -> None:
         for refuse in self.admission:
-            message = refuse(verb, target.resource, copy.deepcopy(obj))
+            message = refuse(verb, target.resource, copied(obj))
             if message is not None:
                 raise Refused(403, "Forbidden", message, name=target.name, kind=target.resource.plural)
 
@@ -228,7 +228,7 @@ def _modified(target: Target) -> Refused:
 
 def _merge_patch(live: Any, patch: Any) -> Any:
     if not isinstance(patch, dict):
-        return copy.deepcopy(patch)
+        return copied(patch)
     merged = dict(live) if isinstance(live, dict) else {}
     for name, value in patch.items():
         if value is None:

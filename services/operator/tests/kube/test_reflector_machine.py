@@ -33,7 +33,7 @@ class ReflectorMachine(RuleBasedStateMachine):
 
     def __init__(self) -> None:
         super().__init__()
-        self.loop = looptime.new_event_loop()
+        self.loop = looptime.new_event_loop(noop_cycles=0)
         self.loop.run_until_complete(self.start())
 
     async def start(self) -> None:

@@ -20,7 +20,7 @@ class QueueMachine(RuleBasedStateMachine):
 
     def __init__(self) -> None:
         super().__init__()
-        self.loop = looptime.new_event_loop()
+        self.loop = looptime.new_event_loop(noop_cycles=0)
         self.queue: WorkQueue[str] = WorkQueue(clock=self.loop.time)
         self.waiting: dict[str, set[str]] = {}
         self.working: dict[str, set[str]] = {}

@@ -35,6 +35,7 @@ def staged(layout: LayoutWriter, cache: Path, source: str) -> tuple[int, dict[st
         [*command, "--target", place, "--marker", f"{place}/.noctaya-ready"],
         env={
             "PATH": os.environ["PATH"],
+            "PYTHONPYCACHEPREFIX": sys.pycache_prefix or "",
             "NOCTAYA_PREWARM_LISTEN_ADDR": "127.0.0.1:0",
             "NOCTAYA_PREWARM_TERMINATION_LOG": str(termination),
             "NOCTAYA_PREWARM_DISK_MARGIN": "0",
