@@ -32,6 +32,8 @@ async def refuses(port: int) -> bool:
         _, writer = await asyncio.open_connection("127.0.0.1", port)
     except ConnectionRefusedError:
         return True
+    except ConnectionResetError:  # the listener is closing
+        return False
     writer.close()
     return False
 
@@ -166,6 +168,7 @@ async def test_g8_held_requests_are_told_when_the_drain_budget_ends(start: Start
     plain.request()
     stream.request(body=STREAM_BODY)
     await stream.head()
+    await rig.holds(2)
     rig.gateway.terminate()
     reply = await plain.reply()
     assert reply.status == 503
@@ -236,7 +239,7 @@ async def test_g8_a_body_being_sent_when_the_drain_begins_is_still_served(start:
     async with connected(rig.gateway.port) as client:
         client.request(headers=[(b"Content-Length", b"10")], body=None)
         client.send(b"01234")
-        await asyncio.sleep(0.2)
+        await eventually(lambda: rig.gateway.metric("noctaya_gateway_buffered_bytes"))
         rig.gateway.terminate()
         await asyncio.sleep(0.8)
         client.send(b"56789")

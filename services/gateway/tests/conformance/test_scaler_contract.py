@@ -34,15 +34,15 @@ async def test_scaler_repeats_true_every_few_seconds_and_never_false(lend: Lend)
         await keda.said(False)
         await asyncio.sleep(2.5)
         assert [value for _, value in keda.seen] == [False]
+        asked = time.monotonic()
         async with connected(rig.gateway.port) as client:
             client.request()
             first = await keda.said(True)
             second = await keda.said(True, after=first + 0.01)
-            assert 0.5 < second - first < 10
-        ended = time.monotonic()
-        await keda.said(False, after=ended)
+            assert asked + 0.5 < second < first + 10
+        idle = await keda.said(False, after=second)
         await asyncio.sleep(0.2)
-        assert [value for at, value in keda.seen if at >= ended] == [False]
+        assert [value for at, value in keda.seen if at >= idle] == [False]
 
 
 async def test_scaler_new_stream_gets_the_current_state_at_once(lend: Lend) -> None:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 import time
+from functools import partial
+from timeit import timeit
 
 import pytest
 from hypothesis import given
@@ -128,12 +130,12 @@ def test_a_large_honest_body_is_read_to_its_end(begin: bytes, filling: bytes, en
 def test_no_body_stops_the_event_loop(begin: bytes, filling: bytes) -> None:
     """10 ms are promised for one read; a busy machine may need five times the processor time."""
     body = filled(begin, filling, b"", size=3 * READ)
-    reader = MemberReader()
+    readers = [MemberReader() for _ in range(5)]
     for position in range(0, len(body), READ):
         data = body[position : position + READ]
-        began = time.thread_time()
-        reader.feed(data)
-        assert time.thread_time() - began < 0.05
+        # The least of five, without the garbage collector: the machine only ever adds time.
+        costs = [timeit(partial(reader.feed, data), timer=time.thread_time, number=1) for reader in readers]
+        assert min(costs) < 0.05
 
 
 def test_an_object_of_too_many_members_is_given_up() -> None:

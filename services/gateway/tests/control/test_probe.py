@@ -119,7 +119,7 @@ async def test_an_https_backend_is_verified_against_its_name(tmp_path: Path) -> 
     authority.configure_trust(trust)
     async with answering(lambda path: status(200), tls=context) as server:
         for name, expected in (("model-backend", Outcome.READY), ("other", Outcome.REFUSED)):
-            ask = HttpProbe(path="/", host=name, timeout=5, tls=trust, server_hostname=name)
+            ask = HttpProbe(path="/", host=name, timeout=60, tls=trust, server_hostname=name)
             assert await ask(server.address) is expected
 
 

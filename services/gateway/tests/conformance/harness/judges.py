@@ -18,6 +18,12 @@ from noctaya_parts.gomodule import QUICK_BUILD
 
 SDK = Path(__file__).parents[1] / "sdk"
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "noctaya" / "judges"
+GO_FLAGS = (
+    *(QUICK_BUILD, "-trimpath"),  # as for KEDA, so that both use one compiled standard library
+    "-gcflags=github.com/openai/...=-N -l -dwarf=false",
+    "-ldflags=-s -w",
+    "-buildvcs=false",
+)
 
 
 class JudgeError(Exception):
@@ -71,10 +77,11 @@ async def build_go(module: str) -> Path:
         if not binary.exists():
             built = binary.with_suffix(".new")
             await run(
-                ["go", "build", QUICK_BUILD, "-mod=readonly", f"-modfile={module}", "-o", built, "."],
+                ["go", "build", *GO_FLAGS, "-mod=readonly", f"-modfile={module}", "-o", built, "."],
                 cwd=source,
                 within=None,
-                CGO_ENABLED="0",  # as for KEDA, so that both use one compiled standard library
+                CGO_ENABLED="0",
+                GOGC="400",
             )
             built.replace(binary)
     return binary

@@ -18,7 +18,10 @@ class PythonJudge:
 
     async def ask(self, port: int, scenario: str, *, key: str = "none") -> dict[str, Any]:
         base_url = f"http://127.0.0.1:{port}/v1"
-        async with openai.AsyncOpenAI(base_url=base_url, api_key=key, max_retries=0, timeout=60) as client:
+        http = openai.DefaultAsyncHttpxClient(verify=False)  # plain HTTP: no authorities to load
+        async with openai.AsyncOpenAI(
+            base_url=base_url, api_key=key, max_retries=0, timeout=60, http_client=http
+        ) as client:
             try:
                 return await SCENARIOS[scenario](client)
             except ValueError as error:

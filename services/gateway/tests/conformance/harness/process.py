@@ -40,6 +40,8 @@ DEFAULTS = {
     "NOCTAYA_PROBE_INTERVAL": "40ms",
     "NOCTAYA_PROBE_FAST_INTERVAL": "20ms",
     "NOCTAYA_PROBE_FALL": "1",
+    # The backend shares the test's process, which a busy machine can stall for seconds.
+    "NOCTAYA_PROBE_TIMEOUT": "30s",
     "NOCTAYA_READY_GRACE": "1ms",
     "NOCTAYA_LAME_DUCK": "100ms",
     "NOCTAYA_RELEASE_RATE": "0",

@@ -72,9 +72,12 @@ async def start_rig(env: Mapping[str, str], *, healthy: bool, stdout: IO[bytes] 
 
 
 class Rigs:
-    """Shared gateways by environment; the least recently used one goes when there are too many."""
+    """Shared gateways by environment; the least recently used one goes when there are too many.
 
-    def __init__(self, limit: int = 8) -> None:
+    Few are kept: each probes its backend 25 times a second, which soon costs more than a new start.
+    """
+
+    def __init__(self, limit: int = 3) -> None:
         self._limit = limit
         self._kept: dict[tuple[str, ...], Rig] = {}
         self._used: dict[tuple[str, ...], float] = {}

@@ -50,14 +50,15 @@ async def name_call(request: httpx.Request) -> None:
 @contextlib.asynccontextmanager
 async def sdks(port: int, retries: int) -> AsyncIterator[Sdks]:
     url, hooks = f"http://127.0.0.1:{port}", {"request": [name_call]}
-    http = openai.DefaultAsyncHttpxClient(event_hooks=hooks)
-    other = anthropic.DefaultAsyncHttpxClient(event_hooks=hooks)
+    # Plain HTTP: with `verify`, each client would first load all certificate authorities.
+    http = openai.DefaultAsyncHttpxClient(event_hooks=hooks, verify=False)
+    other = anthropic.DefaultAsyncHttpxClient(event_hooks=hooks, verify=False)
     options: Any = {"api_key": "none", "max_retries": retries}
     async with (
         openai.AsyncOpenAI(base_url=f"{url}/v1", http_client=http, **options) as for_openai,
         anthropic.AsyncAnthropic(base_url=url, http_client=other, **options) as for_anthropic,
-        ollama.AsyncClient(url, event_hooks=hooks) as for_ollama,
-        httpx.AsyncClient(base_url=url, event_hooks=hooks, timeout=None) as plain,
+        ollama.AsyncClient(url, event_hooks=hooks, verify=False) as for_ollama,
+        httpx.AsyncClient(base_url=url, event_hooks=hooks, verify=False, timeout=None) as plain,
     ):
         yield Sdks(for_openai, for_anthropic, for_ollama, plain)
 

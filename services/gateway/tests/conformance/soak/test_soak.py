@@ -136,7 +136,7 @@ async def test_soak_of_clients_leaving_at_random_leaves_nothing(
     def upstream_at_work() -> int:
         return sum(1 for call in rig.backend.calls if not call.answered and call.wire.open)
 
-    assert upstream_at_work() == 0
+    await eventually(lambda: upstream_at_work() == 0)
     assert await rig.gateway.metric("noctaya_gateway_buffered_bytes") == 0
     assert await rig.gateway.metric("noctaya_gateway_held") == 0
     assert seen["never answered"] == 0

@@ -1,17 +1,20 @@
 // Runs one scenario with openai-node or anthropic-node and prints what the SDK made of it as one line of JSON.
 // Usage: node judge.cjs BASE_URL KEY stream|plain|models|message|"message stream"
-const { Anthropic } = require("@anthropic-ai/sdk");
 const { OpenAI, APIError } = require("openai");
 
 const [baseURL, apiKey, scenario] = process.argv.slice(2);
 const client = new OpenAI({ baseURL, apiKey, maxRetries: 0, timeout: 60_000 });
 const request = { model: "m", messages: [{ role: "user", content: "hi" }] };
-const anthropic = new Anthropic({
-  baseURL: baseURL.replace("/v1", ""),
-  apiKey,
-  maxRetries: 0,
-  defaultHeaders: { "x-call": `anthropic ${scenario}` },
-});
+
+function anthropic() {
+  const { Anthropic } = require("@anthropic-ai/sdk"); // slow to load, and few scenarios need it
+  return new Anthropic({
+    baseURL: baseURL.replace("/v1", ""),
+    apiKey,
+    maxRetries: 0,
+    defaultHeaders: { "x-call": `anthropic ${scenario}` },
+  });
+}
 
 const scenarios = {
   async stream() {
@@ -33,12 +36,12 @@ const scenarios = {
     return { models };
   },
   async message() {
-    const reply = await anthropic.messages.create({ ...request, max_tokens: 9 });
+    const reply = await anthropic().messages.create({ ...request, max_tokens: 9 });
     return { text: reply.content[0].text };
   },
   async "message stream"() {
     let text = "";
-    for await (const event of await anthropic.messages.create({ ...request, max_tokens: 9, stream: true })) {
+    for await (const event of await anthropic().messages.create({ ...request, max_tokens: 9, stream: true })) {
       text += event.delta?.text ?? "";
     }
     return { text };
