@@ -50,8 +50,9 @@ def installed(
 ) -> Installed:
     """A virtual environment that holds one distribution and what it declares."""
     name: str = request.param
-    venv = tmp_path_factory.mktemp(name) / "venv"
-    subprocess.run([*UV, "venv", "--quiet", "--python", sys.executable, str(venv)], check=True)
+    # One path for all, so that the bytecode of common libraries under PYTHONPYCACHEPREFIX stays valid.
+    venv = tmp_path_factory.getbasetemp() / "alone"
+    subprocess.run([*UV, "venv", "--quiet", "--clear", "--python", sys.executable, str(venv)], check=True)
     pins = ("--constraint", str(ROOT / "constraints.txt"))
     install = (*UV, "pip", "install", "--quiet", "--python", str(venv / "bin/python"), *pins)
     subprocess.run([*install, "--find-links", str(wheels), name], check=True)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -14,6 +15,13 @@ from noctaya_kit import ApiClient, Object
 
 GROUPS = ("workshop", "bare", "plane")
 """Fixtures that are expensive: tests that share one run in one process, whatever runs beside it."""
+WAITING = ("test_lease", "test_outage")
+"""Files that mostly wait, and leave controllers backing off: they run beside the workshop's other tests."""
+
+
+def pytest_configure() -> None:
+    """The programs of Kubernetes get more memory and spend less CPU on garbage."""
+    os.environ.setdefault("GOGC", "400")
 
 
 @pytest.hookimpl(tryfirst=True)  # xdist reads the marks in the same hook
@@ -22,7 +30,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         used = getattr(item, "fixturenames", ())
         group = next((name for name in GROUPS if name in used), item.path.stem)
-        item.add_marker(pytest.mark.xdist_group(group))
+        item.add_marker(pytest.mark.xdist_group("waiting" if item.path.stem in WAITING else group))
         if not item.get_closest_marker("timeout"):  # what fixtures start has bounds of its own
             item.add_marker(pytest.mark.timeout(300, func_only=True))
 

@@ -67,16 +67,14 @@ def test_a_service_made_again_at_once_gets_objects_of_its_own(world: World) -> N
         owners = {each["metadata"]["ownerReferences"][0]["uid"] for each in world.objects().values()}
         return owners == {created["metadata"]["uid"]} and "scaledobjects/chat" in world.objects()
 
-    until(all_new, within=60.0, what="every object owned by the new service")
+    until(all_new, what="every object owned by the new service")
 
 
 def test_o3_a_namespace_of_thirty_services_goes(world: World) -> None:
     for number in range(30):
         world.create(f"chat-{number}")
     for number in range(30):
-        world.await_condition(
-            "AutoscalingReady", "True", "ScaledObjectApplied", f"chat-{number}", within=60.0
-        )
+        world.await_condition("AutoscalingReady", "True", "ScaledObjectApplied", f"chat-{number}")
     path = f"/api/v1/namespaces/{world.namespace}"
     world.api.delete(path)
-    until(lambda: world.api.find(path) is None, within=90.0, what="the namespace gone")
+    until(lambda: world.api.find(path) is None, what="the namespace gone")

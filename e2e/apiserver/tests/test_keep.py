@@ -90,7 +90,7 @@ def test_a_time_ends_it(world: World) -> None:
     keep(world, f"awake until {until.isoformat()}")
     status = world.await_status(lambda found: "keep" in found)
     assert datetime.fromisoformat(status["keep"]["until"]) == until
-    world.await_status(lambda found: "keep" not in found, within=120)
+    world.await_status(lambda found: "keep" not in found)
     assert datetime.now(UTC) >= until
     assert asked_of_keda(world) == (0, None)
 

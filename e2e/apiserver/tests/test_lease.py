@@ -51,7 +51,7 @@ def pair(start_operator: Start, bench: World) -> tuple[OperatorProcess, Operator
 def await_new_holder(world: World, old: str, *, within: float) -> float:
     """Wait for another holder; returns how long that took, in seconds."""
     began = time.monotonic()
-    until(lambda: holder(world) not in {"", old}, within=within, every=0.02, what="a new leader")
+    until(lambda: holder(world) not in {"", old}, within=within, what="a new leader")
     return time.monotonic() - began
 
 

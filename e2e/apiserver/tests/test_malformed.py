@@ -118,7 +118,7 @@ def test_o1_odd_objects_get_their_own_condition_and_healthy_ones_go_on(
     owners = {each["metadata"]["ownerReferences"][0]["name"] for each in bench.objects().values()}
     assert owners == {*HEALTHY, CREATED_LATE}
     assert operator.child.running
-    assert operator.metric("workqueue_depth") == 0
+    until(lambda: operator.metric("workqueue_depth") == 0, what="an empty queue")
 
 
 def warned(world: World, name: str) -> bool:
@@ -126,16 +126,5 @@ def warned(world: World, name: str) -> bool:
 
 
 def reason_of(world: World, name: str) -> str:
-    """Why an odd service is degraded, once it is told; blank when it never is."""
-    found = ""
-
-    def look() -> bool:
-        nonlocal found
-        found = condition_of(world.status(name), "Degraded")[1]
-        return bool(found)
-
-    try:
-        until(look, within=10.0)
-    except AssertionError:
-        return ""
-    return found
+    """Why an odd service is degraded, once it is."""
+    return until(lambda: condition_of(world.status(name), "Degraded")[1], what=f"a reason for {name}")

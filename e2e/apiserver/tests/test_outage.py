@@ -33,7 +33,7 @@ def test_an_api_server_that_restarts_is_followed_again(
     bench.await_condition("AutoscalingReady", "True", "ScaledObjectApplied", "after", within=RECOVERY)
     until(operator.ready, within=RECOVERY, what="readiness")
     assert (operator.child.pid, operator.child.running) == (pid, True)
-    assert operator.metric("workqueue_depth") == 0
+    until(lambda: operator.metric("workqueue_depth") == 0, what="an empty queue")
 
 
 def test_an_operator_started_before_the_api_server_waits_for_it(

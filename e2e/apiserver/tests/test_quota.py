@@ -39,5 +39,5 @@ def test_l12_a_quota_without_room_is_told_with_its_numbers_and_forgotten_once_th
     assert f"requested: {GPU}=1" in message
     assert f"limited: {GPU}=0" in message
     quota(world, "1")
-    status = world.await_condition("Ready", "True", "Available", within=90)
+    status = world.await_condition("Ready", "True", "Available")
     assert condition_of(status, "Degraded") == ("False", "Healthy")

@@ -62,7 +62,7 @@ def settle(world: World, plane: ControlPlane) -> None:
     scale(world.api, namespace=world.namespace, deployment="plain", replicas=1)
     world.await_phase("Ready", "plain")
     # Runtimes count their services ten seconds after the last of them came; one that is refused has none.
-    until(lambda: counted(world) == len(SHAPES) - 1, within=60.0, what="the runtime counts its services")
+    until(lambda: counted(world) == len(SHAPES) - 1, what="the runtime counts its services")
     await_silence(plane)
 
 
@@ -81,7 +81,7 @@ def await_silence(plane: ControlPlane, *, seconds: float = 2.0) -> None:
         time.sleep(seconds)
         return sum(writes(by_operator(plane)).values()) == before
 
-    until(silent, within=60.0, what="an end of writes")
+    until(silent, what="an end of writes")
 
 
 def test_o9_steady_state_writes_nothing_and_hardly_reads(

@@ -39,7 +39,7 @@ def test_the_rights_of_the_chart_are_enough_for_the_whole_life_of_a_service(
         here.create(
             resources={"accelerators": 0}, cache={"strategy": "SharedPVC", "prewarm": True, "size": "1Gi"}
         )
-        here.await_condition("AutoscalingReady", "True", "ScaledObjectApplied", within=60)
+        here.await_condition("AutoscalingReady", "True", "ScaledObjectApplied")
         here.change(scaling={"max": 3})
         until(
             lambda: (

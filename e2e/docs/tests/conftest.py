@@ -2,10 +2,16 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator
 
 import pytest
 from noctaya_docs.stage import Stage
+
+
+def pytest_configure() -> None:
+    """The programs of Kubernetes get more memory and spend less CPU on garbage."""
+    os.environ.setdefault("GOGC", "400")
 
 
 @pytest.hookimpl(tryfirst=True)  # xdist reads the marks in the same hook

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import ssl
 from collections.abc import Iterable, Mapping
 from pathlib import Path
@@ -191,7 +192,8 @@ class ControlPlane:
 
     def _start(self, name: str, *flags: str) -> Child:
         log = self.folder / f"{name}.log"
-        self._children[name] = Child(name, [self._programs[name], *flags], log=log, env={"GOGC": "200"})
+        env = {"GOGC": os.environ.get("GOGC", "200")}
+        self._children[name] = Child(name, [self._programs[name], *flags], log=log, env=env)
         return self._children[name]
 
     def _probe(self, url: str) -> httpx.Response:
