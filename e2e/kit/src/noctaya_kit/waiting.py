@@ -58,13 +58,13 @@ async def eventually(
     *,
     within: float = WAIT_SECONDS,
     what: str = "",
-    every: float = 0.005,
+    every: float | None = None,
 ) -> T:
     """`until` for code that shares our event loop; `look` may be a coroutine function.
 
-    Pauses begin at `every` and grow to 50 ms, so that a long wait leaves the processor to what it waits for.
+    Without `every`, pauses grow from 5 to 50 ms: a long wait leaves the processor to what it waits for.
     """
-    end, pause = time.monotonic() + within, every
+    end, pause = time.monotonic() + within, 0.005
     while True:
         found = look()
         value: T = await found if isawaitable(found) else found
@@ -72,8 +72,8 @@ async def eventually(
             return value
         if time.monotonic() >= end:
             raise NotYet(f"not within {within:g} s: {what or look}")
-        await asyncio.sleep(pause)
-        pause = max(every, min(pause * 1.1, 0.05))
+        await asyncio.sleep(pause if every is None else every)
+        pause = min(pause * 1.1, 0.05)
 
 
 def during(

@@ -53,6 +53,8 @@ class Stalled:
         await self.may_read.wait()
         while self.read < TOTAL:
             self.read += len(await reader.read(MIB))
+            if hasattr(socket, "TCP_QUICKACK"):  # or the small buffer waits 40 ms for each acknowledgement
+                writer.get_extra_info("socket").setsockopt(socket.IPPROTO_TCP, socket.TCP_QUICKACK, 1)
         writer.write(self.answer)
 
 
@@ -78,7 +80,8 @@ async def sending(writer: asyncio.StreamWriter) -> AsyncIterator[None]:
     before = -1
     while before != sent:
         before = sent
-        await asyncio.sleep(0.3)
+        for _ in range(30):  # turns of the loop too: time alone also passes while this process is stalled
+            await asyncio.sleep(0.01)
     yield
     await asyncio.wait_for(task, PATIENCE)
 

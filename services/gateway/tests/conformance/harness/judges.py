@@ -8,6 +8,7 @@ import fcntl
 import hashlib
 import json
 import os
+import re
 import shutil
 import sys
 from collections.abc import AsyncIterator, Sequence
@@ -75,16 +76,27 @@ async def build_go(module: str) -> Path:
     binary = CACHE / f"go-{digest(source / 'main.go', source / module, source / sums)}"
     async with locked(binary):
         if not binary.exists():
-            built = binary.with_suffix(".new")
-            await run(
-                ["go", "build", *GO_FLAGS, "-mod=readonly", f"-modfile={module}", "-o", built, "."],
-                cwd=source,
-                within=None,
-                CGO_ENABLED="0",
-                GOGC="400",
-            )
-            built.replace(binary)
+            copy = binary.with_suffix(".source")
+            shutil.rmtree(copy, ignore_errors=True)
+            copy.mkdir()
+            for name, target in (("main.go", "main.go"), (module, "go.mod"), (sums, "go.sum")):
+                shutil.copy(source / name, copy / target)
+            await run(["go", "mod", "vendor"], cwd=copy, within=None, GOWORK="off")
+            remove_unused_apis(copy / "vendor/github.com/openai/openai-go/v3")
+            command = ["go", "build", *GO_FLAGS, "-mod=vendor", "-o", "judge", "."]
+            await run(command, cwd=copy, within=None, CGO_ENABLED="0", GOGC="400", GOWORK="off")
+            (copy / "judge").replace(binary)
+            shutil.rmtree(copy)
     return binary
+
+
+def remove_unused_apis(sdk: Path) -> None:
+    """Take the beta and admin APIs out of a copy of openai-go: most of its main package, and never called."""
+    for pattern in ("admin*.go", "beta*.go", "agents_*.go", "unknown_union_list_root.go"):
+        for file in list(sdk.glob(pattern)):
+            file.unlink()
+    client = sdk / "client.go"
+    client.write_bytes(re.sub(rb".*(Beta|Admin)Service.*\n", b"", client.read_bytes()))
 
 
 async def build_node() -> Path:
