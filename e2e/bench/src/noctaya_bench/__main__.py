@@ -88,7 +88,7 @@ def parse_arguments(argv: Sequence[str] | None) -> argparse.Namespace:
     parser.add_argument("--quick", action="store_true", help="shorter and fewer rounds")
     parser.add_argument("--only", type=measure_names, metavar="P1,P2", help="instead of a subject")
     parser.add_argument("--write", type=Path, metavar="FILE", help="replace these measures' results there")
-    parser.add_argument("--python", default=sys.executable, metavar="PATH", help="runs the gateway")
+    parser.add_argument("--python", default=sys.executable, metavar="PATH", help="runs gateway and operator")
     parser.add_argument("--baseline", default="", metavar="COMMIT", help="P11 compares with its gateway")
     other = parser.add_argument_group("another system on the cluster, for `cold`")
     other.add_argument("--url", help="where it takes chat completions")

@@ -8,6 +8,7 @@ Requests are counted by the API server's audit log, so no claim rests on the ope
 from __future__ import annotations
 
 import itertools
+import os
 import time
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator
@@ -27,7 +28,8 @@ from noctaya_parts.versions import KUBERNETES
 
 from ..figures import percentile
 from ..finding import Finding
-from ..lab import Lab, Peer, say
+from ..lab import Lab, Peer, describe_python, say
+from ..peers import PACKAGE_PATH
 
 NAMESPACES: Final = 10
 BURST: Final = 300
@@ -51,6 +53,8 @@ class Watched:
         self._plane, self._finding = plane, finding
         flags = "--leader-elect", f"--leader-election-namespace={SYSTEM}"
         self.operator = OperatorProcess(plane.kubeconfig(OPERATOR), lab.folder, *flags)
+        self.operator.launcher = ["env", f"PYTHONPATH={PACKAGE_PATH}", lab.python]
+        lab.versions["Python"] = describe_python(lab.python)
         self._read = len(plane.requests())
         self.operator.start()
         lab.stack.callback(self.operator.kill)
@@ -109,10 +113,15 @@ def measure_burst(lab: Lab) -> Finding:
     """The time until 300 new services have converged, and the operator's CPU time until it is idle."""
     finding = Finding("O2", f"Operator: {BURST} services created at once, Kubernetes {KUBERNETES}", COLUMNS)
     plane, watched, services = prepare(lab, finding, BURST)
-    before = watched.process.cpu_seconds()
+    pids = {"operator": watched.operator.child.pid, **plane.pids, "clients and stand-ins": os.getpid()}
+    processes = [Peer(name, 0, psutil.Process(pid)) for name, pid in pids.items()]
+    before = {process.name: process.cpu_seconds() for process in processes}
     seconds = converge(plane, watched, finding, services[1:])
-    cpu = watched.process.cpu_seconds() - before
-    finding.at_most(f"{BURST} services converge in <= 30 s", seconds, 30, f"{seconds:.1f} s")
+    used = {process.name: process.cpu_seconds() - before[process.name] for process in processes}
+    shares = ", ".join(f"{name} {cpu:.1f}" for name, cpu in used.items())
+    measured = f"{seconds:.1f} s (CPU seconds: {shares})"
+    finding.at_most(f"{BURST} services converge in <= 30 s", seconds, 30, measured)
+    cpu = used["operator"]
     finding.at_most("they cost the operator <= 8 CPU seconds", cpu, 8, f"{cpu:.1f} s")
     return finding
 
