@@ -65,6 +65,7 @@ async def test_a_failure_and_an_autoscaler_that_starts_nothing_are_told() -> Non
         await cluster.scale(1)
         await cluster.pod(waiting("CrashLoopBackOff", restartCount=5))
         assert not healthy(cluster)
+        assert argo_health(cluster.the(LLM_SERVICES, "chat")) == "Degraded"
     async with Cluster() as cluster:
         await cluster.idle_service()
         pause = {"metadata": {"annotations": {"autoscaling.keda.sh/paused": "true"}}}
@@ -72,6 +73,14 @@ async def test_a_failure_and_an_autoscaler_that_starts_nothing_are_told() -> Non
         await cluster.settle()
         assert not healthy(cluster)
         assert "requests can't start one: ScaledObject chat is paused" in cluster.message("Ready")
+
+
+async def test_argo_cd_waits_until_the_operator_has_seen_a_change() -> None:
+    async with Cluster() as cluster:
+        assert argo_health(await cluster.idle_service()) == "Progressing", "it has no status yet"
+        await cluster.stop()
+        await cluster.change(scaling={"max": 3})
+        assert argo_health(cluster.the(LLM_SERVICES, "chat")) == "Progressing"
 
 
 async def test_a_download_is_part_of_the_installation() -> None:

@@ -7,9 +7,15 @@ every custom resource for ready as soon as it exists.
 
 from __future__ import annotations
 
+import re
 from enum import StrEnum
+from pathlib import Path
+
+from lupa.lua51 import LuaRuntime
 
 from .kubernetes import Object, conditions_of
+
+INSTALL_PAGE = Path(__file__).parents[4] / "docs" / "install.md"
 
 
 class Health(StrEnum):
@@ -36,6 +42,10 @@ def kstatus(resource: Object) -> Health:
 
 
 def argo_health(resource: Object) -> str:
-    """Argo CD's verdict with the usual custom check of `Ready`; without one it ignores custom resources."""
-    ready = conditions_of(resource).get("Ready") == "True"
-    return "Healthy" if ready and not resource["metadata"].get("deletionTimestamp") else "Progressing"
+    """What the Lua health check in docs/install.md returns for an LLMService."""
+    if resource["metadata"].get("deletionTimestamp"):
+        return "Progressing"
+    (script,) = re.findall(r"_LLMService: \|\n(.*?)```", INSTALL_PAGE.read_text(), re.DOTALL)
+    lua = LuaRuntime()
+    lua.globals().obj = lua.table_from(resource, recursive=True)
+    return str(lua.execute(script).status)
