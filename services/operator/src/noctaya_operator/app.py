@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import gc
 import logging
 import sys
 from collections.abc import Callable, Coroutine, Sequence
@@ -40,6 +41,8 @@ FLUSH: Final = 2.0
 """Seconds that Events may take at the end."""
 DRAIN: Final = 1.0
 """Seconds for scrapes in progress at the end."""
+GC_THRESHOLD: Final = 50_000
+"""Allocations between two garbage collections. Most are cached objects, which have no cycles."""
 
 
 async def serve(
@@ -186,6 +189,8 @@ def main(arguments: Sequence[str] | None = None) -> None:
     """Entry point of `noctaya-operator`."""
     settings = load_settings(sys.argv[1:] if arguments is None else arguments)
     configure_logging(service=PROGRAM, level=settings.log_level)
+    gc.freeze()
+    gc.set_threshold(GC_THRESHOLD)
     try:
         run(_main(settings))
     except (AccessError, LeadershipLost, TracingUnusable, OSError) as error:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from functools import cached_property
+from typing import NamedTuple
 
 from noctaya_api import names
 
@@ -16,8 +17,7 @@ from noctaya_operator.kube.objects import Key
 from noctaya_operator.kube.resources import DEPLOYMENTS, JOBS, PDBS, PVCS, SECRETS, SERVICES, Resource
 
 
-@dataclass(frozen=True, kw_only=True)
-class ObjectRef:
+class ObjectRef(NamedTuple):
     """One object by kind, namespace and name."""
 
     resource: Resource

@@ -43,6 +43,7 @@ from noctaya_operator.observe.activation_poller import ActivationPoller
 from noctaya_operator.observe.caches import SHARED, WRITTEN, Caches
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.observe.lookups import Lookups
+from noctaya_operator.observe.name_survey import NameSurvey
 from noctaya_operator.observe.observer import Observer
 from noctaya_operator.observe.poller import Fetch, fetch_from_pod
 from noctaya_operator.observe.progress_poller import ProgressPoller
@@ -161,6 +162,7 @@ class Operator:
                 live=live,
                 runtimes=self._catalog,
                 lookups=Lookups(client),
+                survey=NameSurvey(client, reflectors[LLM_SERVICES]),
                 progress=self._progress,
                 activations=self._activations,
                 placements=placements,

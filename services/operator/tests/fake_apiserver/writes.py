@@ -91,7 +91,7 @@ class Writer:
         if live is None and target.subresource:
             raise _missing(target)
         wanted = metadata.get("resourceVersion")
-        if wanted and (live is None or wanted != live["metadata"]["resourceVersion"]):
+        if wanted and live is not None and wanted != live["metadata"]["resourceVersion"]:
             raise _modified(target)
         if target.subresource == "status":
             patch = {

@@ -10,6 +10,7 @@ import pytest
 from fake_apiserver import FakeApiServer
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.client import KubeClient
+from noctaya_operator.kube.codec import decode, encode
 from noctaya_operator.kube.errors import (
     AlreadyExists,
     Conflict,
@@ -275,3 +276,15 @@ async def test_a_refused_token_is_unauthorized(fake_apiserver: FakeApiServer) ->
     assert (await fake_apiserver.client(token="good").list(PODS)).items == []
     with pytest.raises(Unauthorized):
         await fake_apiserver.client(token="bad").list(PODS)
+
+
+async def test_a_server_that_refuses_the_guard_of_a_new_object_still_gets_it() -> None:
+    server = FakeApiServer()
+    server.faults.fail(status=409, reason="Conflict", verb="patch")
+    created = await server.direct_client().apply_new(config_map(a="1"), field_manager="test")
+    assert created["data"] == {"a": "1"}
+
+
+@pytest.mark.parametrize("raw", [b"[" * 300 + b"]" * 300, rb'"\ud83d"', rb'"\\\u00e9\u007f"'])
+def test_unusual_json_is_read_and_written(raw: bytes) -> None:
+    assert encode(decode(raw)) == raw

@@ -79,7 +79,8 @@ class ObjectWriter:
                 return
         if write.live is not None and owned_by_creation(write.live):
             await self._give_up_creation(write)
-        answer = await self._client.apply(with_pod_hash(desired), field_manager=names.FIELD_MANAGER)
+        apply = self._client.apply_new if live is None else self._client.apply
+        answer = await apply(with_pod_hash(desired), field_manager=names.FIELD_MANAGER)
         stored = self._wrote(ref, "apply", answer)
         if not drifted(desired, stored):
             self._settled.pop(ref, None)

@@ -18,6 +18,7 @@ from typing import Any, Final
 
 from noctaya_api import names
 from noctaya_api.quantity import parse_quantity
+from pydantic_core import to_json
 
 from noctaya_operator.decide.pod_hash import stored_pod_hash, with_pod_hash
 from noctaya_operator.kube.objects import Object
@@ -129,7 +130,7 @@ def keep_own_fields(obj: Object) -> None:
     if isinstance(about, dict):
         rest = {name: value for name, value in about.items() if name != "f:ownerReferences"}
         owned = {**owned, "f:metadata": rest}
-    entry = {"manager": names.FIELD_MANAGER, "operation": "Apply", "fieldsV1": _shared(_text(owned))}
+    entry = {"manager": names.FIELD_MANAGER, "operation": "Apply", "fieldsV1": _shared(to_json(owned))}
     metadata["managedFields"] = [*metadata.get("managedFields", []), entry]
 
 
@@ -208,6 +209,8 @@ def _same_list(live: list[Any], desired: list[Any], field: str) -> bool:
     keys = _KEYS.get(field)
     if keys is None or not all(isinstance(element, dict) for element in desired):
         return len(live) == len(desired) and all(map(_same, live, desired, [field] * len(live)))
+    if live == desired:
+        return True
     by_key = {_key(element, keys): element for element in live if isinstance(element, dict)}
     found = [by_key.get(_key(element, keys)) for element in desired]
     if not all(map(_same, found, desired, ["element"] * len(found))):
@@ -223,18 +226,14 @@ def _key(element: Mapping[str, Any], keys: tuple[str, ...]) -> tuple[Any, ...]:
 
 def _same_quantity(live: Any, desired: Any) -> bool:
     try:
-        return parse_quantity(live) == parse_quantity(desired)
+        return live == desired or parse_quantity(live) == parse_quantity(desired)
     except (ValueError, TypeError):
-        return bool(live == desired)
-
-
-def _text(fields: Mapping[str, Any]) -> str:
-    return json.dumps(fields, separators=(",", ":"), sort_keys=True)
+        return False
 
 
 @lru_cache(maxsize=512)
-def _shared(text: str) -> str:
-    return text
+def _shared(text: bytes) -> str:
+    return text.decode()
 
 
 @lru_cache(maxsize=512)

@@ -7,7 +7,6 @@ and errors say how long to wait.
 
 from __future__ import annotations
 
-import json
 import os
 from collections.abc import AsyncGenerator, Callable, Iterable, Mapping
 from contextlib import aclosing
@@ -15,7 +14,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from noctaya_operator.kube.access import Access, find_access
-from noctaya_operator.kube.errors import Gone, ServerUnavailable, error_from_status
+from noctaya_operator.kube.codec import decode
+from noctaya_operator.kube.errors import Conflict, Gone, NotFound, ServerUnavailable, error_from_status
 from noctaya_operator.kube.lines import CutLine, whole_lines
 from noctaya_operator.kube.objects import Object, key_of
 from noctaya_operator.kube.resources import BUILT_IN, Resource, resource_of
@@ -23,6 +23,8 @@ from noctaya_operator.kube.transport import REQUEST_TIMEOUT, Call, HttpTransport
 
 PAGE_SIZE = 500
 """Objects a list request; what kubectl and client-go use."""
+UNUSED_VERSION = "1"
+"""The revision of an empty etcd, which no object has."""
 APPLY = "application/apply-patch+yaml"
 MERGE = "application/merge-patch+json"
 
@@ -242,6 +244,23 @@ class KubeClient:
         path = resource.path(key.namespace, key.name, subresource)
         return await self._object(resource, Call("patch", "PATCH", resource, path, query, obj, APPLY))
 
+    async def apply_new(self, obj: Object, *, field_manager: str) -> Object:
+        """Server-side apply that only creates; `Conflict` when the name is taken.
+
+        The API server compares the resourceVersion only when the object exists. It does not document that,
+        so a refusal for a name that is free is followed by a plain apply.
+        """
+        guarded = {**obj, "metadata": {**obj["metadata"], "resourceVersion": UNUSED_VERSION}}
+        try:
+            return await self.apply(guarded, field_manager=field_manager)
+        except (Conflict, NotFound):
+            key = key_of(obj)
+            try:
+                await self.get(self.resource_of(obj), key.namespace, key.name)
+            except NotFound:
+                return await self.apply(obj, field_manager=field_manager)
+            raise
+
     async def patch_merge(
         self,
         resource: Resource,
@@ -316,7 +335,7 @@ def _selection(label_selector: str | None, field_selector: str | None) -> dict[s
 
 def _event(line: bytes) -> Object:
     try:
-        event = json.loads(line)
+        event = decode(line)
     except ValueError as error:
         raise ServerUnavailable(0, "MalformedAnswer", f"not a watch event: {line[:200]!r}") from error
     if not isinstance(event, dict) or not isinstance(event.get("object"), dict):

@@ -8,8 +8,7 @@ kept.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
 Object = dict[str, Any]
 
@@ -18,8 +17,7 @@ class MalformedObject(ValueError):
     """Not a Kubernetes object: no metadata or no name."""
 
 
-@dataclass(frozen=True, order=True, slots=True)
-class Key:
+class Key(NamedTuple):
     """Where an object lives; `namespace` is empty for cluster-scoped kinds."""
 
     namespace: str

@@ -7,8 +7,7 @@ that fails for one broken aggregated API must not stop it.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 from urllib.parse import quote
 
 
@@ -16,8 +15,7 @@ class UnknownKind(LookupError):
     """No resource is known for an object's apiVersion and kind."""
 
 
-@dataclass(frozen=True, slots=True)
-class Resource:
+class Resource(NamedTuple):
     """One kind in one version; `group` is empty for the core API."""
 
     group: str

@@ -12,6 +12,7 @@ import logging
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from email.utils import parsedate_to_datetime
+from functools import lru_cache
 from typing import Final
 
 from noctaya_operator.kube.transport import RequestDone
@@ -57,6 +58,7 @@ class ServerClock:
         return self._own() + self._behind
 
 
+@lru_cache(maxsize=1)
 def _time(date: str) -> datetime | None:
     """A moment of an HTTP date; None for anything else."""
     try:

@@ -1,4 +1,4 @@
-"""HTTP to the API server: the official client's session and TLS, with our timeouts, errors and renewal.
+"""HTTP to the API server: the official client's TLS settings, with our timeouts, errors and renewal.
 
 The generated API classes above it are not used: they parse into strict models and can't stream a watch
 safely.
@@ -7,7 +7,6 @@ safely.
 from __future__ import annotations
 
 import asyncio
-import json
 import logging
 import socket
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Mapping
@@ -21,6 +20,7 @@ from kubernetes.aio.client.rest import RESTClientObject
 from noctaya_api.no_proxy import is_exempt
 
 from noctaya_operator.kube.access import Access
+from noctaya_operator.kube.codec import decode, encode
 from noctaya_operator.kube.errors import ServerUnavailable, error_from_response
 from noctaya_operator.kube.resources import Resource
 
@@ -103,9 +103,9 @@ class HttpTransport:
         self._user_agent = user_agent
         self._observe = observe or (lambda done: None)
         self._request_timeout = request_timeout
-        self._rest: Any = None
+        self._session: aiohttp.ClientSession | None = None
         self._configuration: Any = None
-        self._retired: list[RESTClientObject] = []
+        self._retired: list[aiohttp.ClientSession] = []
         self._renewing = asyncio.Lock()
         self._renewed_at = float("-inf")
 
@@ -124,7 +124,7 @@ class HttpTransport:
         async with self._exchange(call, limits) as response:
             raw = await response.read()
         try:
-            return json.loads(raw)
+            return decode(raw)
         except ValueError as error:
             message = f"{call.method} {call.path}: the answer is not JSON: {raw[:200]!r}"
             raise ServerUnavailable(0, "MalformedAnswer", message) from error
@@ -142,10 +142,10 @@ class HttpTransport:
 
     async def close(self) -> None:
         """Close every connection; streams in progress end with an error."""
-        current = [self._rest] if self._rest else []
-        retired, self._retired, self._rest, self._configuration = self._retired, [], None, None
-        for rest in [*current, *retired]:
-            await _close(rest)
+        current = [self._session] if self._session else []
+        retired, self._retired, self._session, self._configuration = self._retired, [], None, None
+        for session in [*current, *retired]:
+            await _close(session)
 
     @asynccontextmanager
     async def _exchange(
@@ -187,10 +187,15 @@ class HttpTransport:
         clock = asyncio.get_running_loop().time
         started, status, date = clock(), 0, ""
         try:
-            answer = await self._client().request(
-                call.method, url, headers=headers, body=call.body, _request_timeout=limits
+            response = await self._current_session().request(
+                call.method,
+                url,
+                headers=headers,
+                data=None if call.body is None else encode(call.body),
+                timeout=limits,
+                server_hostname=self._configuration.tls_server_name or None,
+                proxy_headers=self._configuration.proxy_headers or None,
             )
-            response: aiohttp.ClientResponse = answer.response
             status, date = response.status, response.headers.get("Date", "")
         finally:
             host = urlsplit(self.server).netloc
@@ -199,14 +204,14 @@ class HttpTransport:
             )
         return response
 
-    def _client(self) -> Any:
+    def _current_session(self) -> aiohttp.ClientSession:
         configuration = self._access.configuration
-        if self._rest is None or configuration is not self._configuration:
-            if self._rest is not None:
-                self._retired.append(self._rest)
+        if self._session is None or configuration is not self._configuration:
+            if self._session is not None:
+                self._retired.append(self._session)
             self._configuration = configuration
-            self._rest = _Session(configuration)
-        return self._rest
+            self._session = _new_session(configuration)
+        return self._session
 
     async def _renew(self, refused: str | None) -> bool:
         clock = asyncio.get_running_loop().time
@@ -223,19 +228,18 @@ class HttpTransport:
             return renewed
 
 
-class _Session(RESTClientObject):
-    """The official session with TCP keepalive, without cookies and without ~/.netrc.
+def _new_session(configuration: Any) -> aiohttp.ClientSession:
+    """A session with TCP keepalive, without cookies and without ~/.netrc.
 
     Left to trust the environment, the session would read ~/.netrc and look for proxies again for every single
     request, in threads, and refuse to send our credential where that file has one for the host.
     """
-
-    def _create_pool_manager(self) -> aiohttp.ClientSession:
-        return aiohttp.ClientSession(
-            connector=aiohttp.TCPConnector(limit=0, ssl=self.ssl_context, socket_factory=_kept_alive_socket),
-            cookie_jar=aiohttp.DummyCookieJar(),
-            proxy=environment_proxy(self.configuration.host),
-        )
+    tls = RESTClientObject(configuration).ssl_context
+    return aiohttp.ClientSession(
+        connector=aiohttp.TCPConnector(limit=0, ssl=tls, socket_factory=_kept_alive_socket),
+        cookie_jar=aiohttp.DummyCookieJar(),
+        proxy=configuration.proxy or environment_proxy(configuration.host),
+    )
 
 
 def environment_proxy(server: str) -> str | None:
@@ -266,8 +270,8 @@ def _retry_after(value: str | None) -> float | None:
     return float(value) if value and value.strip().isdigit() else None
 
 
-async def _close(rest: RESTClientObject) -> None:
+async def _close(session: aiohttp.ClientSession) -> None:
     try:
-        await rest.close()
+        await session.close()
     except (aiohttp.ClientError, OSError) as error:
         log.debug("closing a session: %s", error)

@@ -23,6 +23,8 @@ MAX_DELAY = 60.0
 """Seconds at most. Nobody tells us that a quota or a right was repaired, and people wait for it."""
 TICK = 1e-6
 """Seconds a timer may fire early."""
+SHORTEST_TIMER = 0.001
+"""Seconds. uvloop rounds timers to milliseconds, so a shorter one would fire in a busy loop."""
 
 
 class QueueShutDown(Exception):
@@ -209,7 +211,7 @@ class WorkQueue(Generic[K]):
         while self._heap and self._due.get(self._heap[0][2], (None, ""))[0] != self._heap[0][0]:
             heapq.heappop(self._heap)
         if self._heap and not self._shut:
-            wait = max(0.0, self._heap[0][0] - self._clock())
+            wait = max(SHORTEST_TIMER, self._heap[0][0] - self._clock())
             self._timer = asyncio.get_running_loop().call_later(wait, self._release_due)
 
     def _release_due(self) -> None:

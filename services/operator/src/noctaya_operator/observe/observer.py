@@ -30,6 +30,7 @@ from noctaya_operator.observe.activation_poller import ActivationPoller
 from noctaya_operator.observe.caches import Caches
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.observe.lookups import Lookups
+from noctaya_operator.observe.name_survey import NameSurvey
 from noctaya_operator.observe.progress_poller import ProgressPoller
 from noctaya_operator.observe.runtime_catalog import RuntimeCatalog
 from noctaya_operator.ownership import service_of_weights
@@ -57,6 +58,7 @@ class Observer:
     live: LiveObjects
     runtimes: RuntimeCatalog
     lookups: Lookups
+    survey: NameSurvey
     progress: ProgressPoller
     activations: ActivationPoller
     placements: Placements
@@ -157,6 +159,7 @@ class Observer:
         skipped = unwanted_names(plan) | cached.objects.keys()
         if named.backend in cached.objects and not cached.may_attach:
             skipped.add(named.scaled_object)  # checked in the first pass, and again before it is created
+        skipped |= await self.survey.free(cached.service, named.all())
         steps = {ref: step for ref, step in plan.wanted().items() if ref not in skipped}
         if plan.shared_claim is not None:
             steps[plan.shared_claim] = StepReason.CACHE

@@ -6,7 +6,6 @@ nobody. The resourceVersion is kept only where the operator writes.
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Mapping
 from typing import Any, Final
 
@@ -26,7 +25,6 @@ _IDENTITY: Final = (
     "deletionTimestamp",
     "ownerReferences",
 )
-_SHARED_LENGTH: Final = 64
 
 
 def keep_written(obj: Object) -> Object:
@@ -38,7 +36,7 @@ def keep_written(obj: Object) -> Object:
     status = obj.get("status")
     if isinstance(status, dict):
         obj["status"] = _picked(status, _STATUS.get(str(obj.get("kind")), ()))
-    return _shared(obj)
+    return obj
 
 
 def keep_custom(obj: Object) -> Object:
@@ -49,7 +47,7 @@ def keep_custom(obj: Object) -> Object:
         annotations = metadata.get("annotations")
         if isinstance(annotations, dict):
             annotations.pop("kubectl.kubernetes.io/last-applied-configuration", None)
-    return _shared(obj)
+    return obj
 
 
 def keep_pod(obj: Object) -> Object:
@@ -88,7 +86,7 @@ def keep_pod(obj: Object) -> Object:
         "containerStatuses",
     )
     kept["status"] = _picked(obj.get("status"), fields)
-    return _shared(kept)
+    return kept
 
 
 def _claims_of(spec: Mapping[str, Any]) -> list[str]:
@@ -111,7 +109,7 @@ def keep_slice(obj: Object) -> Object:
         if (conditions or {}).get("ready") is not False:
             ready += 1
     kept["readyEndpoints"] = ready
-    return _shared(kept)
+    return kept
 
 
 def keep_hpa(obj: Object) -> Object:
@@ -127,7 +125,7 @@ def keep_hpa(obj: Object) -> Object:
         if isinstance(entry, dict)
     ]
     kept["status"] = status
-    return _shared(kept)
+    return kept
 
 
 def keep_class(obj: Object) -> Object:
@@ -138,7 +136,7 @@ def keep_class(obj: Object) -> Object:
     default = "storageclass.kubernetes.io/is-default-class"
     if default in annotations:
         kept["metadata"]["annotations"] = {default: annotations[default]}
-    return _shared(kept)
+    return kept
 
 
 _NOTICES: Final = (
@@ -170,17 +168,3 @@ def _picked(value: Any, fields: tuple[str, ...]) -> Object:
     if not isinstance(value, dict):
         return {}
     return {name: value[name] for name in fields if name in value}
-
-
-def _shared(obj: Object) -> Object:
-    """The same with short texts that equal ones elsewhere are."""
-    return {sys.intern(str(name)): _interned(item) for name, item in obj.items()}
-
-
-def _interned(value: Any) -> Any:
-    kind = type(value)
-    if kind is str:
-        return sys.intern(value) if len(value) <= _SHARED_LENGTH else value
-    if kind is dict:
-        return _shared(value)
-    return list(map(_interned, value)) if kind is list else value
