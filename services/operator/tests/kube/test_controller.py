@@ -6,7 +6,7 @@ import asyncio
 import logging
 
 import pytest
-from noctaya_operator.kube.controller import DONE, Controller, Result, TerminalError
+from noctaya_operator.kube.controller import DONE, Controller, Result
 from noctaya_operator.kube.errors import Conflict, TooManyRequests
 from noctaya_operator.kube.metrics import KubeMetrics
 from noctaya_operator.kube.workqueue import WorkQueue
@@ -99,14 +99,6 @@ async def test_a_throttled_reconcile_waits_as_long_as_the_server_asked() -> None
     script = Script(TooManyRequests(429, retry_after=7.0))
     await Rig(script).run_for(100, "a")
     assert script.calls == [("a", 0.0), ("a", 7.0)]
-
-
-async def test_a_terminal_error_waits_for_a_change() -> None:
-    script = Script(TerminalError("no such runtime"))
-    rig = Rig(script)
-    await rig.run_for(5000, "a")
-    assert script.calls == [("a", 0.0)]
-    assert rig.value("controller_runtime_terminal_reconcile_errors_total", controller="c") == 1
 
 
 @pytest.mark.parametrize(

@@ -16,8 +16,6 @@ from noctaya_operator.gateways.shards import SHARDS, shard_of
 
 SILENCE: Final = 60.0
 """Seconds after which documents count as delivered to a Pod that can't be asked; no kubelet needs longer."""
-NUDGE: Final = 1.0
-"""Seconds after which a Pod that lacks a document gets another annotation."""
 REMEMBERED: Final = 64
 """Revisions of a ConfigMap; a Pod that has an older one has none that counts."""
 PAUSES: Final = (0.1, 0.1, 0.2, 0.3, 0.5, 1.0, 2.0, 5.0)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterable
-from dataclasses import replace
 from typing import Final
 
 from noctaya_api import names
@@ -16,21 +15,13 @@ from noctaya_operator.defaults import Defaults
 from noctaya_operator.gateways.names import GatewayNames
 from noctaya_operator.gateways.shards import SHARDS
 from noctaya_operator.kube.objects import Object
-from noctaya_operator.object_names import ObjectRef
-from noctaya_operator.render import Rendered, WriteMode, mounts, resources, security
-from noctaya_operator.render.gateway import (
-    NEVER_WITHOUT,
-    asked_resources,
-    budget,
-    grace_seconds,
-    soon_elsewhere,
-    spread,
-)
+from noctaya_operator.render import Rendered, WriteMode, mounts, security
+from noctaya_operator.render.deployment import deployment_spec, literal_env
+from noctaya_operator.render.gateway import budget, gateway_container, grace_seconds
 from noctaya_operator.render.metadata import manifest
 from noctaya_operator.render.platform_users import with_platform_users
 from noctaya_operator.render.pod_templates import with_pod_templates
-from noctaya_operator.render.probes import own_probes
-from noctaya_operator.render.scaler import GRACE_SECONDS, MEMBERS_PER_GATEWAY, MIN_MEMBERS
+from noctaya_operator.render.scaler import scaler_spec
 from noctaya_operator.render.services import service_port
 from noctaya_operator.render.tracing import with_attributes
 
@@ -44,10 +35,7 @@ def render_gateway(gateway: LLMGateway, defaults: Defaults, keys: Iterable[str])
     `keys` are the keys of Secrets, as SECRET/KEY, that the Pods mount.
     """
     named = GatewayNames(gateway=gateway.name, namespace=gateway.namespace)
-    pods = manifest(
-        named.deployment, labels=named.gateway_selector, spec=_pods(gateway, named, defaults, keys)
-    )
-    scaler = manifest(named.scaler, labels=named.scaler_selector, spec=_scaler(gateway, named, defaults))
+    pods, scaler = _pods(gateway, named, defaults, keys), _scaler(gateway, named, defaults)
     public = {
         "selector": named.gateway_selector,
         "ports": [service_port(names.HTTP_PORT_NAME, names.SERVICE_PORT, names.GATEWAY_PORT)],
@@ -60,27 +48,24 @@ def render_gateway(gateway: LLMGateway, defaults: Defaults, keys: Iterable[str])
             service_port(names.HTTP_PORT_NAME, names.AGGREGATOR_PORT, names.AGGREGATOR_PORT),
         ],
     }
-    found: list[tuple[ObjectRef, Object, StepReason]] = [
-        (named.scaler_service, asked, StepReason.APPLY_GATEWAY_SCALER_SERVICE),
-        (named.public_service, public, StepReason.APPLY_GATEWAY_SERVICE),
+    objects = [
+        (named.scaler, named.scaler_selector, scaler, StepReason.APPLY_GATEWAY_SCALER),
+        (named.deployment, named.gateway_selector, pods, StepReason.APPLY_GATEWAY),
+        (named.scaler_service, named.labels, asked, StepReason.APPLY_GATEWAY_SCALER_SERVICE),
+        (named.public_service, named.labels, public, StepReason.APPLY_GATEWAY_SERVICE),
     ]
     if gateway.spec.replicas > 1:
-        found.append((named.budget, budget(named.gateway_selector), StepReason.APPLY_GATEWAY_PDB))
-    rendered = [
-        Rendered(ref=named.scaler, object=scaler, mode=WriteMode.APPLY, step=StepReason.APPLY_GATEWAY_SCALER),
-        Rendered(ref=named.deployment, object=pods, mode=WriteMode.APPLY, step=StepReason.APPLY_GATEWAY),
-    ]
-    rendered += [
-        Rendered(
-            ref=ref, object=manifest(ref, labels=named.labels, spec=spec), mode=WriteMode.APPLY, step=step
+        objects.append(
+            (named.budget, named.labels, budget(named.gateway_selector), StepReason.APPLY_GATEWAY_PDB)
         )
-        for ref, spec, step in found
-    ]
-    if defaults.platform_users:
-        rendered = [replace(each, object=with_platform_users(each.object)) for each in rendered]
-    return tuple(
-        replace(item, object=with_pod_templates(item.object, defaults.pod_templates)) for item in rendered
-    )
+    rendered = []
+    for ref, labels, spec, step in objects:
+        obj = manifest(ref, labels=labels, spec=spec)
+        if defaults.platform_users:
+            obj = with_platform_users(obj)
+        obj = with_pod_templates(obj, defaults.pod_templates)
+        rendered.append(Rendered(ref=ref, object=obj, mode=WriteMode.APPLY, step=step))
+    return tuple(rendered)
 
 
 def keys_digest(keys: Iterable[str]) -> str:
@@ -121,24 +106,18 @@ def _pods(gateway: LLMGateway, named: GatewayNames, defaults: Defaults, keys: It
         names.ENV_ACCESS_LOG: str(spec.access_log),
     }
     uid = {"fieldRef": {"apiVersion": "v1", "fieldPath": "metadata.uid"}}
-    container: Object = {
-        "name": names.CONTAINER_GATEWAY,
-        "image": defaults.images.gateway,
-        "env": [
-            *_literals(env, mounted, _tracing(defaults, named)),
-            {"name": names.ENV_GATEWAY_ID, "valueFrom": uid},
-        ],
-        "ports": [{"name": names.HTTP_PORT_NAME, "containerPort": names.GATEWAY_PORT, "protocol": "TCP"}],
-        "resources": asked_resources(spec.resources) or resources.gateway(),
-        **own_probes(names.GATEWAY_PORT),
-        "securityContext": security.restricted_container(),
-        "volumeMounts": mounts.mounts(mounted),
-    }
-    pod = _pod(gateway, defaults, container, mounted, grace=grace_seconds(spec.drain_timeout))
-    if spec.replicas > 1:
-        pod["affinity"] = spread(named.gateway_selector)
-    annotations = {names.ANNOTATION_KEY_FILES: keys_digest(keys)}
-    return _deployment(named.gateway_selector, pod, replicas=spec.replicas, annotations=annotations)
+    variables = [*literal_env(env, mounted), *literal_env(_tracing(defaults, named))]
+    variables.append({"name": names.ENV_GATEWAY_ID, "valueFrom": uid})
+    deployment = deployment_spec(
+        named.gateway_selector,
+        gateway_container(defaults.images.gateway, variables, spec.resources, answers_keda=False),
+        mounted,
+        pull_secrets=_pull_secrets(gateway, defaults),
+        grace=grace_seconds(spec.drain_timeout),
+        replicas=spec.replicas,
+    )
+    deployment["template"]["metadata"]["annotations"] = {names.ANNOTATION_KEY_FILES: keys_digest(keys)}
+    return deployment
 
 
 def _scaler(gateway: LLMGateway, named: GatewayNames, defaults: Defaults) -> Object:
@@ -150,65 +129,21 @@ def _scaler(gateway: LLMGateway, named: GatewayNames, defaults: Defaults) -> Obj
         mounted.append(mounts.scaler_tls(tls.server_secret_name))
     if defaults.traces_headers_secret:
         mounted.append(mounts.trace_headers(defaults.traces_headers_secret))
-    env = {
-        names.ENV_AGGREGATOR_LISTEN_ADDR: f":{names.AGGREGATOR_PORT}",
-        names.ENV_SCALER_LISTEN_ADDR: f":{names.SCALER_GRPC_PORT}",
-        names.ENV_MAX_GATEWAY_MEMBERS: str(max(MIN_MEMBERS, MEMBERS_PER_GATEWAY * replicas)),
-        names.ENV_MAX_GATEWAY_DEMAND: str(MOST_DEMAND),
-        names.ENV_EXPECTED_GATEWAY_MEMBERS: str(replicas),
-    }
-    container: Object = {
-        "name": names.CONTAINER_SCALER,
-        "image": defaults.images.aggregate_scaler,
-        "env": _literals(env, mounted, _tracing(defaults, named)),
-        "ports": [
-            {"name": names.GRPC_PORT_NAME, "containerPort": names.SCALER_GRPC_PORT, "protocol": "TCP"},
-            {"name": names.HTTP_PORT_NAME, "containerPort": names.AGGREGATOR_PORT, "protocol": "TCP"},
-        ],
-        "resources": resources.scaler(),
-        **own_probes(names.AGGREGATOR_PORT),
-        "securityContext": security.restricted_container(),
-        "volumeMounts": mounts.mounts(mounted),
-    }
-    return _deployment(
-        named.scaler_selector, _pod(gateway, defaults, container, mounted, grace=GRACE_SECONDS), replicas=1
+    return scaler_spec(
+        named.scaler_selector,
+        image=defaults.images.aggregate_scaler,
+        gateways=replicas,
+        max_demand=MOST_DEMAND,
+        mounted=mounted,
+        tracing=_tracing(defaults, named),
+        pull_secrets=_pull_secrets(gateway, defaults),
     )
 
 
-def _pod(
-    gateway: LLMGateway,
-    defaults: Defaults,
-    container: Object,
-    mounted: Iterable[mounts.Mounted],
-    *,
-    grace: int,
-) -> Object:
+def _pull_secrets(gateway: LLMGateway, defaults: Defaults) -> Object:
     own = (reference.name for reference in gateway.spec.image_pull_secrets if reference.name)
     secrets = dict.fromkeys((*own, *defaults.pull_secrets))
-    pull = {"imagePullSecrets": [{"name": name} for name in secrets]} if secrets else {}
-    return {
-        **security.NOTHING_INJECTED,
-        "securityContext": security.restricted_pod(),
-        **pull,
-        "tolerations": soon_elsewhere(),
-        "containers": [container],
-        "terminationGracePeriodSeconds": grace,
-        "volumes": mounts.volumes(mounted),
-    }
-
-
-def _deployment(
-    selector: dict[str, str], pod: Object, *, replicas: int, annotations: dict[str, str] | None = None
-) -> Object:
-    metadata: Object = {"labels": selector}
-    if annotations:
-        metadata["annotations"] = annotations
-    return {
-        "replicas": replicas,
-        "selector": {"matchLabels": selector},
-        "strategy": NEVER_WITHOUT,
-        "template": {"metadata": metadata, "spec": pod},
-    }
+    return {"imagePullSecrets": [{"name": name} for name in secrets]} if secrets else {}
 
 
 def _documents(named: GatewayNames) -> mounts.Mounted:
@@ -241,12 +176,3 @@ def _key_files(keys: Iterable[str]) -> mounts.Mounted:
 def _tracing(defaults: Defaults, named: GatewayNames) -> dict[str, str]:
     attributes = f"k8s.namespace.name={named.namespace},noctaya.llmgateway={named.gateway}"
     return with_attributes(defaults.tracing, attributes)
-
-
-def _literals(
-    env: dict[str, str], mounted: Iterable[mounts.Mounted], tracing: dict[str, str]
-) -> list[Object]:
-    values = dict(env)
-    for each in mounted:
-        values |= each.env
-    return [{"name": name, "value": value} for name, value in (values | tracing).items()]

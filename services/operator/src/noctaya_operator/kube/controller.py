@@ -10,9 +10,10 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Hashable
 from dataclasses import dataclass
-from typing import Generic, Protocol, TypeVar
+from typing import Generic, TypeVar
 
 from noctaya_operator.kube.errors import ApiError, Conflict
+from noctaya_operator.kube.metrics import ControllerMetrics
 from noctaya_operator.kube.workqueue import QueueShutDown, WorkQueue
 
 log = logging.getLogger(__name__)
@@ -41,29 +42,12 @@ class Result:
 DONE = Result()
 
 
-class TerminalError(Exception):
-    """Trying again is of no use until something changes."""
-
-
-class ControllerObserver(Protocol):
-    """Told what happens, for metrics; see `metrics.ControllerMetrics`."""
-
-    def started(self, workers: int) -> None:
-        """The controller runs with so many workers."""
-
-    def began(self) -> None:
-        """A reconcile began."""
-
-    def ended(self, outcome: str, seconds: float) -> None:
-        """It ended: success, requeue_after, error, terminal_error, panic or timeout."""
-
-
 class Controller(Generic[K]):
     """Runs `reconcile` for the keys of a queue.
 
     Args:
         name: for logs.
-        reconcile: brings one key's world in order; any exception means "again later", save `TerminalError`.
+        reconcile: brings one key's world in order; any exception means "again later".
         queue: where keys come from.
         workers: how many keys are worked on at once.
         timeout: seconds a reconcile may take.
@@ -80,7 +64,7 @@ class Controller(Generic[K]):
         workers: int = 1,
         timeout: float = RECONCILE_TIMEOUT,
         stop_grace: float = STOP_GRACE,
-        observer: ControllerObserver | None = None,
+        observer: ControllerMetrics | None = None,
     ) -> None:
         self._name = name
         self._reconcile = reconcile
@@ -148,10 +132,6 @@ class Controller(Generic[K]):
 
     def _failed(self, key: K, error: Exception, *, timed_out: bool) -> str:
         """Log it, bring the key back later, and name the outcome."""
-        if isinstance(error, TerminalError):
-            self._queue.forget(key)
-            log.error("%s: %s: %s", self._name, key, error)
-            return "terminal_error"
         asked = error.retry_after if isinstance(error, ApiError) else None
         wait = self._queue.add_rate_limited(key, lane=LATER, at_least=min(asked or 0.0, LONGEST_WAIT))
         if isinstance(error, ApiError):

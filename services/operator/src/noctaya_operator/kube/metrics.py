@@ -201,7 +201,7 @@ class ControllerMetrics:
         for outcome in OUTCOMES:
             metrics.reconciles.labels(name, outcome)
         self._errors = metrics.reconcile_errors.labels(name)
-        self._terminal = metrics.terminal_errors.labels(name)
+        metrics.terminal_errors.labels(name)  # stays 0: every failure is retried
         self._panics = metrics.panics.labels(name)
         self._timeouts = metrics.timeouts.labels(name)
         self._time = metrics.reconcile_time.labels(name)
@@ -223,9 +223,7 @@ class ControllerMetrics:
         self._metrics.reconciles.labels(self._name, result).inc()
         if result == "error":
             self._errors.inc()
-        if outcome == "terminal_error":
-            self._terminal.inc()
-        elif outcome == "panic":
+        if outcome == "panic":
             self._panics.inc()
         elif outcome == "timeout":
             self._timeouts.inc()

@@ -16,7 +16,8 @@ from noctaya_api.v1alpha1.scalars import GoDuration
 
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.service import ServicePlan
-from noctaya_operator.render import mounts, resources, security
+from noctaya_operator.render import mounts, resources
+from noctaya_operator.render.deployment import deployment_spec, literal_env
 from noctaya_operator.render.metadata import gateway_selector, manifest, public_labels
 from noctaya_operator.render.pod import pull_secrets
 from noctaya_operator.render.probes import own_probes
@@ -29,37 +30,23 @@ REPLACED: Final = 30
 EXIT_MARGIN: Final = 5
 """Seconds between the end of its drain budget and SIGKILL."""
 MIN_GRACE: Final = 30
-NEVER_WITHOUT: Final[Object] = {
-    "type": "RollingUpdate",
-    "rollingUpdate": {"maxSurge": "25%", "maxUnavailable": 0},
-}
-"""A new Pod is ready before an old one goes, with one replica too."""
-_BORNE: Final = {"unreachable": 0, "not-ready": 30}
-"""Seconds. A node that died is noticed after 40 to 55. Nothing wakes the model until there is another Pod,
-for which Kubernetes would wait five minutes more."""
 
 
 def render_gateway(plan: ServicePlan) -> Object:
     """The gateway's Deployment."""
-    selector = gateway_selector(plan)
-    pod: Object = {
-        **security.NOTHING_INJECTED,
-        "securityContext": security.restricted_pod(),
-        **pull_secrets(plan),
-        "tolerations": soon_elsewhere(),
-    }
-    if plan.aggregated:
-        pod["affinity"] = spread(selector)
-    pod["containers"] = [_container(plan)]
-    pod["terminationGracePeriodSeconds"] = grace_seconds(plan.service.spec.scaling.drain_timeout)
-    pod["volumes"] = mounts.volumes(_mounted(plan))
-    spec = {
-        "replicas": plan.gateways,
-        "selector": {"matchLabels": selector},
-        "strategy": NEVER_WITHOUT,
-        "template": {"metadata": {"labels": selector}, "spec": pod},
-    }
-    return manifest(plan.names.gateway, labels=selector, spec=spec)
+    selector, spec = gateway_selector(plan), plan.service.spec
+    container = gateway_container(
+        plan.images.gateway, _env(plan), spec.endpoint.resources, answers_keda=not plan.aggregated
+    )
+    deployment = deployment_spec(
+        selector,
+        container,
+        _mounted(plan),
+        pull_secrets=pull_secrets(plan),
+        grace=grace_seconds(spec.scaling.drain_timeout),
+        replicas=plan.gateways,
+    )
+    return manifest(plan.names.gateway, labels=selector, spec=deployment)
 
 
 def budget(selector: Mapping[str, str]) -> Object:
@@ -82,36 +69,23 @@ def service_environment(plan: ServicePlan) -> dict[str, str]:
     return {entry["name"]: entry["value"] for entry in _env(plan) if "value" in entry}
 
 
-def soon_elsewhere() -> list[Object]:
-    """Tolerations of a Pod that has to be replaced at once when its node is lost."""
-    return [
-        {
-            "key": f"node.kubernetes.io/{taint}",
-            "operator": "Exists",
-            "effect": "NoExecute",
-            "tolerationSeconds": seconds,
-        }
-        for taint, seconds in _BORNE.items()
-    ]
-
-
-def _container(plan: ServicePlan) -> Object:
+def gateway_container(
+    image: str, env: list[Object], asked: GatewayResources | None, *, answers_keda: bool
+) -> Object:
+    """The gateway's container, without its mounts."""
     ports = [{"name": names.HTTP_PORT_NAME, "containerPort": names.GATEWAY_PORT, "protocol": "TCP"}]
-    if not plan.aggregated:
+    if answers_keda:
         ports.append(
             {"name": names.GRPC_PORT_NAME, "containerPort": names.SCALER_GRPC_PORT, "protocol": "TCP"}
         )
-    container: Object = {
+    return {
         "name": names.CONTAINER_GATEWAY,
-        "image": plan.images.gateway,
-        "env": _env(plan),
+        "image": image,
+        "env": env,
         "ports": ports,
+        "resources": _asked_resources(asked) or resources.gateway(),
+        **own_probes(names.GATEWAY_PORT),
     }
-    container["resources"] = asked_resources(plan.service.spec.endpoint.resources) or resources.gateway()
-    container |= own_probes(names.GATEWAY_PORT)
-    container["securityContext"] = security.restricted_container()
-    container["volumeMounts"] = mounts.mounts(_mounted(plan))
-    return container
 
 
 def _env(plan: ServicePlan) -> list[Object]:
@@ -145,9 +119,12 @@ def _env(plan: ServicePlan) -> list[Object]:
         **_predecessor(plan),
     }
     behaviour |= model_environment(plan.serving.models)
-    for mounted in _mounted(plan):
-        behaviour |= mounted.env
-    return [*_literals(values), *member, *_literals(behaviour | tracing_env(plan))]
+    return [
+        *literal_env(values),
+        *member,
+        *literal_env(behaviour, _mounted(plan)),
+        *literal_env(tracing_env(plan)),
+    ]
 
 
 def _predecessor(plan: ServicePlan) -> dict[str, str]:
@@ -159,10 +136,6 @@ def _predecessor(plan: ServicePlan) -> dict[str, str]:
     if plan.aggregated or plan.scaling.cooldown_seconds >= seconds:
         return {}
     return {names.ENV_PREDECESSOR_DRAIN: f"{seconds}s"}
-
-
-def _literals(values: dict[str, str]) -> list[Object]:
-    return [{"name": name, "value": value} for name, value in values.items()]
 
 
 def _mounted(plan: ServicePlan) -> list[mounts.Mounted]:
@@ -181,7 +154,7 @@ def _mounted(plan: ServicePlan) -> list[mounts.Mounted]:
     return found
 
 
-def asked_resources(wanted: GatewayResources | None) -> Object:
+def _asked_resources(wanted: GatewayResources | None) -> Object:
     """Resources of a gateway's container as its manifest has them; empty where it says nothing."""
     if wanted is None:
         return {}
@@ -197,15 +170,3 @@ def asked_resources(wanted: GatewayResources | None) -> Object:
 def grace_seconds(drain: GoDuration) -> int:
     """Seconds between SIGTERM and SIGKILL of a gateway with this drain budget."""
     return max(MIN_GRACE, LAME_DUCK + math.ceil(drain.seconds) + EXIT_MARGIN)
-
-
-def spread(selector: dict[str, str]) -> Object:
-    """Affinity that puts gateways on different nodes where it can."""
-    term = {
-        "weight": 100,
-        "podAffinityTerm": {
-            "labelSelector": {"matchLabels": selector},
-            "topologyKey": "kubernetes.io/hostname",
-        },
-    }
-    return {"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [term]}}

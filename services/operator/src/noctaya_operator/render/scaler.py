@@ -8,8 +8,8 @@ from noctaya_api import names
 
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.service import ServicePlan
-from noctaya_operator.render import mounts, resources, security
-from noctaya_operator.render.gateway import NEVER_WITHOUT, soon_elsewhere
+from noctaya_operator.render import mounts, resources
+from noctaya_operator.render.deployment import deployment_spec, literal_env
 from noctaya_operator.render.metadata import manifest, scaler_selector
 from noctaya_operator.render.pod import pull_secrets
 from noctaya_operator.render.probes import own_probes
@@ -24,48 +24,48 @@ MEMBERS_PER_GATEWAY: Final = 4
 def render_scaler(plan: ServicePlan) -> Object:
     """The aggregate scaler's Deployment."""
     selector = scaler_selector(plan)
-    pod: Object = {
-        **security.NOTHING_INJECTED,
-        "securityContext": security.restricted_pod(),
-        **pull_secrets(plan),
-        "tolerations": soon_elsewhere(),
-        "containers": [_container(plan)],
-        "terminationGracePeriodSeconds": GRACE_SECONDS,
-        "volumes": mounts.volumes(_mounted(plan)),
-    }
-    spec = {
-        "replicas": 1,
-        "selector": {"matchLabels": selector},
-        "strategy": NEVER_WITHOUT,
-        "template": {"metadata": {"labels": selector}, "spec": pod},
-    }
+    spec = scaler_spec(
+        selector,
+        image=plan.images.aggregate_scaler,
+        gateways=plan.gateways,
+        max_demand=plan.service.spec.endpoint.max_queue,
+        mounted=_mounted(plan),
+        tracing=tracing_env(plan),
+        pull_secrets=pull_secrets(plan),
+    )
     return manifest(plan.names.scaler, labels=selector, spec=spec)
 
 
-def _container(plan: ServicePlan) -> Object:
+def scaler_spec(
+    selector: dict[str, str],
+    *,
+    image: str,
+    gateways: int,
+    max_demand: int,
+    mounted: list[mounts.Mounted],
+    tracing: dict[str, str],
+    pull_secrets: Object,
+) -> Object:
+    """The spec of a scaler's Deployment, for an LLMService or an LLMGateway."""
     env: dict[str, str] = {
         names.ENV_AGGREGATOR_LISTEN_ADDR: f":{names.AGGREGATOR_PORT}",
         names.ENV_SCALER_LISTEN_ADDR: f":{names.SCALER_GRPC_PORT}",
-        names.ENV_MAX_GATEWAY_MEMBERS: str(max(MIN_MEMBERS, MEMBERS_PER_GATEWAY * plan.gateways)),
-        names.ENV_MAX_GATEWAY_DEMAND: str(plan.service.spec.endpoint.max_queue),
-        names.ENV_EXPECTED_GATEWAY_MEMBERS: str(plan.gateways),
+        names.ENV_MAX_GATEWAY_MEMBERS: str(max(MIN_MEMBERS, MEMBERS_PER_GATEWAY * gateways)),
+        names.ENV_MAX_GATEWAY_DEMAND: str(max_demand),
+        names.ENV_EXPECTED_GATEWAY_MEMBERS: str(gateways),
     }
-    for mounted in _mounted(plan):
-        env |= mounted.env
-    env |= tracing_env(plan)
-    return {
+    container = {
         "name": names.CONTAINER_SCALER,
-        "image": plan.images.aggregate_scaler,
-        "env": [{"name": name, "value": value} for name, value in env.items()],
+        "image": image,
+        "env": [*literal_env(env, mounted), *literal_env(tracing)],
         "ports": [
             {"name": names.GRPC_PORT_NAME, "containerPort": names.SCALER_GRPC_PORT, "protocol": "TCP"},
             {"name": names.HTTP_PORT_NAME, "containerPort": names.AGGREGATOR_PORT, "protocol": "TCP"},
         ],
         "resources": resources.scaler(),
         **own_probes(names.AGGREGATOR_PORT),
-        "securityContext": security.restricted_container(),
-        "volumeMounts": mounts.mounts(_mounted(plan)),
     }
+    return deployment_spec(selector, container, mounted, pull_secrets=pull_secrets, grace=GRACE_SECONDS)
 
 
 def _mounted(plan: ServicePlan) -> list[mounts.Mounted]:
