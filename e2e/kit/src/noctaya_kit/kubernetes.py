@@ -175,7 +175,15 @@ class ApiClient:
             if not answer.is_success:
                 answer.read()
                 raise Refused(answer)
-            yield (json.loads(line) for line in answer.iter_lines() if line)
+            yield _events(answer)
+
+
+def _events(answer: httpx.Response) -> Iterator[Object]:
+    """One event per line. httpx's `iter_lines` would also split at a U+0085 inside a string."""
+    rest = b""
+    for chunk in answer.iter_bytes():
+        *lines, rest = (rest + chunk).split(b"\n")
+        yield from map(json.loads, filter(None, lines))
 
 
 def path_of(obj: Mapping[str, Any], *, named: bool = True) -> str:
