@@ -105,6 +105,7 @@ async def test_a_failed_poll_restores_the_usual_interval_without_flapping() -> N
     ("scaling", "interval"),
     [
         ({"min": 1}, USUAL),
+        ({"activationTimeout": "3m"}, USUAL),
         ({"scaleDownStabilization": "5s"}, 5),
         (
             {
@@ -128,3 +129,14 @@ async def test_a_service_with_its_own_gateway_is_polled_as_usual() -> None:
         await cluster.idle_service()
         keda_reports(cluster)
         assert await interval_after(cluster, 120) == USUAL
+
+
+async def test_a_service_behind_mutual_tls_is_polled_as_usual() -> None:
+    tls = {"serverSecretName": "server", "authenticationRef": {"name": "client"}}
+    async with Cluster() as cluster:
+        await shared_gateway(cluster, externalScaler={"tls": tls})
+        await cluster.service()
+        await cluster.settle(10)
+        keda_reports(cluster)
+        assert await interval_after(cluster, 120) == USUAL
+        assert spec(cluster)["triggers"][0]["authenticationRef"]["name"] == "client"

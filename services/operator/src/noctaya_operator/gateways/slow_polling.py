@@ -33,7 +33,8 @@ def slow_polling(objects: Sequence[Rendered], snapshot: Snapshot) -> tuple[Seque
     if live is None or not snapshot.plan.placement.selected:
         return objects, None
     usual = next(rendered.object for rendered in objects if rendered.ref == ref)
-    if not _only_requests_wake(usual):
+    timeout = snapshot.plan.service.spec.scaling.activation_timeout.seconds
+    if not _only_requests_wake(usual) or timeout <= SLOW_POLLING_SECONDS:
         return objects, None
     started, written = ready_since(snapshot.shared_scalers), _written_start(live)
     if written:
@@ -68,6 +69,8 @@ def _only_requests_wake(scaled_object: Object) -> bool:
     spec = scaled_object["spec"]
     return (
         len(spec["triggers"]) == 1
+        # A stream keeps its client certificate; once that is rejected, only polls wake the service.
+        and "authenticationRef" not in spec["triggers"][0]
         and bool(asked_gateway(scaled_object))
         and spec["minReplicaCount"] == 0
         and spec["cooldownPeriod"] >= SHORTEST_COOLDOWN
