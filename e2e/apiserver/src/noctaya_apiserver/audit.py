@@ -31,6 +31,7 @@ class Request:
     at: str
     """When it came in: RFC 3339 with microseconds, so texts compare as times do."""
     group: str = ""
+    answered_at: str = ""
 
     @property
     def writes(self) -> bool:
@@ -71,6 +72,7 @@ def _request(event: dict[str, Any]) -> Request:
         verb=event["verb"],
         code=(event.get("responseStatus") or {}).get("code", 0),
         at=event["requestReceivedTimestamp"],
+        answered_at=event["stageTimestamp"],
         group=target.get("apiGroup", ""),
         **parts,
     )

@@ -16,17 +16,18 @@ import sysconfig
 import tempfile
 import time
 from collections.abc import Iterable
-from functools import partial
+from datetime import datetime
 from pathlib import Path
 from typing import Final
 
 import httpx
 import psutil
 from noctaya_api import names
+from noctaya_apiserver import Request
 from noctaya_apiserver.noctaya import OPERATOR
 from noctaya_apiserver.users import ADMIN
 from noctaya_apiserver.world import runtime
-from noctaya_kit import Object, until
+from noctaya_kit import Object, eventually, until
 from noctaya_operator.gateways.slow_polling import SLOW_POLLING_SECONDS
 
 from .fleet import HEALTH, IMAGE, MODELS, Fleet
@@ -95,21 +96,23 @@ def measure(
 async def _wake(fleet: Fleet, models: list[str]) -> str:
     """Ask all of them at once, and wait until KEDA has given each a replica."""
     address = fleet.node.resolve(f"{GATEWAY}.{MODELS}.svc", names.SERVICE_PORT)
-    requests, began = len(fleet.plane.requests()), time.monotonic()
+    requests, began = len(fleet.plane.requests()), time.time()
     async with httpx.AsyncClient(trust_env=False, timeout=None, limits=httpx.Limits()) as http:
         url, messages = f"http://{address}/v1/chat/completions", [{"role": "user", "content": "Hello"}]
         asking = [
             asyncio.create_task(http.post(url, json={"model": name, "messages": messages})) for name in models
         ]
-        await asyncio.to_thread(_await_replicas, fleet, models)
-        took = time.monotonic() - began
+        ended = await eventually(
+            lambda: _all_scaled_at(fleet.plane.requests()[requests:], models), within=600, every=1
+        )
+        took = datetime.fromisoformat(ended).timestamp() - began
         for task in asking:
             task.cancel()
         await asyncio.gather(*asking, return_exceptions=True)
     made = [
         request
         for request in fleet.plane.requests()[requests:]
-        if request.user == ADMIN and request.verb != "list" and request.resource in WRITTEN
+        if request.user == ADMIN and request.at <= ended and request.resource in WRITTEN
     ]
     return (
         f"{len(models)} services asked at once had a replica after {took:.1f} s; KEDA made {len(made)} "
@@ -117,15 +120,13 @@ async def _wake(fleet: Fleet, models: list[str]) -> str:
     )
 
 
-def _await_replicas(fleet: Fleet, models: list[str]) -> None:
-    """Read one Deployment at a time: lists of a thousand would take CPU from what is measured."""
-    api = fleet.plane.client()
-
-    def replicas(name: str) -> int:
-        return int(api.get(f"/apis/apps/v1/namespaces/{MODELS}/deployments/{name}")["spec"]["replicas"])
-
-    for name in models:
-        until(partial(replicas, name), within=600, what=f"a replica of {name}", every=0.1)
+def _all_scaled_at(requests: Iterable[Request], models: list[str]) -> str:
+    """When the last model got its replica, or "". Asking the busy API server would add to that time."""
+    scaled: dict[str, str] = {}
+    for request in requests:
+        if request.writes and request.subresource == "scale" and request.code == 200:
+            scaled.setdefault(request.name, request.answered_at)
+    return max(scaled.values()) if scaled.keys() == set(models) else ""
 
 
 def _polled_slowly(fleet: Fleet) -> int:
