@@ -11,7 +11,7 @@ from noctaya_api import names
 from noctaya_operator.kinds import SCALED_OBJECTS
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.resources import NODES, PODS
-from noctaya_operator.render.pod import on_node
+from noctaya_operator.render.backend import on_node
 from noctaya_operator.turns import referee
 from noctaya_operator.turns.cooldown import giving_cooldown
 from noctaya_operator.turns.facts import accelerators_of, contender_of

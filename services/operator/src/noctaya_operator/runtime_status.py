@@ -24,7 +24,7 @@ from noctaya_operator.kube.errors import Invalid
 from noctaya_operator.kube.objects import Key, Object, deleting, generation_of, key_of
 from noctaya_operator.kube.workqueue import WorkQueue
 from noctaya_operator.observe.caches import BY_RUNTIME, Caches
-from noctaya_operator.plan.malformed import explain
+from noctaya_operator.plan.error import explain
 from noctaya_operator.plan.service import PlanError, plan_service
 from noctaya_operator.report.conditions import Verdict, set_conditions, stored_status
 

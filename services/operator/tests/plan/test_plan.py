@@ -87,12 +87,12 @@ def test_r15_a_blank_image_is_refused_where_it_is_needed(
 
 def test_r15_an_image_nobody_uses_may_be_blank() -> None:
     images = Images(gateway="g", aggregate_scaler="", prewarm="", oras="")
-    assert plan(images=images).gateways == 1
+    assert plan(images=images).defaults.gateways == 1
     assert plan(service(cache={"prewarm": True}), images=dataclasses.replace(images, prewarm="p")).prewarm
 
 
 def test_r15_no_gateways_are_one() -> None:
-    assert plan(gateways=0).gateways == 1
+    assert plan(gateways=0).defaults.gateways == 1
 
 
 @pytest.mark.parametrize("replicas", [-1, 2**31])

@@ -10,19 +10,7 @@ from noctaya_api.model_source import FileFilter, cache_dir, parse_model_source
 from noctaya_operator.plan.service import PlanError
 from noctaya_operator.weights.cache import host_path
 from noctaya_operator.weights.plan import Precedent
-from samples import (
-    DIGEST,
-    FROM_ALPHA,
-    OCI,
-    backend,
-    engine,
-    env_of,
-    objects,
-    plan,
-    pod_of,
-    runtime,
-    service,
-)
+from samples import DIGEST, FROM_ALPHA, OCI, backend, engine, env_of, objects, plan, pod_of, runtime, service
 
 LABEL = st.from_regex(r"[a-z]([-a-z0-9]{0,4}[a-z0-9])?", fullmatch=True)
 ROOT = "/var/lib/noctaya/cache"
@@ -48,8 +36,8 @@ def test_o11_the_pair_the_alpha_confused_is_told_apart() -> None:
 def test_h1_the_default_is_a_claim_of_50_gi() -> None:
     planned = plan()
     assert planned.cache is not None
-    assert planned.cache.claim is not None
-    assert (planned.cache.claim.access_mode, planned.cache.claim.size) == ("ReadWriteOnce", "50Gi")
+    assert planned.cache.access_mode is not None
+    assert (planned.cache.access_mode, planned.cache.size) == ("ReadWriteOnce", "50Gi")
     assert planned.cache.one_node
     assert not planned.cache.read_only
 
@@ -167,7 +155,11 @@ def test_a_tag_is_a_placeholder_until_it_is_resolved() -> None:
 def test_a_shared_claim_is_mounted_and_not_made() -> None:
     planned = plan(service(cache={"strategy": "SharedPVC", "claimName": "models", "prewarm": True}))
     assert planned.cache is not None
-    assert (planned.cache.claim, planned.cache.claim_name, planned.cache.shared) == (None, "models", True)
+    assert (planned.cache.access_mode, planned.cache.claim_name, planned.cache.shared) == (
+        None,
+        "models",
+        True,
+    )
     found = objects(planned)
     assert not [name for name in found if name.startswith("PersistentVolumeClaim/")]
     for deployment in ("Deployment/chat", "Job/chat-prewarm"):

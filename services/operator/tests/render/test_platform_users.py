@@ -35,7 +35,7 @@ def pods_of(found: dict[str, Object]) -> dict[str, Object]:
 def test_openshift_lets_every_pod_of_a_service_in(uri: str, security: Object | None) -> None:
     given = service(uri=uri, cache={"prewarm": True})
     planned = plan(given, on=runtime(podSecurity=security), gateways=2)
-    pods = pods_of(objects(replace(planned, platform_users=True)))
+    pods = pods_of(objects(replace(planned, defaults=replace(planned.defaults, platform_users=True))))
     assert len(pods) == 4
     assert {name: list(refused(pod)) for name, pod in pods.items()} == {name: [] for name in pods}
     assert all(
@@ -51,13 +51,13 @@ def test_openshift_lets_the_pods_of_a_shared_gateway_in() -> None:
 
 
 def test_an_engine_whose_user_the_platform_made_up_has_a_home_and_a_name() -> None:
-    planned = replace(plan(), platform_users=True)
+    planned = replace(plan(), defaults=Defaults(platform_users=True))
     assert env_of(engine(planned)).items() >= {"HOME": "/tmp", "USER": "engine"}.items()
     own = runtime(container={"env": [{"name": "HOME", "value": "/models"}]})
-    assert env_of(engine(replace(plan(on=own), platform_users=True)))["HOME"] == "/models"
+    assert env_of(engine(replace(plan(on=own), defaults=Defaults(platform_users=True))))["HOME"] == "/models"
 
 
 def test_a_user_that_somebody_chose_stays() -> None:
     chosen = runtime(podSecurity={"runAsUser": 1000, "fsGroup": 2000})
-    pod = pod_of(objects(replace(plan(on=chosen), platform_users=True))["Deployment/chat"])
+    pod = pod_of(objects(replace(plan(on=chosen), defaults=Defaults(platform_users=True)))["Deployment/chat"])
     assert (pod["securityContext"]["runAsUser"], pod["securityContext"]["fsGroup"]) == (1000, 2000)

@@ -38,7 +38,9 @@ def keep_running_template(desired: Object, live: Mapping[str, Any] | None, plan:
     template = _template_of(live)
     if live is None or template is None or not _runs(live):
         return desired
-    kept = _with_running_agent(desired["spec"]["template"], template, pull_secrets=plan.pull_secrets)
+    own_secrets = {reference.name for reference in plan.service.spec.image_pull_secrets}
+    added = set(plan.defaults.pull_secrets) - own_secrets
+    kept = _with_running_agent(desired["spec"]["template"], template, pull_secrets=added)
     running = {**desired, "spec": {**desired["spec"], "template": kept}}
     for candidate in (desired, running):
         if pod_hash(candidate) == stored_pod_hash(live):

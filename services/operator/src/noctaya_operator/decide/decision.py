@@ -20,7 +20,6 @@ from noctaya_operator.decide.writes import (
     delete_if_ours,
     needs_dry_run,
 )
-from noctaya_operator.gateways.attach import placed, released, unwanted_names
 from noctaya_operator.gateways.cooldown import safe_change
 from noctaya_operator.gateways.slow_polling import slow_polling
 from noctaya_operator.kube.objects import Key, Object, annotations_of, labels_of, metadata_of
@@ -128,10 +127,9 @@ def refuse(
 
 def _check_names(snapshot: Snapshot) -> None:
     """Raises PlanError when a name that the service needs is somebody else's, or a shared claim is unfit."""
-    plan, existing, unwanted = snapshot.plan, snapshot.objects, unwanted_names(snapshot.plan)
+    plan, existing = snapshot.plan, snapshot.objects
     for ref in plan.wanted():
-        if ref not in unwanted:
-            check_ownership(existing.get(ref), snapshot.service, ref=ref)
+        check_ownership(existing.get(ref), snapshot.service, ref=ref)
     if (shared := plan.shared_claim) is not None:
         claim = existing.get(shared)
         check_shared_claim(claim, ref=shared, service=plan.names.service, owner=snapshot.claim_owner)
@@ -163,12 +161,12 @@ def _render(snapshot: Snapshot, backend: BackendState, *, hold: bool) -> tuple[R
         hold_at_zero=hold,
         prune=hold and own_cache and plan.service.spec.cache.replace,
         # KEDA does not start the minimum while the scaler does not answer.
-        start=plan.scaling.minimum > 0 and backend.desired == 0,
+        start=plan.min_replicas > 0 and backend.desired == 0,
         connection=plan_connection(scaled_object, [*scalers, *snapshot.shared_scalers]),
         turn=snapshot.turn,
         giving_cooldown=giving_cooldown(scaled_object, now, drains=plan.serving.drain is not None),
     )
-    return safe_change(placed(plan, objects), scaled_object, now)
+    return safe_change(objects, scaled_object, now)
 
 
 def _writes(snapshot: Snapshot, objects: Sequence[Rendered], weights: machine.Decision) -> Iterator[Write]:
@@ -192,7 +190,7 @@ def _writes(snapshot: Snapshot, objects: Sequence[Rendered], weights: machine.De
         elif ref != plan.names.backend or weights.backend is not machine.Backend.KEPT:
             yield from apply_if_drifted(rendered, service, live, plan)
     # The Secret is looked for only while its scaler exists, so the scaler goes after it.
-    obsolete = sorted((*released(plan), *plan.obsolete()), key=lambda unused: unused.ref == plan.names.scaler)
+    obsolete = sorted(plan.obsolete(), key=lambda unused: unused.ref == plan.names.scaler)
     yield from delete_if_ours(obsolete, service, existing)
     yield from last
 

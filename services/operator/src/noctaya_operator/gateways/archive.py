@@ -14,16 +14,8 @@ from noctaya_api.conditions import StepReason
 from noctaya_operator.gateways.claims import EMPTY, Claims, ShardSummary, summarize
 from noctaya_operator.gateways.delivery import Delivery
 from noctaya_operator.gateways.documents import Documents
-from noctaya_operator.gateways.names import GatewayNames
-from noctaya_operator.gateways.shards import (
-    DOCUMENT,
-    SHARDS,
-    Files,
-    render_documents,
-    revision_of,
-    services_of,
-    with_changes,
-)
+from noctaya_operator.gateways.names import documents_ref, shared_labels
+from noctaya_operator.gateways.shards import DOCUMENT, SHARDS, Files, revision_of, services_of, with_changes
 from noctaya_operator.kube.cache import Cache
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.errors import ApiError
@@ -32,6 +24,7 @@ from noctaya_operator.metrics import OperatorMetrics
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.ownership import check_ownership
 from noctaya_operator.plan.error import StepFailed
+from noctaya_operator.render.metadata import manifest
 
 
 class Archive:
@@ -143,8 +136,8 @@ class Archive:
 
     async def _write(self, gateway: Object, shard: int, data: Mapping[str, str]) -> None:
         key = key_of(gateway)
-        named = GatewayNames(gateway=key.name, namespace=key.namespace)
-        ref, desired = named.documents(shard), render_documents(named, shard, data)
+        ref = documents_ref(key, shard)
+        desired = manifest(ref, labels=shared_labels(key.name)) | {"data": dict(data)}
         desired["metadata"]["ownerReferences"] = [owner_reference(gateway)]
         try:
             live = self._live.cached(ref) or await self._live.fetch(ref, StepReason.APPLY_SERVICE_DOCUMENTS)

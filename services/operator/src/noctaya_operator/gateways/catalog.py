@@ -9,7 +9,7 @@ from pydantic import ValidationError
 
 from noctaya_operator.kube.objects import Key, Object, deleting, key_of
 from noctaya_operator.kube.reflector import Reflector
-from noctaya_operator.plan.malformed import explain
+from noctaya_operator.plan.error import explain
 
 
 class GatewayCatalog:

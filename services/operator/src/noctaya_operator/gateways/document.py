@@ -12,7 +12,7 @@ from noctaya_api.v1alpha1 import LLMGateway, LLMService
 
 from noctaya_operator.gateways import shards
 from noctaya_operator.plan.service import ServicePlan
-from noctaya_operator.render.gateway import service_environment
+from noctaya_operator.render.gateway import frontend_of, gateway_settings
 
 _NOTICES = {
     names.ENV_ACTIVATION_FAILURE_FILE: shards.FAILURE,
@@ -36,8 +36,9 @@ def render_document(
         "hosts": [*_hosts(own.service, own.namespace), *addresses],
         "leaving": plan.placement.step.leaving,
     }
+    env, _ = gateway_settings(plan, frontend_of(plan))
     settings = {
-        **service_environment(plan),
+        **{variable: value for variable, value in env.items() if isinstance(value, str)},
         **_inherited(service, gateway),
         **{variable: _file(own.service, ending) for variable, ending in _NOTICES.items()},
     }

@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
-from noctaya_operator.gateways.names import GatewayNames
+from noctaya_operator.gateways.names import documents_ref
 from noctaya_operator.gateways.shards import Files, files_of, shard_of
 from noctaya_operator.kube.objects import Key
 from noctaya_operator.observe.live_objects import LiveObjects
@@ -53,8 +53,7 @@ class Documents:
 
     def data(self, gateway: Key, shard: int) -> Mapping[str, str]:
         """What one ConfigMap holds."""
-        named = GatewayNames(gateway=gateway.name, namespace=gateway.namespace)
-        found = (self._live.cached(named.documents(shard)) or {}).get("data")
+        found = (self._live.cached(documents_ref(gateway, shard)) or {}).get("data")
         return found if isinstance(found, Mapping) else {}
 
     def files(self, gateway: Key, service: str) -> Files:

@@ -14,7 +14,6 @@ from noctaya_api.keep import time_text
 from noctaya_api.v1alpha1 import LLMGateway
 
 from noctaya_operator.gateways import shards
-from noctaya_operator.gateways.attach import asked_gateway
 from noctaya_operator.gateways.catalog import GatewayCatalog, selects
 from noctaya_operator.gateways.delivery import Delivery
 from noctaya_operator.gateways.document import document_text, keys, render_document
@@ -24,21 +23,14 @@ from noctaya_operator.gateways.names import GatewayNames
 from noctaya_operator.gateways.objects import keys_digest, mounted_keys
 from noctaya_operator.gateways.placement import Placement
 from noctaya_operator.kinds import LLM_SERVICES
-from noctaya_operator.kube.objects import (
-    Key,
-    Object,
-    annotations_of,
-    deleting,
-    key_of,
-    labels_of,
-    uid_of,
-)
+from noctaya_operator.kube.objects import Key, Object, annotations_of, deleting, key_of, labels_of, uid_of
 from noctaya_operator.kube.pods import active, addresses_of, finished, is_ready
 from noctaya_operator.kube.resources import PODS
 from noctaya_operator.observe.caches import Caches
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.plan.service import ServicePlan
-from noctaya_operator.render.gateway import LAME_DUCK
+from noctaya_operator.render.frontend import LAME_DUCK
+from noctaya_operator.render.scaler_connection import asked_gateway
 from noctaya_operator.report.notices import Notices, says_the_same
 
 HEARD: Final = 2.5
@@ -255,8 +247,7 @@ class Placements:
         if not needed:
             return True
         key = Key(gateway.namespace, gateway.name)
-        named = GatewayNames(gateway=key.name, namespace=key.namespace)
-        mounted = mounted_keys(self._live.cached(named.deployment))
+        mounted = mounted_keys(self._live.cached(GatewayNames(gateway).gateway))
         digest = keys_digest(mounted)
         return needed <= mounted and all(
             annotations_of(pod).get(names.ANNOTATION_KEY_FILES) == digest
@@ -273,7 +264,7 @@ class Placements:
         """Seconds that requests at a gateway still have which the service has left."""
         key = Key(plan.names.namespace, gateway.name)
         left = self._documents.files(key, plan.names.service).get(shards.LEFT)
-        budget = timedelta(seconds=LAME_DUCK + plan.service.spec.scaling.drain_timeout.seconds)
+        budget = timedelta(seconds=LAME_DUCK + plan.scaling.drain_timeout.seconds)
         since = self._now() if left is None else datetime.fromisoformat(left)
         return (since + budget - self._now()).total_seconds()
 

@@ -21,7 +21,7 @@ from noctaya_operator.gateways.archive import Archive
 from noctaya_operator.gateways.catalog import GatewayCatalog
 from noctaya_operator.gateways.courier import Courier
 from noctaya_operator.gateways.documents import Documents
-from noctaya_operator.gateways.names import GatewayNames
+from noctaya_operator.gateways.names import GatewayNames, shared_labels
 from noctaya_operator.gateways.objects import mounted_keys, render_gateway
 from noctaya_operator.gateways.placements import Placements
 from noctaya_operator.kube.controller import DONE, Result
@@ -93,10 +93,9 @@ class GatewayReconciler:
         return Result(requeue_after=soonest(wait, parts.documents.wait(key) or None, secret))
 
     async def _ensure(self, stored: Object, gateway: LLMGateway) -> None:
-        parts, key = self._parts, key_of(stored)
-        named = GatewayNames(gateway=key.name, namespace=key.namespace)
+        parts, key, refs = self._parts, key_of(stored), GatewayNames(gateway)
         needed = frozenset(path for summary in parts.archive.summaries(key) for path in summary.keys)
-        mounted = mounted_keys(parts.live.cached(named.deployment))
+        mounted = mounted_keys(parts.live.cached(refs.gateway))
         # Only a new Secret is worth a rollout; one that nobody names any more goes with the next.
         objects = render_gateway(gateway, parts.defaults, mounted if needed <= mounted else needed)
         writes: list[Write] = []
@@ -106,13 +105,13 @@ class GatewayReconciler:
             if needs_dry_run(rendered, live):
                 await parts.objects.dry_run.check([rendered])
             writes += apply_if_drifted(rendered, stored, live)
-        if all(rendered.ref != named.budget for rendered in objects):
-            budget = Obsolete(ref=named.budget, step=StepReason.DELETE_GATEWAY_PDB)
-            writes += delete_if_ours([budget], stored, {named.budget: parts.live.cached(named.budget)})
+        if all(rendered.ref != refs.gateway_pdb for rendered in objects):
+            budget = Obsolete(ref=refs.gateway_pdb, step=StepReason.DELETE_GATEWAY_PDB)
+            writes += delete_if_ours([budget], stored, {budget.ref: parts.live.cached(budget.ref)})
         # The Secret is never read, so that LLMGateways need no right to read Secrets. It comes after the
         # other objects: one that exists before them is not ours, whenever the operator was stopped.
-        ref = named.demand_secret
-        secret = owned(demand_secret(ref, labels=named.labels, token=new_demand_token()), stored)
+        ref = refs.demand_secret
+        secret = owned(demand_secret(ref, labels=shared_labels(key.name), token=new_demand_token()), stored)
         new = not any(parts.live.cached(rendered.ref) for rendered in objects)
         if new and await parts.objects.dry_run.exists(secret):
             message = f"{ref} exists already; delete it, or give the LLMGateway another name"

@@ -11,10 +11,6 @@ import zlib
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from noctaya_operator.gateways.names import GatewayNames
-from noctaya_operator.kube.objects import Object
-from noctaya_operator.render.metadata import frame
-
 SHARDS: Final = 16
 """ConfigMaps of an LLMGateway; each holds 1 MiB, which is some 700 services."""
 DOCUMENT: Final = "json"
@@ -73,11 +69,6 @@ def revision_of(shard: int, data: Mapping[str, str]) -> str:
 def digest_of(revisions: Iterable[str]) -> str:
     """One revision for all ConfigMaps together."""
     return _digest({str(shard): revision for shard, revision in enumerate(revisions)})
-
-
-def render_documents(named: GatewayNames, shard: int, data: Mapping[str, str]) -> Object:
-    """The ConfigMap."""
-    return {**frame(named.documents(shard), labels=named.labels), "data": dict(data)}
 
 
 def _revision_name(shard: int) -> str:

@@ -14,10 +14,10 @@ from typing import Final
 from noctaya_api import names
 from noctaya_api.conditions import ConditionType
 
-from noctaya_operator.gateways.attach import asked_gateway
 from noctaya_operator.kube.objects import Object, annotations_of, condition_of, metadata_of
 from noctaya_operator.kube.pods import is_ready
 from noctaya_operator.render import Rendered
+from noctaya_operator.render.scaler_connection import asked_gateway
 from noctaya_operator.snapshot import Snapshot
 
 SLOW_POLLING_SECONDS: Final = 180
@@ -33,7 +33,7 @@ def slow_polling(objects: Sequence[Rendered], snapshot: Snapshot) -> tuple[Seque
     if live is None or not snapshot.plan.placement.selected:
         return objects, None
     usual = next(rendered.object for rendered in objects if rendered.ref == ref)
-    timeout = snapshot.plan.service.spec.scaling.activation_timeout.seconds
+    timeout = snapshot.plan.scaling.activation_timeout.seconds
     if not _only_requests_wake(usual) or timeout <= SLOW_POLLING_SECONDS:
         return objects, None
     started, written = ready_since(snapshot.shared_scalers), _written_start(live)

@@ -18,7 +18,6 @@ from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 from pydantic import ValidationError
 
 from noctaya_operator.defaults import Defaults
-from noctaya_operator.gateways.attach import unwanted_names
 from noctaya_operator.gateways.placements import Placements
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.errors import Forbidden
@@ -34,8 +33,7 @@ from noctaya_operator.observe.name_survey import NameSurvey
 from noctaya_operator.observe.progress_poller import ProgressPoller
 from noctaya_operator.observe.runtime_catalog import RuntimeCatalog
 from noctaya_operator.ownership import service_of_weights
-from noctaya_operator.plan.error import PlanError, StepFailed
-from noctaya_operator.plan.malformed import explain
+from noctaya_operator.plan.error import PlanError, StepFailed, explain
 from noctaya_operator.plan.override import override_of
 from noctaya_operator.plan.service import ServicePlan, plan_service
 from noctaya_operator.render.demand_auth import new_demand_token
@@ -156,7 +154,7 @@ class Observer:
     async def _uncached(self, cached: Snapshot) -> dict[ObjectRef, Object]:
         """What no cache holds: Secrets, and other people's objects under names that the service needs."""
         plan, named = cached.plan, cached.plan.names
-        skipped = unwanted_names(plan) | cached.objects.keys()
+        skipped = set(cached.objects)
         if named.backend in cached.objects and not cached.may_attach:
             skipped.add(named.scaled_object)  # checked in the first pass, and again before it is created
         skipped |= await self.survey.free(cached.service, named.all())

@@ -12,7 +12,7 @@ from pydantic import ValidationError
 
 from noctaya_operator.kube.objects import Key, Object, deleting, key_of
 from noctaya_operator.kube.reflector import Reflector
-from noctaya_operator.plan.malformed import explain
+from noctaya_operator.plan.error import explain
 
 
 class RuntimeCatalog:

@@ -2,10 +2,16 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from noctaya_api.conditions import StepReason
+from pydantic import ValidationError
 
 from noctaya_operator.kube.errors import ApiError
 from noctaya_operator.object_names import ObjectRef
+
+_MOST: Final = 5
+"""Problems told at once; the first few are enough to see what to do."""
 
 
 class PlanError(Exception):
@@ -28,3 +34,14 @@ class StepFailed(Exception):
         super().__init__(f"{ref}: {error.message}")
         self.reason = reason
         self.error = error
+
+
+def explain(error: ValidationError) -> str:
+    """One sentence with the path and the fault of each problem. Values are not repeated."""
+    problems = []
+    for item in error.errors(include_url=False, include_input=False, include_context=False):
+        path = ".".join(map(str, item["loc"]))
+        fault = item["msg"].removeprefix("Value error, ")
+        problems.append(f"{path}: {fault}" if path else fault)
+    more = len(problems) - _MOST
+    return "; ".join(problems[:_MOST]) + (f"; and {more} more" if more > 0 else "")

@@ -65,10 +65,6 @@ class Override:
         overridden = self.agenda.current is not None and self.asleep != self.agenda.asleep
         return self.agenda.status(overridden=overridden)
 
-    def minimum(self, *, least: int, most: int) -> int:
-        """Replicas that run at least, given those of the spec."""
-        return least if self.keep is None else max(least, min(self.keep.replicas, most))
-
     def wait(self, now: datetime) -> float | None:
         """Seconds after which it may be over; None when only a change ends it."""
         kept_until = self.keep.until if self.keep is not None else None

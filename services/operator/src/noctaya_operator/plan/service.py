@@ -7,27 +7,30 @@ cluster.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, replace
+from typing import NamedTuple
 
 from noctaya_api.conditions import StepReason
 from noctaya_api.engine.plan import EnginePlan, EnginePlanError, plan_engine
 from noctaya_api.engine.storage import cluster_storage
 from noctaya_api.model_source import ModelSource, ModelSourceError
+from noctaya_api.pod_template.engine import PodTemplateError, engine_layers
 from noctaya_api.runtime_selection import RuntimeSelectionError, select_runtime
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
+from noctaya_api.v1alpha1.llmservice_scaling import Scaling, ScalingMetric
 
-from noctaya_operator.defaults import Defaults, Images
+from noctaya_operator.defaults import Defaults
+from noctaya_operator.gateways.move import Way
 from noctaya_operator.gateways.placement import UNPLACED, Placement
 from noctaya_operator.kube.objects import Key
 from noctaya_operator.kube.resources import PVCS
 from noctaya_operator.object_names import ObjectNames, ObjectRef
-from noctaya_operator.plan.accelerators import Accelerator, check_vendor, plan_accelerator
+from noctaya_operator.plan.accelerators import check_vendor, plan_devices
 from noctaya_operator.plan.error import PlanError
 from noctaya_operator.plan.override import NO_OVERRIDE, Override
-from noctaya_operator.plan.pod_templates import PodTemplates, plan_pod_templates
-from noctaya_operator.plan.scaling import ScalingIntent, plan_scaling
-from noctaya_operator.weights.cache import Cache, check_level, check_strategy, plan_cache
+from noctaya_operator.plan.pod_templates import PodTemplates
+from noctaya_operator.weights.cache import Cache, check_strategy, plan_cache
 from noctaya_operator.weights.plan import (
     NO_PRECEDENT,
     Precedent,
@@ -42,8 +45,7 @@ from noctaya_operator.weights.plan import (
 __all__ = ["Obsolete", "PlanError", "ServicePlan", "plan_service"]
 
 
-@dataclass(frozen=True, kw_only=True)
-class Obsolete:
+class Obsolete(NamedTuple):
     """An object this plan has no use for: to be deleted if it is there and controlled by the service."""
 
     ref: ObjectRef
@@ -58,25 +60,14 @@ class ServicePlan:
     runtime: InferenceRuntime
     source: ModelSource
     names: ObjectNames
-    images: Images
-    gateways: int
-    """Gateway replicas, at least 1; above 1 demand is summed by an aggregate scaler."""
-    tracing: tuple[tuple[str, str], ...]
-    """Environment of traces; empty for none."""
-    traces_headers_secret: str
-    """Secret with headers for their collector; empty for none."""
-    pull_secrets: tuple[str, ...]
-    """Secrets with which our images are pulled, without the service's own."""
-    platform_users: bool
-    """Whether users and groups of Pods are left to the platform."""
+    defaults: Defaults
     pod_templates: PodTemplates
-    scaling: ScalingIntent
-    accelerator: Accelerator
+    devices: Mapping[str, str]
+    """The accelerator limit of one replica."""
     serving: EnginePlan
     cache: Cache | None
     prewarm: Prewarm | None
     override: Override
-    """What is wanted beside the spec."""
     node: str
     """Node whose directory holds the weights; empty when they can be had everywhere, or are nowhere yet."""
     placement: Placement = UNPLACED
@@ -85,12 +76,28 @@ class ServicePlan:
     @property
     def aggregated(self) -> bool:
         """Whether several gateways report to an aggregate scaler."""
-        return self.gateways > 1
+        return self.defaults.gateways > 1
+
+    @property
+    def scaling(self) -> Scaling:
+        """`spec.scaling` of the service."""
+        return self.service.spec.scaling
+
+    @property
+    def min_replicas(self) -> int:
+        """`scaling.min`, or more while the annotation `keep` asks for more."""
+        keep, scaling = self.override.keep, self.scaling
+        return scaling.min if keep is None else max(scaling.min, min(keep.replicas, scaling.max))
+
+    @property
+    def cooldown_seconds(self) -> int:
+        """`scaling.scaleDownStabilization` in whole seconds."""
+        return self.scaling.scale_down_stabilization.nanoseconds // 1_000_000_000
 
     @property
     def kept_on_one_node(self) -> bool:
         """Whether replicas must share a node, because the cache can't be mounted on a second one."""
-        return self.cache is not None and self.cache.one_node and self.scaling.maximum > 1
+        return self.cache is not None and self.cache.one_node and self.scaling.max > 1
 
     @property
     def notes(self) -> tuple[str, ...]:
@@ -98,12 +105,12 @@ class ServicePlan:
         found: list[str] = []
         if self.kept_on_one_node:
             found.append(
-                f"up to {self.scaling.maximum} replicas share the claim {self.names.cache_claim.key.name}, "
+                f"up to {self.scaling.max} replicas share the claim {self.names.cache_claim.key.name}, "
                 "which one node at a time can mount, so all of them run on that node; set cache.strategy to "
                 "SharedPVC, HostPath or None to spread them"
             )
         found += self.serving.notes
-        if self.node and self.scaling.maximum > 1:
+        if self.node and self.scaling.max > 1:
             found.append(
                 f"the weights are in a directory of node {self.node}, so all replicas run there; set "
                 "cache.strategy to SharedPVC to spread them"
@@ -122,39 +129,42 @@ class ServicePlan:
 
     def wanted(self) -> dict[ObjectRef, StepReason]:
         """The objects this plan renders, in apply order, each with the step that writes it."""
-        names, aggregated = self.names, self.aggregated
-        own_claim = self.cache is not None and self.cache.claim is not None
+        names, aggregated, move = self.names, self.aggregated, self.placement.step
+        own_claim = self.cache is not None and self.cache.access_mode is not None
         objects = (
             (names.scaled_object, StepReason.APPLY_SCALED_OBJECT, True),
-            (names.demand_secret, StepReason.APPLY_DEMAND_AUTHENTICATION, aggregated),
+            (names.demand_secret, StepReason.APPLY_DEMAND_AUTHENTICATION, aggregated and move.own_scaler),
             (names.cache_claim, StepReason.APPLY_CACHE_PVC, own_claim),
             (names.prewarm_job, StepReason.APPLY_PREWARM_JOB, self.prewarm is not None),
             (names.backend, StepReason.APPLY_DEPLOYMENT, True),
             (names.backend_service, StepReason.APPLY_BACKEND_SERVICE, True),
             (names.backend_pods, StepReason.APPLY_BACKEND_SERVICE, True),
-            (names.gateway, StepReason.APPLY_GATEWAY, True),
-            (names.public_service, StepReason.APPLY_GATEWAY_SERVICE, True),
-            (names.gateway_pdb, StepReason.APPLY_GATEWAY_PDB, aggregated),
-            (names.scaler, StepReason.APPLY_GATEWAY_SCALER, aggregated),
-            (names.scaler_service, StepReason.APPLY_GATEWAY_SCALER_SERVICE, True),
+            (names.gateway, StepReason.APPLY_GATEWAY, move.own_gateway),
+            (names.public_service, StepReason.APPLY_GATEWAY_SERVICE, move.way is not Way.NOWHERE),
+            (names.gateway_pdb, StepReason.APPLY_GATEWAY_PDB, aggregated and move.own_gateway),
+            (names.scaler, StepReason.APPLY_GATEWAY_SCALER, aggregated and move.own_scaler),
+            (names.scaler_service, StepReason.APPLY_GATEWAY_SCALER_SERVICE, move.own_scaler),
         )
         return {ref: step for ref, step, wanted in objects if wanted}
 
-    def obsolete(self) -> tuple[Obsolete, ...]:
+    def obsolete(self) -> Iterator[Obsolete]:
         """What a former plan may have left, in the order to delete it, after everything is applied.
 
         The cache claim is never among it: weights are data, and go only with the service itself.
         """
-        found: list[Obsolete] = []
+        names, move = self.names, self.placement.step
+        budget = Obsolete(names.gateway_pdb, StepReason.DELETE_GATEWAY_PDB)
+        scaler = Obsolete(names.scaler, StepReason.DELETE_GATEWAY_SCALER)
+        secret = Obsolete(names.demand_secret, StepReason.DELETE_DEMAND_AUTHENTICATION)
+        if not move.own_gateway:
+            yield from (Obsolete(names.gateway, StepReason.DELETE_GATEWAY), budget)
+        if not move.own_scaler:
+            service = Obsolete(names.scaler_service, StepReason.DELETE_GATEWAY_SCALER_SERVICE)
+            yield from (scaler, service, secret)
         if not self.aggregated:
-            found += [
-                Obsolete(ref=self.names.gateway_pdb, step=StepReason.DELETE_GATEWAY_PDB),
-                Obsolete(ref=self.names.scaler, step=StepReason.DELETE_GATEWAY_SCALER),
-                Obsolete(ref=self.names.demand_secret, step=StepReason.DELETE_DEMAND_AUTHENTICATION),
-            ]
+            yield from (budget, scaler, secret)
         if self.prewarm is None:
-            found.append(Obsolete(ref=self.names.prewarm_job, step=StepReason.DELETE_PREWARM_JOB))
-        return tuple(found)
+            yield Obsolete(names.prewarm_job, StepReason.DELETE_PREWARM_JOB)
 
 
 def plan_service(
@@ -165,22 +175,21 @@ def plan_service(
     precedent: Precedent = NO_PRECEDENT,
     override: Override = NO_OVERRIDE,
 ) -> ServicePlan:
-    """Decide everything about one service.
-
-    `runtimes` are those of the cluster, `precedent` is what of the cluster binds the plan, `override` is
-    what is wanted beside the spec. Raises PlanError with the step that refuses and what to change.
-    """
+    """The plan of one service. Raises PlanError with the step that refuses and what to change."""
     try:
         runtime = select_runtime(service, runtimes)
     except RuntimeSelectionError as error:
         raise PlanError(StepReason.RUNTIME_RESOLUTION, str(error)) from error
     check_vendor(runtime)
     source = _source(service, precedent)
-    scaling = plan_scaling(service, override)
-    accelerator = plan_accelerator(service, runtime)
-    check_strategy(service)
-    check_level(service, runtime)
-    _check_gateway_images(defaults)
+    if service.spec.scaling.metric is ScalingMetric.KV_CACHE_UTIL:
+        message = "scaling.metric kvCacheUtil is reserved for a later version; use queueDepth"
+        raise PlanError(StepReason.SCALED_OBJECT, message)
+    devices = plan_devices(service, runtime)
+    check_strategy(service, runtime)
+    _not_blank("gateway", defaults.images.gateway, StepReason.GATEWAY_CONFIG)
+    if defaults.gateways > 1:
+        _not_blank("aggregate scaler", defaults.images.aggregate_scaler, StepReason.GATEWAY_CONFIG)
     way = way_of(service, source, precedent)
     reads = engine_reads(way, required=is_required(service, source), precedent=precedent)
     storage = cluster_storage(service, runtime, source, use_prewarmed=reads)
@@ -194,23 +203,23 @@ def plan_service(
     else:
         check_token(service, source)
     cache = plan_cache(service, read_only=storage.read_only)
-    _check_prewarm_images(defaults.images, prewarm)
+    if prewarm is not None:
+        _not_blank("prewarm", defaults.images.prewarm, StepReason.PREWARM)
+        if prewarm.staged:
+            _not_blank("oras", defaults.images.oras, StepReason.PREWARM)
+    grace = serving.drain.grace if serving.drain else 0
+    try:
+        layers = engine_layers(service, runtime, drain_grace=grace, allow=defaults.pod_templates.allow)
+    except PodTemplateError as error:
+        raise PlanError(StepReason.POD_TEMPLATE, str(error)) from error
     return ServicePlan(
         service=service,
         runtime=runtime,
         source=source,
         names=ObjectNames(service=service.name, namespace=service.namespace),
-        images=defaults.images,
-        gateways=defaults.gateways,
-        tracing=defaults.tracing,
-        traces_headers_secret=defaults.traces_headers_secret,
-        pull_secrets=_added_pull_secrets(service, defaults),
-        platform_users=defaults.platform_users,
-        pod_templates=plan_pod_templates(
-            service, runtime, defaults.pod_templates, drain_grace=serving.drain.grace if serving.drain else 0
-        ),
-        scaling=scaling,
-        accelerator=accelerator,
+        defaults=defaults,
+        pod_templates=replace(defaults.pod_templates, engine=layers),
+        devices=devices,
         serving=serving,
         cache=cache,
         prewarm=prewarm,
@@ -231,24 +240,6 @@ def _source(service: LLMService, precedent: Precedent) -> ModelSource:
         return source.pinned(precedent.digest) if source.tag and precedent.digest else source
     except ModelSourceError as error:
         raise PlanError(StepReason.MODEL_RESOLUTION, str(error)) from error
-
-
-def _added_pull_secrets(service: LLMService, defaults: Defaults) -> tuple[str, ...]:
-    own = {reference.name for reference in service.spec.image_pull_secrets}
-    return tuple(name for name in dict.fromkeys(defaults.pull_secrets) if name not in own)
-
-
-def _check_gateway_images(defaults: Defaults) -> None:
-    _not_blank("gateway", defaults.images.gateway, StepReason.GATEWAY_CONFIG)
-    if defaults.gateways > 1:
-        _not_blank("aggregate scaler", defaults.images.aggregate_scaler, StepReason.GATEWAY_CONFIG)
-
-
-def _check_prewarm_images(images: Images, prewarm: Prewarm | None) -> None:
-    if prewarm is not None:
-        _not_blank("prewarm", images.prewarm, StepReason.PREWARM)
-        if prewarm.staged:
-            _not_blank("oras", images.oras, StepReason.PREWARM)
 
 
 def _not_blank(name: str, image: str, reason: StepReason) -> None:

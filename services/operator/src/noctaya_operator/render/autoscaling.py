@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 from noctaya_api import names
@@ -69,31 +69,19 @@ def render_scaled_object(
     """
     scaling = plan.scaling
     watched = turn is not None and not turn.drain
-    cooldown = 0 if watched else scaling.cooldown_seconds
+    cooldown = 0 if watched else plan.cooldown_seconds
     polling = YIELDING_POLLING_SECONDS if watched else polling_seconds(cooldown)
-    address = f"{connection.prefix}{plan.names.host(plan.names.scaler_service)}:{names.SCALER_GRPC_PORT}"
-    trigger: Object = {
-        "type": "external-push",
-        "metadata": {
-            "scalerAddress": address,
-            names.SCALER_METADATA_METRIC_NAME: names.SCALER_METRIC,
-            names.SCALER_METADATA_TARGET_VALUE: str(scaling.target),
-            # Each look finds the requests since the one before, however short they were.
-            names.SCALER_METADATA_LINGER: str(min(polling, cooldown)),
-        },
-    }
-    if scaling.tls is not None:
-        reference = scaling.tls.authentication_ref
-        trigger["authenticationRef"] = {"name": reference.name, "kind": str(reference.kind)}
-    behavior = {"scaleDown": {"stabilizationWindowSeconds": scaling.cooldown_seconds}}
+    # Each poll finds the requests since the one before, however short they were.
+    triggers = _push_triggers(plan, connection, linger=min(polling, cooldown))
+    behavior = {"scaleDown": {"stabilizationWindowSeconds": plan.cooldown_seconds}}
     spec = {
         "scaleTargetRef": {"name": plan.names.backend.key.name},
-        "minReplicaCount": 0 if watched else scaling.minimum,
-        "maxReplicaCount": scaling.maximum,
+        "minReplicaCount": 0 if watched else plan.min_replicas,
+        "maxReplicaCount": scaling.max,
         "pollingInterval": polling,
         "cooldownPeriod": giving_cooldown if watched else cooldown,
         "advanced": {"horizontalPodAutoscalerConfig": {"behavior": behavior}},
-        "triggers": [trigger, *cron_triggers(plan.service.spec.scaling.schedules)],
+        "triggers": [*triggers, *cron_triggers(scaling.schedules)],
     }
     annotations = {names.ANNOTATION_LOST_SCALER: connection.lost} if connection.lost else {}
     if turn is not None:
@@ -105,5 +93,25 @@ def render_scaled_object(
     elif start:
         annotations[names.ANNOTATION_KEDA_FORCE_ACTIVATION] = "true"
     return manifest(
-        plan.names.scaled_object, labels=backend_selector(plan), annotations=annotations or None, spec=spec
+        plan.names.scaled_object, labels=backend_selector(plan), annotations=annotations, spec=spec
     )
+
+
+def _push_triggers(plan: ServicePlan, connection: ScalerConnection, *, linger: int) -> Iterator[Object]:
+    """Triggers for the service's own scaler and for that of its LLMGateway; both while it moves."""
+    step, gateway = plan.placement.step, plan.placement.gateway
+    scalers = [(plan.names.scaler_service.key.name, plan.scaling.external_scaler)] if step.own_scaler else []
+    if gateway is not None and (step.shared_scaler or not scalers):
+        scalers.append((names.shared_scaler_name(gateway.name), gateway.spec.external_scaler))
+    for name, settings in scalers:
+        metadata = {
+            "scalerAddress": f"{connection.prefix}{name}.{plan.names.namespace}.svc:{names.SCALER_GRPC_PORT}",
+            names.SCALER_METADATA_METRIC_NAME: names.SCALER_METRIC,
+            names.SCALER_METADATA_TARGET_VALUE: str(plan.scaling.target),
+            names.SCALER_METADATA_LINGER: str(linger),
+        }
+        trigger: Object = {"type": "external-push", "metadata": metadata}
+        if settings is not None and settings.tls is not None:
+            reference = settings.tls.authentication_ref
+            trigger["authenticationRef"] = {"name": reference.name, "kind": str(reference.kind)}
+        yield trigger

@@ -1,37 +1,202 @@
-"""The Deployment of the engine.
+"""The Deployment of the engine and its two Services.
 
-It never says `spec.replicas`: KEDA owns them. A rollout fits the hardware: without a spare accelerator, or
+Nothing sets `spec.replicas`: KEDA owns them. A rollout fits the hardware: without a spare accelerator, or
 with a cache that only one node can mount, the old Pod goes before the new one comes.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Final
 
+from noctaya_api import names
+from noctaya_api.engine.drain import NOTICE, Drain
+from noctaya_api.engine.probes import engine_probes, startup_budget
+from noctaya_api.quantity import canonical_quantity
+
+from noctaya_operator.defaults import MAX_INT32
 from noctaya_operator.kube.objects import Object
+from noctaya_operator.plan.accelerators import HOST_MOUNTS
 from noctaya_operator.plan.service import ServicePlan
-from noctaya_operator.render.metadata import backend_labels, backend_selector, manifest
-from noctaya_operator.render.pod import queue_annotations, render_backend_pod
-from noctaya_operator.render.probes import progress_deadline
+from noctaya_operator.render import security
+from noctaya_operator.render.cache import CACHE_VOLUME, cache_volume, compile_cache_mount
+from noctaya_operator.render.idle_watch import idle_watch
+from noctaya_operator.render.metadata import backend_selector, manifest, service_port
+from noctaya_operator.render.pod_parts import (
+    AGENT,
+    container_port,
+    non_empty,
+    own_resources,
+    pull_secrets,
+    volume_mount,
+)
+from noctaya_operator.weights.plan import Prewarm, Way
 
 ONE_AT_A_TIME: Final[Object] = {"maxSurge": 0, "maxUnavailable": 1}
+BEFORE_START: Final = 600
+"""Seconds a Pod may take to be scheduled and to pull its image; Kubernetes' default progress deadline."""
+BACKEND_PODS_PORT: Final = "backend"
+"""Not `http`, or monitoring would scrape every Pod twice."""
+MODEL_STORE: Final = "model-store"
+MODEL_SECRET: Final = "model-secret"  # noqa: S105  the name of a volume
+SHARED_MEMORY: Final = "dshm"
+WAIT_TIMEOUT: Final = "10m"
+"""After this the init container fails, so that the status reports the missing weights."""
 
 
 def render_backend(plan: ServicePlan) -> Object:
     """The backend's Deployment, without replicas."""
-    template: Object = {"metadata": {"labels": backend_labels(plan)}, "spec": render_backend_pod(plan)}
-    if annotations := queue_annotations(plan):
-        template["metadata"]["annotations"] = annotations
-    spec = {
-        "selector": {"matchLabels": backend_selector(plan)},
-        "strategy": _strategy(plan),
-        "progressDeadlineSeconds": progress_deadline(plan.runtime),
-        "template": template,
-    }
-    return manifest(plan.names.backend, labels=backend_labels(plan), spec=spec)
-
-
-def _strategy(plan: ServicePlan) -> Object:
-    alone = plan.accelerator.scarce or (plan.cache is not None and plan.cache.one_node)
+    selector = backend_selector(plan)
+    labels = {**selector, names.LABEL_RUNTIME: plan.runtime.name}
+    alone = plan.devices or (plan.cache is not None and plan.cache.one_node)
     rolling = ONE_AT_A_TIME if alone else {"maxSurge": "25%", "maxUnavailable": "25%"}
-    return {"type": "RollingUpdate", "rollingUpdate": rolling}
+    metadata = non_empty(labels=labels, annotations=queue_annotations(plan))
+    spec = {
+        "selector": {"matchLabels": selector},
+        "strategy": {"type": "RollingUpdate", "rollingUpdate": rolling},
+        "progressDeadlineSeconds": min(BEFORE_START + startup_budget(plan.runtime), MAX_INT32),
+        "template": {"metadata": metadata, "spec": _pod(plan)},
+    }
+    return manifest(plan.names.backend, labels=labels, spec=spec)
+
+
+def render_backend_service(plan: ServicePlan) -> Object:
+    """One address in front of all ready backends."""
+    target = plan.runtime.spec.container.port.name
+    spec = {
+        "selector": backend_selector(plan),
+        "ports": [service_port(names.HTTP_PORT_NAME, names.SERVICE_PORT, target)],
+    }
+    return manifest(plan.names.backend_service, labels=backend_selector(plan), spec=spec)
+
+
+def render_backend_pods_service(plan: ServicePlan) -> Object:
+    """The address of each ready backend. One that drains is no longer among them."""
+    port = plan.runtime.spec.container.port
+    spec = {
+        "clusterIP": "None",
+        "selector": backend_selector(plan),
+        "ports": [service_port(BACKEND_PODS_PORT, port.container_port, port.name)],
+    }
+    return manifest(plan.names.backend_pods, labels=backend_selector(plan), spec=spec)
+
+
+def _pod(plan: ServicePlan) -> Object:
+    context = security.engine_pod(plan.runtime.spec.pod_security)
+    pod: Object = {**security.NOTHING_INJECTED, "securityContext": context}
+    waits = plan.prewarm is not None and plan.prewarm.waited_for
+    pod |= placement(plan, has_our_image=waits)
+    if plan.kept_on_one_node:
+        pod["affinity"] = beside_the_weights(plan)
+    if plan.node:
+        pod["affinity"] = on_node(plan.node)
+    if plan.prewarm is not None and plan.prewarm.waited_for:
+        pod["initContainers"] = [_wait_for_prewarm(plan, plan.prewarm)]
+    volumes = list(_volumes(plan))
+    pod["containers"] = [_serving(plan, [mount for _, mount in volumes])]
+    if (grace := plan.serving.grace) is not None:
+        pod["terminationGracePeriodSeconds"] = grace
+    pod["volumes"] = [volume for volume, _ in volumes]
+    return pod
+
+
+def placement(plan: ServicePlan, *, has_our_image: bool = True) -> Object:
+    """Where Pods of the runtime run, and with which pull Secrets; the backend's and prewarming's alike."""
+    accelerator = plan.runtime.spec.accelerator
+    pod = non_empty(
+        nodeSelector=accelerator.node_selector,
+        tolerations=[toleration.manifest() for toleration in accelerator.tolerations],
+        schedulerName=accelerator.scheduler and accelerator.scheduler.name,
+    )
+    return pod | pull_secrets(plan.service, plan.defaults.pull_secrets if has_our_image else ())
+
+
+def queue_annotations(plan: ServicePlan) -> dict[str, str]:
+    """Annotations of Pods that a queue admits."""
+    scheduler = plan.runtime.spec.accelerator.scheduler
+    return {names.ANNOTATION_VOLCANO_QUEUE: scheduler.queue} if scheduler and scheduler.queue else {}
+
+
+def beside_the_weights(plan: ServicePlan) -> Object:
+    """Affinity to the node that already mounts the claim. The first Pod, which finds no other, may go
+    anywhere: a Pod that matches its own term is let through."""
+    users = {names.LABEL_MANAGED_BY: names.MANAGED_BY, names.LABEL_LLMSERVICE: plan.names.service}
+    term = {"labelSelector": {"matchLabels": users}, "topologyKey": "kubernetes.io/hostname"}
+    return {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
+
+
+def on_node(name: str) -> Object:
+    """Affinity to one node, by its name and not by a label that may differ from it."""
+    field = {"key": "metadata.name", "operator": "In", "values": [name]}
+    terms = {"nodeSelectorTerms": [{"matchFields": [field]}]}
+    return {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}}
+
+
+def _serving(plan: ServicePlan, mounts: list[Object]) -> Object:
+    runtime, serving = plan.runtime, plan.serving
+    port = runtime.spec.container.port
+    container: Object = {"name": names.CONTAINER_SERVING, "image": runtime.spec.container.image}
+    container |= non_empty(command=serving.command, args=serving.args, env=serving.env)
+    container |= non_empty(ports=[container_port(port.name, port.container_port)], resources=_resources(plan))
+    probes = engine_probes(runtime)
+    container["readinessProbe"] = probes.readiness.manifest()
+    container["startupProbe"] = probes.startup.manifest()
+    if probes.liveness is not None:
+        container["livenessProbe"] = probes.liveness.manifest()
+    if (drain := serving.drain) is not None:
+        container["lifecycle"] = {"preStop": _before_sigterm(drain, port=port.container_port)}
+    container["securityContext"] = security.engine_container(runtime.spec.pod_security)
+    if plan.cache is not None and plan.cache.read_only and serving.keeps_compiled:
+        mounts = [*mounts, compile_cache_mount()]
+    return container | {"volumeMounts": mounts}
+
+
+def _before_sigterm(drain: Drain, *, port: int) -> Object:
+    if not drain.watch:
+        return {"sleep": {"seconds": drain.wait}}
+    return idle_watch(port, notice=min(NOTICE, drain.wait), longest=drain.wait, interrupt=drain.interrupt)
+
+
+def _resources(plan: ServicePlan) -> Object:
+    wanted = plan.service.spec.resources
+    requests, limits = Object(), Object()
+    if wanted.cpu is not None:
+        requests["cpu"] = canonical_quantity(wanted.cpu)
+    if wanted.cpu_limit is not None:
+        limits["cpu"] = canonical_quantity(wanted.cpu_limit)
+    if wanted.memory is not None:
+        requests["memory"] = limits["memory"] = canonical_quantity(wanted.memory)
+    return non_empty(requests=requests, limits={**limits, **plan.devices})
+
+
+def _volumes(plan: ServicePlan) -> Iterator[tuple[Object, Object]]:
+    """Each volume with its mount in the serving container."""
+    mount = volume_mount(SHARED_MEMORY, "/dev/shm", read_only=False)  # noqa: S108  not a temporary file
+    yield {"name": SHARED_MEMORY, "emptyDir": {"medium": "Memory"}}, mount
+    if plan.source.claim:
+        claim = {"persistentVolumeClaim": {"claimName": plan.source.claim, "readOnly": True}}
+        yield {"name": MODEL_STORE, **claim}, volume_mount(MODEL_STORE, names.MODELS_MOUNT)
+    for name, path in HOST_MOUNTS[plan.runtime.spec.vendor].items():
+        yield {"name": name, "hostPath": {"path": path}}, volume_mount(name, path)
+    if plan.serving.token_secret:
+        secret = {"secretName": plan.serving.token_secret, "defaultMode": security.GUEST_SECRET_MODE}
+        yield {"name": MODEL_SECRET, "secret": secret}, volume_mount(MODEL_SECRET, names.MODEL_SECRET_DIR)
+    if (cache := plan.cache) is not None:
+        yield cache_volume(cache), volume_mount(CACHE_VOLUME, names.CACHE_MOUNT, read_only=cache.read_only)
+
+
+def _wait_for_prewarm(plan: ServicePlan, prewarm: Prewarm) -> Object:
+    """The init container that waits for the weights. The service is held at zero until the Job is done, so
+    this guards only a Pod that somebody else starts, and a cache that was emptied."""
+    args = ["wait", "--marker", plan.source.ready_marker or prewarm.marker]
+    if prewarm.way is not Way.HUB_CACHE:
+        args += ["--source", plan.source.canonical_uri]
+    return {
+        "name": names.CONTAINER_WAIT_FOR_PREWARM,
+        "image": plan.defaults.images.prewarm,
+        "command": [AGENT],
+        "args": [*args, "--timeout", WAIT_TIMEOUT],
+        "resources": own_resources("helper"),
+        "securityContext": security.OUR_USER | security.RESTRICTED_CONTAINER,
+        "volumeMounts": [volume_mount(CACHE_VOLUME, names.CACHE_MOUNT)],
+    }

@@ -9,22 +9,19 @@ from noctaya_api import names
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render.metadata import backend_selector, manifest
-from noctaya_operator.weights.cache import Cache, Claim
+from noctaya_operator.render.pod_parts import non_empty
+from noctaya_operator.weights.cache import Cache
 from noctaya_operator.weights.hashes import spec_hash
 
 CACHE_VOLUME: Final = "model-cache"
 
 
-def render_claim(plan: ServicePlan, claim: Claim) -> Object:
+def render_claim(plan: ServicePlan, cache: Cache) -> Object:
     """The PersistentVolumeClaim of the cache; the keys of its spec stand in Go's order, for the hash."""
-    spec: Object = {
-        "accessModes": [claim.access_mode],
-        "resources": {"requests": {"storage": claim.size}},
-    }
-    if claim.storage_class:
-        spec["storageClassName"] = claim.storage_class
+    spec: Object = {"accessModes": [cache.access_mode], "resources": {"requests": {"storage": cache.size}}}
+    spec |= non_empty(storageClassName=plan.service.spec.cache.storage_class_name)
     annotations = {names.ANNOTATION_CREATE_ONCE_HASH: spec_hash(spec)}
-    if claim.retain:
+    if plan.service.spec.cache.retain:
         annotations[names.ANNOTATION_RETAIN] = "true"
     return manifest(plan.names.cache_claim, labels=backend_selector(plan), annotations=annotations, spec=spec)
 
@@ -34,12 +31,6 @@ def cache_volume(cache: Cache) -> Object:
     if cache.host_path:
         return {"name": CACHE_VOLUME, "hostPath": {"path": cache.host_path, "type": "DirectoryOrCreate"}}
     return {"name": CACHE_VOLUME, "persistentVolumeClaim": {"claimName": cache.claim_name}}
-
-
-def cache_mount(*, read_only: bool) -> Object:
-    """Where containers find it."""
-    mount: Object = {"name": CACHE_VOLUME, "mountPath": names.CACHE_MOUNT}
-    return {**mount, "readOnly": True} if read_only else mount
 
 
 def compile_cache_mount() -> Object:

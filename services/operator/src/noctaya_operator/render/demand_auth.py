@@ -14,8 +14,7 @@ from noctaya_api.conditions import StepReason
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.plan.error import PlanError
-from noctaya_operator.plan.service import ServicePlan
-from noctaya_operator.render.metadata import backend_selector, frame
+from noctaya_operator.render.metadata import Labels, manifest
 
 TOKEN_BYTES: Final = 32
 MIN_TOKEN_LENGTH: Final = 32
@@ -27,16 +26,10 @@ def new_demand_token() -> str:
     return secrets.token_urlsafe(TOKEN_BYTES)
 
 
-def render_demand_secret(plan: ServicePlan, *, token: str) -> Object:
-    """The Secret. Its token only ever gets into the cluster by the creation of the Secret."""
-    return demand_secret(plan.names.demand_secret, labels=backend_selector(plan), token=token)
-
-
-def demand_secret(ref: ObjectRef, *, labels: Mapping[str, str], token: str) -> Object:
+def demand_secret(ref: ObjectRef, *, labels: Labels, token: str) -> Object:
     """The Secret of whoever has an aggregate scaler."""
-    secret = frame(ref, labels=labels)
     data = {names.DEMAND_TOKEN_KEY: base64.b64encode(token.encode()).decode()}
-    return {**secret, "type": "Opaque", "data": data}
+    return manifest(ref, labels=labels, type="Opaque", data=data)
 
 
 def check_demand_secret(secret: Mapping[str, Any]) -> None:

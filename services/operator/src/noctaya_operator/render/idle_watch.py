@@ -35,13 +35,9 @@ _INTERRUPT: Final = "[ $left -eq 0 ] || kill -INT 1 || :\n"
 
 
 def idle_watch(port: int, *, notice: int, longest: int, interrupt: bool = False) -> Object:
-    """The hook.
+    """The hook. It sleeps `notice` seconds for the gateways, and ends after `longest` in any case.
 
-    Args:
-        port: where the engine listens.
-        notice: seconds in which gateways learn that the replica leaves; nothing is looked at before.
-        longest: seconds after which the hook ends in any case.
-        interrupt: whether an idle engine is stopped as by Ctrl-C, before it gets its SIGTERM.
+    With `interrupt` an idle engine gets SIGINT before its SIGTERM.
     """
     script = _SCRIPT.format(
         port=port, notice=notice, left=max(0, longest - notice), ipv4=_ADDRESS, ipv6=_ADDRESS * 4

@@ -1,128 +1,76 @@
-"""Files that gateway and aggregate scaler read: each a volume, where it is mounted, and the variables that
-name what is in it."""
+"""The files that gateways and scalers read."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
-from typing import Any
+from collections.abc import Iterator, Mapping
+from typing import Final, NamedTuple
 
 from noctaya_api import names
-from noctaya_api.v1alpha1.llmservice_scaling import EngineKeyRef, SecretKeyRef
+from noctaya_api.v1alpha1.llmservice_scaling import EngineKeyRef, ExternalScaler, SecretKeyRef
 
+from noctaya_operator.defaults import Defaults
 from noctaya_operator.kube.objects import Object
-from noctaya_operator.render.security import SECRET_MODE
+from noctaya_operator.object_names import ObjectRef
+from noctaya_operator.render.pod_parts import secret_volume
+
+_NOTICES: Final = (
+    (
+        names.ANNOTATION_ACTIVATION_FAILURE,
+        names.ACTIVATION_FAILURE_FILE_NAME,
+        names.ENV_ACTIVATION_FAILURE_FILE,
+    ),
+    (names.ANNOTATION_PREWARMING, names.PREWARMING_FILE_NAME, names.ENV_PREWARMING_FILE),
+    (names.ANNOTATION_LEAVING_REPLICAS, names.LEAVING_REPLICAS_FILE_NAME, names.ENV_LEAVING_REPLICAS_FILE),
+    (names.ANNOTATION_RUNNING_REPLICAS, names.RUNNING_REPLICAS_FILE_NAME, names.ENV_RUNNING_REPLICAS_FILE),
+)
 
 
-@dataclass(frozen=True, kw_only=True)
-class Mounted:
+class Mounted(NamedTuple):
     """One read-only volume of a container."""
 
-    name: str
+    volume: Object
     path: str
-    source: Mapping[str, Any]
-    env: Mapping[str, str] = field(default_factory=dict)
+    files: Mapping[str, str]
+    """File names, by the variable that points the container to each."""
 
 
-def client_keys(ref: SecretKeyRef) -> Mounted:
-    """The API keys of clients."""
-    item = {"key": ref.key, "path": names.CLIENT_API_KEY_FILE_NAME}
-    path = names.CLIENT_AUTH_DIR
-    return Mounted(
-        name="client-auth",
-        path=path,
-        source={"secret": {"secretName": ref.name, "defaultMode": SECRET_MODE, "items": [item]}},
-        env={names.ENV_CLIENT_API_KEY_FILE: f"{path}/{names.CLIENT_API_KEY_FILE_NAME}"},
-    )
+def api_key(volume: str, path: str, variable: str, ref: SecretKeyRef | EngineKeyRef) -> Mounted:
+    """The API keys of clients, or the one that the engine asks for."""
+    file = names.CLIENT_API_KEY_FILE_NAME
+    return Mounted(secret_volume(volume, ref.name, {ref.key: file}), path, {variable: file})
 
 
-def engine_key(ref: EngineKeyRef) -> Mounted:
-    """The API key that the engine asks for."""
-    path, file = names.ENGINE_AUTH_DIR, names.CLIENT_API_KEY_FILE_NAME
-    item = {"key": ref.key, "path": file}
-    return Mounted(
-        name="engine-auth",
-        path=path,
-        source={"secret": {"secretName": ref.name, "defaultMode": SECRET_MODE, "items": [item]}},
-        env={names.ENV_ENGINE_API_KEY_FILE: f"{path}/{file}"},
-    )
-
-
-def demand_token(secret: str) -> Mounted:
+def demand_token(secret: ObjectRef) -> Mounted:
     """The token of demand reports."""
-    path = names.DEMAND_AUTH_DIR
-    return Mounted(
-        name="demand-auth",
-        path=path,
-        source={"secret": {"secretName": secret, "defaultMode": SECRET_MODE}},
-        env={names.ENV_DEMAND_AUTH_TOKEN_FILE: f"{path}/{names.DEMAND_TOKEN_KEY}"},
-    )
+    files = {names.ENV_DEMAND_AUTH_TOKEN_FILE: names.DEMAND_TOKEN_KEY}
+    return Mounted(secret_volume("demand-auth", secret.key.name), names.DEMAND_AUTH_DIR, files)
 
 
-def scaler_tls(secret: str) -> Mounted:
-    """Certificate, key and client authority of the gRPC server that KEDA dials."""
-    path = names.SCALER_TLS_DIR
-    return Mounted(
-        name="external-scaler-tls",
-        path=path,
-        source={"secret": {"secretName": secret, "defaultMode": SECRET_MODE}},
-        env={
-            names.ENV_SCALER_TLS_CERT_FILE: f"{path}/tls.crt",
-            names.ENV_SCALER_TLS_KEY_FILE: f"{path}/tls.key",
-            names.ENV_SCALER_TLS_CLIENT_CA_FILE: f"{path}/ca.crt",
-        },
-    )
+def scaler_tls(scaler: ExternalScaler | None) -> Iterator[Mounted]:
+    """Certificate, key and client authority of the gRPC server that KEDA dials, if it uses TLS."""
+    if scaler is not None and scaler.tls is not None:
+        files = {
+            names.ENV_SCALER_TLS_CERT_FILE: "tls.crt",
+            names.ENV_SCALER_TLS_KEY_FILE: "tls.key",
+            names.ENV_SCALER_TLS_CLIENT_CA_FILE: "ca.crt",
+        }
+        volume = secret_volume("external-scaler-tls", scaler.tls.server_secret_name)
+        yield Mounted(volume, names.SCALER_TLS_DIR, files)
 
 
-def trace_headers(secret: str) -> Mounted:
+def trace_headers(defaults: Defaults) -> Iterator[Mounted]:
     """Headers and certificate authority for the trace collector. The Secret and both keys are optional."""
-    path, key = names.TRACES_DIR, names.TRACES_HEADERS_KEY
-    items = [{"key": name, "path": name} for name in (key, names.TRACES_CA_KEY)]
-    source = {"secretName": secret, "defaultMode": SECRET_MODE, "items": items, "optional": True}
-    return Mounted(
-        name="traces-headers",
-        path=path,
-        source={"secret": source},
-        env={names.ENV_TRACES_HEADERS_FILE: f"{path}/{key}"},
-    )
+    if defaults.traces_headers_secret:
+        keys = {key: key for key in (names.TRACES_HEADERS_KEY, names.TRACES_CA_KEY)}
+        volume = secret_volume("traces-headers", defaults.traces_headers_secret, keys, optional=True)
+        yield Mounted(volume, names.TRACES_DIR, {names.ENV_TRACES_HEADERS_FILE: names.TRACES_HEADERS_KEY})
 
 
 def notices() -> Mounted:
-    """What the operator annotates on the Pod, as files: why an activation can't succeed, that the weights are
-    still being downloaded, and which replicas run and are going away."""
-    path = names.ACTIVATION_FAILURE_DIR
-    return Mounted(
-        name="activation-failure",
-        path=path,
-        source={
-            "downwardAPI": {
-                "items": [
-                    _annotation(names.ANNOTATION_ACTIVATION_FAILURE, names.ACTIVATION_FAILURE_FILE_NAME),
-                    _annotation(names.ANNOTATION_PREWARMING, names.PREWARMING_FILE_NAME),
-                    _annotation(names.ANNOTATION_LEAVING_REPLICAS, names.LEAVING_REPLICAS_FILE_NAME),
-                    _annotation(names.ANNOTATION_RUNNING_REPLICAS, names.RUNNING_REPLICAS_FILE_NAME),
-                ]
-            }
-        },
-        env={
-            names.ENV_ACTIVATION_FAILURE_FILE: f"{path}/{names.ACTIVATION_FAILURE_FILE_NAME}",
-            names.ENV_PREWARMING_FILE: f"{path}/{names.PREWARMING_FILE_NAME}",
-            names.ENV_LEAVING_REPLICAS_FILE: f"{path}/{names.LEAVING_REPLICAS_FILE_NAME}",
-            names.ENV_RUNNING_REPLICAS_FILE: f"{path}/{names.RUNNING_REPLICAS_FILE_NAME}",
-        },
-    )
-
-
-def _annotation(name: str, path: str) -> Object:
-    field = {"apiVersion": "v1", "fieldPath": f"metadata.annotations['{name}']"}
-    return {"path": path, "fieldRef": field}
-
-
-def volumes(mounted: Iterable[Mounted]) -> list[Object]:
-    """Volumes of the Pod."""
-    return [{"name": each.name, **each.source} for each in mounted]
-
-
-def mounts(mounted: Iterable[Mounted]) -> list[Object]:
-    """Mounts of the container."""
-    return [{"name": each.name, "mountPath": each.path, "readOnly": True} for each in mounted]
+    """The annotations by which the operator notifies a gateway Pod, as files."""
+    items = [
+        {"path": file, "fieldRef": {"apiVersion": "v1", "fieldPath": f"metadata.annotations['{annotation}']"}}
+        for annotation, file, _ in _NOTICES
+    ]
+    volume = {"name": "activation-failure", "downwardAPI": {"items": items}}
+    return Mounted(volume, names.ACTIVATION_FAILURE_DIR, {variable: file for _, file, variable in _NOTICES})

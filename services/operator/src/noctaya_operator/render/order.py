@@ -8,25 +8,25 @@ from enum import StrEnum
 from noctaya_api.conditions import StepReason
 from noctaya_api.turns import Turn
 
+from noctaya_operator.defaults import Defaults
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.object_names import ObjectRef
+from noctaya_operator.plan.pod_templates import PodTemplates
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render.autoscaling import render_scaled_object
-from noctaya_operator.render.backend import render_backend
-from noctaya_operator.render.cache import render_claim
-from noctaya_operator.render.demand_auth import render_demand_secret
-from noctaya_operator.render.gateway import render_gateway, render_gateway_pdb
-from noctaya_operator.render.platform_users import with_platform_users
-from noctaya_operator.render.pod_templates import with_pod_templates
-from noctaya_operator.render.prewarm import render_prewarm_job
-from noctaya_operator.render.scaler import render_scaler
-from noctaya_operator.render.scaler_connection import ScalerConnection
-from noctaya_operator.render.services import (
+from noctaya_operator.render.backend import (
+    render_backend,
     render_backend_pods_service,
     render_backend_service,
-    render_public_service,
-    render_scaler_service,
 )
+from noctaya_operator.render.cache import render_claim
+from noctaya_operator.render.demand_auth import demand_secret
+from noctaya_operator.render.gateway import frontend_of, render_gateway
+from noctaya_operator.render.metadata import backend_selector
+from noctaya_operator.render.pod_templates import with_pod_templates
+from noctaya_operator.render.prewarm import render_prewarm_job
+from noctaya_operator.render.scaler_connection import ScalerConnection
+from noctaya_operator.render.security import with_platform_users
 
 
 class WriteMode(StrEnum):
@@ -47,7 +47,7 @@ class Rendered:
 
     ref: ObjectRef
     object: Object
-    mode: WriteMode
+    mode: WriteMode = WriteMode.APPLY
     step: StepReason
     """Step reason of a failure to write it."""
     controlled: bool = True
@@ -69,13 +69,10 @@ def render_all(
 ) -> tuple[Rendered, ...]:
     """Every object of the plan, in apply order.
 
-    `demand_token` is a fresh token (`demand_auth.new_demand_token`), used only if the Secret doesn't exist
-    yet. `hold_at_zero` pauses the autoscaler at no replicas: the weights are not there
-    (`weights.machine`). `prune` has a new download remove former weights.
-    `start` has the autoscaler start a service without its scaler, `connection` is how it reaches that. `turn`
-    is the one in which the service gives its accelerators, after `giving_cooldown` seconds without demand.
+    `demand_token` is used only if the Secret doesn't exist yet. `prune` makes a new download remove former
+    weights. For the other arguments see `render_scaled_object`.
     """
-    names = plan.names
+    names, wanted, frontend = plan.names, plan.wanted(), frontend_of(plan)
     scaled_object = render_scaled_object(
         plan,
         hold_at_zero=hold_at_zero,
@@ -89,30 +86,35 @@ def render_all(
         names.backend: render_backend(plan),
         names.backend_service: render_backend_service(plan),
         names.backend_pods: render_backend_pods_service(plan),
-        names.gateway: render_gateway(plan),
-        names.public_service: render_public_service(plan),
-        names.scaler_service: render_scaler_service(plan),
+        names.public_service: frontend.public_service(plan.placement.name),
+        names.scaler_service: frontend.scaler_service(),
     }
+    if names.gateway in wanted:
+        objects[names.gateway] = render_gateway(plan, frontend)
     if plan.aggregated:
-        objects[names.demand_secret] = render_demand_secret(plan, token=demand_token)
-        objects[names.gateway_pdb] = render_gateway_pdb(plan)
-        objects[names.scaler] = render_scaler(plan)
-    if plan.cache is not None and plan.cache.claim is not None:
-        objects[names.cache_claim] = render_claim(plan, plan.cache.claim)
+        labels, queue = backend_selector(plan), plan.service.spec.endpoint.max_queue
+        objects[names.demand_secret] = demand_secret(names.demand_secret, labels=labels, token=demand_token)
+        objects[names.gateway_pdb] = frontend.budget()
+        objects[names.scaler] = frontend.scaler(plan.scaling.external_scaler, max_demand=queue)
+    if plan.cache is not None and names.cache_claim in wanted:
+        objects[names.cache_claim] = render_claim(plan, plan.cache)
     if plan.prewarm is not None:
         objects[names.prewarm_job] = render_prewarm_job(plan, plan.prewarm, prune=prune)
-    if plan.platform_users:
-        objects = {ref: with_platform_users(obj) for ref, obj in objects.items()}
     modes = dict.fromkeys((names.demand_secret, names.cache_claim, names.prewarm_job), WriteMode.CREATE_ONCE)
     modes[names.backend] = WriteMode.CREATE_AT_ZERO
     return tuple(
         Rendered(
             ref=ref,
-            object=with_pod_templates(objects[ref], plan.pod_templates),
+            object=customized(objects[ref], plan.defaults, plan.pod_templates),
             mode=modes.get(ref, WriteMode.APPLY),
             step=step,
             controlled=not (plan.service.spec.cache.retain and ref == names.cache_claim),
             awaits_scaler=ref == names.scaled_object,
         )
-        for ref, step in plan.wanted().items()
+        for ref, step in wanted.items()
     )
+
+
+def customized(obj: Object, defaults: Defaults, templates: PodTemplates) -> Object:
+    """The object with the cluster's choice of users, and with its Pod templates."""
+    return with_pod_templates(with_platform_users(obj) if defaults.platform_users else obj, templates)

@@ -17,11 +17,18 @@ from noctaya_api.v1alpha1.vendor import Vendor
 
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.service import ServicePlan
-from noctaya_operator.render import artifact, resources, security
-from noctaya_operator.render.cache import cache_mount, cache_volume
-from noctaya_operator.render.metadata import backend_selector, manifest, prewarm_pod_labels
-from noctaya_operator.render.pod import MODEL_SECRET, beside_the_weights, placement, queue_annotations
-from noctaya_operator.render.waiting import AGENT
+from noctaya_operator.render import artifact, security
+from noctaya_operator.render.backend import MODEL_SECRET, beside_the_weights, placement, queue_annotations
+from noctaya_operator.render.cache import CACHE_VOLUME, cache_volume
+from noctaya_operator.render.metadata import backend_selector, manifest, workload_labels
+from noctaya_operator.render.pod_parts import (
+    AGENT,
+    container_port,
+    env_list,
+    own_resources,
+    secret_volume,
+    volume_mount,
+)
 from noctaya_operator.weights.hashes import data_hash
 from noctaya_operator.weights.plan import Prewarm
 
@@ -29,6 +36,7 @@ BACKOFF_LIMIT: Final = 4
 DEFAULT_TIMEOUT: Final = 12 * 3600.0
 """Seconds the agent gives a download unless told otherwise."""
 DEADLINE_MARGIN: Final = 600
+"""Seconds by which Kubernetes ends the Job later than the agent, which can report the cause."""
 ACCELERATOR_LABELS: Final = {
     Vendor.NVIDIA: (
         "nvidia.com/gpu.present",
@@ -42,23 +50,10 @@ ACCELERATOR_LABELS: Final = {
 }
 """Labels that vendors' operators and clouds give to nodes with accelerators."""
 SCRATCH: Final = "tmp"
-DOWNLOAD_ENV: Final = frozenset(
-    {
-        "HF_TOKEN",
-        "HUGGING_FACE_HUB_TOKEN",
-        "HF_ENDPOINT",
-        "MODELSCOPE_API_TOKEN",
-        "MODELSCOPE_DOMAIN",
-        "HTTP_PROXY",
-        "HTTPS_PROXY",
-        "NO_PROXY",
-        "ALL_PROXY",
-        "http_proxy",
-        "https_proxy",
-        "no_proxy",
-        "all_proxy",
-    }
-)
+_HUB_ENV: Final = ("HF_TOKEN", "HUGGING_FACE_HUB_TOKEN", "HF_ENDPOINT")
+_MODELSCOPE_ENV: Final = ("MODELSCOPE_API_TOKEN", "MODELSCOPE_DOMAIN")
+_PROXY_ENV: Final = ("HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "ALL_PROXY")
+DOWNLOAD_ENV: Final = frozenset({*_HUB_ENV, *_MODELSCOPE_ENV, *_PROXY_ENV, *map(str.lower, _PROXY_ENV)})
 """What of the runtime's environment says how to reach a hub: a download needs it as the engine does."""
 _FROM_ELSEWHERE: Final = frozenset({"secretKeyRef", "configMapKeyRef"})
 
@@ -68,10 +63,13 @@ def render_prewarm_job(plan: ServicePlan, prewarm: Prewarm, *, prune: bool = Fal
 
     `prune` has it remove what else is in the cache: weights of a former model that nobody uses any more.
     """
+    labels = workload_labels(plan.names.prewarm_job, names.LABEL_LLMSERVICE, plan.names.service)
+    timeout = plan.service.spec.cache.prewarm_timeout
+    deadline = math.ceil(timeout.seconds if timeout is not None else DEFAULT_TIMEOUT) + DEADLINE_MARGIN
     template: Object = {
         # A mesh's proxy would start after the init containers that download, and keep the Job from ending.
         "metadata": {
-            "labels": {**prewarm_pod_labels(plan), "sidecar.istio.io/inject": "false"},
+            "labels": {**labels, "sidecar.istio.io/inject": "false"},
             "annotations": {**queue_annotations(plan), "linkerd.io/inject": "disabled"},
         },
         "spec": _pod(plan, prewarm, prune=prune),
@@ -83,19 +81,8 @@ def render_prewarm_job(plan: ServicePlan, prewarm: Prewarm, *, prune: bool = Fal
             names.ANNOTATION_CREATE_ONCE_HASH: _hash(plan, prewarm),
             names.ANNOTATION_MODEL_SOURCE: plan.source.uri,
         },
-        spec={
-            "backoffLimit": BACKOFF_LIMIT,
-            "activeDeadlineSeconds": _deadline_seconds(plan),
-            "template": template,
-        },
+        spec={"backoffLimit": BACKOFF_LIMIT, "activeDeadlineSeconds": deadline, "template": template},
     )
-
-
-def _deadline_seconds(plan: ServicePlan) -> int:
-    """Seconds after which Kubernetes ends the Job: later than the agent ends itself, which says why, and the
-    only bound for what runs before the agent."""
-    timeout = plan.service.spec.cache.prewarm_timeout
-    return math.ceil(timeout.seconds if timeout is not None else DEFAULT_TIMEOUT) + DEADLINE_MARGIN
 
 
 def _hash(plan: ServicePlan, prewarm: Prewarm) -> str:
@@ -110,24 +97,29 @@ def _hash(plan: ServicePlan, prewarm: Prewarm) -> str:
 
 
 def _pod(plan: ServicePlan, prewarm: Prewarm, *, prune: bool) -> Object:
-    engine = plan.runtime.spec.pod_security
+    engine, on_host = plan.runtime.spec.pod_security, plan.cache is not None and plan.cache.host_path
     pod: Object = {
         "restartPolicy": "OnFailure",
         **security.NOTHING_INJECTED,
-        "securityContext": security.root_pod() if prewarm.as_root else security.writing_pod(engine),
+        "securityContext": security.ROOT_POD if on_host else security.writing_pod(engine),
         **placement(plan),
     }
-    if taint := _accelerators_taint(plan):
+    if device := plan.runtime.spec.accelerator.resource_name:
+        # Many clusters taint accelerator nodes, and add this toleration only to Pods that ask for the device.
+        taint = {"key": device, "operator": "Exists", "effect": "NoSchedule"}
         pod["tolerations"] = [*pod.get("tolerations", ()), taint]
     if plan.cache is not None and plan.cache.one_node:
         pod["affinity"] = beside_the_weights(plan)
     if preference := _near_accelerators(plan):
         pod["affinity"] = pod.get("affinity", {}) | preference
+    volumes = [cache_volume(plan.cache)] if plan.cache is not None else []
+    volumes.append({"name": SCRATCH, "emptyDir": {}})
     if prewarm.staged:
-        pod["initContainers"] = artifact.containers_before(plan)
-    pod["containers"] = [_agent(plan, prewarm, prune=prune)]
-    pod["volumes"] = _volumes(plan, prewarm)
-    return pod
+        pod["initContainers"] = artifact.containers_before(plan, prewarm.secret)
+        volumes += artifact.volumes(plan, prewarm.secret)
+    elif prewarm.secret:
+        volumes.append(secret_volume(MODEL_SECRET, prewarm.secret))
+    return pod | {"containers": [_agent(plan, prewarm, prune=prune)], "volumes": volumes}
 
 
 def _near_accelerators(plan: ServicePlan) -> Object:
@@ -137,7 +129,7 @@ def _near_accelerators(plan: ServicePlan) -> Object:
     """
     labels = ACCELERATOR_LABELS.get(plan.runtime.spec.vendor)
     local = plan.cache is not None and (plan.cache.one_node or plan.cache.host_path)
-    if not local or not labels or plan.accelerator.node_selector:
+    if not local or not labels or plan.runtime.spec.accelerator.node_selector:
         return {}
     terms = [
         {"weight": 100, "preference": {"matchExpressions": [{"key": label, "operator": "Exists"}]}}
@@ -146,37 +138,29 @@ def _near_accelerators(plan: ServicePlan) -> Object:
     return {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": terms}}
 
 
-def _accelerators_taint(plan: ServicePlan) -> Object | None:
-    """The toleration that many clusters give to each Pod that asks for an accelerator, and to no other: their
-    nodes have a taint named after the device. The download has to get where the engine will read it."""
-    device = plan.runtime.spec.accelerator.resource_name
-    return {"key": device, "operator": "Exists", "effect": "NoSchedule"} if device else None
-
-
 def _agent(plan: ServicePlan, prewarm: Prewarm, *, prune: bool) -> Object:
     place = ["--source", plan.source.canonical_uri, "--target", prewarm.target, "--marker", prewarm.marker]
-    mounts: list[Object] = [cache_mount(read_only=False), {"name": SCRATCH, "mountPath": "/tmp"}]  # noqa: S108
+    mounts = [volume_mount(CACHE_VOLUME, names.CACHE_MOUNT, read_only=False)]
+    mounts.append(volume_mount(SCRATCH, "/tmp", read_only=False))  # noqa: S108
     if prewarm.staged:
         args = ["stage", "--from", names.STAGING_MOUNT, *place]
-        mounts.append(artifact.staging_mount(read_only=True))
+        mounts.append(volume_mount(artifact.STAGING, names.STAGING_MOUNT))
     else:
         args = ["download", *place]
         args += [word for glob in prewarm.files.include for word in ("--include", glob)]
         args += [word for glob in prewarm.files.exclude for word in ("--exclude", glob)]
-        if _secret(plan):
-            mounts.append({"name": MODEL_SECRET, "mountPath": names.MODEL_SECRET_DIR, "readOnly": True})
+        if prewarm.secret:
+            mounts.append(volume_mount(MODEL_SECRET, names.MODEL_SECRET_DIR))
     if prune:
         args.append("--prune")
     return {
         "name": names.CONTAINER_PREWARM,
-        "image": plan.images.prewarm,
+        "image": plan.defaults.images.prewarm,
         "command": [AGENT],
         "args": args,
         "env": _env(plan, prewarm),
-        "ports": [
-            {"name": names.HTTP_PORT_NAME, "containerPort": names.PREWARM_PORT, "protocol": "TCP"},
-        ],
-        "resources": resources.transfer(),
+        "ports": [container_port(names.HTTP_PORT_NAME, names.PREWARM_PORT)],
+        "resources": own_resources("transfer"),
         # A process that hangs is started anew, and resumes.
         "livenessProbe": {
             "httpGet": {"path": names.PATH_HEALTHZ, "port": names.PREWARM_PORT},
@@ -185,7 +169,7 @@ def _agent(plan: ServicePlan, prewarm: Prewarm, *, prune: bool) -> Object:
             "timeoutSeconds": 5,
             "failureThreshold": 6,
         },
-        "securityContext": security.restricted_container(),
+        "securityContext": security.RESTRICTED_CONTAINER,
         "volumeMounts": mounts,
     }
 
@@ -195,7 +179,7 @@ def _env(plan: ServicePlan, prewarm: Prewarm) -> list[Object]:
     values: dict[str, str] = {}
     if not prewarm.staged:
         values = dict(source.env)
-        if _secret(plan):
+        if prewarm.secret:
             values[names.ENV_PREWARM_SECRET_DIR] = names.MODEL_SECRET_DIR
             values[names.ENV_PREWARM_CA_FILE] = f"{names.MODEL_SECRET_DIR}/{names.MODEL_CA_KEY}"
         if source.endpoint:
@@ -204,28 +188,11 @@ def _env(plan: ServicePlan, prewarm: Prewarm) -> list[Object]:
             values[names.ENV_PREWARM_REGION] = given.region
     if (timeout := plan.service.spec.cache.prewarm_timeout) is not None:
         values[names.ENV_PREWARM_DEADLINE] = format_duration_ns(timeout.nanoseconds)
-    entries: list[EnvEntry] = [{"name": name, "value": value} for name, value in values.items()]
-    entries += [entry for entry in plan.serving.env if entry["name"] not in values and reaches_hub(entry)]
-    return [dict(entry) for entry in entries]
+    inherited = [entry for entry in plan.serving.env if entry["name"] not in values and reaches_hub(entry)]
+    return [*env_list(values), *map(dict, inherited)]
 
 
 def reaches_hub(entry: EnvEntry) -> bool:
     """Whether a variable of the engine says how to reach a hub, and means the same in another Pod."""
     portable = not entry.get("valueFrom") or not _FROM_ELSEWHERE.isdisjoint(entry["valueFrom"])
     return portable and entry["name"] in DOWNLOAD_ENV
-
-
-def _volumes(plan: ServicePlan, prewarm: Prewarm) -> list[Object]:
-    volumes: list[Object] = [cache_volume(plan.cache)] if plan.cache is not None else []
-    volumes.append({"name": SCRATCH, "emptyDir": {}})
-    if prewarm.staged:
-        volumes += artifact.volumes(plan)
-    elif secret := _secret(plan):
-        source = {"secretName": secret, "defaultMode": security.SECRET_MODE}
-        volumes.append({"name": MODEL_SECRET, "secret": source})
-    return volumes
-
-
-def _secret(plan: ServicePlan) -> str:
-    source = plan.service.spec.model.source
-    return source.secret_ref.name if source is not None and source.secret_ref is not None else ""

@@ -7,14 +7,14 @@ address is written in another form, which KEDA takes for another scaler.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
 from noctaya_api import names
 
 from noctaya_operator.kube.objects import Object, annotations_of, condition_of, deleting, key_of
-from noctaya_operator.kube.pods import active
+from noctaya_operator.kube.pods import is_ready
 
 OTHER_FORM: Final = "dns:///"
 """gRPC takes an address with and without it for the same."""
@@ -31,28 +31,32 @@ class ScalerConnection:
     """The Pod on a lost node for which it was changed last."""
 
 
-def plan_connection(scaled_object: Object | None, pods: Iterable[Object]) -> ScalerConnection:
-    """The form as it is written, or the other one if a scaler was lost since and another one is ready.
-
-    Args:
-        scaled_object: as it is, None when there is none.
-        pods: those in which a scaler runs.
-    """
+def plan_connection(scaled_object: Object | None, pods: Sequence[Object]) -> ScalerConnection:
+    """The form in use, or the other one if one of the scaler `pods` was lost and another is ready."""
     if scaled_object is None:
         return ScalerConnection()
-    triggers = scaled_object["spec"].get("triggers") or ()
-    addresses = [str((trigger.get("metadata") or {}).get("scalerAddress")) for trigger in triggers]
+    addresses = _addresses(scaled_object)
     written = ScalerConnection(
         prefix=OTHER_FORM if any(address.startswith(OTHER_FORM) for address in addresses) else "",
         lost=annotations_of(scaled_object).get(names.ANNOTATION_LOST_SCALER, ""),
     )
-    pods = list(pods)
-    lost = {key_of(pod).name for pod in pods if deleting(pod) and _why_disrupted(pod) == LOST}
-    ready = any(active(pod) and condition_of(pod, "Ready").get("status") == "True" for pod in pods)
-    if not ready or not lost or written.lost in lost:
+    disruptions = {key_of(pod).name: condition_of(pod, "DisruptionTarget") for pod in pods if deleting(pod)}
+    lost = {name for name, condition in disruptions.items() if condition.get("reason") == LOST}
+    if not lost or written.lost in lost or not any(map(is_ready, pods)):
         return written
     return ScalerConnection(prefix="" if written.prefix else OTHER_FORM, lost=max(lost))
 
 
-def _why_disrupted(pod: Object) -> str:
-    return str(condition_of(pod, "DisruptionTarget").get("reason", ""))
+def asked_gateway(scaled_object: Object | None) -> str:
+    """The LLMGateway whose scaler a ScaledObject names; empty when it names none."""
+    for address in _addresses(scaled_object or {}):
+        host = address.removeprefix(OTHER_FORM).partition(".")[0]
+        gateway = host.removesuffix(names.shared_scaler_name(""))
+        if gateway != host:
+            return gateway
+    return ""
+
+
+def _addresses(scaled_object: Object) -> list[str]:
+    triggers = (scaled_object.get("spec") or {}).get("triggers") or ()
+    return [str((trigger.get("metadata") or {}).get("scalerAddress")) for trigger in triggers]

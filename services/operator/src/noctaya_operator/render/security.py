@@ -7,8 +7,11 @@ without besides, its InferenceRuntime says (decision 0023).
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Mapping
+from typing import Any, Final
 
+from noctaya_api import names
+from noctaya_api.engine.plan import USER_ENV
 from noctaya_api.v1alpha1.pod_security import VOLUME_GROUP, PodSecurity, PodSecurityLevel
 
 from noctaya_operator.kube.objects import Object
@@ -22,17 +25,21 @@ SECRET_MODE: Final = 0o440
 """Mode of mounted Secrets: readable for the Pod's group, which our user is in."""
 GUEST_SECRET_MODE: Final = 0o444
 """The same in an engine's Pod, whose user is not known here."""
+_RUNTIME_DEFAULT: Final = {"type": "RuntimeDefault"}
+ROOT_POD: Final = {"runAsUser": 0, "runAsGroup": 0, "seccompProfile": _RUNTIME_DEFAULT}
+"""For our Pod that writes to a directory of the node, which belongs to root whatever the fsGroup is."""
+OUR_USER: Final[Object] = {"runAsNonRoot": True, "runAsUser": NON_ROOT, "runAsGroup": NON_ROOT}
+RESTRICTED_CONTAINER: Final[Object] = {
+    "allowPrivilegeEscalation": False,
+    "readOnlyRootFilesystem": True,
+    "capabilities": {"drop": ["ALL"]},
+}
+_USERS: Final = ("runAsUser", "runAsGroup", "fsGroup")
 
 
 def restricted_pod(*, group: int = NON_ROOT) -> Object:
     """Security context of a Pod whose containers are all ours; `group` is what its volumes belong to."""
-    return {
-        "runAsNonRoot": True,
-        "runAsUser": NON_ROOT,
-        "runAsGroup": NON_ROOT,
-        "fsGroup": group,
-        "seccompProfile": _runtime_default(),
-    }
+    return {**OUR_USER, "fsGroup": group, "seccompProfile": _RUNTIME_DEFAULT}
 
 
 def writing_pod(engine: PodSecurity | None) -> Object:
@@ -42,34 +49,9 @@ def writing_pod(engine: PodSecurity | None) -> Object:
     return {**restricted_pod(group=group), "fsGroupChangePolicy": "OnRootMismatch"}
 
 
-def root_pod() -> Object:
-    """Security context of our Pod that writes to a directory of the node, which belongs to root and which no
-    fsGroup changes. It has no capability; `restricted` forbids directories of the node anyway."""
-    return {"runAsUser": 0, "runAsGroup": 0, "seccompProfile": _runtime_default()}
-
-
-def restricted_container() -> Object:
-    """Security context of a container of ours in a Pod with one of the contexts above."""
-    return {
-        "allowPrivilegeEscalation": False,
-        "readOnlyRootFilesystem": True,
-        "capabilities": {"drop": ["ALL"]},
-    }
-
-
-def guest_container() -> Object:
-    """Security context of a container of ours in an engine's Pod."""
-    return {
-        "runAsNonRoot": True,
-        "runAsUser": NON_ROOT,
-        "runAsGroup": NON_ROOT,
-        **restricted_container(),
-    }
-
-
 def engine_pod(asked: PodSecurity | None) -> Object:
     """Security context of an engine's Pod; `asked` is what its InferenceRuntime says of it."""
-    context = Object(seccompProfile=_runtime_default())
+    context = Object(seccompProfile=_RUNTIME_DEFAULT)
     if asked is None:
         return context
     if _restricted(asked):
@@ -92,5 +74,29 @@ def _restricted(asked: PodSecurity | None) -> bool:
     return asked is not None and asked.level is PodSecurityLevel.RESTRICTED
 
 
-def _runtime_default() -> Object:
-    return {"type": "RuntimeDefault"}
+def with_platform_users(obj: Object) -> Object:
+    """The object without our user and group, for platforms like OpenShift that assign their own."""
+    template = (obj.get("spec") or {}).get("template")
+    if template is None:
+        return obj
+    pod = _without_users(template["spec"])
+    for kind in ("initContainers", "containers"):
+        if kind in pod:
+            pod[kind] = [_with_home(_without_users(container)) for container in pod[kind]]
+    return {**obj, "spec": {**obj["spec"], "template": {**template, "spec": pod}}}
+
+
+def _without_users(owner: Mapping[str, Any]) -> Object:
+    context = owner.get("securityContext") or {}
+    left = {name: value for name, value in context.items() if name not in _USERS or value != NON_ROOT}
+    return {**owner, "securityContext": left}
+
+
+def _with_home(container: Object) -> Object:
+    """An engine's image does not know the user that it gets: without these it has no home and no name."""
+    if container["name"] != names.CONTAINER_SERVING:
+        return container
+    env = list(container.get("env") or ())
+    own = {entry["name"] for entry in env}
+    added = [{"name": name, "value": value} for name, value in USER_ENV.items()]
+    return {**container, "env": [*(entry for entry in added if entry["name"] not in own), *env]}

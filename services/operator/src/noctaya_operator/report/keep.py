@@ -37,7 +37,7 @@ def ending(keep: Keep | None) -> str:
 
 
 def _wanted(plan: ServicePlan, keep: Keep) -> int:
-    return min(keep.replicas, plan.scaling.maximum)
+    return min(keep.replicas, plan.scaling.max)
 
 
 def _awake(plan: ServicePlan, keep: Keep, state: ServiceState) -> Verdict:
@@ -49,7 +49,7 @@ def _awake(plan: ServicePlan, keep: Keep, state: ServiceState) -> Verdict:
         if state.held:
             message += "; waiting for the weights"
     if wanted < keep.replicas:
-        message += f"; {keep.replicas} are asked for, and scaling.max is {plan.scaling.maximum}"
+        message += f"; {keep.replicas} are asked for, and scaling.max is {plan.scaling.max}"
     return Verdict(
         holds=ready >= wanted,
         reason=KeepReason.AWAKE if ready >= wanted else KeepReason.WAKING,

@@ -155,7 +155,7 @@ def _sleeps_on(plan: ServicePlan, state: ServiceState, *, now: datetime) -> str 
     until = plan.override.asleep_until
     if state.backend.ready > 0:
         return None
-    timeout = timedelta(seconds=plan.service.spec.scaling.activation_timeout.seconds)
+    timeout = timedelta(seconds=plan.scaling.activation_timeout.seconds)
     short = until is not None and until - now <= timeout
     return None if short else plan.override.asleep_message
 

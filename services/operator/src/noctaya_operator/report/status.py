@@ -173,7 +173,7 @@ def _phase(plan: ServicePlan, state: ServiceState) -> Phase:
         return Phase.PREWARMING
     if state.backend.replicas > 0 or state.backend.pods:
         return Phase.LOADING
-    if (plan.scaling.minimum == 0 or state.asleep) and state.attached:
+    if (plan.min_replicas == 0 or state.asleep) and state.attached:
         return Phase.SCALED_TO_ZERO
     return Phase.PENDING
 
@@ -183,7 +183,7 @@ def _ready(phase: Phase, plan: ServicePlan, state: ServiceState) -> Verdict:
     service that may be at zero is Ready while it sleeps, and while a request wakes it."""
     verdict = _replica_ready(phase, plan, state)
     cold = phase in {Phase.SCALED_TO_ZERO, Phase.LOADING, Phase.PENDING} and state.attached
-    wakes = plan.service.spec.scaling.min == 0 and state.autoscaling.reason not in _NO_WAKE
+    wakes = plan.scaling.min == 0 and state.autoscaling.reason not in _NO_WAKE
     return verdict._replace(holds=True) if cold and (state.asleep or wakes) else verdict
 
 

@@ -23,27 +23,14 @@ _FROM_ALPHA: Final = re.compile(r"[^-]+-[^-]+")
 
 
 @dataclass(frozen=True, kw_only=True)
-class Claim:
-    """The PersistentVolumeClaim that the service makes for its cache."""
-
-    access_mode: str
-    size: str
-    """Canonical quantity."""
-    storage_class: str
-    """Empty means the cluster's default class."""
-    retain: bool
-    """Whether it outlives the service."""
-
-
-@dataclass(frozen=True, kw_only=True)
 class Cache:
     """The volume at `/cache`: a claim of ours, a claim of others, or a directory of the node."""
 
-    claim: Claim | None
-    """What the service makes; None with a claim of others or a directory."""
-    claim_name: str
+    access_mode: str | None = None
+    """Of the claim that the service creates; None when it creates none."""
+    claim_name: str = ""
     """Claim that Pods mount; empty with a directory."""
-    host_path: str
+    host_path: str = ""
     """Directory of the node; empty with a claim."""
     read_only: bool
     """How the serving container mounts it."""
@@ -53,12 +40,12 @@ class Cache:
     @property
     def one_node(self) -> bool:
         """Whether only Pods of one node can mount it."""
-        return self.claim is not None and self.claim.access_mode == READ_WRITE_ONCE
+        return self.access_mode == READ_WRITE_ONCE
 
     @property
     def shared(self) -> bool:
         """Whether other services may keep their weights in it."""
-        return bool(self.claim_name) and self.claim is None
+        return bool(self.claim_name) and self.access_mode is None
 
 
 def host_path(namespace: str, service: str) -> str:
@@ -73,27 +60,18 @@ def host_path(namespace: str, service: str) -> str:
     return f"{names.HOST_PATH_CACHE_ROOT}/{name}"
 
 
-def check_strategy(service: LLMService) -> None:
-    """Raises PlanError for a strategy of a later version."""
+def check_strategy(service: LLMService, runtime: InferenceRuntime) -> None:
+    """Raises PlanError for a strategy of a later version, or one that the runtime rules out."""
     if service.spec.cache.strategy is CacheStrategy.BAKED_IMAGE:
         raise PlanError(
             StepReason.RENDER, "cache.strategy BakedImage is reserved for a later version; use None instead"
         )
-
-
-def check_level(service: LLMService, runtime: InferenceRuntime) -> None:
-    """Raises PlanError for a cache that an engine at the level `restricted` can't have."""
     if runtime.spec.restricted and service.spec.cache.strategy is CacheStrategy.HOST_PATH:
         raise PlanError(
             StepReason.CACHE,
             f"cache.strategy HostPath mounts a directory of the node, which podSecurity.level restricted of "
             f"InferenceRuntime {runtime.name} rules out; use NodeLocalPVC, SharedPVC or None",
         )
-
-
-def keeps_weights(service: LLMService) -> bool:
-    """Whether the Pods have a cache volume."""
-    return service.spec.cache.strategy is not CacheStrategy.NONE
 
 
 def plan_cache(service: LLMService, *, read_only: bool) -> Cache | None:
@@ -107,17 +85,12 @@ def plan_cache(service: LLMService, *, read_only: bool) -> Cache | None:
     amount = canonical_quantity(size)
     if spec.strategy is CacheStrategy.HOST_PATH:
         path = host_path(service.namespace, service.name)
-        return Cache(claim=None, claim_name="", host_path=path, read_only=read_only, size=amount)
+        return Cache(host_path=path, read_only=read_only, size=amount)
     if spec.claim_name is not None:
-        return Cache(claim=None, claim_name=spec.claim_name, host_path="", read_only=read_only, size=amount)
-    claim = Claim(
-        access_mode=READ_WRITE_MANY if spec.strategy is CacheStrategy.SHARED_PVC else READ_WRITE_ONCE,
-        size=amount,
-        storage_class=spec.storage_class_name or "",
-        retain=spec.retain,
-    )
+        return Cache(claim_name=spec.claim_name, read_only=read_only, size=amount)
+    mode = READ_WRITE_MANY if spec.strategy is CacheStrategy.SHARED_PVC else READ_WRITE_ONCE
     name = names.cache_claim_name(service.name)
-    return Cache(claim=claim, claim_name=name, host_path="", read_only=read_only, size=amount)
+    return Cache(access_mode=mode, claim_name=name, read_only=read_only, size=amount)
 
 
 def check_shared_claim(live: Object | None, *, ref: ObjectRef, service: str, owner: str) -> None:

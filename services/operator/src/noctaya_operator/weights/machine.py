@@ -170,14 +170,13 @@ def _reads_them(plan: ServicePlan, backend: Object | None) -> bool:
 def _claim_replaced(plan: ServicePlan, facts: Facts) -> Iterator[Replacement]:
     """The claim, where the service says so (`cache.replace`) and it can't follow. It goes only while nothing
     runs that could use it, and the download that filled it goes too."""
-    wanted = plan.cache.claim if plan.cache is not None else None
     ref, cache = plan.names.cache_claim, plan.service.spec.cache
-    if facts.claim is None or wanted is None or not cache.replace:
+    if facts.claim is None or plan.cache is None or plan.cache.access_mode is None or not cache.replace:
         return
     if deleting(facts.claim):
         yield Replacement(ref=ref, waits=True, note=f"{ref} is being deleted and will be recreated")
         return
-    conflicts = claim_conflicts(render_claim(plan, wanted), facts.claim, growing=facts.growing)
+    conflicts = claim_conflicts(render_claim(plan, plan.cache), facts.claim, growing=facts.growing)
     if conflicts and not cache.retain:
         note = f"{ref} is replaced once no replica runs: {', '.join(conflicts)}" if facts.busy else ""
         yield Replacement(ref=ref, waits=facts.busy, note=note)

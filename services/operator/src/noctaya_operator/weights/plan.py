@@ -25,7 +25,6 @@ from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 from noctaya_operator.kube.objects import Object, annotations_of, deleting
 from noctaya_operator.kube.pods import node_of
 from noctaya_operator.plan.error import PlanError
-from noctaya_operator.weights.cache import keeps_weights
 from noctaya_operator.weights.hashes import DATA_PREFIX
 from noctaya_operator.weights.report import JobState, job_state, last_report
 
@@ -59,8 +58,8 @@ class Prewarm:
     engine_reads: bool
     """Whether the engine is pointed at them; not so in a hub client's cache, nor when it has to fetch for
     itself because the download failed."""
-    as_root: bool
-    """A directory of the node belongs to root, and no fsGroup changes that."""
+    secret: str
+    """Name of the Secret with the credentials; empty for none."""
     what: str
     """What identifies the weights, as the user named them: a tag stays a tag."""
     place: str
@@ -97,7 +96,7 @@ NO_PRECEDENT: Final = Precedent()
 def way_of(service: LLMService, source: ModelSource, precedent: Precedent) -> Way | None:
     """Whether and how weights are brought ahead. Raises PlanError."""
     always = source.scheme in {Scheme.OCI, Scheme.S3}
-    if always and not keeps_weights(service):
+    if always and service.spec.cache.strategy is CacheStrategy.NONE:
         raise PlanError(
             StepReason.PREWARM,
             f"an {source.scheme}:// model needs a cache; set cache.strategy to NodeLocalPVC, SharedPVC or "
@@ -167,7 +166,7 @@ def plan_prewarm(
         files=files,
         required=required,
         engine_reads=engine_reads(way, required=required, precedent=precedent),
-        as_root=service.spec.cache.strategy is CacheStrategy.HOST_PATH,
+        secret=spec.secret_ref.name if spec is not None and spec.secret_ref is not None else "",
         what=what,
         place=place or target,
     )

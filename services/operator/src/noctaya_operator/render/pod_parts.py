@@ -1,0 +1,66 @@
+"""Builders for the parts that several kinds of Pod have."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Any, Final, Literal
+
+from noctaya_api.v1alpha1 import LLMGateway, LLMService
+
+from noctaya_operator.kube.objects import Object
+from noctaya_operator.render.security import SECRET_MODE
+
+AGENT: Final = "noctaya-prewarm"
+_RESOURCES: Final = {
+    "gateway": ({"cpu": "10m", "memory": "80Mi"}, {"cpu": "1", "memory": "1Gi"}),
+    "scaler": ({"cpu": "10m", "memory": "64Mi"}, {"cpu": "1", "memory": "256Mi"}),
+    "transfer": ({"cpu": "100m", "memory": "128Mi"}, {"cpu": "2", "memory": "1Gi"}),
+    "helper": ({"cpu": "10m", "memory": "48Mi"}, {"cpu": "1", "memory": "128Mi"}),
+}
+"""Requests are what a container takes at rest. Limits are generous: a gateway uses one core and fills up to
+half of its memory with request bodies."""
+
+
+def own_resources(role: Literal["gateway", "scaler", "transfer", "helper"]) -> Object:
+    """Requests and limits of one of our containers, so that a namespace with a quota admits it."""
+    requests, limits = _RESOURCES[role]
+    return {"requests": requests, "limits": limits}
+
+
+def non_empty(**fields: Any) -> Object:
+    """The fields that have a value."""
+    return {name: value for name, value in fields.items() if value}
+
+
+def env_list(variables: Mapping[str, str | Object]) -> list[Object]:
+    """A container's `env`. A value that is not a string becomes `valueFrom`."""
+    return [
+        {"name": name, "value" if isinstance(value, str) else "valueFrom": value}
+        for name, value in variables.items()
+    ]
+
+
+def container_port(name: str, number: int) -> Object:
+    """An entry of a container's `ports`."""
+    return {"name": name, "containerPort": number, "protocol": "TCP"}
+
+
+def volume_mount(name: str, path: str, *, read_only: bool = True) -> Object:
+    """An entry of `volumeMounts`."""
+    mount = {"name": name, "mountPath": path}
+    return {**mount, "readOnly": True} if read_only else mount
+
+
+def secret_volume(
+    name: str, secret: str, files: Mapping[str, str] | None = None, *, optional: bool = False
+) -> Object:
+    """A volume with all keys of a Secret, or with those that `files` maps to file names."""
+    items = [{"key": key, "path": path} for key, path in (files or {}).items()]
+    source = {"secretName": secret, "defaultMode": SECRET_MODE}
+    return {"name": name, "secret": source | non_empty(items=items, optional=optional)}
+
+
+def pull_secrets(owner: LLMService | LLMGateway, added: Iterable[str]) -> Object:
+    """`imagePullSecrets` with the owner's Secrets and the operator's, each once."""
+    own = [reference.name for reference in owner.spec.image_pull_secrets if reference.name]
+    return non_empty(imagePullSecrets=[{"name": name} for name in dict.fromkeys((*own, *added))])
