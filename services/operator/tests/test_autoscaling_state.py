@@ -21,7 +21,7 @@ def test_o4_a_keda_that_never_looked_shows_after_a_minute(seconds: int, ready: b
     ours = scaled_object()
     silence = silence_of(ours, MADE + timedelta(seconds=seconds))
     state = classify_autoscaling(ours, None, scaler="chat-scaler", held=False, silence=silence)
-    assert state.ready is ready
+    assert state.holds is ready
     assert ("watches other namespaces" in state.message) is not ready
 
 
@@ -38,4 +38,4 @@ def test_o4_failed_polls_of_a_new_scaler_show_after_a_minute(reason: str, second
     ours = scaled_object({"type": "Ready", "status": "False", "reason": reason, "message": "no answer"})
     silence = silence_of(ours, MADE + timedelta(seconds=seconds))
     state = classify_autoscaling(ours, None, scaler="chat-scaler", held=False, silence=silence)
-    assert (state.ready, "no answer" in state.message) == (ready, not ready)
+    assert (state.holds, "no answer" in state.message) == (ready, not ready)

@@ -14,7 +14,7 @@ from noctaya_api.v1alpha1.llmservice_status import ActivationOutcome, Activation
 from noctaya_operator.kinds import LLM_SERVICES
 from noctaya_operator.kube.resources import EVENTS, PODS
 from noctaya_operator.observe.activation_poller import AFTER_READY, activations_url
-from noctaya_operator.report.gateway_activations import gateway_times
+from noctaya_operator.report.activation_record import gateway_times
 
 FIRST, SECOND = "0af7651916cd43dd8448eb211c80319c", "1af7651916cd43dd8448eb211c80319c"
 ADDRESS, OTHER = "10.0.0.9", "fd00::9"

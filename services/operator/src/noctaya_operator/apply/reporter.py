@@ -15,8 +15,8 @@ from noctaya_operator.kube.errors import Invalid
 from noctaya_operator.kube.events import EventRecorder
 from noctaya_operator.kube.objects import Key, Object, key_of
 from noctaya_operator.metrics import OperatorMetrics
-from noctaya_operator.report.conditions import stored_status
-from noctaya_operator.report.events import begins_to_give, events_of, failure_of
+from noctaya_operator.report.conditions import failure_of, stored_status
+from noctaya_operator.report.events import begins_to_give, events_of
 
 log = logging.getLogger(__name__)
 

@@ -8,9 +8,9 @@ Pods of it run; the changes come at zero replicas, or with one that restarts the
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from copy import deepcopy
-from typing import Any, Final
+from typing import Final
 
 from noctaya_api import names
 from noctaya_api.engine.drain import TIMEOUT_FLAG
@@ -27,16 +27,10 @@ _SCRIPT: Final = ["python3", "-c"]
 _SLEEP: Final = ["/bin/sh", "-c"]
 
 
-def keep_running_template(desired: Object, live: Mapping[str, Any] | None, plan: ServicePlan) -> Object:
-    """The Deployment to apply for `desired`: itself, or with the Pods as `live` has them.
-
-    Args:
-        desired: the backend's Deployment as rendered.
-        live: as it is, None when there is none.
-        plan: what `desired` was rendered from.
-    """
-    template = _template_of(live)
-    if live is None or template is None or not _runs(live):
+def keep_running_template(desired: Object, live: Object | None, plan: ServicePlan) -> Object:
+    """The backend's Deployment to apply: `desired`, or `desired` with the Pod template that runs."""
+    template = ((live or {}).get("spec") or {}).get("template") or {}
+    if live is None or template.get("spec") is None or not _runs(live):
         return desired
     own_secrets = {reference.name for reference in plan.service.spec.image_pull_secrets}
     added = set(plan.defaults.pull_secrets) - own_secrets
@@ -48,60 +42,57 @@ def keep_running_template(desired: Object, live: Mapping[str, Any] | None, plan:
     if template_sources(desired) or template_sources(live):
         return desired
     if "enableServiceLinks" not in template["spec"]:
-        kept = _without_family_defaults(_as_0_5_would(kept, template), template, plan)
-    if "securityContext" not in _trimmed(template):
-        kept = _as_the_alpha_would(kept, template)
+        _restore_0_5_drain(kept["spec"], template["spec"])
+        _remove_family_defaults(kept["spec"], template["spec"], plan)
+    if not template["spec"].get("securityContext"):
+        _restore_alpha(kept["spec"], template["spec"])
     if kept == desired["spec"]["template"]:
         return desired
-    if with_defaults(kept) != with_defaults(_without_foreign_metadata(template, kept)):
-        return desired
-    return {**desired, "spec": {**desired["spec"], "template": kept}}
+    same = with_defaults(kept) == with_defaults(_without_foreign_metadata(template, kept))
+    return running if same else desired
 
 
-def _runs(live: Mapping[str, Any]) -> bool:
+def _runs(live: Object) -> bool:
     """Whether a Pod is there or is wanted. An absent `spec.replicas` means one."""
     status = live.get("status") or {}
     return bool(live["spec"].get("replicas", 1) or status.get("replicas"))
 
 
-def _with_running_agent(
-    template: Mapping[str, Any], live: Mapping[str, Any], *, pull_secrets: Collection[str]
-) -> Object:
+def _with_running_agent(template: Object, live: Object, *, pull_secrets: Collection[str]) -> Object:
     """With the image that waited for the weights when the Pods started, and without a new Secret to pull it:
     each version has another one."""
     kept: Object = deepcopy(dict(template))
-    images = {each.get("name"): each.get("image") for each in live["spec"].get("initContainers") or ()}
+    images = {entry.get("name"): entry.get("image") for entry in live["spec"].get("initContainers") or ()}
     for container in kept["spec"].get("initContainers", ()):
         if container["name"] == names.CONTAINER_WAIT_FOR_PREWARM:
             container["image"] = images.get(container["name"]) or container["image"]
-    running = {each.get("name") for each in live["spec"].get("imagePullSecrets") or ()}
+    running = {entry.get("name") for entry in live["spec"].get("imagePullSecrets") or ()}
     new = {*pull_secrets} - running
-    secrets = [each for each in kept["spec"].pop("imagePullSecrets", ()) if each["name"] not in new]
+    secrets = [entry for entry in kept["spec"].pop("imagePullSecrets", ()) if entry["name"] not in new]
     return {**kept, "spec": {**kept["spec"], **({"imagePullSecrets": secrets} if secrets else {})}}
 
 
-def _as_0_5_would(template: Mapping[str, Any], live: Mapping[str, Any]) -> Object:
-    """With service links, and with a shell that sleeps while the replica drains."""
-    kept: Object = deepcopy(dict(template))
-    pod, running = kept["spec"], live["spec"]
+def _restore_0_5_drain(pod: Object, running: Object) -> None:
+    """Give the Pod service links, and a shell that sleeps while the replica drains."""
     del pod["enableServiceLinks"]
     for container in pod.get("initContainers", ()):
         container.pop("resources", None)
     serving = pod["containers"][0]
-    found: Mapping[str, Any] = next(iter(running.get("containers") or ()), {})
+    found: Object = next(iter(running.get("containers") or ()), {})
     hook = (found.get("lifecycle") or {}).get("preStop") or {}
     if "lifecycle" in serving and ((hook.get("exec") or {}).get("command") or [])[:2] == _SLEEP:
         serving["lifecycle"] = deepcopy(dict(found["lifecycle"]))
         pod["terminationGracePeriodSeconds"] = running.get("terminationGracePeriodSeconds")
         if TIMEOUT_FLAG not in (found.get("args") or ()):
-            serving["args"] = _without_flag(serving.get("args") or [], TIMEOUT_FLAG)
-    return kept
+            args = serving.setdefault("args", [])
+            if TIMEOUT_FLAG in args:
+                index = args.index(TIMEOUT_FLAG)
+                del args[index : index + 2]
 
 
-def _without_family_defaults(template: Object, live: Mapping[str, Any], plan: ServicePlan) -> Object:
-    """With the environment, probes, mounts and flags of release 0.5.0, the same for every family."""
-    kept = deepcopy(template)
-    serving, engine = kept["spec"]["containers"][0], plan.serving
+def _remove_family_defaults(pod: Object, running: Object, plan: ServicePlan) -> None:
+    """Give the Pod the environment, probes, mounts and flags of release 0.5.0, the same for every family."""
+    serving, engine = pod["containers"][0], plan.serving
     if serving.get("env", []) == list(engine.env):
         serving.pop("env", None)
         if engine.generic_env:
@@ -115,34 +106,26 @@ def _without_family_defaults(template: Object, live: Mapping[str, Any], plan: Se
         serving["startupProbe"] |= {"periodSeconds": 10, "failureThreshold": 60}
     # That release adds these also where a script, a file or another spelling sets them.
     added = ([NAME_FLAG, plan.source.path], [REVISION_FLAG, plan.source.revision])
-    args = list((live["spec"].get("containers") or [{}])[0].get("args") or ())
+    args = list((running.get("containers") or [{}])[0].get("args") or ())
     for index in range(len(args)):
         if args[index : index + 2] in added and args[:index] + args[index + 2 :] == serving.get("args", []):
             serving["args"] = args
-    return kept
 
 
-def _without_flag(words: list[str], flag: str) -> list[str]:
-    if flag not in words:
-        return words
-    place = words.index(flag)
-    return words[:place] + words[place + 2 :]
-
-
-def _as_the_alpha_would(template: Mapping[str, Any], live: Mapping[str, Any]) -> Object:
-    """Without security contexts and affinity, and with a script that waits for the weights."""
-    kept: Object = deepcopy(dict(template))
-    pod = kept["spec"]
+def _restore_alpha(pod: Object, running: Object) -> None:
+    """Remove security contexts and affinity, and keep a Python script that waits for the weights."""
     pod.pop("securityContext", None)
     pod.pop("affinity", None)
     for container in pod["containers"]:
         container.pop("securityContext", None)
-    if "initContainers" in pod and (script := _waiting_script(live)) is not None:
-        pod["initContainers"] = [script]
-    return kept
+    inits = running.get("initContainers") or []
+    if "initContainers" in pod and [init.get("name") for init in inits] == [names.CONTAINER_WAIT_FOR_PREWARM]:
+        words = [*(inits[0].get("command") or []), *(inits[0].get("args") or [])]
+        if words[:2] == _SCRIPT:
+            pod["initContainers"] = deepcopy(inits)
 
 
-def _without_foreign_metadata(live: Mapping[str, Any], ours: Mapping[str, Any]) -> Object:
+def _without_foreign_metadata(live: Object, ours: Object) -> Object:
     """The template without labels and annotations that others put there, `kubectl rollout restart` for one.
 
     They stay in the cluster: server-side apply leaves alone what is not ours.
@@ -153,24 +136,3 @@ def _without_foreign_metadata(live: Mapping[str, Any], ours: Mapping[str, Any]) 
         known = {own, *wanted.get(field, {})}
         metadata[field] = {name: value for name, value in (found.get(field) or {}).items() if name in known}
     return {**live, "metadata": metadata}
-
-
-def _waiting_script(live: Mapping[str, Any]) -> Object | None:
-    """The alpha's init container, which ran Python from the engine's image."""
-    found = live["spec"].get("initContainers") or []
-    if len(found) != 1 or found[0].get("name") != names.CONTAINER_WAIT_FOR_PREWARM:
-        return None
-    words = [*(found[0].get("command") or []), *(found[0].get("args") or [])]
-    return deepcopy(dict(found[0])) if words[:2] == _SCRIPT else None
-
-
-def _template_of(live: Mapping[str, Any] | None) -> Mapping[str, Any] | None:
-    spec = live.get("spec") if live is not None else None
-    template = spec.get("template") if isinstance(spec, Mapping) else None
-    if not isinstance(template, Mapping) or not isinstance(template.get("spec"), Mapping):
-        return None
-    return template
-
-
-def _trimmed(template: Mapping[str, Any]) -> Object:
-    return {name: value for name, value in template["spec"].items() if value}

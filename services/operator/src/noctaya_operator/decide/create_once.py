@@ -8,7 +8,7 @@ is no reason to refuse: the object itself is looked at and adopted if it is what
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from typing import Any
 
 from noctaya_api import names
@@ -22,7 +22,7 @@ from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render.demand_auth import check_demand_secret
 from noctaya_operator.render.order import Rendered
 from noctaya_operator.weights.hashes import DATA_PREFIX
-from noctaya_operator.weights.plan import Way
+from noctaya_operator.weights.plan import Way, mentions
 from noctaya_operator.weights.report import JobState, job_state
 
 _HASH = names.ANNOTATION_CREATE_ONCE_HASH
@@ -32,8 +32,8 @@ def judge(
     plan: ServicePlan,
     rendered: Rendered,
     *,
-    live: Mapping[str, Any],
-    owner: Mapping[str, Any],
+    live: Object,
+    owner: Object,
     growing: frozenset[str] = frozenset(),
 ) -> Object | None:
     """What an existing object needs: None for nothing, or a merge patch.
@@ -45,41 +45,25 @@ def judge(
     check_ownership(live, owner, ref=rendered.ref)
     if deleting(live):
         raise PlanError(rendered.step, f"{rendered.ref} is being deleted and will be recreated")
+    wanted, found = annotations_of(rendered.object), annotations_of(live)
+    other_hash = wanted.get(_HASH) != found.get(_HASH)
     spec: Object = {}
     if rendered.ref.resource == SECRETS:
         check_demand_secret(live)
-    if rendered.ref.resource == PVCS:
+    if rendered.ref.resource == PVCS and other_hash:
         spec = _check_claim(plan, rendered, live, growing=growing)
     if rendered.ref.resource == JOBS and (why := job_conflict(plan, rendered.object, live)):
         raise PlanError(rendered.step, why)
     patch = control_patch(live, owner, controlled=rendered.controlled)
-    adopted = _adopted(rendered.object, live)
-    if adopted:
+    adopted = {name: value for name, value in wanted.items() if found.get(name) != value}
+    if other_hash and adopted:
         patch["annotations"] = {**patch.get("annotations", {}), **adopted}
     if not patch and not spec:
         return None
     return {**merge_patch(live, patch), **({"spec": spec} if spec else {})}
 
 
-def _adopted(desired: Mapping[str, Any], live: Mapping[str, Any]) -> dict[str, str]:
-    """Annotations that say what the object is taken for from now on."""
-    wanted, found = annotations_of(desired), annotations_of(live)
-    if wanted.get(_HASH) == found.get(_HASH):
-        return {}
-    return {name: value for name, value in wanted.items() if found.get(name) != value}
-
-
-def claim_conflicts(
-    wanted: Mapping[str, Any], live: Mapping[str, Any], *, growing: frozenset[str]
-) -> list[str]:
-    """What of an existing claim is not as wanted and can't be changed; the size may grow in `growing`
-    StorageClasses."""
-    if annotations_of(live).get(_HASH) == annotations_of(wanted)[_HASH]:
-        return []
-    return list(_claim_conflicts(wanted["spec"], live, growing=growing))
-
-
-def job_conflict(plan: ServicePlan, wanted: Mapping[str, Any], live: Mapping[str, Any]) -> str:
+def job_conflict(plan: ServicePlan, wanted: Object, live: Object) -> str:
     """Why an existing Job is not the one that the plan needs, empty when it is."""
     found = annotations_of(live).get(_HASH, "")
     if found == annotations_of(wanted)[_HASH]:
@@ -93,12 +77,9 @@ def job_conflict(plan: ServicePlan, wanted: Mapping[str, Any], live: Mapping[str
     )
 
 
-def _check_claim(
-    plan: ServicePlan, rendered: Rendered, live: Mapping[str, Any], *, growing: frozenset[str]
-) -> Object:
+def _check_claim(plan: ServicePlan, rendered: Rendered, live: Object, *, growing: frozenset[str]) -> Object:
     """The part of the claim's spec to change, empty for nothing. Raises PlanError."""
-    conflicts = claim_conflicts(rendered.object, live, growing=growing)
-    if conflicts:
+    if conflicts := list(claim_conflicts(rendered.object, live, growing=growing)):
         retained = plan.service.spec.cache.replace and plan.service.spec.cache.retain
         way = ("set cache.retain to false to allow replacing it") if retained else "set cache.replace"
         raise PlanError(
@@ -106,18 +87,17 @@ def _check_claim(
             f"{rendered.ref} is immutable: {', '.join(conflicts)}. Revert spec.cache, or {way}, or delete "
             "the claim and its weights so that it is recreated",
         )
-    if annotations_of(live).get(_HASH) == annotations_of(rendered.object)[_HASH]:
-        return {}
     size = rendered.object["spec"]["resources"]["requests"]["storage"]
     if parse_quantity(size) == parse_quantity(_size_of(live)):
         return {}
     return {"resources": {"requests": {"storage": size}}}
 
 
-def _claim_conflicts(
-    desired: Mapping[str, Any], live: Mapping[str, Any], *, growing: frozenset[str]
-) -> Iterator[str]:
-    spec = live.get("spec") or {}
+def claim_conflicts(claim: Object, live: Object, *, growing: frozenset[str]) -> Iterator[str]:
+    """The differences from a rendered claim that an existing one can't follow."""
+    if annotations_of(live).get(_HASH) == annotations_of(claim)[_HASH]:
+        return
+    desired, spec = claim["spec"], live.get("spec") or {}
     modes, has_modes = desired["accessModes"], spec.get("accessModes") or []
     if set(modes) != set(has_modes):
         yield f"access mode is {'/'.join(has_modes) or 'none'}, wanted is {'/'.join(modes)}"
@@ -137,11 +117,11 @@ def _claim_conflicts(
         yield f"{difference}, and it can't grow before it is bound to a volume"
 
 
-def _size_of(claim: Mapping[str, Any]) -> Any:
+def _size_of(claim: Object) -> Any:
     return (((claim.get("spec") or {}).get("resources") or {}).get("requests") or {}).get("storage", 0)
 
 
-def _brings(plan: ServicePlan, job: Mapping[str, Any]) -> bool:
+def _brings(plan: ServicePlan, job: Object) -> bool:
     """Whether a Job that doesn't say what it brings brings what this plan needs, where this plan needs it.
 
     One that names the model does. One that is complete also counts where the engine could fetch what is
@@ -149,15 +129,8 @@ def _brings(plan: ServicePlan, job: Mapping[str, Any]) -> bool:
     """
     if plan.prewarm is not None and plan.prewarm.way is Way.DOWNLOAD:
         return False
-    if _names_model(job.get("spec"), plan.source.reference or plan.source.path):
+    model = re.escape(plan.source.reference or plan.source.path)
+    if mentions(job.get("spec"), re.compile(rf"(?<![\w./:-]){model}(?![\w./:-])")):
         return True
     optional = plan.prewarm is None or not plan.prewarm.waited_for
     return optional and job_state(job) is JobState.COMPLETE
-
-
-def _names_model(value: Any, model: str) -> bool:
-    if isinstance(value, str):
-        return re.search(rf"(?<![\w./:-]){re.escape(model)}(?![\w./:-])", value) is not None
-    if isinstance(value, Mapping):
-        return any(_names_model(item, model) for item in value.values())
-    return isinstance(value, list) and any(_names_model(item, model) for item in value)

@@ -11,6 +11,7 @@ from noctaya_api import names
 from noctaya_api.conditions import StepReason
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 
+from noctaya_operator.decide.cooldown import giving_cooldown, safe_change
 from noctaya_operator.decide.drift import owned_fields
 from noctaya_operator.decide.writes import (
     Verb,
@@ -20,7 +21,6 @@ from noctaya_operator.decide.writes import (
     delete_if_ours,
     needs_dry_run,
 )
-from noctaya_operator.gateways.cooldown import safe_change
 from noctaya_operator.gateways.slow_polling import slow_polling
 from noctaya_operator.kube.objects import Key, Object, annotations_of, labels_of, metadata_of
 from noctaya_operator.ownership import check_ownership
@@ -32,7 +32,6 @@ from noctaya_operator.report.diagnose import BackendState
 from noctaya_operator.report.notices import Notices, annotation_changes, notices_of
 from noctaya_operator.report.state import backend_state, service_state
 from noctaya_operator.snapshot import Snapshot, pods_of, soonest
-from noctaya_operator.turns.cooldown import giving_cooldown
 from noctaya_operator.weights import machine
 from noctaya_operator.weights.cache import check_shared_claim
 

@@ -19,19 +19,9 @@ _POD: Final[Object] = {
     "dnsPolicy": "ClusterFirst",
     "schedulerName": "default-scheduler",
     "terminationGracePeriodSeconds": 30,
-    "securityContext": {},
 }
-_CONTAINER: Final[Object] = {
-    "terminationMessagePath": "/dev/termination-log",
-    "terminationMessagePolicy": "File",
-    "resources": {},
-}
-_PROBE: Final[Object] = {
-    "timeoutSeconds": 1,
-    "periodSeconds": 10,
-    "successThreshold": 1,
-    "failureThreshold": 3,
-}
+_CONTAINER: Final = {"terminationMessagePath": "/dev/termination-log", "terminationMessagePolicy": "File"}
+_PROBE: Final = {"timeoutSeconds": 1, "periodSeconds": 10, "successThreshold": 1, "failureThreshold": 3}
 _PROBES: Final = ("readinessProbe", "livenessProbe", "startupProbe")
 
 
@@ -39,22 +29,24 @@ def with_defaults(template: Mapping[str, Any]) -> Object:
     """A copy of a Pod template as the API server would store it."""
     filled: Object = deepcopy(dict(template))
     filled.get("metadata", {}).pop("creationTimestamp", None)
-    pod = {**deepcopy(_POD), **filled.get("spec", {})}
+    pod = {**_POD, **filled.get("spec", {})}
     # The alias the API server keeps in step with the field below is of no meaning.
     pod.pop("serviceAccount", None)
     for kind in ("initContainers", "containers"):
         if kind in pod:
             pod[kind] = [_container(container) for container in pod[kind]]
-    pod["volumes"] = [_volume(volume) for volume in pod.get("volumes", ())]
+    for volume in pod.get("volumes", ()):
+        for kind in volume.keys() & {"secret", "configMap", "downwardAPI"}:
+            volume[kind].setdefault("defaultMode", 0o644)
     pruned: Object = _pruned({**filled, "spec": pod})
     return pruned
 
 
 def _container(container: Mapping[str, Any]) -> Object:
-    filled = {**deepcopy(_CONTAINER), **container}
+    filled = {**_CONTAINER, **container}
     filled.setdefault("imagePullPolicy", _pull_policy(str(container.get("image", ""))))
     filled["ports"] = [{"protocol": "TCP", **port} for port in container.get("ports", ())]
-    filled["resources"] = _resources(filled["resources"])
+    filled["resources"] = _resources(filled.get("resources", {}))
     for probe in _PROBES:
         if probe in filled:
             filled[probe] = _probe(filled[probe])
@@ -70,8 +62,6 @@ def _probe(probe: Mapping[str, Any]) -> Object:
     filled: Object = {**_PROBE, **given}
     if "httpGet" in filled:
         filled["httpGet"] = {"path": "/", "scheme": "HTTP", **filled["httpGet"]}
-    if "grpc" in filled:
-        filled["grpc"] = {"service": "", **filled["grpc"]}
     return filled
 
 
@@ -82,16 +72,6 @@ def _resources(resources: Mapping[str, Any]) -> Object:
     }
     # A limit without a request is the request too.
     return {"limits": limits, "requests": {**limits, **requests}}
-
-
-def _volume(volume: Mapping[str, Any]) -> Object:
-    filled = deepcopy(dict(volume))
-    if "hostPath" in filled:
-        filled["hostPath"].setdefault("type", "")
-    for kind in ("secret", "configMap", "downwardAPI"):
-        if kind in filled:
-            filled[kind].setdefault("defaultMode", 0o644)
-    return filled
 
 
 def _pull_policy(image: str) -> str:

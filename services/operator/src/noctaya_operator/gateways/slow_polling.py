@@ -22,7 +22,7 @@ from noctaya_operator.snapshot import Snapshot
 
 SLOW_POLLING_SECONDS: Final = 180
 SHORTEST_COOLDOWN: Final = 30
-"""Seconds. With less, the return to the usual interval could stop a busy engine; see `cooldown`."""
+"""Seconds. With less, the return to the usual interval could stop a busy engine; see `decide.cooldown`."""
 QUIET: Final = 60.0
 """Seconds for which a service must sleep with working autoscaling, so that the interval can't flap."""
 

@@ -10,17 +10,12 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api.gateway_activations import (
-    ListedActivation,
-    NotAnActivationList,
-    parse_activation_list,
-)
+from noctaya_api.gateway_activations import ListedActivation, NotAnActivationList, parse_activation_list
 from noctaya_api.process.supervisor import Supervisor
 from noctaya_api.v1alpha1.llmservice_status import ActivationOutcome, ActivationRecord
 
 from noctaya_operator.kube.objects import Key
 from noctaya_operator.observe.poller import Fetch, Poller, Unanswered, pod_url
-from noctaya_operator.report.gateway_activations import ACCURACY, flattened
 
 log = logging.getLogger(__name__)
 
@@ -34,6 +29,8 @@ SLOWER: Final = 1.5
 """How much longer each wait is than the one before."""
 AFTER_READY: Final = 120.0
 """Seconds after readiness in which a first byte is waited for; a replica that no request woke has none."""
+ACCURACY: Final = timedelta(seconds=2)
+"""How far a gateway's clock may seem to be off before it is corrected: as long as an answer may take."""
 
 
 @dataclass
@@ -58,7 +55,8 @@ class ActivationPoller(Poller[_Target]):
     def listed(self, service: Key) -> tuple[ListedActivation, ...]:
         """What the gateways of a service said last."""
         target = self._targets.get(service)
-        return flattened(target.listed) if target is not None else ()
+        listed = target.listed if target is not None else {}
+        return tuple(activation for address in sorted(listed) for activation in listed[address])
 
     def parent_of(self, service: Key, activation_id: str) -> str:
         """The `traceparent` of the request that began an activation; empty when it was not traced."""

@@ -17,7 +17,7 @@ from noctaya_operator.kube.errors import ApiError, NotFound
 from noctaya_operator.kube.objects import Object, condition_of, key_of, metadata_of, uid_of
 from noctaya_operator.kube.pods import container_runs, is_ready
 from noctaya_operator.kube.resources import EVENTS, NODES
-from noctaya_operator.report.refusal import refusal
+from noctaya_operator.report.diagnose import refusal
 
 log = logging.getLogger(__name__)
 

@@ -13,7 +13,7 @@ from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render.metadata import backend_selector, manifest
 from noctaya_operator.render.scaler_connection import ScalerConnection
-from noctaya_operator.turns.annotation import turn_text
+from noctaya_operator.turns.report import turn_text
 
 POLLING_SECONDS: Final = 5
 LONGEST_POLLING_SECONDS: Final = 30

@@ -26,12 +26,7 @@ def timestamp(moment: datetime) -> str:
 
 
 def in_order(record: ActivationRecord, *, created: str | None = None) -> ActivationRecord:
-    """The record with its moments in order.
-
-    Args:
-        record: the record so far.
-        created: when the Pod it follows was made; nothing before the Pod was later than that.
-    """
+    """The record with its moments in order. `created` is the creation time of its Pod."""
     fields = [*BEFORE_THE_POD, "", *OF_THE_POD, *AFTER_THE_POD]
     times = [getattr(record, field) if field else created for field in fields]
     changes = {

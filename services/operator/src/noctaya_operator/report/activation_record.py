@@ -9,25 +9,20 @@ in the status, so a restart of the operator does not lose it.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any, Final
 
 from noctaya_api import names
 from noctaya_api.activation_timeline import phases
 from noctaya_api.duration import format_duration
 from noctaya_api.gateway_activations import ListedActivation
-from noctaya_api.v1alpha1.llmservice_status import (
-    ActivationDurations,
-    ActivationOutcome,
-    ActivationRecord,
-)
+from noctaya_api.v1alpha1.llmservice_status import ActivationDurations, ActivationOutcome, ActivationRecord
 
-from noctaya_operator.kube.objects import Object, condition_of, key_of, metadata_of
+from noctaya_operator.kube.objects import Object, condition_holds, condition_of, key_of, metadata_of
 from noctaya_operator.kube.pods import container_status, state_of
 from noctaya_operator.report.activation_order import OF_THE_POD, in_order, timestamp
-from noctaya_operator.report.gateway_activations import gateway_times
 
 STOPPED_WHILE_LOADING: Final = (
     "scaled to zero while the engine was loading; if it needs longer, raise scaling.activationTimeout"
@@ -88,8 +83,8 @@ def _completed(record: ActivationRecord, facts: ActivationFacts) -> ActivationRe
         return record
     if datetime.fromisoformat(created) > datetime.fromisoformat(record.ready):
         return record  # a later replica
-    missing = {field: read(pod) for field, read in _READ.items() if getattr(record, field) is None}
-    changes = {field: time for field, time in missing.items() if time is not None}
+    times = _pod_times(pod).items()
+    changes = {field: time for field, time in times if time is not None and getattr(record, field) is None}
     if not changes:
         return record
     return _measured(in_order(record.model_copy(update={"pod": key_of(pod).name, **changes})))
@@ -100,11 +95,8 @@ def _answered(record: ActivationRecord, gateways: Sequence[ListedActivation]) ->
     times = gateway_times(record, gateways)
     if times is None or record.first_byte is not None:
         return record
-    changes = {
-        "id": record.id or times.id,
-        "first_byte": times.first_byte
-        and max(times.first_byte, record.requested, key=datetime.fromisoformat),
-    }
+    first_byte = times.first_byte and max(times.first_byte, record.requested, key=datetime.fromisoformat)
+    changes = {"id": record.id or times.id, "first_byte": first_byte}
     if all(getattr(record, field) == value for field, value in changes.items()):
         return record
     return _measured(in_order(record.model_copy(update=changes)))
@@ -118,17 +110,12 @@ def _advanced(record: ActivationRecord, facts: ActivationFacts, now: datetime) -
     if pod is not None:
         name = key_of(pod).name
         if name != record.pod:
-            changes |= {"pod": name, **dict.fromkeys(OF_THE_POD)}
-            record = record.model_copy(update=dict.fromkeys(OF_THE_POD))
-        for field, read in _READ.items():
-            changes[field] = getattr(record, field) or read(pod)
-        changes["images_pulled"] = record.images_pulled or facts.pulled.get(name)
+            record = record.model_copy(update={"pod": name, **dict.fromkeys(OF_THE_POD)})
+        of_pod = _pod_times(pod) | {"images_pulled": facts.pulled.get(name)}
+        changes |= {field: getattr(record, field) or time for field, time in of_pod.items()}
     if facts.ready > 0:
-        changes |= {
-            "ready": changes.get("ready") or timestamp(now),
-            "outcome": ActivationOutcome.SUCCEEDED,
-            "message": None,
-        }
+        changes["ready"] = changes.get("ready") or timestamp(now)
+        changes |= {"outcome": ActivationOutcome.SUCCEEDED, "message": None}
     elif "ready" in changes:
         # The Deployment has to see it too before requests are sent there.
         changes["ready"] = None
@@ -159,7 +146,7 @@ def _followed(name: str | None, pods: Sequence[Object]) -> Object | None:
     """The Pod the record is of: a ready one, else the one followed so far, else the oldest."""
 
     def urgency(pod: Object) -> tuple[bool, bool, str, str]:
-        ready = condition_of(pod, "Ready").get("status") == "True"
+        ready = condition_holds(pod, "Ready")
         followed = key_of(pod).name == name
         created = str(metadata_of(pod).get("creationTimestamp") or "")
         return (not ready, not followed, created, key_of(pod).name)
@@ -167,26 +154,49 @@ def _followed(name: str | None, pods: Sequence[Object]) -> Object | None:
     return min(pods, key=urgency, default=None)
 
 
-def _since(kind: str) -> Callable[[Object], str | None]:
-    def read(pod: Object) -> str | None:
-        condition = condition_of(pod, kind)
-        return condition.get("lastTransitionTime") if condition.get("status") == "True" else None
+@dataclass(frozen=True, kw_only=True)
+class GatewayTimes:
+    """What all gateways together tell of one activation."""
 
-    return read
-
-
-def _weights(pod: Object) -> str | None:
-    ended = state_of(container_status(pod, names.CONTAINER_WAIT_FOR_PREWARM), "terminated") or {}
-    return ended.get("finishedAt") if ended.get("exitCode") == 0 else None
+    id: str
+    requested: str
+    keda_told: str | None
+    first_byte: str | None
 
 
-def _started(pod: Object) -> str | None:
-    return (state_of(container_status(pod, names.CONTAINER_SERVING), "running") or {}).get("startedAt")
+def gateway_times(record: ActivationRecord, gateways: Iterable[ListedActivation]) -> GatewayTimes | None:
+    """The earliest times of the gateways' activations that overlap a record. The first one gives the id."""
+    begun = datetime.fromisoformat(record.requested)
+    ready = datetime.fromisoformat(record.ready) + timedelta(seconds=1) if record.ready else None
+    overlapping = [
+        activation
+        for activation in gateways
+        if (activation.ended is None or activation.ended >= begun)
+        and (ready is None or activation.requested <= ready)
+    ]
+    if not overlapping:
+        return None
+    first = min(overlapping, key=lambda activation: (timestamp(activation.requested), activation.id))
+    return GatewayTimes(
+        id=first.id,
+        requested=timestamp(first.requested),
+        keda_told=_earliest(activation.told for activation in overlapping),
+        first_byte=_earliest(activation.first_byte for activation in overlapping),
+    )
 
 
-_READ: Final[Mapping[str, Callable[[Object], str | None]]] = {
-    "scheduled": _since("PodScheduled"),
-    "weights_present": _weights,
-    "started": _started,
-    "ready": _since("Ready"),
-}
+def _earliest(moments: Iterable[datetime | None]) -> str | None:
+    known = [moment for moment in moments if moment is not None]
+    return timestamp(min(known)) if known else None
+
+
+def _pod_times(pod: Object) -> dict[str, str | None]:
+    scheduled, ready = condition_of(pod, "PodScheduled"), condition_of(pod, "Ready")
+    waited = state_of(container_status(pod, names.CONTAINER_WAIT_FOR_PREWARM), "terminated") or {}
+    engine = state_of(container_status(pod, names.CONTAINER_SERVING), "running") or {}
+    return {
+        "scheduled": scheduled.get("lastTransitionTime") if scheduled.get("status") == "True" else None,
+        "weights_present": waited.get("finishedAt") if waited.get("exitCode") == 0 else None,
+        "started": engine.get("startedAt"),
+        "ready": ready.get("lastTransitionTime") if ready.get("status") == "True" else None,
+    }

@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Iterator, Mapping
 from datetime import datetime
+from itertools import chain
 from typing import Any, Final
 
 from noctaya_api import names
 from noctaya_api.conditions import Reason
 
 from noctaya_operator.kube.objects import Object, annotations_of, condition_of, key_of
+from noctaya_operator.report.conditions import Verdict
 
 SILENCE: Final = 60.0
 """Seconds after which a KEDA that has said nothing of a new ScaledObject does not care for it."""
@@ -22,15 +23,6 @@ _SWITCHES: Final = (
 _OFF: Final = frozenset({"false", "f", "0"})
 
 
-@dataclass(frozen=True, kw_only=True)
-class AutoscalingState:
-    """One answer: does it work, and if not why."""
-
-    ready: bool
-    reason: Reason
-    message: str
-
-
 def classify_autoscaling(
     scaled_object: Object | None,
     hpa: Object | None,
@@ -39,56 +31,51 @@ def classify_autoscaling(
     held: bool,
     silence: float | None = None,
     trouble: str = "",
-) -> AutoscalingState:
-    """How autoscaling is.
+) -> Verdict:
+    """The condition AutoscalingReady.
 
-    Args:
-        scaled_object: as it is; None while it waits for the scaler.
-        hpa: what KEDA made of it, None while it made nothing.
-        scaler: name of the Deployment that answers KEDA.
-        held: whether we pause it ourselves: until the weights are there, or for a service to sleep.
-        silence: seconds for which KEDA has said nothing of it; None once it has.
-        trouble: why a Pod of gateways or scaler can't start; empty for nothing.
+    `scaler` names the Deployment that answers KEDA, and `trouble` says why its Pods can't start. `held` says
+    that the operator pauses the ScaledObject itself. For `silence` see `silence_of`.
     """
     if scaled_object is None:
         message = f"waiting for a ready Pod of Deployment {scaler} before creating the ScaledObject"
         message += f": {trouble}" if trouble else ""
-        return AutoscalingState(ready=False, reason=Reason.SCALER_NOT_READY, message=message)
-    name = key_of(scaled_object).name
-    gives = names.ANNOTATION_TURN in annotations_of(scaled_object)
-    ours = (held or gives) and not paused_above_zero(scaled_object)
-    if not ours and (how := paused_by(scaled_object)):
-        return AutoscalingState(
-            ready=False,
-            reason=Reason.SCALED_OBJECT_PAUSED,
-            message=f"ScaledObject {name} is paused by its annotation {how}",
-        )
-    if why := _unusable(scaled_object, held=held or gives, silence=silence):
-        return AutoscalingState(ready=False, reason=Reason.SCALED_OBJECT_NOT_READY, message=why)
-    fallback = condition_of(scaled_object, "Fallback")
-    if fallback.get("status") == "True":
-        return AutoscalingState(
-            ready=False,
-            reason=Reason.FALLBACK_METRIC,
-            message=f"KEDA scales ScaledObject {name} by a fallback: {_message_of(fallback)}",
-        )
-    if hpa is not None and (problem := _of_hpa(hpa)) is not None:
-        return problem
-    return AutoscalingState(
-        ready=True, reason=Reason.SCALED_OBJECT_APPLIED, message=f"ScaledObject {name} is applied"
+        return Verdict(False, Reason.SCALER_NOT_READY, message)
+    held = held or names.ANNOTATION_TURN in annotations_of(scaled_object)
+    for reason, message in chain(_keda_faults(scaled_object, held=held, silence=silence), _hpa_faults(hpa)):
+        return Verdict(False, reason, message)
+    return Verdict(
+        True, Reason.SCALED_OBJECT_APPLIED, f"ScaledObject {key_of(scaled_object).name} is applied"
     )
 
 
-def _unusable(scaled_object: Object, *, held: bool, silence: float | None) -> str:
-    name, ready = key_of(scaled_object).name, condition_of(scaled_object, "Ready")
+def _keda_faults(scaled_object: Object, *, held: bool, silence: float | None) -> Iterator[tuple[Reason, str]]:
+    name = f"ScaledObject {key_of(scaled_object).name}"
+    ready, fallback = condition_of(scaled_object, "Ready"), condition_of(scaled_object, "Fallback")
+    if (not held or paused_above_zero(scaled_object)) and (annotation := paused_by(scaled_object)):
+        yield Reason.SCALED_OBJECT_PAUSED, f"{name} is paused by its annotation {annotation}"
     if silence is not None and silence >= SILENCE:
-        return (
-            f"KEDA has not reconciled ScaledObject {name}: its operator is down, or watches other "
-            "namespaces only"
-        )
+        cause = "its operator is down, or watches other namespaces only"
+        yield Reason.SCALED_OBJECT_NOT_READY, f"KEDA has not reconciled {name}: {cause}"
     if ready.get("status") == "False" and not held and silence is None:
-        return f"KEDA reports ScaledObject {name} as not ready: {_message_of(ready)}"
-    return ""
+        yield Reason.SCALED_OBJECT_NOT_READY, f"KEDA reports {name} as not ready: {_message_of(ready)}"
+    if fallback.get("status") == "True":
+        yield Reason.FALLBACK_METRIC, f"KEDA scales {name} by a fallback: {_message_of(fallback)}"
+
+
+def _hpa_faults(hpa: Object | None) -> Iterator[tuple[Reason, str]]:
+    if hpa is None:
+        return
+    name = f"HorizontalPodAutoscaler {key_of(hpa).name}"
+    kinds = sorted({str(metric.get("type")) for metric in (hpa.get("spec") or {}).get("metrics") or ()})
+    if kinds and "External" not in kinds:
+        message = f"{name} scales by {', '.join(kinds)} and not by the demand of the service"
+        yield Reason.FALLBACK_METRIC, message
+    for kind in ("AbleToScale", "ScalingActive"):
+        condition = condition_of(hpa, kind)
+        # Scaling is disabled at zero replicas; KEDA itself starts the first one.
+        if condition.get("status") == "False" and condition.get("reason") != "ScalingDisabled":
+            yield Reason.HPA_NOT_READY, f"{name}: {_message_of(condition)}"
 
 
 def paused_above_zero(scaled_object: Object) -> bool:
@@ -124,28 +111,6 @@ def silence_of(scaled_object: Object | None, now: datetime) -> float | None:
         return None
     age = (now - datetime.fromisoformat(scaled_object["metadata"]["creationTimestamp"])).total_seconds()
     return None if answered and age >= SILENCE else age
-
-
-def _of_hpa(hpa: Object) -> AutoscalingState | None:
-    name = key_of(hpa).name
-    metrics = (hpa.get("spec") or {}).get("metrics") or []
-    if metrics and not any(metric.get("type") == "External" for metric in metrics):
-        kinds = ", ".join(sorted({str(metric.get("type")) for metric in metrics}))
-        return AutoscalingState(
-            ready=False,
-            reason=Reason.FALLBACK_METRIC,
-            message=f"HorizontalPodAutoscaler {name} scales by {kinds} and not by the demand of the service",
-        )
-    for kind in ("AbleToScale", "ScalingActive"):
-        condition = condition_of(hpa, kind)
-        # At no replicas nothing is to be scaled, and KEDA itself brings the first one.
-        if condition.get("status") == "False" and condition.get("reason") != "ScalingDisabled":
-            return AutoscalingState(
-                ready=False,
-                reason=Reason.HPA_NOT_READY,
-                message=f"HorizontalPodAutoscaler {name}: {_message_of(condition)}",
-            )
-    return None
 
 
 def _message_of(condition: Mapping[str, Any]) -> str:

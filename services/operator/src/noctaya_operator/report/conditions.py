@@ -6,8 +6,9 @@ from collections.abc import Iterable, Mapping
 from datetime import datetime
 from typing import Final, NamedTuple, TypeVar
 
-from noctaya_api.conditions import ConditionStatus
+from noctaya_api.conditions import ConditionStatus, ConditionType
 from noctaya_api.v1alpha1.base import Condition
+from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 from pydantic import BaseModel, ValidationError
 
 from noctaya_operator.kube.objects import Object, generation_of
@@ -63,3 +64,9 @@ def set_conditions(
             )
         )
     return [*conditions, *others.values()]
+
+
+def failure_of(status: LLMServiceStatus) -> Condition | None:
+    """The condition Degraded while it is True."""
+    degraded = find_condition(status.conditions, ConditionType.DEGRADED)
+    return degraded if degraded is not None and degraded.status is ConditionStatus.TRUE else None

@@ -10,24 +10,38 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from noctaya_api import names
 from noctaya_api.conditions import ObservationReason
 from noctaya_api.pull_failure import pull_failure
 
-from noctaya_operator.kube.objects import Object, condition_of, key_of
+from noctaya_operator.kube.objects import Object, condition_holds, condition_of, key_of
 from noctaya_operator.kube.pods import INIT, MAIN, container_status, container_statuses, state_of
 from noctaya_operator.object_names import ObjectNames
-from noctaya_operator.report.refusal import forbidden_user, refusal
 
 _ORDER: Final = {reason: number for number, reason in enumerate(ObservationReason)}
 RESTARTS: Final = 2
 """Restarts from which a container counts as failing even between two crashes."""
+_CREATION_ERRORS: Final = frozenset(
+    {"CreateContainerConfigError", "CreateContainerError", "RunContainerError"}
+)
+_POD: Final = re.compile(r'^pods "[^"]*" is forbidden: ')
+_QUOTA: Final = re.compile(r"failed quota: (?P<quota>[^:]+): must specify (?P<what>.*)", re.DOTALL)
+_POD_SECURITY: Final = re.compile(
+    r'violates PodSecurity "(?P<level>[^":]*)[^"]*":?\s*(?P<what>.*)', re.DOTALL
+)
+_HOST_PATH_REMEDY: Final = (
+    "host paths (cache.strategy HostPath, Ascend drivers) need a namespace that enforces privileged; or set "
+    "cache.strategy to NodeLocalPVC, SharedPVC or None"
+)
+_LEVEL_REMEDY: Final = (
+    "set podSecurity.level of the InferenceRuntime to restricted, and runAsUser if its image starts as "
+    "root, or let the namespace enforce baseline"
+)
 
 
-@dataclass(frozen=True, order=True, kw_only=True)
-class Finding:
+class Finding(NamedTuple):
     """One observation; the lesser one is the more urgent."""
 
     rank: int
@@ -95,30 +109,24 @@ class BackendState:
 def diagnose_backend(state: BackendState) -> Finding:
     """The observation of the backend."""
     found = min([*_of_deployment(state), *_of_claim(state), *map(diagnose_pod, state.pods)], default=None)
-    if state.present:
-        condition = condition_of(state.deployment, "Progressing")
-        if condition.get("status") == "False" and condition.get("reason") == "ProgressDeadlineExceeded":
-            cause = f": {found.message}" if found is not None and found.hard else ""
-            return finding(
-                ObservationReason.PROGRESS_DEADLINE_EXCEEDED,
-                f"Deployment {state.names.backend.key.name} made no progress within its deadline{cause}",
-            )
-    if found is None:
-        return finding(
-            ObservationReason.ACTIVATING,
-            f"Deployment {state.names.backend.key.name} has no Pod yet",
-        )
-    return found
+    name, progress = state.names.backend.key.name, condition_of(state.deployment, "Progressing")
+    stalled = progress.get("status") == "False" and progress.get("reason") == "ProgressDeadlineExceeded"
+    if stalled and state.present:
+        cause = f": {found.message}" if found is not None and found.hard else ""
+        message = f"Deployment {name} made no progress within its deadline{cause}"
+        return finding(ObservationReason.PROGRESS_DEADLINE_EXCEEDED, message)
+    return found or finding(ObservationReason.ACTIVATING, f"Deployment {name} has no Pod yet")
 
 
 def diagnose_pod(pod: Object, *, container: str = names.CONTAINER_SERVING) -> Finding:
     """The observation of one active Pod whose main container has the given name."""
     name = key_of(pod).name
-    if condition_of(pod, "Ready").get("status") == "True":
+    if condition_holds(pod, "Ready"):
         # What once went wrong is over.
         return finding(ObservationReason.STARTING, f"Pod {name} is ready")
-    found = [fault for status in container_statuses(pod, INIT) for fault in _of_init(name, pod, status)]
-    found += _of_main(name, pod, container_status(pod, container))
+    found = list(_of_container(pod, container_status(pod, container), init=False))
+    for status in container_statuses(pod, INIT):
+        found += _of_container(pod, status, init=True)
     scheduled = condition_of(pod, "PodScheduled")
     if scheduled.get("status") == "False" and scheduled.get("reason") == "Unschedulable":
         why = scheduled.get("message") or "no node fits"
@@ -177,99 +185,52 @@ def _of_claim(state: BackendState) -> Iterator[Finding]:
     spec, name = claim.get("spec") or {}, key_of(claim).name
     wanted = spec.get("storageClassName")
     if wanted is None and not any(classes.values()):
-        yield finding(
-            ObservationReason.STORAGE_CLASS_MISSING,
-            f"claim {name} names no StorageClass and the cluster has no default one; "
-            "set cache.storageClassName",
-        )
+        why = "names no StorageClass and the cluster has no default one; set cache.storageClassName"
+        yield finding(ObservationReason.STORAGE_CLASS_MISSING, f"claim {name} {why}")
     elif wanted and wanted not in classes and not spec.get("volumeName"):
-        yield finding(
-            ObservationReason.STORAGE_CLASS_MISSING,
-            f"claim {name} waits for the StorageClass {wanted}, which does not exist",
-        )
+        why = f"waits for the StorageClass {wanted}, which does not exist"
+        yield finding(ObservationReason.STORAGE_CLASS_MISSING, f"claim {name} {why}")
 
 
-def _of_init(name: str, pod: Object, status: Mapping[str, Any]) -> Iterator[Finding]:
-    container = str(status.get("name"))
-    yield from _of_pull(name, pod, status)
-    waiting, last = state_of(status, "waiting") or {}, _terminated(status)
-    if waiting.get("reason") == "CrashLoopBackOff" or (
-        _restarts(status) >= RESTARTS and not _runs(status) and last.get("exitCode") != 0
-    ):
-        yield finding(
-            ObservationReason.INIT_CONTAINER_FAILED,
-            f"init container {container} of Pod {name} fails{_exit(last)}",
-        )
-    elif waiting.get("reason") in _CREATION_ERRORS:
-        yield finding(
-            ObservationReason.INIT_CONTAINER_FAILED,
-            f"init container {container} of Pod {name} can't be created: "
-            f"{waiting.get('message') or waiting['reason']}",
-        )
+def _of_container(pod: Object, status: Mapping[str, Any], *, init: bool) -> Iterator[Finding]:
+    name, container = key_of(pod).name, str(status.get("name"))
+    if (why := pull_failure(state_of(status, "waiting") or {}, container=container)) is not None:
+        containers = (pod.get("spec") or {}).get("containers") or ()
+        images = {entry.get("name"): entry.get("image") for entry in containers}
+        image = images.get(container) or status.get("image") or "its image"
+        message = f"image {image} of container {container} in Pod {name} can't be pulled{why}"
+        yield finding(ObservationReason.IMAGE_PULL_FAILED, message)
+    for reason, symptom in _symptoms(status, init=init):
+        yield finding(reason, f"{'init ' if init else ''}container {container} of Pod {name} {symptom}")
 
 
-def _of_main(name: str, pod: Object, status: Mapping[str, Any]) -> Iterator[Finding]:
-    container, last = str(status.get("name")), _terminated(status)
-    yield from _of_pull(name, pod, status)
-    if last.get("reason") == "OOMKilled":
-        yield finding(
-            ObservationReason.OOM_KILLED,
-            f"container {container} of Pod {name} ran out of memory; raise resources.memory",
-        )
+def _symptoms(status: Mapping[str, Any], *, init: bool) -> Iterator[tuple[ObservationReason, str]]:
     waiting = state_of(status, "waiting") or {}
-    if waiting.get("reason") == "CrashLoopBackOff":
-        yield finding(
-            ObservationReason.CRASH_LOOP_BACK_OFF,
-            f"container {container} of Pod {name} keeps crashing{_exit(last)}; see its previous log",
-        )
-    elif waiting.get("reason") in _CREATION_ERRORS:
-        cause = str(waiting.get("message") or waiting["reason"])
-        user = forbidden_user(cause)
-        yield finding(
-            ObservationReason.CRASH_LOOP_BACK_OFF if user is None else ObservationReason.POD_SECURITY_DENIED,
-            f"container {container} of Pod {name} can't be created: {user or cause}",
-        )
-    if _restarts(status) >= RESTARTS:
-        yield finding(
-            ObservationReason.CONTAINER_RESTARTING,
-            f"container {container} of Pod {name} was restarted repeatedly{_exit(last)}; "
-            "see its previous log",
-        )
-    if _runs(status) and not status.get("ready"):
-        yield finding(
-            ObservationReason.MODEL_LOADING,
-            f"container {container} of Pod {name} runs and is not ready yet",
-        )
-
-
-_CREATION_ERRORS: Final = frozenset(
-    {"CreateContainerConfigError", "CreateContainerError", "RunContainerError"}
-)
-
-
-def _of_pull(name: str, pod: Object, status: Mapping[str, Any]) -> Iterator[Finding]:
-    container = str(status.get("name"))
-    why = pull_failure(state_of(status, "waiting") or {}, container=container)
-    if why is None:
+    last = state_of(status, "terminated") or state_of(status, "terminated", "lastState") or {}
+    code, restarts = last.get("exitCode"), status.get("restartCount")
+    ending = f" (last exit code {code})" if isinstance(code, int) else ""
+    restarted = isinstance(restarts, int) and restarts >= RESTARTS
+    reason, cause = waiting.get("reason"), str(waiting.get("message") or waiting.get("reason"))
+    if init:
+        if reason == "CrashLoopBackOff" or (restarted and not _runs(status) and code != 0):
+            yield ObservationReason.INIT_CONTAINER_FAILED, f"fails{ending}"
+        elif reason in _CREATION_ERRORS:
+            yield ObservationReason.INIT_CONTAINER_FAILED, f"can't be created: {cause}"
         return
-    images = {
-        entry.get("name"): entry.get("image") for entry in (pod.get("spec") or {}).get("containers") or ()
-    }
-    image = images.get(container) or status.get("image") or "its image"
-    yield finding(
-        ObservationReason.IMAGE_PULL_FAILED,
-        f"image {image} of container {container} in Pod {name} can't be pulled{why}",
-    )
-
-
-def _restarts(status: Mapping[str, Any]) -> int:
-    count = status.get("restartCount")
-    return count if isinstance(count, int) else 0
-
-
-def _exit(terminated: Mapping[str, Any]) -> str:
-    code = terminated.get("exitCode")
-    return f" (last exit code {code})" if isinstance(code, int) else ""
+    ending += "; see its previous log"
+    if last.get("reason") == "OOMKilled":
+        yield ObservationReason.OOM_KILLED, "ran out of memory; raise resources.memory"
+    if reason == "CrashLoopBackOff":
+        yield ObservationReason.CRASH_LOOP_BACK_OFF, f"keeps crashing{ending}"
+    elif reason in _CREATION_ERRORS and "runAsNonRoot" in cause:
+        remedy = "set podSecurity.runAsUser of the InferenceRuntime to a user that can run its image"
+        yield ObservationReason.POD_SECURITY_DENIED, f"can't be created: {cause}; {remedy}"
+    elif reason in _CREATION_ERRORS:
+        yield ObservationReason.CRASH_LOOP_BACK_OFF, f"can't be created: {cause}"
+    if restarted:
+        yield ObservationReason.CONTAINER_RESTARTING, f"was restarted repeatedly{ending}"
+    if _runs(status) and not status.get("ready"):
+        yield ObservationReason.MODEL_LOADING, "runs and is not ready yet"
 
 
 def _count(obj: Object | None, part: str, field: str) -> int:
@@ -282,6 +243,22 @@ def _runs(status: Mapping[str, Any]) -> bool:
     return state_of(status, "running") is not None
 
 
-def _terminated(status: Mapping[str, Any]) -> Mapping[str, Any]:
-    """The current termination, or the last one."""
-    return state_of(status, "terminated") or state_of(status, "terminated", "lastState") or {}
+def refusal(message: str) -> tuple[ObservationReason, str]:
+    """Reason and words for what the API server says when it does not create a Pod."""
+    cause = _POD.sub("", message)  # each attempt has another Pod name
+    if "exceeded quota" in cause:
+        return ObservationReason.QUOTA_EXCEEDED, cause
+    if (wanting := _QUOTA.search(cause)) is not None:
+        return (
+            ObservationReason.QUOTA_EXCEEDED,
+            f"the quota {wanting['quota']} of the namespace requires {wanting['what']}; set resources.cpu, "
+            "resources.cpuLimit and resources.memory of the service, or give the namespace a LimitRange "
+            "with defaults",
+        )
+    found = _POD_SECURITY.search(cause)
+    if found is None:
+        return ObservationReason.ADMISSION_DENIED, cause
+    level, what = found["level"], found["what"] or "the Pod as a whole"
+    remedy = _HOST_PATH_REMEDY if "hostPath" in what else _LEVEL_REMEDY
+    cause = f"the namespace enforces Pod Security {level!r}, which forbids {what}"
+    return ObservationReason.POD_SECURITY_DENIED, f"{cause}; {remedy}"

@@ -1,7 +1,7 @@
-"""Which change of a status is told as an Event.
+"""The Events for a change of a service's status.
 
-A failure is told when it begins or becomes another one, a recovery once, a finished activation once. Steps
-that fail say so in the conditions only: they are tried again, and an Event for each would bury the others.
+A failure gets one when it begins or changes its reason, a recovery or a finished activation gets one. Failed
+steps appear only in the conditions: they are retried, and an Event for each would bury the others.
 """
 
 from __future__ import annotations
@@ -10,7 +10,6 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from noctaya_api.conditions import (
-    ConditionStatus,
     ConditionType,
     EventAction,
     EventReason,
@@ -19,11 +18,15 @@ from noctaya_api.conditions import (
     StepReason,
 )
 from noctaya_api.keep import KeepState
-from noctaya_api.v1alpha1.base import Condition
-from noctaya_api.v1alpha1.llmservice_status import ActivationOutcome, LLMServiceStatus, TurnState
+from noctaya_api.v1alpha1.llmservice_schedule import ScheduleStatus
+from noctaya_api.v1alpha1.llmservice_status import (
+    ActivationOutcome,
+    ActivationRecord,
+    LLMServiceStatus,
+    TurnState,
+)
 
-from noctaya_operator.report.conditions import find_condition
-from noctaya_operator.report.schedule import schedule_changes
+from noctaya_operator.report.conditions import failure_of
 from noctaya_operator.report.status import open_failure
 
 _WARNED_OF = frozenset({*map(str, ObservationReason), str(StepReason.PREWARM_FAILED)})
@@ -48,17 +51,16 @@ def events_of(old: LLMServiceStatus, new: LLMServiceStatus) -> Iterator[Event]:
         note = f"{reason} is over"
         yield Event("Normal", EventReason.BACKEND_RECOVERED, EventAction.OBSERVE_BACKEND_RECOVERY, note)
     yield from _keeping(old, new)
-    for change, note in schedule_changes(old, new):
+    for change, note in _schedule_changes(old, new):
         yield Event("Normal", change, EventAction.FOLLOW_SCHEDULE, note)
-    yield from _turns(old, new)
-    if _finished(new) not in {None, _finished(old)}:
-        yield Event("Normal", EventReason.ACTIVATED, EventAction.OBSERVE_ACTIVATION, _timeline(new))
-
-
-def failure_of(status: LLMServiceStatus) -> Condition | None:
-    """The condition Degraded while it is True."""
-    degraded = find_condition(status.conditions, ConditionType.DEGRADED)
-    return degraded if degraded is not None and degraded.status is ConditionStatus.TRUE else None
+    if new.turn is not None and begins_to_give(old, new):
+        yield Event("Normal", EventReason.GIVES_ACCELERATOR, EventAction.TAKE_TURNS, new.turn.message)
+    elif new.turn is not None and old.turn is None:
+        yield Event("Normal", EventReason.WAITS_FOR_ACCELERATOR, EventAction.TAKE_TURNS, new.turn.message)
+    former, record = old.last_activation, new.last_activation
+    repeated = former and record and (former.outcome, former.requested) == (record.outcome, record.requested)
+    if record is not None and record.outcome is ActivationOutcome.SUCCEEDED and not repeated:
+        yield Event("Normal", EventReason.ACTIVATED, EventAction.OBSERVE_ACTIVATION, _timeline(record))
 
 
 def _keeping(old: LLMServiceStatus, new: LLMServiceStatus) -> Iterator[Event]:
@@ -79,18 +81,6 @@ def _keeping(old: LLMServiceStatus, new: LLMServiceStatus) -> Iterator[Event]:
     yield Event(type="Normal", reason=reason, action=EventAction.OBSERVE_KEEP, note=note)
 
 
-def _turns(old: LLMServiceStatus, new: LLMServiceStatus) -> Iterator[Event]:
-    """When a service begins to wait for accelerators, or to give its own to another."""
-    if begins_to_give(old, new):
-        reason = EventReason.GIVES_ACCELERATOR
-    elif old.turn is None and new.turn is not None:
-        reason = EventReason.WAITS_FOR_ACCELERATOR
-    else:
-        return
-    message = new.turn.message if new.turn is not None else ""
-    yield Event(type="Normal", reason=reason, action=EventAction.TAKE_TURNS, note=message)
-
-
 def begins_to_give(old: LLMServiceStatus, new: LLMServiceStatus) -> bool:
     """Whether a service has to give its accelerators to one that it did not give them to before."""
     if new.turn is None or new.turn.state is not TurnState.GIVING:
@@ -103,18 +93,23 @@ def _invalid(status: LLMServiceStatus) -> str | None:
     return next((condition.message for condition in found if condition.reason == KeepReason.INVALID), None)
 
 
-def _finished(status: LLMServiceStatus) -> str | None:
-    """Which activation is finished, if the last one is."""
-    record = status.last_activation
-    if record is None or record.outcome is not ActivationOutcome.SUCCEEDED:
-        return None
-    return record.requested
-
-
-def _timeline(status: LLMServiceStatus) -> str:
-    record = status.last_activation
-    durations = record.durations.manifest() if record is not None and record.durations is not None else {}
+def _timeline(record: ActivationRecord) -> str:
+    durations = record.durations.manifest() if record.durations is not None else {}
     total = durations.pop("total", "")
     parts = ", ".join(f"{phase} {spent}" for phase, spent in durations.items())
-    named = f" (activation {record.id})" if record is not None and record.id else ""
+    named = f" (activation {record.id})" if record.id else ""
     return f"ready{f' after {total}' if total else ''}{named}{f': {parts}' if parts else ''}"
+
+
+def _schedule_changes(old: LLMServiceStatus, new: LLMServiceStatus) -> Iterator[tuple[EventReason, str]]:
+    """Reason and note of an Event when another window holds than before."""
+    before, after = old.schedule or ScheduleStatus(), new.schedule or ScheduleStatus()
+    if after.current is None and before.current is not None:
+        yield EventReason.SCHEDULE_ENDED, f"the window of the schedule {before.current.name} has ended"
+    elif after.current is not None and after.current != before.current:
+        replicas = after.current.replicas
+        note = f"the schedule {after.current.name} "
+        note += f"sets a minimum of {replicas}" if replicas else "keeps the service asleep"
+        note += f" until {after.until}" if after.until else ""
+        note += "; the annotation keep overrides it" if after.overridden else ""
+        yield EventReason.SCHEDULE_STARTED, note

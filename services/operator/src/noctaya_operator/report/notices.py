@@ -12,11 +12,10 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_api.conditions import ConditionStatus, ConditionType
 from noctaya_api.engine.probes import gateway_judges
 from noctaya_api.gateway_activations import ListedActivation
 from noctaya_api.keep import time_text
@@ -24,9 +23,8 @@ from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 
 from noctaya_operator.kube.objects import Key, Object, annotations_of, key_of
 from noctaya_operator.kube.pods import address_of, addresses_of, ip_of
-from noctaya_operator.plan.override import Override
 from noctaya_operator.plan.service import ServicePlan
-from noctaya_operator.report.conditions import find_condition
+from noctaya_operator.report.conditions import failure_of
 from noctaya_operator.report.state import ServiceState
 from noctaya_operator.report.status import prewarm_failure, size_text
 from noctaya_operator.snapshot import Snapshot
@@ -67,17 +65,22 @@ def notices_of(
 
     `status` is the new one; `retry` are the seconds until a failed download is tried again.
     """
-    plan, now = snapshot.plan, snapshot.now
-    if plan.override.asleep:
-        why, wait = _sleeps_on(plan, state, now=now), 0.0
-        prewarming: str | None = asleep_notice(plan.override)
-    else:
-        why = _doom(state)
-        wait = PATIENCE - _degraded_for(status, now) if why is not None else 0.0
-        prewarming = prewarming_notice(state, now=now)
+    plan, now, override = snapshot.plan, snapshot.now, snapshot.plan.override
+    why, wait, prewarming = _doom(plan, state, now), 0.0, None
+    if why is not None and not override.asleep:
+        degraded = failure_of(status)
+        since = datetime.fromisoformat(degraded.last_transition_time) if degraded is not None else now
+        wait = PATIENCE - (now - since).total_seconds()
     failure = why[:LIMIT].strip() if why is not None and wait <= 0 else None
-    if failure is not None and state.held and state.job is JobState.FAILED and not plan.override.asleep:
-        prewarming = failed_notice(failure, retry, now=now)
+    if override.asleep:
+        prewarming = _notice(override.asleep_message, override.asleep_until, state=names.NOTICE_ASLEEP)
+    elif state.held and state.job is not JobState.FAILED:
+        size, eta = (state.prewarm.bytes_total, state.prewarm.eta_seconds) if state.prewarm else (None, None)
+        message = "the weights of the model are being downloaded" + (f" ({size_text(size)})" if size else "")
+        prewarming = _notice(message, None if eta is None else now + timedelta(seconds=eta))
+    elif state.held and failure is not None:
+        retry_at = None if retry is None else now + timedelta(seconds=retry)
+        prewarming = _notice(failure, retry_at, state=names.NOTICE_FAILED)
     notices = Notices(
         plan=plan,
         gateways=addresses_of(snapshot.gateway_pods),
@@ -112,23 +115,10 @@ def _addresses(pods: Iterable[Object]) -> str:
     return " ".join(sorted(set(map(ip_of, pods)) - {""}))
 
 
-def _degraded_for(status: LLMServiceStatus, now: datetime) -> float:
-    degraded = find_condition(status.conditions, ConditionType.DEGRADED)
-    if degraded is None or degraded.status is not ConditionStatus.TRUE:
-        return 0.0
-    return (now - datetime.fromisoformat(degraded.last_transition_time)).total_seconds()
-
-
 def failure_change(
     present: Mapping[str, str], failure: str | None, *, of: str | None
 ) -> dict[str, str | None]:
-    """What to change of a gateway's annotations so that it knows of a failure, or that there is none.
-
-    Args:
-        present: its annotations.
-        failure: why its activations can't succeed; None when they may.
-        of: the activation that goes on there; None when none is known of.
-    """
+    """The change of a gateway's annotations that sets or clears the failure `of` its open activation."""
     if failure is None:
         return {name: None for name in _OF_A_FAILURE if name in present}
     current, current_id = map(present.get, _OF_A_FAILURE)
@@ -141,53 +131,26 @@ def failure_change(
     return change if of in {None, current_id} else change | {names.ANNOTATION_ACTIVATION_FAILURE_OF: of}
 
 
-def _doom(state: ServiceState) -> str | None:
+def _notice(message: str, ready_at: datetime | None, **fields: str) -> str:
+    fields["message"] = message
+    if ready_at is not None:
+        fields["readyAt"] = time_text(ready_at)
+    return json.dumps(fields, ensure_ascii=False)
+
+
+def _doom(plan: ServicePlan, state: ServiceState, now: datetime) -> str | None:
     """Why an activation can't succeed, None when it may."""
     if state.backend.ready > 0:
         return None
+    if plan.override.asleep:
+        until, timeout = (
+            plan.override.asleep_until,
+            timedelta(seconds=plan.scaling.activation_timeout.seconds),
+        )
+        return None if until is not None and until - now <= timeout else plan.override.asleep_message
     if state.finding.hard:
         return None if state.backend.trying else state.finding.message
     return prewarm_failure(state.prewarm) if state.held and state.job is JobState.FAILED else None
-
-
-def _sleeps_on(plan: ServicePlan, state: ServiceState, *, now: datetime) -> str | None:
-    """Why those who wait wait in vain, None when the sleep may end before they give up."""
-    until = plan.override.asleep_until
-    if state.backend.ready > 0:
-        return None
-    timeout = timedelta(seconds=plan.scaling.activation_timeout.seconds)
-    short = until is not None and until - now <= timeout
-    return None if short else plan.override.asleep_message
-
-
-def asleep_notice(override: Override) -> str:
-    """What to tell of a service that is put to sleep."""
-    notice = {"state": names.NOTICE_ASLEEP, "message": override.asleep_message}
-    if override.asleep_until is not None:
-        notice["readyAt"] = time_text(override.asleep_until)
-    return json.dumps(notice, ensure_ascii=False)
-
-
-def prewarming_notice(state: ServiceState, *, now: datetime) -> str | None:
-    """What to tell of a download that the service is held for, None when it is not held for one."""
-    if not state.held or state.job is JobState.FAILED:
-        return None
-    message = "the weights of the model are being downloaded"
-    progress, notice = state.prewarm, {"message": message}
-    if progress is not None and progress.bytes_total:
-        notice["message"] += f" ({size_text(progress.bytes_total)})"
-    if progress is not None and progress.eta_seconds is not None:
-        ready = now + timedelta(seconds=progress.eta_seconds)
-        notice["readyAt"] = ready.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-    return json.dumps(notice, ensure_ascii=False)
-
-
-def failed_notice(failure: str, retry: float | None, *, now: datetime) -> str:
-    """What to tell of a service that has no weights, and when their download is tried again."""
-    notice = {"state": names.NOTICE_FAILED, "message": failure}
-    if retry is not None:
-        notice["readyAt"] = time_text(now + timedelta(seconds=retry))
-    return json.dumps(notice, ensure_ascii=False)
 
 
 def says_the_same(current: str | None, wanted: str | None, *, now: datetime) -> bool:
@@ -211,11 +174,7 @@ def says_the_same(current: str | None, wanted: str | None, *, now: datetime) -> 
 def _parsed(notice: str) -> dict[str, Any] | None:
     try:
         values = json.loads(notice)
-        ready = values.get("readyAt")
-        return {
-            "state": values.get("state"),
-            "message": values["message"],
-            "readyAt": ready and datetime.fromisoformat(ready),
-        }
+        ready = values.get("readyAt") and datetime.fromisoformat(values["readyAt"])
+        return {"state": values.get("state"), "message": values["message"], "readyAt": ready}
     except (ValueError, KeyError, AttributeError, TypeError):
         return None

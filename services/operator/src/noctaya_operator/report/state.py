@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from noctaya_api import names
 from noctaya_api.conditions import ObservationReason
@@ -11,12 +11,8 @@ from noctaya_api.v1alpha1.llmservice_status import PrewarmStatus
 
 from noctaya_operator.kube.objects import Object, condition_holds, deleting, labels_of
 from noctaya_operator.kube.pods import container_status, finished
-from noctaya_operator.report.autoscaling_state import (
-    SILENCE,
-    AutoscalingState,
-    classify_autoscaling,
-    silence_of,
-)
+from noctaya_operator.report.autoscaling_state import SILENCE, classify_autoscaling, silence_of
+from noctaya_operator.report.conditions import Verdict
 from noctaya_operator.report.diagnose import BackendState, Finding, diagnose_backend, image_trouble
 from noctaya_operator.snapshot import Snapshot, pods_of
 from noctaya_operator.weights.progress import prewarm_status
@@ -31,7 +27,7 @@ class ServiceState:
 
     backend: BackendState
     finding: Finding
-    autoscaling: AutoscalingState
+    autoscaling: Verdict
     look_again: float | None
     """Seconds after which KEDA's silence counts as a failure."""
     attached: bool
@@ -80,7 +76,7 @@ def service_state(
     finding = diagnose_backend(backend)
     if plan.node and finding.reason is ObservationReason.SCHEDULING_DELAYED:
         message = f"{finding.message}; its weights are in a directory of node {plan.node}"
-        finding = replace(finding, message=message)
+        finding = finding._replace(message=message)
     paused = held or plan.override.asleep
     engines = [pod for pod in snapshot.pods if names.LABEL_RUNTIME in labels_of(pod)]
     return ServiceState(

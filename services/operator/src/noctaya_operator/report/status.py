@@ -12,9 +12,11 @@ from typing import Any, Final
 
 from noctaya_api import names
 from noctaya_api.conditions import ConditionStatus, ConditionType, KeepReason, Phase, Reason, StepReason
+from noctaya_api.keep import time_text
 from noctaya_api.v1alpha1.llmservice_status import (
     RECENT_ACTIVATIONS,
     ActivationRecord,
+    KeepStatus,
     LLMServiceStatus,
     ModelStatus,
     PrewarmStatus,
@@ -24,7 +26,6 @@ from noctaya_operator.kube.objects import Object, generation_of
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.report.activation_record import ActivationFacts, follow_activation
 from noctaya_operator.report.conditions import Verdict, find_condition, set_conditions, stored_status
-from noctaya_operator.report.keep import keep_status, kept
 from noctaya_operator.report.state import ServiceState
 from noctaya_operator.snapshot import Snapshot
 from noctaya_operator.weights.report import JobState
@@ -46,8 +47,8 @@ def succeeded(snapshot: Snapshot, state: ServiceState) -> LLMServiceStatus:
     verdicts = {
         ConditionType.READY: _ready(phase, plan, state),
         ConditionType.DEGRADED: _degraded(phase, state, before),
-        ConditionType.AUTOSCALING_READY: Verdict(autoscaling.ready, autoscaling.reason, notes),
-        ConditionType.KEPT: kept(plan, state),
+        ConditionType.AUTOSCALING_READY: Verdict(autoscaling.holds, autoscaling.reason, notes),
+        ConditionType.KEPT: _kept(plan, state),
     }
     activation = _activation(snapshot, state)
     return LLMServiceStatus(
@@ -59,7 +60,7 @@ def succeeded(snapshot: Snapshot, state: ServiceState) -> LLMServiceStatus:
         conditions=set_conditions(service, before.conditions, verdicts, now),
         model=_model(before, plan, state),
         prewarm=state.prewarm,
-        keep=keep_status(plan),
+        keep=_keep(plan),
         schedule=plan.override.schedule_status,
         turn=snapshot.turn_status,
         gateway=plan.placement.name,
@@ -181,59 +182,93 @@ def _phase(plan: ServicePlan, state: ServiceState) -> Phase:
 def _ready(phase: Phase, plan: ServicePlan, state: ServiceState) -> Verdict:
     """Helm, Flux and Argo CD take Ready=False for an installation that is unfinished or has failed. So a
     service that may be at zero is Ready while it sleeps, and while a request wakes it."""
-    verdict = _replica_ready(phase, plan, state)
+    if phase is Phase.READY:
+        return _available(state.backend.ready)
     cold = phase in {Phase.SCALED_TO_ZERO, Phase.LOADING, Phase.PENDING} and state.attached
     wakes = plan.scaling.min == 0 and state.autoscaling.reason not in _NO_WAKE
-    return verdict._replace(holds=True) if cold and (state.asleep or wakes) else verdict
+    return Verdict(cold and (state.asleep or wakes), *_why_no_replica(phase, plan, state))
+
+
+def _why_no_replica(phase: Phase, plan: ServicePlan, state: ServiceState) -> tuple[str, str]:
+    if phase is Phase.SCALED_TO_ZERO:
+        return _at_zero(plan, state.autoscaling)
+    if phase is Phase.PREWARMING:
+        return Reason.PREWARMING, _progress(state.prewarm)
+    if phase is Phase.PENDING:
+        waiting = f"no replica is started: {state.autoscaling.message}"
+        return Reason.PENDING, "no replica was started yet" if state.attached else waiting
+    if not state.finding.hard and state.job is JobState.FAILED:
+        return StepReason.PREWARM_FAILED, prewarm_failure(state.prewarm)
+    return state.finding.reason, state.finding.message
+
+
+def _at_zero(plan: ServicePlan, autoscaling: Verdict) -> tuple[str, str]:
+    if plan.override.asleep:
+        return KeepReason.ASLEEP, f"{plan.override.asleep_message}; requests are refused"
+    if autoscaling.reason in _NO_WAKE:
+        return autoscaling.reason, f"no replica runs, and requests can't start one: {autoscaling.message}"
+    return Reason.SCALED_TO_ZERO, "no replica runs; the next request starts one"
+
+
+def _keep(plan: ServicePlan) -> KeepStatus | None:
+    if (keep := plan.override.keep) is None:
+        return None
+    until = time_text(keep.until) if keep.until is not None else None
+    return KeepStatus(state=keep.state, replicas=min(keep.replicas, plan.scaling.max), until=until)
+
+
+def _kept(plan: ServicePlan, state: ServiceState) -> Verdict | None:
+    """Whether the service is as its annotation `keep` asks; None without one that holds."""
+    if plan.override.invalid:
+        return Verdict(False, KeepReason.INVALID, f"the keep annotation is ignored: {plan.override.invalid}")
+    if (keep := plan.override.keep) is None:
+        return None
+    until = f" until {time_text(keep.until)}" if keep.until is not None else ""
+    if keep.asleep:
+        return _kept_asleep(state, until)
+    wanted, ready = min(keep.replicas, plan.scaling.max), state.backend.ready
+    capped = f"; {keep.replicas} are asked for, and scaling.max is {wanted}" if wanted < keep.replicas else ""
+    if ready >= wanted:
+        return Verdict(True, KeepReason.AWAKE, f"at least {_replicas_are(wanted)} kept{until}{capped}")
+    held = "; waiting for the weights" if state.held else ""
+    message = f"{ready} of at least {_replicas_are(wanted)} ready, kept{until}{held}{capped}"
+    return Verdict(False, KeepReason.WAKING, message)
+
+
+def _kept_asleep(state: ServiceState, until: str) -> Verdict:
+    backend, left = state.backend, []
+    # Pods may be seen gone before the Deployment says so, and the phase follows the Deployment.
+    if running := max(len(backend.pods), backend.desired, backend.replicas, backend.ready):
+        left.append(f"{_replicas_are(running)} still to be stopped")
+    if draining := len(state.terminating):
+        left.append(f"{draining} Pod{'s are' if draining > 1 else ' is'} finishing requests")
+    if left:
+        return Verdict(False, KeepReason.FALLING_ASLEEP, "; ".join(left) + until)
+    return Verdict(True, KeepReason.ASLEEP, f"no replica runs{until}")
+
+
+def _replicas_are(count: int) -> str:
+    return f"{count} replica{'s are' if count > 1 else ' is'}"
 
 
 def _available(count: int) -> Verdict:
-    return Verdict(True, Reason.AVAILABLE, f"{count} replica{'s are' if count > 1 else ' is'} ready")
-
-
-def _replica_ready(phase: Phase, plan: ServicePlan, state: ServiceState) -> Verdict:
-    match phase:
-        case Phase.READY:
-            return _available(state.backend.ready)
-        case Phase.SCALED_TO_ZERO:
-            return _at_zero(plan, state)
-        case Phase.PREWARMING:
-            return Verdict(holds=False, reason=Reason.PREWARMING, message=_progress(state.prewarm))
-        case Phase.PENDING:
-            message = "no replica was started yet"
-            if not state.attached:
-                message = f"no replica is started: {state.autoscaling.message}"
-            return Verdict(holds=False, reason=Reason.PENDING, message=message)
-    if not state.finding.hard and state.job is JobState.FAILED:
-        return Verdict(holds=False, reason=StepReason.PREWARM_FAILED, message=prewarm_failure(state.prewarm))
-    return Verdict(holds=False, reason=state.finding.reason, message=state.finding.message)
-
-
-def _at_zero(plan: ServicePlan, state: ServiceState) -> Verdict:
-    if state.asleep:
-        message = f"{plan.override.asleep_message}; requests are refused"
-        return Verdict(holds=False, reason=KeepReason.ASLEEP, message=message)
-    if state.autoscaling.reason in _NO_WAKE:
-        message = f"no replica runs, and requests can't start one: {state.autoscaling.message}"
-        return Verdict(holds=False, reason=state.autoscaling.reason, message=message)
-    message = "no replica runs; the next request starts one"
-    return Verdict(holds=False, reason=Reason.SCALED_TO_ZERO, message=message)
+    return Verdict(True, Reason.AVAILABLE, f"{_replicas_are(count)} ready")
 
 
 def _degraded(phase: Phase, state: ServiceState, before: LLMServiceStatus) -> Verdict:
     if state.finding.hard:
-        return Verdict(holds=True, reason=state.finding.reason, message=state.finding.message)
+        return Verdict(True, state.finding.reason, state.finding.message)
     if state.job is JobState.FAILED:
         message = prewarm_failure(state.prewarm)
-        return Verdict(holds=True, reason=StepReason.PREWARM_FAILED, message=message)
+        return Verdict(True, StepReason.PREWARM_FAILED, message)
     downloading = state.prewarm is not None and state.job is not JobState.COMPLETE
     if downloading and open_failure(before) == StepReason.PREWARM_FAILED:
-        return Verdict(holds=False, reason=Reason.PROGRESSING, message=RETRYING)
+        return Verdict(False, Reason.PROGRESSING, RETRYING)
     if phase is Phase.SCALED_TO_ZERO:
-        return Verdict(holds=False, reason=Reason.INACTIVE, message="no replica is running")
+        return Verdict(False, Reason.INACTIVE, "no replica is running")
     if phase is Phase.READY:
-        return Verdict(holds=False, reason=Reason.HEALTHY, message="nothing is wrong")
-    return Verdict(holds=False, reason=Reason.PROGRESSING, message="no failure detected")
+        return Verdict(False, Reason.HEALTHY, "nothing is wrong")
+    return Verdict(False, Reason.PROGRESSING, "no failure detected")
 
 
 def _progress(prewarm: PrewarmStatus | None) -> str:

@@ -16,10 +16,17 @@ from noctaya_api.turns import Contender, Turn
 from noctaya_api.v1alpha1.llmservice_scaling import Scaling
 from pydantic import ValidationError
 
-from noctaya_operator.kube.objects import Object, annotations_of, condition_of, deleting, key_of, labels_of
+from noctaya_operator.kube.objects import (
+    Object,
+    annotations_of,
+    condition_holds,
+    condition_of,
+    deleting,
+    key_of,
+    labels_of,
+)
 from noctaya_operator.report.autoscaling_state import paused_by
 
-_OVER: Final = frozenset({"Succeeded", "Failed"})
 LATE: Final = 30.0
 """Seconds after its grace in which a Pod must be gone; later its node is taken for lost."""
 
@@ -27,11 +34,6 @@ LATE: Final = 30.0
 def takes_accelerators(pod: Object) -> bool:
     """Whether a Pod is a replica of a service, with accelerators."""
     return bool(pod["spec"].get("devices")) and names.LABEL_RUNTIME in labels_of(pod)
-
-
-def finished(pod: Object) -> bool:
-    """Whether a Pod has ended. Its accelerators are free then, although it may be listed for long."""
-    return (pod.get("status") or {}).get("phase") in _OVER
 
 
 def lacks_accelerators(pod: Object) -> bool:
@@ -62,16 +64,9 @@ def contender_of(
     idle: bool,
     now: datetime,
 ) -> Contender | None:
-    """The facts about one service; None when it can't take part in anything.
+    """The facts about one service; None when its spec can't be read.
 
-    Args:
-        service: the LLMService.
-        pods: its replicas with accelerators that have not finished.
-        scaled_object: KEDA's object for it.
-        turn: the one in which it was asked to give.
-        gone_since: when its last replica was gone.
-        idle: whether KEDA finds it idle, and has done so for a while.
-        now: to tell whether somebody keeps it awake.
+    `pods` are its unfinished replicas with accelerators. `idle` says that KEDA has found it idle for a while.
     """
     try:
         scaling = Scaling.model_validate((service.get("spec") or {}).get("scaling") or {})
@@ -85,9 +80,8 @@ def contender_of(
     waits = scaling.turns and (demanded or awake) and not placed and bool(lacking)
     ending = [pod for pod in pods if deleting(pod)]
     held = [_time(pod, "PodScheduled") for pod in placed]
-    ready = [_time(pod, "Ready") for pod in placed if condition_of(pod, "Ready").get("status") == "True"]
+    ready = [_time(pod, "Ready") for pod in placed if condition_holds(pod, "Ready")]
     held_since = min(held, default=now.timestamp())
-    serving_since = min(ready, default=None)
     last_active = (scaled_object.get("status") or {}).get("lastActiveTime")
     idle_since = _timestamp(last_active, held_since) if idle else None
     return Contender(
@@ -95,12 +89,12 @@ def contender_of(
         resource=resource,
         amount=amount,
         priority=scaling.priority,
-        waiting_since=min(map(_scheduling_failed, lacking)) if waits else None,
+        waiting_since=min(_time(pod, "PodScheduled") for pod in lacking) if waits else None,
         holds=_by_node(placed),
         frees=_by_node(ending),
         frees_until=max((_gone_by(pod) for pod in ending), default=math.inf),
         held_since=held_since,
-        serving_since=serving_since,
+        serving_since=min(ready, default=None),
         idle_since=idle_since,
         pinned=not scaling.turns or awake or (turn is None and bool(paused_by(scaled_object))),
         always_on=scaling.min > 0,
@@ -150,10 +144,6 @@ def _by_node(pods: Iterable[Object]) -> dict[str, int]:
         if pod["spec"].get("nodeName") and (taken := accelerators_of(pod)):
             found[pod["spec"]["nodeName"]] += taken[1]
     return dict(found)
-
-
-def _scheduling_failed(pod: Object) -> float:
-    return _time(pod, "PodScheduled")
 
 
 def _time(pod: Object, condition: str) -> float:

@@ -31,12 +31,7 @@ PATIENCE: Final = 5.0
 
 
 class Nodes:
-    """Knows what it was told to look at.
-
-    Args:
-        client: the API server.
-        caches: for the claims of replicas.
-    """
+    """A short-lived cache of Nodes and PersistentVolumes."""
 
     def __init__(self, client: KubeClient, caches: Caches) -> None:
         self._client = client
@@ -96,12 +91,9 @@ class Nodes:
                 self._found[resource, name] = now, await self._client.get(resource, "", name)
         except NotFound:
             self._found[resource, name] = now, None
+        except Forbidden as error:
+            if resource is NODES and not self.hidden:
+                self.hidden = True
+                log.warning("nodes can't be read, so turns on accelerators may not help: %s", error)
         except ApiError as error:
-            self._unreadable(resource, name, error)
-
-    def _unreadable(self, resource: Resource, name: str, error: ApiError) -> None:
-        if not isinstance(error, Forbidden):
             log.info("%s %s can't be asked for: %s", resource, name, error)
-        elif resource is NODES and not self.hidden:
-            self.hidden = True
-            log.warning("nodes can't be read, so turns on accelerators may not help: %s", error)

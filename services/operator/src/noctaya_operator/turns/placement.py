@@ -15,13 +15,7 @@ _CORDONED: Final = {"key": "node.kubernetes.io/unschedulable", "effect": "NoSche
 
 
 def can_run(pod: Mapping[str, Any], node: Object, volumes: Iterable[Object] = ()) -> bool:
-    """Whether selectors, affinity, taints and volumes let a Pod onto a node.
-
-    Args:
-        pod: its spec.
-        node: as the API server has it.
-        volumes: PersistentVolumes that the Pod mounts.
-    """
+    """Whether selectors, affinity, taints and its PersistentVolumes let a Pod spec onto a node."""
     affinity = (pod.get("affinity") or {}).get("nodeAffinity") or {}
     required = affinity.get("requiredDuringSchedulingIgnoredDuringExecution")
     places = [(volume["spec"].get("nodeAffinity") or {}).get("required") for volume in volumes]

@@ -10,6 +10,7 @@ import asyncio
 import math
 from collections import defaultdict
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
 from typing import Any, Final
@@ -20,17 +21,12 @@ from noctaya_api.turns import Contender, Decision, Turn, Wait, decide
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.objects import Key, Object, annotations_of, condition_of
+from noctaya_operator.kube.pods import finished
 from noctaya_operator.kube.resources import PODS
 from noctaya_operator.observe.caches import Caches, service_of
-from noctaya_operator.turns.annotation import turn_of
-from noctaya_operator.turns.facts import (
-    contender_of,
-    finished,
-    inactive,
-    lacks_accelerators,
-    takes_accelerators,
-)
+from noctaya_operator.turns.facts import contender_of, inactive, lacks_accelerators, takes_accelerators
 from noctaya_operator.turns.nodes import FRESH, Nodes
+from noctaya_operator.turns.report import turn_of
 
 SETTLE: Final = 0.05
 """Seconds that changes wait for each other."""
@@ -46,14 +42,7 @@ _Facts = tuple[tuple[object, ...], Contender | None]
 
 
 class Referee:
-    """Tells of each service what it gives, and what it waits for.
-
-    Args:
-        caches: what is watched.
-        client: to ask for nodes.
-        now: wall clock.
-        enabled: whether anybody takes turns.
-    """
+    """Knows of each service which accelerators it gives, and which it waits for."""
 
     def __init__(
         self, caches: Caches, client: KubeClient, *, now: Callable[[], datetime], enabled: bool = True
@@ -110,7 +99,12 @@ class Referee:
         """Decide whenever something has changed, until cancelled."""
         clock = asyncio.get_running_loop().time
         while True:
-            await self._something_changed()
+            left = FRESH if self._waits else None
+            if self._look_again is not None:
+                left = min(left or math.inf, max(0.0, self._look_again - self._now().timestamp()))
+            with suppress(TimeoutError):
+                async with asyncio.timeout(left):
+                    await self._changed.wait()
             await asyncio.sleep(SETTLE)
             self._changed.clear()
             await self._look()
@@ -118,30 +112,19 @@ class Referee:
             self._decide()
             await asyncio.sleep(SHARE * (clock() - began))
 
-    async def _something_changed(self) -> None:
-        left = FRESH if self._waits else None
-        if self._look_again is not None:
-            left = min(left or math.inf, max(0.0, self._look_again - self._now().timestamp()))
-        try:
-            async with asyncio.timeout(left):
-                await self._changed.wait()
-        except TimeoutError:
-            return
-
     def _pod_changed(self, old: Object | None, new: Object | None) -> None:
         pod = new if new is not None else old
         service = service_of(pod) if pod is not None and takes_accelerators(pod) else None
         if service is None:
             return
         pods = self._pods(service)
-        for services, holds in (
-            (self._holders, bool(pods)),
-            (self._lacking, any(map(lacks_accelerators, pods))),
-        ):
-            if holds:
-                services.add(service)
-            else:
-                services.discard(service)
+        if pods:
+            self._holders.add(service)
+        else:
+            self._holders.discard(service)
+        self._lacking.discard(service)
+        if any(map(lacks_accelerators, pods)):
+            self._lacking.add(service)
         self._wake()
 
     def _other_changed(self, old: Object | None, new: Object | None) -> None:

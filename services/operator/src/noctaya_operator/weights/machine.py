@@ -4,16 +4,6 @@ A backend that starts before its weights would hold an accelerator while it wait
 replicas until they are there. One that serves is never stopped for them: after a change of the model it goes
 on with the former one.
 
-| state | what it is | from zero | serves |
-|---|---|---|---|
-| Unplanned | the engine fetches them for itself | Free | Free |
-| Missing | there is no Job, or it makes way for another | Held | Kept |
-| Coming | the Job runs | Held | Kept |
-| Unnamed | the Job is done, but did not say which digest the tag stands for | Held | Kept |
-| There | the Job is done | Free | Free |
-| Failed | the Job failed, and the engine needs it; another follows after a pause | Held | Kept |
-| Forgone | the Job failed, and the engine fetches for itself | Free | Kept |
-
 Nothing is remembered: the state is read from the Job in each pass, and a Job that makes way is what leads
 back to Missing.
 """
@@ -32,6 +22,7 @@ from noctaya_api.conditions import ObservationReason
 from noctaya_operator.decide.create_once import claim_conflicts, job_conflict
 from noctaya_operator.decide.pod_hash import pod_hash, stored_pod_hash, template_sources
 from noctaya_operator.kube.objects import Object, deleting, metadata_of
+from noctaya_operator.kube.pods import node_of
 from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render.cache import render_claim
@@ -49,13 +40,13 @@ LONGEST_PAUSE: Final = 3600.0
 class State(StrEnum):
     """How far the weights are."""
 
-    UNPLANNED = "Unplanned"
-    MISSING = "Missing"
-    COMING = "Coming"
-    UNNAMED = "Unnamed"
-    THERE = "There"
-    FAILED = "Failed"
-    FORGONE = "Forgone"
+    UNPLANNED = "Unplanned"  # the engine fetches them itself
+    MISSING = "Missing"  # there is no Job, or it is being replaced
+    COMING = "Coming"  # the Job runs
+    UNNAMED = "Unnamed"  # the Job is done, but did not report the digest of the tag
+    THERE = "There"  # the Job is done
+    FAILED = "Failed"  # the Job failed and the engine needs it, so it is retried
+    FORGONE = "Forgone"  # the Job failed and the engine fetches them itself
 
 
 class Backend(StrEnum):
@@ -176,7 +167,7 @@ def _claim_replaced(plan: ServicePlan, facts: Facts) -> Iterator[Replacement]:
     if deleting(facts.claim):
         yield Replacement(ref=ref, waits=True, note=f"{ref} is being deleted and will be recreated")
         return
-    conflicts = claim_conflicts(render_claim(plan, plan.cache), facts.claim, growing=facts.growing)
+    conflicts = list(claim_conflicts(render_claim(plan, plan.cache), facts.claim, growing=facts.growing))
     if conflicts and not cache.retain:
         note = f"{ref} is replaced once no replica runs: {', '.join(conflicts)}" if facts.busy else ""
         yield Replacement(ref=ref, waits=facts.busy, note=note)
@@ -190,8 +181,7 @@ def _job_replaced(plan: ServicePlan, facts: Facts, *, anew: bool) -> Iterator[Re
         return
     if deleting(job):
         yield Replacement(ref=ref, waits=True)
-        return
-    if anew or _older_than(job, facts.claim) or _outdated(plan, plan.prewarm, job, facts.pods):
+    elif anew or _older_than(job, facts.claim) or _outdated(plan, plan.prewarm, job, facts.pods):
         yield Replacement(ref=ref, waits=False)
 
 
@@ -203,16 +193,14 @@ def _outdated(plan: ServicePlan, prewarm: Prewarm, job: Object, pods: Sequence[O
     wanted = with_pod_templates(render_prewarm_job(plan, prewarm), plan.pod_templates)
     if (replace or state is JobState.FAILED) and job_conflict(plan, wanted, job):
         return True
-    if state is JobState.RUNNING and _waits_for_former_placement(job, wanted, pods):
-        return not job_conflict(plan, wanted, job)
-    return _waits_for_former_image(job, wanted, pods)
-
-
-def _waits_for_former_placement(job: Object, wanted: Object, pods: Sequence[Object]) -> bool:
-    """Whether a download has no node yet, and a new Job would be admitted or scheduled differently."""
-    stored = stored_pod_hash(job)
-    changed = stored != pod_hash(wanted) if stored else bool(template_sources(wanted))
-    return changed and not any(pod["spec"].get("nodeName") for pod in pods)
+    if state is JobState.RUNNING and not node_of(pods):
+        stored = stored_pod_hash(job)
+        placed_differently = stored != pod_hash(wanted) if stored else bool(template_sources(wanted))
+        if placed_differently:
+            return not job_conflict(plan, wanted, job)
+    # Its Pods would try for hours to pull an image that a new Job gets from elsewhere.
+    reasons = (diagnose_pod(pod, container=names.CONTAINER_PREWARM).reason for pod in pods)
+    return _pulls(job) != _pulls(wanted) and ObservationReason.IMAGE_PULL_FAILED in reasons
 
 
 def _older_than(job: Object, claim: Object | None) -> bool:
@@ -220,15 +208,6 @@ def _older_than(job: Object, claim: Object | None) -> bool:
     done = _moment((job.get("status") or {}).get("completionTime"))
     made = _moment(metadata_of(claim).get("creationTimestamp")) if claim is not None else None
     return done is not None and made is not None and done < made
-
-
-def _waits_for_former_image(job: Object, wanted: Object, pods: Sequence[Object]) -> bool:
-    """Whether a download can't get an image that a new Job would get from elsewhere. Its Pods would try for
-    hours."""
-    if _pulls(job) == _pulls(wanted):
-        return False
-    findings = [diagnose_pod(pod, container=names.CONTAINER_PREWARM) for pod in pods]
-    return any(entry.reason is ObservationReason.IMAGE_PULL_FAILED for entry in findings)
 
 
 def _pulls(job: Object) -> tuple[dict[str, str], set[str]]:

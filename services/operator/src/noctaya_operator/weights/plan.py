@@ -8,6 +8,7 @@ read-only. Otherwise prewarming is a head start: after a failed one the engine f
 from __future__ import annotations
 
 import posixpath
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
@@ -102,10 +103,8 @@ def way_of(service: LLMService, source: ModelSource, precedent: Precedent) -> Wa
             f"an {source.scheme}:// model needs a cache; set cache.strategy to NodeLocalPVC, SharedPVC or "
             "HostPath",
         )
-    if source.scheme is Scheme.OCI:
-        return Way.STAGE
-    if source.scheme is Scheme.S3:
-        return Way.DOWNLOAD
+    if always:
+        return Way.STAGE if source.scheme is Scheme.OCI else Way.DOWNLOAD
     if not is_prewarmed(service, source):
         return None
     return Way.HUB_CACHE if precedent.hub_cache else Way.DOWNLOAD
@@ -151,18 +150,15 @@ def plan_prewarm(
                 what, place = spec.parsed().reference, names.OCI_CACHE_DIR
             if source.tag:
                 target = f"{names.OCI_CACHE_DIR}/sha256-{DIGEST_PLACEHOLDER}"
-            marker = f"{target}/{names.READY_MARKER}"
         case Way.DOWNLOAD:
             target = cache_dir(source, files)
-            marker = f"{target}/{names.READY_MARKER}"
         case Way.HUB_CACHE:
             target = _hub_cache(source, serving)
-            marker = f"{names.CACHE_MOUNT}/{names.READY_MARKER}"
     required = is_required(service, source)
     return Prewarm(
         way=way,
         target=target,
-        marker=marker,
+        marker=f"{names.CACHE_MOUNT if way is Way.HUB_CACHE else target}/{names.READY_MARKER}",
         files=files,
         required=required,
         engine_reads=engine_reads(way, required=required, precedent=precedent),
@@ -189,70 +185,37 @@ def _hub_cache(source: ModelSource, serving: EnginePlan) -> str:
 def find_precedent(
     service: LLMService, status: LLMServiceStatus, *, job: Object | None, pods: Sequence[Object]
 ) -> Precedent:
-    """What binds the plan of a service.
-
-    Args:
-        service: what is asked for.
-        status: the last one written.
-        job: the prewarm Job as it is.
-        pods: Pods of that Job, those that are over too.
-    """
-    if job is not None and deleting(job):
-        job = None
+    """What the stored status, the prewarm Job and all its Pods fix for the plan of a service."""
     source = service.spec.model.source
     if source is None:
         return NO_PRECEDENT
-    ours = job is not None and annotations_of(job).get(names.ANNOTATION_MODEL_SOURCE) == source.uri
-    report = last_report(pods) if ours and job_state(job) is JobState.COMPLETE else None
-    digest = ""
-    if status.model is not None and status.model.uri == source.uri:
-        digest = status.model.digest or ""
-    if not digest and report is not None:
+    job = None if job is None or deleting(job) else job
+    annotations, state = annotations_of(job or {}), job_state(job)
+    ours = annotations.get(names.ANNOTATION_MODEL_SOURCE) == source.uri
+    digest = status.model.digest if status.model is not None and status.model.uri == source.uri else ""
+    if not digest and ours and state is JobState.COMPLETE and (report := last_report(pods)):
         digest = report.digest
+    try:
+        digest = source.parsed().pinned(digest).digest if digest else ""
+    except ModelSourceError:
+        digest = ""  # a Pod may report anything
+    if job is None:
+        return Precedent(digest=digest)
+    from_alpha = not annotations.get(names.ANNOTATION_CREATE_ONCE_HASH, "").startswith(DATA_PREFIX)
+    stored, started = status.prewarm, (job.get("status") or {}).get("startTime")
+    stored_node = stored.node if stored and started is not None and stored.started_at == started else ""
     return Precedent(
-        digest=_digest(service, digest),
-        hub_cache=job is not None and _fills_hub_cache(job, ours=ours),
-        failed=job_state(job) is JobState.FAILED and (ours or _unsigned(job)),
-        node=_node(status, job=job, pods=pods),
+        digest=digest,
+        hub_cache=(ours or from_alpha) and not mentions(job.get("spec"), f"{names.PREWARMED_DIR}/"),
+        failed=state is JobState.FAILED and (ours or names.ANNOTATION_MODEL_SOURCE not in annotations),
+        node=node_of(pods) or stored_node or "",
     )
 
 
-def _digest(service: LLMService, digest: str) -> str:
-    """The digest if it is one; what a Pod says is not trusted to be."""
-    source = service.spec.model.source
-    if source is None or not digest:
-        return ""
-    try:
-        return source.parsed().pinned(digest).digest
-    except ModelSourceError:
-        return ""
-
-
-def _fills_hub_cache(job: Object, *, ours: bool) -> bool:
-    if annotations_of(job).get(names.ANNOTATION_CREATE_ONCE_HASH, "").startswith(DATA_PREFIX) and not ours:
-        return False
-    return not mentions(job.get("spec"), f"{names.PREWARMED_DIR}/")
-
-
-def _unsigned(job: Object | None) -> bool:
-    return job is not None and names.ANNOTATION_MODEL_SOURCE not in annotations_of(job)
-
-
-def mentions(value: Any, text: str) -> bool:
-    """Whether a text stands anywhere in an object."""
+def mentions(value: Any, text: str | re.Pattern[str]) -> bool:
+    """Whether a text or pattern occurs in any string of an object."""
     if isinstance(value, str):
-        return text in value
+        return text in value if isinstance(text, str) else text.search(value) is not None
     if isinstance(value, Mapping):
         return any(mentions(item, text) for item in value.values())
     return isinstance(value, list) and any(mentions(item, text) for item in value)
-
-
-def _node(status: LLMServiceStatus, *, job: Object | None, pods: Sequence[Object]) -> str:
-    if job is None:
-        return ""
-    if node := node_of(pods):
-        return node
-    stored = status.prewarm
-    started = (job.get("status") or {}).get("startTime")
-    same = stored is not None and started is not None and stored.started_at == started
-    return stored.node or "" if stored is not None and same else ""

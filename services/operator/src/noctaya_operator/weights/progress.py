@@ -16,7 +16,7 @@ from noctaya_api.v1alpha1.llmservice_status import PrewarmState, PrewarmStatus
 
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.pods import active, container_runs, node_of
-from noctaya_operator.report.diagnose import Finding, diagnose_pod
+from noctaya_operator.report.diagnose import diagnose_pod
 from noctaya_operator.weights.report import (
     BEFORE,
     JobState,
@@ -30,6 +30,7 @@ from noctaya_operator.weights.report import (
 _QUIET: Final = frozenset({ObservationReason.STARTING, ObservationReason.MODEL_LOADING})
 _OF_A_FAILURE: Final = ("code", "reason", "message")
 _OF_NOW: Final = ("bytes_per_second", "current_file", "eta_seconds")
+_ENDED: Final = {JobState.COMPLETE: PrewarmState.COMPLETE, JobState.FAILED: PrewarmState.FAILED}
 
 
 def prewarm_status(
@@ -39,42 +40,32 @@ def prewarm_status(
     answer: Report | None = None,
     before: PrewarmStatus | None = None,
 ) -> PrewarmStatus:
-    """Progress of a prewarm Job.
-
-    Args:
-        job: as it is; None while there is none.
-        pods: its Pods, those that are over too.
-        answer: what the agent answered while it ran.
-        before: the status as it was.
-    """
-    state = job_state(job)
-    status = (job or {}).get("status")
-    status = status if isinstance(status, Mapping) else {}
-    running = [pod for pod in pods if active(pod)]
-    findings = sorted(diagnose_pod(pod, container=names.CONTAINER_PREWARM) for pod in running)
-    last_exit = last_report(pods)
-    values: dict[str, Any] = {}
-    same = before is not None and before.started_at == status.get("startTime")
-    if same and before is not None:
+    """The progress of a Job, from all its Pods, the agent's last `answer` and the status `before`."""
+    state, job = job_state(job), job or {}
+    status = job["status"] if isinstance(job.get("status"), Mapping) else {}
+    running, last_exit = list(filter(active, pods)), last_report(pods)
+    values: dict[str, Any] = {"node": None}
+    if before is not None and before.started_at == status.get("startTime"):
         values = {field.name: getattr(before, field.name, None) for field in fields(Report)}
+        values["node"] = before.node
         if before.code is None:
-            # Not the agent's own words but why it could not start; that is looked at anew.
+            # The message said why the agent could not start, which is diagnosed again below.
             values |= dict.fromkeys(_OF_A_FAILURE)
-    values |= _fields_of(last_exit)
-    if answer is not None:
-        values |= {**dict.fromkeys(_OF_NOW), **_fields_of(answer)}
-    if state is not JobState.RUNNING or answer is None:
+    values |= _fields_of(last_exit) | dict.fromkeys(_OF_NOW) | _fields_of(answer)
+    if state is not JobState.RUNNING:
         values |= dict.fromkeys(_OF_NOW)
-    if state is JobState.COMPLETE or not (last_exit is None or last_exit.failure):
+    if state is JobState.COMPLETE or (last_exit is not None and not last_exit.failure):
         values |= dict.fromkeys(_OF_A_FAILURE)
-    if (why := _message(state, job, findings, agent_message=values.get("message"))) is not None:
+    if not values.get("message") and (why := _obstacle(state, job, running)):
         values["message"] = why
+    values["node"] = node_of(pods) or values["node"]
     values.pop("digest", None)
+    works = any(container_runs(pod, name) for pod in running for name in (*BEFORE, names.CONTAINER_PREWARM))
+    failed_at = failure_time(job) if state is JobState.FAILED else None
     return PrewarmStatus(
-        state=_state(state, running),
+        state=_ENDED.get(state, PrewarmState.RUNNING if works else PrewarmState.PENDING),
         started_at=status.get("startTime"),
-        finished_at=_finished(job, status),
-        node=node_of(pods) or (before.node if same and before is not None else None),
+        finished_at=status.get("completionTime") or failed_at or None,
         **values,
     )
 
@@ -84,34 +75,9 @@ def _fields_of(report: Report | None) -> dict[str, Any]:
     return {name: value for name, value in values.items() if value not in {None, ""}}
 
 
-def _state(state: JobState, pods: Sequence[Object]) -> PrewarmState:
-    match state:
-        case JobState.COMPLETE:
-            return PrewarmState.COMPLETE
-        case JobState.FAILED:
-            return PrewarmState.FAILED
-    return PrewarmState.RUNNING if any(map(_works, pods)) else PrewarmState.PENDING
-
-
-def _works(pod: Object) -> bool:
-    """Whether the agent runs, or what brings an artifact before it."""
-    return any(container_runs(pod, name) for name in (*BEFORE, names.CONTAINER_PREWARM))
-
-
-def _finished(job: Object | None, status: Mapping[str, Any]) -> str | None:
-    if status.get("completionTime"):
-        return str(status["completionTime"])
-    return failure_time(job) or None if job is not None and job_state(job) is JobState.FAILED else None
-
-
-def _message(
-    state: JobState, job: Object | None, findings: Sequence[Finding], *, agent_message: str | None
-) -> str | None:
-    """Why the download failed or waits; what the agent said tells more than its Job or Pod."""
-    if agent_message:
-        return agent_message
-    if state is JobState.FAILED and job is not None:
-        return failure_message(job) or None
-    if state is JobState.RUNNING and findings and findings[0].reason not in _QUIET:
-        return findings[0].message
-    return None
+def _obstacle(state: JobState, job: Object, pods: Sequence[Object]) -> str:
+    """Why the download failed or waits, according to Kubernetes."""
+    if state is JobState.RUNNING and pods:
+        worst = min(diagnose_pod(pod, container=names.CONTAINER_PREWARM) for pod in pods)
+        return "" if worst.reason in _QUIET else worst.message
+    return failure_message(job) if state is JobState.FAILED else ""

@@ -13,34 +13,23 @@ from enum import StrEnum
 from typing import Any, Final
 
 from noctaya_api import names
+from pydantic.alias_generators import to_camel
 
-from noctaya_operator.kube.objects import Object, condition_of
+from noctaya_operator.kube.objects import Object, condition_holds, condition_of
 from noctaya_operator.kube.pods import INIT, MAIN, container_statuses, state_of
 
 TEXT_LIMIT: Final = 512
 """Characters of a text that are passed on."""
 _COUNT_LIMIT: Final = 2**63 - 1
-_COUNTS: Final = {
-    "bytesDone": "bytes_done",
-    "bytesTotal": "bytes_total",
-    "bytesPerSecond": "bytes_per_second",
-    "etaSeconds": "eta_seconds",
-    "attempt": "attempt",
-    "code": "code",
-}
-_TEXTS: Final = {
-    "currentFile": "current_file",
-    "message": "message",
-    "reason": "reason",
-    "revision": "revision",
-    "digest": "digest",
-}
 BEFORE: Final = (
     names.CONTAINER_REGISTRY_AUTH,
     names.CONTAINER_FETCH_OCI_MANIFEST,
     names.CONTAINER_PULL_OCI_MODEL,
 )
 """Containers that end before the agent's own begins."""
+_COUNTS: Final = ("bytes_done", "bytes_total", "bytes_per_second", "eta_seconds", "attempt", "code")
+_TEXTS: Final = ("current_file", "message", "reason", "revision", "digest")
+_JSON_NAMES: Final = {field: to_camel(field) for field in (*_COUNTS, *_TEXTS)}
 
 
 class JobState(StrEnum):
@@ -56,7 +45,7 @@ def job_state(job: Mapping[str, Any] | None) -> JobState:
     """State of a Job by its conditions."""
     if job is None:
         return JobState.ABSENT
-    if condition_of(job, "Complete").get("status") == "True":
+    if condition_holds(job, "Complete"):
         return JobState.COMPLETE
     return JobState.FAILED if _failure(job) else JobState.RUNNING
 
@@ -94,7 +83,7 @@ class Report:
 
     @property
     def failure(self) -> bool:
-        """Whether it tells of an attempt that failed."""
+        """Whether the attempt failed."""
         return bool(self.code)
 
 
@@ -106,8 +95,8 @@ def parse_report(text: object) -> Report | None:
         return None
     if not isinstance(values, dict):
         return None
-    found: dict[str, Any] = {field: _count(values.get(name)) for name, field in _COUNTS.items()}
-    found |= {field: _text(values.get(name)) for name, field in _TEXTS.items()}
+    found: dict[str, Any] = {field: _count(values.get(_JSON_NAMES[field])) for field in _COUNTS}
+    found |= {field: _text(values.get(_JSON_NAMES[field])) for field in _TEXTS}
     return Report(**found)
 
 
@@ -132,12 +121,9 @@ def _of_container(name: object, ended: Mapping[str, Any]) -> Report | None:
     if name not in BEFORE or not isinstance(code, int) or code == 0:
         return None
     # The registry client says in the last lines of its log what went wrong.
-    report = parse_report(text)
-    if report is not None:
-        return report
     lines = [line.strip() for line in str(text or "").splitlines() if line.strip()]
     why = lines[-1] if lines else "it says nothing"
-    return Report(code=code, message=f"{name}: {why}"[:TEXT_LIMIT])
+    return parse_report(text) or Report(code=code, message=f"{name}: {why}"[:TEXT_LIMIT])
 
 
 def _count(value: object) -> int | None:

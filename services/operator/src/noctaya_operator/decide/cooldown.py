@@ -1,11 +1,11 @@
-"""How long KEDA must find a service idle while the scalers that it asks change. Pure.
+"""Cooldowns that keep KEDA from stopping a busy engine when its ScaledObject changes.
 
-Right after a change of a ScaledObject KEDA may take a busy service for idle, see `turns.cooldown`. With a
-cooldown shorter than the time between two looks that would end it.
+Right after a change KEDA may poll a scaler that it has just closed, and take the service for idle.
 """
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable
 from dataclasses import replace
 from datetime import datetime
@@ -14,13 +14,28 @@ from typing import Final
 from noctaya_api import names
 
 from noctaya_operator.kinds import SCALED_OBJECTS
-from noctaya_operator.kube.objects import Object, annotations_of, condition_of
-from noctaya_operator.render import Rendered
+from noctaya_operator.kube.objects import Object, annotations_of, condition_holds
 from noctaya_operator.render.autoscaling import POLLING_SECONDS
-from noctaya_operator.turns.cooldown import LONG_MARGIN
+from noctaya_operator.render.order import Rendered
 
+MARGIN: Final = 1
+"""Seconds for which a service that was in use goes on, whatever KEDA finds."""
+LONG_MARGIN: Final = 3
+"""The same for an engine that would cut its answers, where a late poll must do no harm either."""
+TOLERANCE: Final = 1
+"""Seconds by which a cooldown may be longer before it is written anew."""
 SAFE: Final = POLLING_SECONDS + LONG_MARGIN
 """Seconds; KEDA notes at each look that a service is in use."""
+
+
+def giving_cooldown(scaled_object: Object | None, now: datetime, *, drains: bool) -> int:
+    """The cooldown of a service that gives its accelerators: its idle time so far, and the margin."""
+    live, margin = scaled_object or {}, MARGIN if drains else LONG_MARGIN
+    if (idle := _idle_seconds(live, now)) == math.inf:
+        return margin
+    needed, written = max(0, math.ceil(idle)) + margin, (live.get("spec") or {}).get("cooldownPeriod")
+    gives = names.ANNOTATION_TURN in annotations_of(live)
+    return written if gives and isinstance(written, int) and written <= needed + TOLERANCE else needed
 
 
 def safe_change(objects: Iterable[Rendered], live: Object | None, now: datetime) -> tuple[Rendered, ...]:
@@ -41,7 +56,8 @@ def _safe(wanted: Object, live: Object, now: datetime) -> Object:
     if spec["cooldownPeriod"] >= SAFE or names.ANNOTATION_TURN in annotations_of(wanted):
         return wanted
     changes = _scalers(spec) != _scalers(former)
-    if not (changes or former.get("cooldownPeriod") == SAFE) or not _in_use(live, now):
+    in_use = condition_holds(live, "Active") or _idle_seconds(live, now) <= SAFE
+    if not (changes or former.get("cooldownPeriod") == SAFE) or not in_use:
         return wanted
     return {**wanted, "spec": {**spec, "cooldownPeriod": SAFE}}
 
@@ -52,12 +68,9 @@ def _scalers(spec: Object) -> list[object]:
     return [metadata.get("scalerAddress", metadata) for metadata in settings]
 
 
-def _in_use(scaled_object: Object, now: datetime) -> bool:
-    """Whether KEDA found demand a moment ago."""
-    if condition_of(scaled_object, "Active").get("status") == "True":
-        return True
+def _idle_seconds(scaled_object: Object, now: datetime) -> float:
     try:
         last = datetime.fromisoformat(str((scaled_object.get("status") or {}).get("lastActiveTime")))
     except ValueError:
-        return False
-    return (now - last).total_seconds() <= SAFE
+        return math.inf
+    return (now - last).total_seconds()
