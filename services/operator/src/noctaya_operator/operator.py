@@ -21,13 +21,10 @@ from noctaya_operator.apply.publish import StatusWriter
 from noctaya_operator.apply.reporter import Reporter
 from noctaya_operator.apply.writer import ObjectWriter
 from noctaya_operator.defaults import Defaults
-from noctaya_operator.gateways.archive import Archive
 from noctaya_operator.gateways.catalog import GatewayCatalog
 from noctaya_operator.gateways.courier import Courier
-from noctaya_operator.gateways.documents import Documents
 from noctaya_operator.gateways.placements import Placements
 from noctaya_operator.gateways.reconciler import GatewayReconciler
-from noctaya_operator.gateways.reconciler import Parts as GatewayParts
 from noctaya_operator.gateways.routing import route_gateways
 from noctaya_operator.kinds import INFERENCE_RUNTIMES, LLM_GATEWAYS, LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.client import KubeClient
@@ -126,28 +123,17 @@ class Operator:
         written = {kind: reflectors[kind] for kind in (*WRITTEN, *SHARED)}
         live = LiveObjects(client, written, keep=pruning.keep_written)
         objects = ObjectWriter(client, live, metrics=metrics)
-        self._gateway_catalog = GatewayCatalog(reflectors[LLM_GATEWAYS])
-        self._documents = Documents(live)
-        placements = Placements(
-            self.caches, live, catalog=self._gateway_catalog, documents=self._documents, now=now
-        )
-        archive = Archive(
-            client, live, self._documents, services=reflectors[LLM_SERVICES].cache, metrics=metrics
-        )
-        self._courier = Courier(client, fetch, archive, placements, metrics=metrics)
+        gateway_catalog = GatewayCatalog(reflectors[LLM_GATEWAYS], reflectors[LLM_SERVICES])
+        placements = Placements(self.caches, live, gateway_catalog, now)
         self._gateways = GatewayReconciler(
-            GatewayParts(
-                live=live,
-                objects=objects,
-                writer=StatusWriter(client, reflectors[LLM_GATEWAYS], LLM_GATEWAYS, metrics=metrics),
-                catalog=self._gateway_catalog,
-                documents=self._documents,
-                placements=placements,
-                archive=archive,
-                courier=self._courier,
-                defaults=defaults,
-                now=now,
-            )
+            live=live,
+            services=reflectors[LLM_SERVICES].cache,
+            objects=objects,
+            writer=StatusWriter(client, reflectors[LLM_GATEWAYS], LLM_GATEWAYS, metrics=metrics),
+            placements=placements,
+            courier=Courier(client, live, fetch, placements, metrics),
+            defaults=defaults,
+            now=now,
         )
         writer = StatusWriter(client, reflectors[LLM_SERVICES], LLM_SERVICES, metrics=metrics)
         self._activations = ActivationPoller(fetch, now=now, supervisor=self._supervisor)
@@ -196,14 +182,7 @@ class Operator:
         route(self.caches, self._catalog, services)
         route_runtimes(self.caches, runtimes)
         gateways = self._queue(GATEWAYS)
-        route_gateways(
-            self.caches,
-            self._gateway_catalog,
-            self._documents,
-            self._courier,
-            gateways=gateways,
-            services=services,
-        )
+        route_gateways(self._gateways.courier, gateways=gateways, services=services)
         for poller in (self._progress, self._activations):
             poller.subscribe(lambda service: services.add(service, lane=OBJECTS))
         controllers = (

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
+from itertools import takewhile
 
 from noctaya_api.v1alpha1 import LLMGateway
 from pydantic import ValidationError
 
-from noctaya_operator.kube.objects import Key, Object, deleting, key_of
+from noctaya_operator.kube.objects import Key, Object, deleting, key_of, labels_of
 from noctaya_operator.kube.reflector import Reflector
 from noctaya_operator.plan.error import explain
 
@@ -15,12 +17,16 @@ from noctaya_operator.plan.error import explain
 class GatewayCatalog:
     """Follows the reflector of the LLMGateways."""
 
-    def __init__(self, reflector: Reflector) -> None:
+    def __init__(self, gateways: Reflector, services: Reflector) -> None:
         self._namespaces: dict[str, dict[str, LLMGateway]] = {}
         self.broken: dict[Key, str] = {}
         """Why LLMGateways can't be parsed."""
         self._listeners: list[Callable[[str], None]] = []
-        reflector.subscribe(self._changed)
+        self._services = services.cache
+        self._overlaps: dict[str, dict[str, list[str]]] = {}
+        """By namespace and gateway; valid until a selector or a service's labels change there."""
+        gateways.subscribe(self._changed)
+        services.subscribe(self._service_changed)
 
     def get(self, key: Key) -> LLMGateway | None:
         """An LLMGateway, also one that is being deleted."""
@@ -29,7 +35,7 @@ class GatewayCatalog:
     def of_namespace(self, namespace: str) -> Sequence[LLMGateway]:
         """The LLMGateways of a namespace, the oldest first."""
         found = self._namespaces.get(namespace, {})
-        return sorted(found.values(), key=_age) if len(found) > 1 else list(found.values())
+        return sorted(found.values(), key=lambda item: (item.metadata.creation_timestamp or "", item.name))
 
     def selecting(self, namespace: str, labels: Mapping[str, str]) -> LLMGateway | None:
         """The one that serves a service with these labels: of several the oldest."""
@@ -39,11 +45,34 @@ class GatewayCatalog:
         """Call `listener` with the namespace whose services may be served otherwise after a change."""
         self._listeners.append(listener)
 
+    def overlaps(self, gateway: LLMGateway) -> list[str]:
+        """A note for each older LLMGateway that serves services which this one selects too."""
+        notes = self._overlaps.setdefault(gateway.namespace, {})
+        if gateway.name not in notes:
+            older = list(
+                takewhile(lambda other: other.name != gateway.name, self.of_namespace(gateway.namespace))
+            )
+            holders = Counter(
+                next((other.name for other in older if selects(other, labels)), None)
+                for labels in map(labels_of, self._services.list(gateway.namespace) if older else ())
+                if selects(gateway, labels)
+            )
+            notes[gateway.name] = [
+                f"LLMGateway {holder}, which is older, serves {count} of the services that this one selects"
+                for holder, count in holders.items()
+                if holder
+            ]
+        return notes[gateway.name]
+
+    def _service_changed(self, old: Object | None, new: Object | None) -> None:
+        if key := changed_key(old, new, labels_of):
+            self._overlaps.pop(key.namespace, None)
+
     def _changed(self, old: Object | None, new: Object | None) -> None:
-        shown = new if new is not None else old
-        if shown is None or (old is not None and new is not None and _desired(old) == _desired(new)):
+        key = changed_key(old, new, lambda gateway: (gateway.get("spec"), deleting(gateway)))
+        if key is None:
             return
-        key = key_of(shown)
+        self._overlaps.pop(key.namespace, None)
         self.broken.pop(key, None)
         self._namespaces.setdefault(key.namespace, {}).pop(key.name, None)
         if new is not None:
@@ -61,9 +90,8 @@ def selects(gateway: LLMGateway, labels: Mapping[str, str]) -> bool:
     return gateway.metadata.deletion_timestamp is None and gateway.selects(labels)
 
 
-def _age(gateway: LLMGateway) -> tuple[str, str]:
-    return gateway.metadata.creation_timestamp or "", gateway.name
-
-
-def _desired(obj: Object) -> tuple[object, bool]:
-    return obj.get("spec"), deleting(obj)
+def changed_key(old: Object | None, new: Object | None, part: Callable[[Object], object]) -> Key | None:
+    """The key of an object that was created or deleted, or whose `part` has changed."""
+    if old and new and part(old) == part(new):
+        return None
+    return key_of(obj) if (obj := new or old) else None

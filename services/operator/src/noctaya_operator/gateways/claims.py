@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from heapq import nsmallest
 from typing import Final
 
-from noctaya_operator.gateways.shards import DOCUMENT, keys_of
+from noctaya_operator.gateways.shards import DOCUMENT, KEYS, services_of
 
 Claimant = tuple[str, tuple[str, ...]]
 """When a service was created, and the names that its engine serves."""
@@ -33,13 +33,12 @@ EMPTY: Final = ShardSummary(services={}, keys=frozenset())
 def summarize(data: Mapping[str, str], former: ShardSummary = EMPTY) -> ShardSummary:
     """The summary of a ConfigMap's data; `former` is the one before its last change."""
     read = {}
-    for name, text in data.items():
-        if name.endswith(f".{DOCUMENT}"):
-            service = name.removesuffix(f".{DOCUMENT}")
-            before = former.read.get(service)
-            read[service] = before if before is not None and before[0] == text else (text, _claimant(text))
+    for service in services_of(data):
+        text, before = data[f"{service}.{DOCUMENT}"], former.read.get(service)
+        read[service] = before if before is not None and before[0] == text else (text, _claimant(text))
     services = {service: claimant for service, (_, claimant) in read.items() if claimant is not None}
-    return ShardSummary(services=services, keys=frozenset(keys_of(data)), read=read)
+    keys = (key for name, text in data.items() if name.endswith(f".{KEYS}") for key in text.split())
+    return ShardSummary(services=services, keys=frozenset(keys), read=read)
 
 
 class Claims:

@@ -10,21 +10,37 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from typing import Final
 
 from noctaya_api import names
+from noctaya_api.conditions import StepReason
 from noctaya_api.gateway_services import NotAServiceList, parse_service_list
 
-from noctaya_operator.gateways.archive import Archive
+from noctaya_operator.gateways.documents import loop_time
+from noctaya_operator.gateways.names import shared_labels
 from noctaya_operator.gateways.placements import Placements
 from noctaya_operator.gateways.shards import digest_of
 from noctaya_operator.kube.client import KubeClient
-from noctaya_operator.kube.errors import NotFound
-from noctaya_operator.kube.objects import Key, Object, annotations_of, key_of, uid_of
+from noctaya_operator.kube.errors import ApiError, NotFound
+from noctaya_operator.kube.objects import (
+    Key,
+    Object,
+    annotations_of,
+    key_of,
+    owner_reference,
+    resource_version_of,
+    uid_of,
+)
 from noctaya_operator.kube.pods import address_of, is_ready
 from noctaya_operator.kube.resources import PODS
 from noctaya_operator.metrics import OperatorMetrics
+from noctaya_operator.object_names import ObjectRef
+from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.observe.poller import Fetch, Unanswered, pod_url
+from noctaya_operator.ownership import check_ownership
+from noctaya_operator.plan.error import StepFailed
+from noctaya_operator.render.metadata import manifest
 
 log = logging.getLogger(__name__)
 
@@ -32,57 +48,57 @@ ANSWER: Final = 0.5
 """Seconds that a Pod may take to say what it has: notices wait meanwhile."""
 
 
+@dataclass
 class Courier:
-    """Serves all LLMGateways.
+    """Writes and delivers the documents of all LLMGateways."""
 
-    Args:
-        client: the API server.
-        fetch: asks gateway Pods.
-        archive: what is written.
-        placements: knows the Pods, and which services wait for them.
-        metrics: counts writes.
-    """
+    client: KubeClient
+    live: LiveObjects
+    fetch: Fetch
+    placements: Placements
+    metrics: OperatorMetrics
+    arrived: Callable[[Key], None] = lambda service: None
+    """Called with a service that waited until all Pods know it."""
 
-    def __init__(
-        self,
-        client: KubeClient,
-        fetch: Fetch,
-        archive: Archive,
-        placements: Placements,
-        *,
-        metrics: OperatorMetrics,
-    ) -> None:
-        self._client = client
-        self._fetch = fetch
-        self._archive = archive
-        self._placements = placements
-        self._metrics = metrics
-        self._nudges: dict[Key, dict[str, tuple[float, int]]] = {}
-        """When each Pod was made to look at its volumes last, and how often for the same documents."""
-        self.arrived: Callable[[Key], None] = lambda service: None
-        """Called with a service that waited until all Pods know it."""
+    async def write(self, gateway: Object, ref: ObjectRef, data: dict[str, str]) -> None:
+        """Create or replace one ConfigMap. Raises PlanError and StepFailed."""
+        desired = manifest(ref, labels=shared_labels(key_of(gateway).name)) | {"data": data}
+        desired["metadata"]["ownerReferences"] = [owner_reference(gateway)]
+        try:
+            live = self.live.cached(ref) or await self.live.fetch(ref, StepReason.APPLY_SERVICE_DOCUMENTS)
+            check_ownership(live, gateway, ref=ref)
+            if live is None:
+                answer = await self.client.create(desired, field_manager=names.FIELD_MANAGER)
+            else:
+                desired["metadata"]["resourceVersion"] = resource_version_of(live)
+                answer = await self.client.replace(desired, field_manager=names.FIELD_MANAGER)
+        except ApiError as error:
+            self.live.forget(ref)
+            raise StepFailed(StepReason.APPLY_SERVICE_DOCUMENTS, ref, error) from error
+        self.live.wrote(ref, answer)
+        self.metrics.wrote(ref.resource, "create" if live is None else "update")
 
     async def deliver(self, gateway: Key) -> float | None:
         """One round; returns seconds until the next, None when every Pod has everything. Raises ApiError."""
-        revisions = self._archive.revisions(gateway)
+        documents = self.placements.documents(gateway)
+        revisions, delivery = documents.revisions(), documents.delivery
         if not any(revisions):
             return None
-        delivery, clock = self._placements.delivery(gateway), asyncio.get_running_loop().time
-        pods = {uid_of(pod): pod for pod in self._placements.pods(gateway)}
+        pods = {uid_of(pod): pod for pod in self.placements.pods(gateway)}
         delivery.keep(pods)
-        nudges, digest = self._nudges.setdefault(gateway, {}), digest_of(revisions)
+        nudges, digest = delivery.nudges, digest_of(revisions)
         for uid, pod in pods.items():
             if not annotations_of(pod).get(names.ANNOTATION_SERVICE_DOCUMENTS, "").startswith(digest):
                 await self._nudge(pod, digest)
-                nudges[uid] = (clock(), 0)
+                nudges[uid] = (loop_time(), 0)
                 delivery.asked = 0
         if not nudges and not delivery.waiting:
             return None
         ready = {uid: pod for uid, pod in pods.items() if is_ready(pod)}
-        if behind := delivery.behind(ready, now=clock()):
+        if behind := delivery.behind(ready, now=loop_time()):
             await self._ask(gateway, [ready[uid] for uid in behind])
-            behind = delivery.behind(ready, now=clock())
-        known = {service for service in delivery.waiting if delivery.known(service, ready, now=clock())}
+            behind = delivery.behind(ready, now=loop_time())
+        known = {service for service in delivery.waiting if delivery.known(service, ready, now=loop_time())}
         for service in sorted(known if ready else ()):
             self.arrived(Key(gateway.namespace, service))
         # A Pod that can't be asked gets time for each service anew.
@@ -90,44 +106,36 @@ class Courier:
             nudges.clear()
             return None
         for uid in behind:
-            at, times = nudges.setdefault(uid, (clock(), 0))
-            if clock() - at >= 2**times:
+            at, times = nudges.setdefault(uid, (loop_time(), 0))
+            if loop_time() - at >= 2**times:
                 await self._nudge(ready[uid], f"{digest}.{times + 1}")
-                nudges[uid] = (clock(), times + 1)
+                nudges[uid] = (loop_time(), times + 1)
         return delivery.pause()
-
-    def forget(self, gateway: Key) -> None:
-        """The gateway is gone."""
-        self._nudges.pop(gateway, None)
 
     async def _nudge(self, pod: Object, text: str) -> None:
         key, body = key_of(pod), {"metadata": {"annotations": {names.ANNOTATION_SERVICE_DOCUMENTS: text}}}
         try:
-            await self._client.patch_merge(
+            await self.client.patch_merge(
                 PODS, key.namespace, key.name, body, field_manager=names.FIELD_MANAGER
             )
         except NotFound:
             return
-        self._metrics.wrote(PODS, "patch")
+        self.metrics.wrote(PODS, "patch")
 
     async def _ask(self, gateway: Key, pods: Sequence[Object]) -> None:
         """Ask Pods which documents they have; a question about any service is answered with that."""
-        delivery, clock = self._placements.delivery(gateway), asyncio.get_running_loop().time
-        service = self._archive.any_service(gateway)
+        documents = self.placements.documents(gateway)
+        service, delivery = next(documents.services(), None), documents.delivery
+        path = f"{names.PATH_SERVICES}?service={gateway.namespace}/{service}"
 
         async def ask(pod: Object) -> None:
             try:
                 async with asyncio.timeout(ANSWER):
-                    body = await self._fetch(services_url(address_of(pod), f"{gateway.namespace}/{service}"))
+                    body = await self.fetch(pod_url(address_of(pod), names.GATEWAY_PORT, path))
                 delivery.heard(uid_of(pod), parse_service_list(body).revisions)
             except (Unanswered, NotAServiceList, TimeoutError) as error:
                 log.debug("gateway Pod %s does not say which services it has: %s", key_of(pod), error)
-                delivery.silent(uid_of(pod), now=clock())
+                delivery.silent(uid_of(pod), now=loop_time())
 
         if service is not None:
             await asyncio.gather(*map(ask, pods))
-
-
-def services_url(address: str, service: str) -> str:
-    """Where the gateway at an address tells of one service."""
-    return pod_url(address, names.GATEWAY_PORT, f"{names.PATH_SERVICES}?service={service}")

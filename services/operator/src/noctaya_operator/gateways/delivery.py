@@ -1,9 +1,4 @@
-"""Which Pods of a shared gateway have which documents, as they said themselves. Pure but for its memory.
-
-A kubelet brings changed ConfigMaps within a minute, and at once when the Pod itself changes. So an annotation
-with a digest is written on the Pods; but the change may reach the kubelet after it, and then another is
-needed.
-"""
+"""Which Pods of a shared gateway have which documents, by their own answers."""
 
 from __future__ import annotations
 
@@ -47,6 +42,8 @@ class Delivery:
         self._pods: dict[str, _Pod] = {}
         self.waiting: set[str] = set()
         """Services that go on once all Pods know them."""
+        self.nudges: dict[str, tuple[float, int]] = {}
+        """When each Pod was last annotated, and how often for the same documents."""
         self.asked = 0
         """Questions since the last change."""
 

@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterable
-from typing import Any
 
 from noctaya_api import names
 from noctaya_api.gateway_environment import document_settings
 from noctaya_api.v1alpha1 import LLMGateway, LLMService
 
 from noctaya_operator.gateways import shards
+from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render.gateway import frontend_of, gateway_settings
 
@@ -22,36 +21,31 @@ _NOTICES = {
 }
 
 
-def render_document(
-    plan: ServicePlan, gateway: LLMGateway, *, addresses: Iterable[str] = ()
-) -> dict[str, Any]:
+def render_document(plan: ServicePlan, gateway: LLMGateway, *, addresses: Iterable[str] = ()) -> Object:
     """The document of a service at an LLMGateway. `addresses` are those of its public Service."""
     service, own = plan.service, plan.names
-    document: dict[str, Any] = {
+    host, files = own.host(own.public_service), f"{names.SERVICE_DOCUMENTS_DIR}/{own.service}"
+    document: Object = {
         "name": own.service,
         "namespace": own.namespace,
         "created": service.metadata.creation_timestamp,
         "models": list(plan.serving.models),
         "aliases": sorted(alias for alias, name in gateway.spec.aliases.items() if name == own.service),
-        "hosts": [*_hosts(own.service, own.namespace), *addresses],
+        # By these a request finds its model without naming it.
+        "hosts": [own.service, f"{own.service}.{own.namespace}", host, f"{host}.cluster.local", *addresses],
         "leaving": plan.placement.step.leaving,
     }
     env, _ = gateway_settings(plan, frontend_of(plan))
     settings = {
         **{variable: value for variable, value in env.items() if isinstance(value, str)},
         **_inherited(service, gateway),
-        **{variable: _file(own.service, ending) for variable, ending in _NOTICES.items()},
+        **{variable: f"{files}.{ending}" for variable, ending in _NOTICES.items()},
     }
     settings.pop(names.ENV_PREDECESSOR_DRAIN, None)
     settings |= {
         variable: f"{names.SERVICE_KEYS_DIR}/{key}" for variable, key in keys(service, gateway).items()
     }
     return {name: value for name, value in (document | document_settings(settings)).items() if value}
-
-
-def document_text(document: dict[str, Any]) -> str:
-    """A document as gateways read it fastest."""
-    return json.dumps(document, ensure_ascii=False, separators=(",", ":"))
 
 
 def keys(service: LLMService, gateway: LLMGateway) -> dict[str, str]:
@@ -78,14 +72,3 @@ def _inherited(service: LLMService, gateway: LLMGateway) -> dict[str, str]:
         if limits.concurrent_requests is not None:
             found[names.ENV_KEY_CONCURRENT_REQUESTS] = str(limits.concurrent_requests)
     return found
-
-
-def _file(service: str, ending: str) -> str:
-    return f"{names.SERVICE_DOCUMENTS_DIR}/{service}.{ending}"
-
-
-def _hosts(service: str, namespace: str) -> list[str]:
-    """How clients of the cluster call the public Service, by which a request finds its model without naming
-    it."""
-    inside = f"{service}.{namespace}.svc"
-    return [service, f"{service}.{namespace}", inside, f"{inside}.cluster.local"]

@@ -7,13 +7,25 @@ cluster alone: another operator finds it there, and services that it has not loo
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from typing import Final
 
+from noctaya_operator.gateways.claims import EMPTY, Claims, ShardSummary, summarize
+from noctaya_operator.gateways.delivery import Delivery
 from noctaya_operator.gateways.names import documents_ref
-from noctaya_operator.gateways.shards import Files, files_of, shard_of
+from noctaya_operator.gateways.shards import (
+    DOCUMENT,
+    ENDINGS,
+    SHARDS,
+    Files,
+    revision_of,
+    services_of,
+    shard_of,
+    with_changes,
+)
+from noctaya_operator.kube.cache import Cache
 from noctaya_operator.kube.objects import Key
+from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.observe.live_objects import LiveObjects
 
 SOON: Final = 0.05
@@ -24,93 +36,109 @@ LONGEST: Final = 8.0
 """Seconds between two writes while many services come or change."""
 
 
-@dataclass
-class _Mail:
-    """What one gateway is still to be told."""
-
-    changes: dict[str, Files] = field(default_factory=dict)
-    urgent: set[str] = field(default_factory=set)
-    """Those of the changes that can't wait for others."""
-    written_at: float = -LONGEST
-    pause: float = SHORTEST
-
-
 class Documents:
-    """The documents of services as they are and as they are to be.
+    """The documents of one LLMGateway. `enqueue` asks for a pass over it after a delay."""
 
-    Args:
-        live: knows the ConfigMaps.
-    """
-
-    def __init__(self, live: LiveObjects) -> None:
+    def __init__(self, gateway: Key, live: LiveObjects, enqueue: Callable[[Key, float], None]) -> None:
+        self._gateway = gateway
         self._live = live
-        self._mail: dict[Key, _Mail] = {}
-        self._news: Callable[[Key, float], None] = lambda gateway, delay: None
+        self._enqueue = enqueue
+        self._changes: dict[str, Files] = {}
+        self._urgent: set[str] = set()
+        self._written_at = -LONGEST
+        self._pause = SHORTEST
+        self._opened = False
+        self._summaries: dict[int, tuple[str, ShardSummary]] = {}
+        self._claims = Claims()
+        self.delivery = Delivery()
 
-    def subscribe(self, news: Callable[[Key, float], None]) -> None:
-        """Call `news(gateway, delay)` when something is to be written in `delay` seconds."""
-        self._news = news
+    def files(self, service: str) -> Files:
+        """The files of a service, with changes that are not written yet."""
+        return self._changes[service] if service in self._changes else self.written(service)
 
-    def data(self, gateway: Key, shard: int) -> Mapping[str, str]:
-        """What one ConfigMap holds."""
-        found = (self._live.cached(documents_ref(gateway, shard)) or {}).get("data")
-        return found if isinstance(found, Mapping) else {}
+    def written(self, service: str) -> Files:
+        """The files of a service in its ConfigMap."""
+        data = self._data(shard_of(service))
+        return {ending: data[name] for ending in ENDINGS if (name := f"{service}.{ending}") in data}
 
-    def files(self, gateway: Key, service: str) -> Files:
-        """What the gateway has of a service, or will have."""
-        mail = self._mail.get(gateway)
-        if mail is not None and service in mail.changes:
-            return mail.changes[service]
-        return self.written(gateway, service)
+    def services(self) -> Iterator[str]:
+        """The services whose documents are written."""
+        return (service for shard in range(SHARDS) for service in services_of(self._data(shard)))
 
-    def written(self, gateway: Key, service: str) -> Files:
-        """What is written of a service."""
-        return files_of(self.data(gateway, shard_of(service)), service)
+    def revisions(self) -> list[str]:
+        """The revision of each ConfigMap, empty for one that does not exist."""
+        return [revision_of(shard, self._data(shard)) for shard in range(SHARDS)]
 
-    def put(self, gateway: Key, service: str, files: Files, *, urgent: bool = False) -> None:
-        """Have a gateway told of a service, or, with no files, that it is to be forgotten.
+    def summaries(self) -> list[ShardSummary]:
+        """The summary of each ConfigMap. Only changed ones are read again."""
+        for shard, revision in enumerate(self.revisions()):
+            former_revision, former = self._summaries.get(shard, ("", EMPTY))
+            if former_revision != revision:
+                summary = summarize(self._data(shard), former)
+                self._claims.change(former.services, summary.services)
+                self._summaries[shard] = (revision, summary)
+        return [summary for _, summary in self._summaries.values()]
 
-        `urgent` says that it can't wait for changes of others.
-        """
-        if dict(files) == dict(self.files(gateway, service)):
+    def unreachable_names(self, aliases: Mapping[str, str]) -> Mapping[str, str]:
+        """Names that lead nowhere or to another service than one may expect, with why."""
+        self.summaries()
+        return self._claims.unreachable_names(aliases)
+
+    def put(self, service: str, files: Files, *, urgent: bool = False) -> None:
+        """Set the files of a service; none remove it. An `urgent` change does not wait for others."""
+        if files == self.files(service):
             return
-        mail = self._mail.setdefault(gateway, _Mail())
-        mail.changes[service] = dict(files)
+        self._changes[service] = dict(files)
         if urgent:
-            mail.urgent.add(service)
-        self._news(gateway, max(SOON, self.wait(gateway)))
+            self._urgent.add(service)
+        self._enqueue(self._gateway, max(SOON, self.wait()))
 
-    def wait(self, gateway: Key) -> float:
+    def wait(self) -> float:
         """Seconds until the next write, 0 for now."""
-        mail = self._mail.get(gateway)
-        if mail is None or not mail.changes:
-            return 0.0
-        pause = SHORTEST if mail.urgent else mail.pause
-        return max(0.0, mail.written_at + pause - asyncio.get_running_loop().time())
+        pause = SHORTEST if self._urgent else self._pause
+        return max(0.0, self._written_at + pause - loop_time()) if self._changes else 0.0
 
-    def pending(self, gateway: Key) -> dict[int, dict[str, Files]]:
-        """What is to be written, by the number of the ConfigMap."""
-        found: dict[int, dict[str, Files]] = {}
-        mail = self._mail.get(gateway)
-        for service, files in (mail.changes if mail is not None else {}).items():
-            found.setdefault(shard_of(service), {})[service] = files
-        return found
+    def open(self, services: Cache) -> None:
+        """Once: note the revisions that exist, and remove services deleted while no operator ran."""
+        if self._opened:
+            return
+        self._opened = True
+        for shard in range(SHARDS):
+            if data := self._data(shard):
+                self.delivery.wrote(shard, revision_of(shard, data), now=loop_time())
+        for service in self.services():
+            if services.get(Key(self._gateway.namespace, service)) is None:
+                self.put(service, {})
 
-    def wrote(self, gateway: Key, changes: Mapping[str, Files]) -> None:
-        """These are written; what has changed again since is not."""
-        mail = self._mail.setdefault(gateway, _Mail())
-        for service, files in changes.items():
-            if mail.changes.get(service) == files:
-                del mail.changes[service]
-                mail.urgent.discard(service)
+    async def flush(self, write: Callable[[ObjectRef, dict[str, str]], Awaitable[None]]) -> None:
+        """Write the changed ConfigMaps if that is due. The pause doubles while changes keep coming."""
+        if not self._changes or self.wait() > 0:
+            return
+        pending: dict[int, dict[str, Files]] = {}
+        for service, files in self._changes.items():
+            pending.setdefault(shard_of(service), {})[service] = files
+        for shard, changes in sorted(pending.items()):
+            before = self._data(shard)
+            data = with_changes(shard, before, changes)
+            if data != before:
+                await write(documents_ref(self._gateway, shard), data)
+            new = [
+                name for name in changes if before.get(f"{name}.{DOCUMENT}") != changes[name].get(DOCUMENT)
+            ]
+            self.delivery.wrote(shard, revision_of(shard, data), new, now=loop_time())
+            for service, files in changes.items():
+                if self._changes.get(service) == files:  # it may have changed during the write
+                    del self._changes[service]
+                    self._urgent.discard(service)
+        busy = loop_time() - self._written_at < 2 * self._pause
+        self._pause = min(LONGEST, 2 * self._pause) if busy else SHORTEST
+        self._written_at = loop_time()
 
-    def paused(self, gateway: Key) -> None:
-        """All that was to be written is. While more and more comes, it waits longer for the rest."""
-        mail, now = self._mail.setdefault(gateway, _Mail()), asyncio.get_running_loop().time()
-        busy = now - mail.written_at < 2 * mail.pause
-        mail.pause = min(LONGEST, 2 * mail.pause) if busy else SHORTEST
-        mail.written_at = now
+    def _data(self, shard: int) -> Mapping[str, str]:
+        data = (self._live.cached(documents_ref(self._gateway, shard)) or {}).get("data")
+        return data if isinstance(data, Mapping) else {}
 
-    def forget(self, gateway: Key) -> None:
-        """The gateway is gone."""
-        self._mail.pop(gateway, None)
+
+def loop_time() -> float:
+    """The monotonic time of the event loop."""
+    return asyncio.get_running_loop().time()

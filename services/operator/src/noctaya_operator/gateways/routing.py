@@ -6,16 +6,15 @@ from typing import Final
 
 from noctaya_api import names
 
-from noctaya_operator.gateways.catalog import GatewayCatalog
+from noctaya_operator.gateways.catalog import changed_key
 from noctaya_operator.gateways.courier import Courier
-from noctaya_operator.gateways.documents import Documents
 from noctaya_operator.gateways.shards import services_of
 from noctaya_operator.gateways.slow_polling import ready_since
 from noctaya_operator.kinds import LLM_GATEWAYS, LLM_SERVICES
 from noctaya_operator.kube.objects import Key, Object, key_of, labels_of
 from noctaya_operator.kube.resources import CONFIGMAPS, PODS
 from noctaya_operator.kube.workqueue import WorkQueue
-from noctaya_operator.observe.caches import WRITTEN, Caches, gateway_of
+from noctaya_operator.observe.caches import WRITTEN, gateway_of
 from noctaya_operator.routing import SETTLE, meaning
 
 LANE: Final = "gateways"
@@ -24,22 +23,14 @@ COUNT: Final = 5.0
 """Seconds that new services wait for each other until somebody counts them."""
 
 
-def route_gateways(
-    caches: Caches,
-    catalog: GatewayCatalog,
-    documents: Documents,
-    courier: Courier,
-    *,
-    gateways: WorkQueue[Key],
-    services: WorkQueue[Key],
-) -> None:
+def route_gateways(courier: Courier, *, gateways: WorkQueue[Key], services: WorkQueue[Key]) -> None:
     """Queue LLMGateways and their services from now on; whatever is cached already is queued too."""
+    caches, catalog = courier.placements.caches, courier.placements.catalog
     known = caches.reflectors[LLM_SERVICES].cache
 
     def gateway_changed(old: Object | None, new: Object | None) -> None:
-        shown = new if new is not None else old
-        if shown is not None and (old is None or new is None or _asks_for(old) != _asks_for(new)):
-            gateways.add(key_of(shown))
+        if key := changed_key(old, new, _asks_for):
+            gateways.add(key)
 
     def object_changed(old: Object | None, new: Object | None) -> None:
         if old is not None and new is not None and meaning(old) == meaning(new):
@@ -56,11 +47,9 @@ def route_gateways(
 
     def service_changed(old: Object | None, new: Object | None) -> None:
         """Younger LLMGateways tell how many services of theirs an older one has."""
-        shown = new if new is not None else old
-        if shown is None or (old is not None and new is not None and labels_of(old) == labels_of(new)):
-            return
-        for gateway in catalog.of_namespace(key_of(shown).namespace)[1:]:
-            gateways.add_after(Key(gateway.namespace, gateway.name), COUNT)
+        if key := changed_key(old, new, labels_of):
+            for gateway in catalog.of_namespace(key.namespace)[1:]:
+                gateways.add_after(Key(gateway.namespace, gateway.name), COUNT)
 
     def selection_changed(namespace: str) -> None:
         for service in known.list(namespace):
@@ -80,7 +69,7 @@ def route_gateways(
     caches.reflectors[CONFIGMAPS].subscribe(documents_changed)
     caches.reflectors[LLM_SERVICES].subscribe(service_changed)
     catalog.subscribe(selection_changed)
-    documents.subscribe(gateways.add_after)
+    courier.placements.enqueue = gateways.add_after
     courier.arrived = lambda service: services.add(service, lane=LANE)
 
 

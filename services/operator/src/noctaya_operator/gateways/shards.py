@@ -35,19 +35,9 @@ def shard_of(service: str) -> int:
     return zlib.crc32(service.encode()) % SHARDS
 
 
-def files_of(data: Mapping[str, str], service: str) -> dict[str, str]:
-    """What a ConfigMap has of one service."""
-    return {ending: data[name] for ending in ENDINGS if (name := f"{service}.{ending}") in data}
-
-
 def services_of(data: Mapping[str, str]) -> list[str]:
     """The services that a ConfigMap has a document of."""
     return [name.removesuffix(f".{DOCUMENT}") for name in data if name.endswith(f".{DOCUMENT}")]
-
-
-def keys_of(data: Mapping[str, str]) -> set[str]:
-    """The keys of Secrets, as SECRET/KEY, that the services of a ConfigMap name."""
-    return {key for name, text in data.items() if name.endswith(f".{KEYS}") for key in text.split()}
 
 
 def with_changes(shard: int, data: Mapping[str, str], changes: Mapping[str, Files]) -> dict[str, str]:

@@ -21,8 +21,7 @@ from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.llmservice_scaling import Scaling, ScalingMetric
 
 from noctaya_operator.defaults import Defaults
-from noctaya_operator.gateways.move import Way
-from noctaya_operator.gateways.placement import UNPLACED, Placement
+from noctaya_operator.gateways.move import UNPLACED, Placement, Way
 from noctaya_operator.kube.objects import Key
 from noctaya_operator.kube.resources import PVCS
 from noctaya_operator.object_names import ObjectNames, ObjectRef
