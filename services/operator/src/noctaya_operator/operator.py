@@ -42,6 +42,7 @@ from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.observe.lookups import Lookups
 from noctaya_operator.observe.name_survey import NameSurvey
 from noctaya_operator.observe.observer import Observer
+from noctaya_operator.observe.planner import Planner
 from noctaya_operator.observe.poller import Fetch, fetch_from_pod
 from noctaya_operator.observe.progress_poller import ProgressPoller
 from noctaya_operator.observe.runtime_catalog import RuntimeCatalog
@@ -146,14 +147,13 @@ class Operator:
             Observer(
                 caches=self.caches,
                 live=live,
-                runtimes=self._catalog,
+                planner=Planner(self._catalog, defaults),
                 lookups=Lookups(client),
                 survey=NameSurvey(client, reflectors[LLM_SERVICES]),
                 progress=self._progress,
                 activations=self._activations,
                 placements=placements,
                 referee=self._referee,
-                defaults=defaults,
                 now=now,
             ),
             Executor(writer=objects, reporter=reporter, placements=placements, activations=self._activations),

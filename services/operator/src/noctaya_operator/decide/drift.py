@@ -52,17 +52,22 @@ _SERVERS_OWN: Final = frozenset({"uid", "resourceVersion", "name", "namespace"})
 def drifted(desired: Mapping[str, Any], live: Mapping[str, Any]) -> bool:
     """Whether applying `desired` would change `live`."""
     owned = owned_fields(live)
-    if stored_pod_hash(live):
-        desired = with_pod_hash(desired)
-    if owns_more(owned, desired):
+    if not stored_pod_hash(live):
+        return owns_more(owned, desired) or differs(desired, live)
+    desired = with_pod_hash(desired)
+    if owns_more(_without_template(owned), desired):
         return True
     if not differs(desired, live):
         return False
-    if not stored_pod_hash(live):
-        return True
     spec = dict(desired["spec"])
     template = {"spec": {"template": spec.pop("template", None)}}
     return differs({**desired, "spec": spec}, live) or not owned or not _owns_all(owned, template)
+
+
+def _without_template(owned: Mapping[str, Any]) -> Mapping[str, Any]:
+    """A field that has left the Pod template shows in its hash, which is cheaper to compare."""
+    spec = {name: fields for name, fields in owned.get("f:spec", {}).items() if name != "f:template"}
+    return {**owned, "f:spec": spec}
 
 
 def _owns_all(owned: Mapping[str, Any] | None, desired: Any) -> bool:

@@ -13,11 +13,8 @@ from datetime import datetime
 
 from noctaya_api import names
 from noctaya_api.conditions import StepReason
-from noctaya_api.v1alpha1 import LLMService
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
-from pydantic import ValidationError
 
-from noctaya_operator.defaults import Defaults
 from noctaya_operator.gateways.placements import Placements
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.errors import Forbidden
@@ -30,18 +27,15 @@ from noctaya_operator.observe.caches import Caches
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.observe.lookups import Lookups
 from noctaya_operator.observe.name_survey import NameSurvey
+from noctaya_operator.observe.planner import Planner
 from noctaya_operator.observe.progress_poller import ProgressPoller
-from noctaya_operator.observe.runtime_catalog import RuntimeCatalog
 from noctaya_operator.ownership import service_of_weights
-from noctaya_operator.plan.error import PlanError, StepFailed, explain
-from noctaya_operator.plan.override import override_of
-from noctaya_operator.plan.service import ServicePlan, plan_service
+from noctaya_operator.plan.error import StepFailed
 from noctaya_operator.render.demand_auth import new_demand_token
 from noctaya_operator.report.conditions import stored_status
 from noctaya_operator.snapshot import Snapshot, pods_of, soonest
 from noctaya_operator.turns.referee import Referee
 from noctaya_operator.turns.report import turn_status
-from noctaya_operator.weights.plan import find_precedent
 from noctaya_operator.weights.report import JobState, Report, job_state
 
 SLICE_SERVICE = "kubernetes.io/service-name"
@@ -54,14 +48,13 @@ class Observer:
 
     caches: Caches
     live: LiveObjects
-    runtimes: RuntimeCatalog
+    planner: Planner
     lookups: Lookups
     survey: NameSurvey
     progress: ProgressPoller
     activations: ActivationPoller
     placements: Placements
     referee: Referee
-    defaults: Defaults
     now: Callable[[], datetime]
 
     async def observe(self, service: Object) -> Snapshot:
@@ -106,7 +99,7 @@ class Observer:
             and any(port.get("name") == names.GRPC_PORT_NAME for port in endpoints["ports"])
             for endpoints in caches.of_service(ENDPOINT_SLICES, key)
         )
-        plan = self._plan(service, status, objects.get(named.prewarm_job), pods, now)
+        plan = self.planner.plan(service, status, objects.get(named.prewarm_job), pods, now)
         plan = self.placements.place(plan, service, own_scaler_answers=scaler_answers)
         hpa_name = (objects.get(named.scaled_object, {}).get("status") or {}).get("hpaName")
         shared = Key(key.namespace, plan.placement.gateway.name if plan.placement.gateway else "")
@@ -126,29 +119,6 @@ class Observer:
             shared_scalers=caches.of_gateway(PODS, shared, label=names.LABEL_SCALER),
             turn=referee.turn(key),
             turn_status=turn_status(referee.gives(key), referee.wait(key), hidden=referee.nodes.hidden),
-        )
-
-    def _plan(
-        self,
-        service: Object,
-        status: LLMServiceStatus,
-        job: Object | None,
-        pods: Sequence[Object],
-        now: datetime,
-    ) -> ServicePlan:
-        try:
-            parsed = LLMService.model_validate({**service, "status": None})
-        except ValidationError as error:
-            raise PlanError(StepReason.INVALID_SPEC, explain(error)) from error
-        pinned = parsed.spec.runtime.name
-        if pinned and (why := self.runtimes.broken.get(pinned)):
-            raise PlanError(StepReason.RUNTIME_RESOLUTION, f"InferenceRuntime {pinned!r} is not valid: {why}")
-        return plan_service(
-            parsed,
-            runtimes=self.runtimes.all(),
-            defaults=self.defaults,
-            precedent=find_precedent(parsed, status, job=job, pods=pods_of(job, pods)),
-            override=override_of(parsed, now=now),
         )
 
     async def _uncached(self, cached: Snapshot) -> dict[ObjectRef, Object]:
