@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import configparser
-import json
+import signal
+import sys
 from pathlib import Path
 
+import psutil
 import pytest
-from noctaya_kit import until
-from noctaya_kit.run.__main__ import jobs_for
-from noctaya_kit.run.background import Background, Job
-from noctaya_kit.run.outcome import Outcome, closing_line, outcome_of, table
-from noctaya_kit.run.plan import ALL, VERDICT, Step, UnknownPart, chosen
+from noctaya_kit import Child, until
+from noctaya_kit.run.__main__ import chosen
+from noctaya_kit.run.outcome import Outcome, closing_line, table
+from noctaya_kit.run.plan import ALL, VERDICT, Step, builds_for
 
 ROOT = Path(__file__).parents[3]
 
@@ -28,59 +29,90 @@ def test_everything_is_what_tox_lists(tox: configparser.ConfigParser) -> None:
     assert {step.name for step in ALL} == listed
 
 
-def test_the_variables_by_which_pytest_is_told_to_count_pass_through_tox(
-    tox: configparser.ConfigParser,
-) -> None:
-    assert {"NOCTAYA_*", "PYTEST_ADDOPTS"} <= {*tox["testenv"]["pass_env"].split()}
+def test_the_name_of_the_record_passes_through_tox(tox: configparser.ConfigParser) -> None:
+    assert "NOCTAYA_*" in tox["testenv"]["pass_env"].split()
 
 
 def test_the_quick_verdict_is_part_of_everything() -> None:
     assert {step.name for step in VERDICT} < {step.name for step in ALL}
 
 
-def test_a_part_is_chosen_by_its_name() -> None:
-    assert [step.name for step in chosen(["cluster", "api"], everything=False)] == ["e2e", "api"]
-    with pytest.raises(UnknownPart, match="there is no part clutser; there are check, "):
-        chosen(["clutser"], everything=False)
+def test_a_part_is_chosen_by_its_name(capsys: pytest.CaptureFixture[str]) -> None:
+    assert [step.name for step in chosen(["cluster", "api", "e2e"])] == ["e2e", "api"]
+    with pytest.raises(SystemExit):
+        chosen(["clutser"])
+    assert "there is no part clutser; there are check, " in capsys.readouterr().err
 
 
-def test_what_mostly_waits_runs_beside_the_others_after_what_it_needs() -> None:
-    beside = [step for step in ALL if step.beside]
-    assert [job.name for job in jobs_for(ALL, beside)] == [
-        "KEDA",
-        "the cluster's programs",
-        "images",
-        "e2e",
-    ]
+def test_only_what_the_steps_need_is_built() -> None:
+    assert builds_for(chosen(["api"])) == []
+    assert builds_for(chosen([])) == ["KEDA"]
+    assert builds_for(chosen(["cluster"])) == ["KEDA", "the cluster's programs", "images"]
 
 
-def test_jobs_run_one_after_the_other_and_their_output_is_kept(tmp_path: Path) -> None:
-    background = Background(
-        [Job("first", ("-c", "print('one'); raise SystemExit(3)")), Job("second", ("-c", "print('two')"))],
-        tmp_path,
+def runner(folder: Path, *, build: str, steps: list[Step]) -> Child:
+    """Runs in `folder`. `build` is the code of KEDA's build, and a step's arguments go straight to Python."""
+    code = f"""
+import os
+from noctaya_kit.run.__main__ import BUILDS, Step, main
+os.chdir({str(folder)!r})
+Step.tox = property(lambda step: step.arguments)
+BUILDS["KEDA"] = ("-c", {build!r})
+raise SystemExit(main({steps!r}))
+"""
+    return Child("runner", [sys.executable, "-c", code], log=folder / "log", env={"TMPDIR": str(folder)})
+
+
+def test_steps_wait_for_their_build_and_go_on_after_a_failure(tmp_path: Path) -> None:
+    (tmp_path / "test_sample.py").write_text(
+        "import pytest\n"
+        "def test_built(): open('built').close()\n"
+        "def test_bad(): assert False\n"
+        "def test_go(): pytest.skip('needs Go')\n"
     )
-    background.wait("second")
-    background.stop()
-    assert (background.ended["first"].code, background.output("first")) == (3, "one\n")
-    assert (background.ended["second"].code, background.output("second")) == (0, "two\n")
+    steps = [
+        Step("beside", ("-c", "print('read', open('built').read())"), beside=True),
+        Step(
+            "tests", ("-m", "pytest", "--disable-plugin-autoload", "-p", "noctaya_kit.plugin"), after="KEDA"
+        ),
+        Step("last", ("-c", "")),
+    ]
+    run = runner(tmp_path, build="open('built', 'w').write('the build'); raise SystemExit(3)", steps=steps)
+    assert run.wait(200) == 1
+    for text in ("so far:", "read the build", "again: ./dev tests -k 'test_bad'", "left out: 1 × needs Go"):
+        assert text in run.output()
+    rows = [row.split()[:2] for row in run.last_words(4).splitlines()]
+    assert rows[:2] == [["last", "passed"], ["beside", "passed"]]
+    assert run.last_words(1) == "1 passed, 1 failed, 1 skipped"
+    assert not list(tmp_path.glob("noctaya-test-*"))
 
 
-def test_a_job_that_is_stopped_ends_and_none_comes_after_it(tmp_path: Path) -> None:
-    wait = "import time; print('begun'); time.sleep(600)"
-    background = Background([Job("long", ("-c", wait)), Job("next", ("-c", ""))], tmp_path)
-    until(lambda: background.output("long"), what="the job has begun")
-    background.stop()
-    assert background.ended["long"].code != 0
-    assert not background.through("next")
+@pytest.mark.skipif(
+    sys.platform != "linux", reason="needs Linux: only there a keeper notices a killed runner"
+)
+@pytest.mark.parametrize(
+    ("number", "code"), [(signal.SIGINT, 130), (signal.SIGTERM, 130), (signal.SIGKILL, -9)]
+)
+def test_a_stopped_run_leaves_no_process_and_no_folder(tmp_path: Path, number: int, code: int) -> None:
+    sleep = "import os, time; os.mkdir(f'{os.getpid()}.pid'); time.sleep(600)"
+    steps = [Step("long", ("-c", sleep)), Step("queued", ("-c", sleep), after="KEDA", beside=True)]
+    run = runner(tmp_path, build=sleep, steps=steps)
+    until(lambda: len(list(tmp_path.glob("*.pid"))) == 2, what="the step and the build run", seen=run.output)
+    (folder,) = tmp_path.glob("noctaya-test-*")
+    run.signal(number)
+    assert run.wait(100) == code
+    pids = [int(file.stem) for file in tmp_path.glob("*.pid")]
+    assert len(pids) == 2, "the queued step has started"
+    until(lambda: not folder.exists() and not any(map(psutil.pid_exists, pids)), what="nothing is left")
 
 
-def test_the_table_says_what_failed_why_tests_were_left_out_and_how_to_repeat(tmp_path: Path) -> None:
-    record = tmp_path / "gateway.json"
+def test_the_table_says_what_failed_why_tests_were_left_out_and_how_to_repeat() -> None:
     failed = ["a/test_x.py::test_one[2]", "a/test_x.py::test_two"]
-    record.write_text(json.dumps({"passed": 3, "failed": failed, "skipped": ["needs Go"] * 2}) + "\n")
     outcomes = [
-        outcome_of(Step("check"), 0, 5.0, tmp_path / "none.json"),
-        outcome_of(Step("gateway", ("-m", "not slow")), 1, 61.0, record),
+        Outcome(Step("check"), 0, 5.0),
+        Outcome(
+            Step("gateway", ("-m", "not slow")), 1, 61.0, passed=3, failed=failed, skipped=["needs Go"] * 2
+        ),
     ]
     assert table(outcomes, 66.0).splitlines() == [
         "  check              passed   0:05 min",
@@ -95,6 +127,6 @@ def test_the_table_says_what_failed_why_tests_were_left_out_and_how_to_repeat(tm
 
 
 def test_a_step_that_failed_without_a_test_counts_and_is_repeated_whole() -> None:
-    outcome = Outcome(Step("gateway", ("-m", "not slow")), ok=False, seconds=1.0)
+    outcome = Outcome(Step("gateway", ("-m", "not slow")), code=1, seconds=1.0)
     assert closing_line([outcome]) == "0 passed, 1 failed, 0 skipped"
     assert "again: ./dev gateway -m 'not slow'" in table([outcome], 1.0)

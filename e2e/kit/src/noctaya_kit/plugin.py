@@ -1,14 +1,18 @@
 """The pytest plugin of every suite; pyproject.toml loads it."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
+import json
+import os
 from collections.abc import Generator
+from pathlib import Path
 
 import pytest
 
 from .unavailable import Unavailable, in_ci
+
+RECORD = os.environ.pop("NOCTAYA_TEST_RECORD", "")
+"""Where `./dev test` expects the results. A pytest that a test starts must not inherit it."""
 
 
 def pytest_configure() -> None:
@@ -45,3 +49,14 @@ def pytest_runtest_call() -> Generator[None]:
 
 
 pytest_runtest_setup = pytest_runtest_call
+
+
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
+    if RECORD and Path(RECORD).parent.exists():  # the folder is gone if the runner was killed
+        stats = terminalreporter.stats
+        failed = {report.nodeid for kind in ("failed", "error") for report in stats.get(kind, ())}
+        skipped = [report.longrepr[2].removeprefix("Skipped: ") for report in stats.get("skipped", ())]
+        record = {"passed": len(stats.get("passed", ())), "failed": sorted(failed), "skipped": skipped}
+        if Path(RECORD).exists():  # a step may run pytest more than once
+            record = {key: old + record[key] for key, old in json.loads(Path(RECORD).read_text()).items()}
+        Path(RECORD).write_text(json.dumps(record))

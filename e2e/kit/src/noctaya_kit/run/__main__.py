@@ -1,101 +1,124 @@
-"""`./dev test [--all | PART ...]`.
-
-Without arguments: the verdict on a change. `--all`: everything. The exit code is 0 when all
-that could run here has passed. What a machine lacks is named; with CI=true that is a failure.
-"""
-
-from __future__ import annotations
+"""Runs the tests and prints a table of the results. Without arguments, runs the quick ones."""
 
 import argparse
+import asyncio
+import json
+import os
 import signal
+import subprocess
 import sys
 import tempfile
 import time
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Final
+from typing import IO
 
-from .background import Background, Job, record_of, start
-from .outcome import Outcome, closing_line, outcome_of, table
-from .plan import PARTS, Step, UnknownPart, chosen, prepared_for
+from .outcome import Outcome, closing_line, table
+from .plan import ALL, BUILDS, PARTS, VERDICT, Step, builds_for
 
-PREPARATION_NICE: Final = 15
-"""The quick verdict comes before what is compiled for its last step."""
+KEEPER = (sys.executable, "-m", "noctaya_kit.run.keeper")
+Exit = tuple[int, float]
+"""The exit code of a command, and the seconds that it took."""
 
 
-def main(argv: Sequence[str] | None = None) -> int:
-    """Run the steps, print the table."""
-    parser = argparse.ArgumentParser(prog="./dev test", description="Runs the tests, says what they say.")
+class Run:
+    """Runs steps in order, also after a failure. Builds and `beside` steps queue up in the background."""
+
+    def __init__(self, folder: Path) -> None:
+        self.outcomes: list[Outcome] = []
+        self._folder = folder
+        self._started = time.monotonic()
+        self._processes: list[subprocess.Popen[bytes]] = []
+        self._background: dict[str, asyncio.Task[Exit]] = {}
+        self._queue = asyncio.Lock()
+
+    def table(self) -> str:
+        return table(self.outcomes, time.monotonic() - self._started)
+
+    async def run(self, steps: Sequence[Step]) -> None:
+        for number in (signal.SIGINT, signal.SIGTERM):
+            asyncio.get_running_loop().add_signal_handler(number, self._stop, number, asyncio.current_task())
+        beside = [step for step in steps if step.beside and len(steps) > 1]
+        jobs = {name: BUILDS[name] for name in builds_for(steps)} | {step.name: step.tox for step in beside}
+        nice = 0 if beside else 15  # builds yield the CPU, unless the longest step waits for them
+        for name, argv in jobs.items():
+            self._background[name] = asyncio.create_task(self._enqueue(name, argv, nice))
+        for step in sorted(steps, key=lambda step: step in beside):
+            if step in beside:
+                code, seconds = await self._wait_for(step.name)
+                print(f"\n› {step.command}\n{self._output(step.name)}", flush=True)
+            else:
+                if step.after:  # if the build failed, the step tries it again and reports the error
+                    await self._wait_for(step.after)
+                print(f"\n› {step.command}", flush=True)
+                code, seconds = await self._execute(step.name, step.tox)
+            record = self._folder / f"{step.name}.json"
+            tests = json.loads(record.read_text()) if record.exists() else {}
+            self.outcomes.append(Outcome(step, code, seconds, **tests))
+
+    def _stop(self, number: int, main: asyncio.Task[None] | None) -> None:
+        if number == signal.SIGTERM or not sys.stdin.isatty():  # a terminal sends Ctrl-C to all of them
+            for process in self._processes:
+                process.terminate()
+        for task in filter(None, (main, *self._background.values())):
+            task.cancel()
+
+    async def _execute(
+        self, name: str, argv: Sequence[str], nice: int = 0, log: IO[str] | None = None
+    ) -> Exit:
+        started = time.monotonic()
+        command = ["nice", "-n", str(nice), *KEEPER, sys.executable, *argv]
+        env = os.environ | {"PYTHONUNBUFFERED": "1", "NOCTAYA_TEST_RECORD": f"{self._folder / name}.json"}
+        stdin = subprocess.DEVNULL if log else None
+        process = subprocess.Popen(command, stdin=stdin, stdout=log, stderr=log, env=env)  # noqa: ASYNC220
+        self._processes.append(process)
+        # asyncio.run joins this thread, so a cancelled run also waits until the command has cleaned up.
+        return await asyncio.to_thread(process.wait), time.monotonic() - started
+
+    async def _enqueue(self, name: str, argv: Sequence[str], nice: int) -> Exit:
+        with (self._folder / f"{name}.log").open("w") as log:
+            async with self._queue:
+                return await self._execute(name, argv, nice, log)
+
+    async def _wait_for(self, name: str) -> Exit:
+        task, started = self._background[name], time.monotonic()
+        if not task.done():
+            print(f"\nso far:\n{self.table()}\n", flush=True)
+        while True:
+            await asyncio.wait([task], timeout=15)
+            if task.done():
+                return task.result()
+            last_line = self._output(name).rstrip().rpartition("\n")[2] or "queued"
+            print(f"  waiting for {name}, {time.monotonic() - started:.0f} s: {last_line}", flush=True)
+
+    def _output(self, name: str) -> str:
+        return (self._folder / f"{name}.log").read_text(errors="replace")
+
+
+def chosen(argv: Sequence[str]) -> Sequence[Step]:
+    parser = argparse.ArgumentParser(prog="./dev test", description=__doc__)
     parser.add_argument("--all", action="store_true", help="everything")
     parser.add_argument("parts", nargs="*", metavar="PART", help=f"one of {', '.join(PARTS)}")
     options = parser.parse_args(argv)
-    try:
-        steps = chosen(options.parts, everything=options.all)
-    except UnknownPart as error:
-        parser.error(str(error))
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    with tempfile.TemporaryDirectory(prefix="noctaya-test-") as folder:
-        return run(steps, Path(folder))
+    if unknown := [name for name in options.parts if name not in PARTS]:
+        parser.error(f"there is no part {', '.join(unknown)}; there are {', '.join(PARTS)}")
+    return ALL if options.all else list(dict.fromkeys(PARTS[name] for name in options.parts)) or VERDICT
 
 
-def run(steps: Sequence[Step], folder: Path) -> int:
-    """The steps in order; after a failure the others run all the same, so that one run tells all."""
-    started = time.monotonic()
-    outcomes: list[Outcome] = []
-    beside = [step for step in steps if step.beside and len(steps) > 1]
-    background = Background(jobs_for(steps, beside), folder)
-    interrupted = False
-
-    def await_job(name: str) -> None:
-        if not background.through(name):
-            print(f"\nso far:\n{table(outcomes, time.monotonic() - started)}\n", flush=True)
-            background.wait(name)
-
-    try:
-        for step in steps:
-            if step not in beside:
-                await_job(step.after)
-                outcomes.append(run_step(step, folder))
-        for step in beside:
-            await_job(step.name)
-            print(f"\n› {step.command}\n{background.output(step.name)}", flush=True)
-            ended = background.ended[step.name]
-            outcomes.append(outcome_of(step, ended.code, ended.seconds, record_of(step.name, folder)))
-    except KeyboardInterrupt:
-        interrupted = True
-    finally:
-        background.stop(interrupted=interrupted and sys.stdin.isatty())
-    print(f"\n{table(outcomes, time.monotonic() - started)}")
-    print(closing_line(outcomes), flush=True)
-    if interrupted:
-        print("interrupted", file=sys.stderr)
-        return 130
-    return 0 if all(outcome.ok for outcome in outcomes) else 1
-
-
-def jobs_for(steps: Sequence[Step], beside: Sequence[Step]) -> list[Job]:
-    """Preparations, then the steps that run beside the others."""
-    # Where steps run beside the others, what they wait for decides how long everything takes.
-    nice = 0 if beside else PREPARATION_NICE
-    jobs = [Job(each.name, each.command, nice) for each in prepared_for(steps)]
-    return jobs + [Job(step.name, step.tox) for step in beside]
-
-
-def run_step(step: Step, folder: Path) -> Outcome:
-    """One tox environment."""
-    print(f"\n› {step.command}", flush=True)
-    started = time.monotonic()
-    with start(Job(step.name, step.tox), folder) as process:
+def main(steps: Sequence[Step]) -> int:
+    folder = tempfile.mkdtemp(prefix="noctaya-test-")
+    run = Run(Path(folder))
+    cleaner = ["sh", "-c", 'read _; rm -rf "$0"', folder]  # its input closes even if we are killed
+    with subprocess.Popen(cleaner, stdin=subprocess.PIPE, start_new_session=True):
         try:
-            code = process.wait()
-        except KeyboardInterrupt:
-            # A terminal's Ctrl-C has reached the command itself; a signal to us alone is passed on.
-            if not sys.stdin.isatty():
-                process.terminate()
-            process.wait()
-            raise
-    return outcome_of(step, code, time.monotonic() - started, record_of(step.name, folder))
+            asyncio.run(run.run(steps))
+        except asyncio.CancelledError:
+            print("interrupted", file=sys.stderr)
+            return 130
+        finally:
+            print(f"\n{run.table()}\n{closing_line(run.outcomes)}", flush=True)
+    return 1 if any(outcome.code for outcome in run.outcomes) else 0
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(main(chosen(sys.argv[1:])))

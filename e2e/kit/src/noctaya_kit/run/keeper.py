@@ -1,123 +1,66 @@
-"""Runs a command and leaves nothing of it behind.
+"""`python -m noctaya_kit.run.keeper COMMAND...` runs a command, and fails if that leaves processes behind.
 
-    python -m noctaya_kit.run.keeper COMMAND [ARGUMENT ...]
-
-On Linux every process that the command starts, also one that made itself independent, becomes a child of the
-keeper when its parent ends. So they can be found when the command has ended or is interrupted, and when
-the process that started the keeper was killed. What a command left behind is named and killed; the command
-then counts as failed.
+On Linux the keeper adopts the command's orphans. It kills them when the command or the keeper's parent ends.
 """
 
-from __future__ import annotations
-
-import contextlib
 import ctypes
 import os
 import signal
 import subprocess
 import sys
 import time
-from collections.abc import Sequence
-from typing import Final
+from contextlib import suppress
 
 import psutil
 
-PR_SET_PDEATHSIG: Final = 1
-PR_SET_CHILD_SUBREAPER: Final = 36
-ORDERLY_SECONDS: Final = 60.0
-"""For fixtures to stop what they started after an interrupt."""
-LINGER_SECONDS: Final = 3.0
-"""For what ends by itself a moment after its parent, such as git's maintenance."""
+PR_SET_PDEATHSIG = 1
+PR_SET_CHILD_SUBREAPER = 36
 
 
-class Stopped(Exception):
-    """Whoever started us has ended or wants us to."""
-
-
-def keep(command: Sequence[str]) -> int:
-    """Run the command; its exit code, 1 if it left processes behind."""
+def keep(command: list[str]) -> int:
     if sys.platform == "linux":
-        libc = ctypes.CDLL(None)
-        libc.prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
-        libc.prctl(PR_SET_PDEATHSIG, signal.SIGTERM, 0, 0, 0)
-    signal.signal(signal.SIGTERM, _stop)
-    # A terminal's Ctrl-C reaches the command too. SIG_IGN would be inherited by it.
-    signal.signal(signal.SIGINT, lambda _number, _frame: None)
+        ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+        ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGTERM, 0, 0, 0)
+    signal.signal(signal.SIGTERM, _interrupt_once)
+    signal.signal(signal.SIGINT, lambda *_: None)  # Ctrl-C is for the command, which would inherit SIG_IGN
     process = subprocess.Popen(command)
     try:
-        code = _wait(process)
-    except Stopped:
-        code = _interrupt(process)
-        end_all(_descendants())
-        return code
-    left = _lingering()
-    for each in left:
-        print(f"left behind: {_described(each)}", file=sys.stderr)
-    end_all(left)
+        while process.returncode is None:
+            pid, status = os.wait()  # also reaps orphans: a test that looks for them must find no zombie
+            if pid == process.pid:
+                process.returncode = os.waitstatus_to_exitcode(status)
+        return _report_leftovers(process.returncode)
+    except KeyboardInterrupt:
+        process.send_signal(signal.SIGINT)
+        with suppress(subprocess.TimeoutExpired):
+            process.wait(60)  # fixtures stop what they started
+        return 130
+    finally:
+        while left := _descendants():
+            for orphan in left:
+                with suppress(psutil.NoSuchProcess):
+                    orphan.kill()
+
+
+def _report_leftovers(code: int) -> int:
+    deadline = time.monotonic() + 3  # git's maintenance ends a moment after its parent
+    while (left := _descendants()) and time.monotonic() < deadline:
+        time.sleep(0.05)
+    for orphan in left:
+        with suppress(psutil.NoSuchProcess):
+            print(f"left behind: {orphan.pid} {' '.join(orphan.cmdline())[:200]}", file=sys.stderr)
     return code or (1 if left else 0)
 
 
-def end_all(processes: Sequence[psutil.Process]) -> None:
-    """Kill processes, and what they start meanwhile."""
-    while processes:
-        for process in processes:
-            with contextlib.suppress(psutil.NoSuchProcess):
-                process.kill()
-        psutil.wait_procs(processes, timeout=5.0)
-        processes = _descendants()
-
-
-def _wait(process: subprocess.Popen[bytes]) -> int:
-    """Wait for the command, and meanwhile for orphans: a test that looks for them must not find zombies."""
-    while process.returncode is None:
-        pid, status = os.wait()
-        if pid == process.pid:
-            process.returncode = os.waitstatus_to_exitcode(status)
-    return process.returncode
-
-
-def _stop(_number: int, _frame: object) -> None:
+def _interrupt_once(*_: object) -> None:
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
-    raise Stopped
-
-
-def _interrupt(process: subprocess.Popen[bytes]) -> int:
-    process.send_signal(signal.SIGINT)
-    try:
-        return process.wait(ORDERLY_SECONDS)
-    except subprocess.TimeoutExpired:
-        process.kill()
-        return process.wait()
+    raise KeyboardInterrupt
 
 
 def _descendants() -> list[psutil.Process]:
-    living = psutil.Process(os.getpid()).children(recursive=True)
-    zombies = [each for each in living if _is_zombie(each)]
-    for each in zombies:  # reparented to us: nobody else takes their exit code
-        with contextlib.suppress(ChildProcessError):
-            os.waitpid(each.pid, os.WNOHANG)
-    return [each for each in living if each not in zombies]
-
-
-def _is_zombie(process: psutil.Process) -> bool:
-    try:
-        return bool(process.status() == psutil.STATUS_ZOMBIE)
-    except psutil.NoSuchProcess:
-        return True
-
-
-def _lingering() -> list[psutil.Process]:
-    end = time.monotonic() + LINGER_SECONDS
-    while (left := _descendants()) and time.monotonic() < end:
-        time.sleep(0.05)
-    return left
-
-
-def _described(process: psutil.Process) -> str:
-    try:
-        return f"{process.pid} {' '.join(process.cmdline())[:200]}"
-    except psutil.NoSuchProcess:
-        return str(process.pid)
+    """Those that are left after a short wait, which also reaps zombies."""
+    psutil.wait_procs(psutil.Process().children(recursive=True), timeout=0.1)
+    return psutil.Process().children(recursive=True)
 
 
 if __name__ == "__main__":
