@@ -73,7 +73,7 @@ def test_a_port_that_is_taken_is_answered_with_another(
 def test_a_process_that_ends_by_itself_is_named_with_its_last_words(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(control_plane, "POLICY", "no policy")
+    monkeypatch.setattr(control_plane, "POLICY", tmp_path / "missing.yaml")
     with pytest.raises(ChildFailed, match=r"(?s)kube-apiserver ended with 1: .*loading audit policy file"):
         ControlPlane(tmp_path, controllers=()).start()
     assert "audit" in (tmp_path / "kube-apiserver.log").read_text()

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
-from noctaya_apiserver.pod_security import PodSecurity, templates
+from noctaya_apiserver.pod_security import security_levels
 from noctaya_kit import ApiClient
 from noctaya_operator.defaults import Defaults
 from noctaya_operator.plan.service import plan_service
@@ -49,11 +49,6 @@ CASES = [
 ]
 
 
-@pytest.fixture(scope="module")
-def admission(api: ApiClient) -> PodSecurity:
-    return PodSecurity(api, "rendered")
-
-
 def engine(vendor: str, **more: Any) -> InferenceRuntime:
     resources = {"nvidia": "nvidia.com/gpu", "ascend": "huawei.com/Ascend910", "amd": "amd.com/gpu"}
     spec: dict[str, Any] = {
@@ -67,7 +62,7 @@ def engine(vendor: str, **more: Any) -> InferenceRuntime:
 
 
 def levels(
-    admission: PodSecurity,
+    api: ApiClient,
     source: dict[str, Any],
     cache: dict[str, Any],
     *,
@@ -84,15 +79,15 @@ def levels(
         precedent=NO_PRECEDENT,
     )
     found = [each.object for each in render_all(plan, demand_token="t" * 43, hold_at_zero=False)]
-    return {name: admission.level(template) for name, template in templates(found)}
+    return security_levels(api, found)
 
 
 @pytest.mark.parametrize(("source", "cache"), CASES, ids=str)
 @pytest.mark.parametrize("gateways", [1, 2])
 def test_o10_pods_of_ours_are_let_in_where_pods_are_restricted(
-    admission: PodSecurity, source: str, cache: str, gateways: int
+    api: ApiClient, source: str, cache: str, gateways: int
 ) -> None:
-    found = levels(admission, SOURCES[source], CACHES[cache], on=engine("nvidia"), gateways=gateways)
+    found = levels(api, SOURCES[source], CACHES[cache], on=engine("nvidia"), gateways=gateways)
     on_the_node = cache == "node" and source != "staged"
     wanted = {
         "Deployment/chat": "privileged" if on_the_node else "baseline",
@@ -110,9 +105,9 @@ def test_o10_pods_of_ours_are_let_in_where_pods_are_restricted(
     [("nvidia", "baseline"), ("amd", "baseline"), ("cpu", "baseline"), ("ascend", "privileged")],
 )
 def test_o10_engines_keep_to_the_baseline_but_where_drivers_are_mounted(
-    admission: PodSecurity, vendor: str, level: str
+    api: ApiClient, vendor: str, level: str
 ) -> None:
-    found = levels(admission, SOURCES["hub"], CACHES["claim"], on=engine(vendor), gateways=1)
+    found = levels(api, SOURCES["hub"], CACHES["claim"], on=engine(vendor), gateways=1)
     assert found["Deployment/chat"] == level
     assert found["Job/chat-prewarm"] == "restricted"
 
@@ -120,9 +115,9 @@ def test_o10_engines_keep_to_the_baseline_but_where_drivers_are_mounted(
 @pytest.mark.parametrize(("source", "cache"), [case for case in CASES if case[1] != "node"], ids=str)
 @pytest.mark.parametrize("user", [{}, {"runAsUser": 1000, "runAsGroup": 0, "fsGroup": 2000}], ids=str)
 def test_o10_a_service_on_a_restricted_runtime_is_let_in_as_a_whole(
-    admission: PodSecurity, source: str, cache: str, user: dict[str, int]
+    api: ApiClient, source: str, cache: str, user: dict[str, int]
 ) -> None:
     on = engine("nvidia", podSecurity={"level": "restricted", **user})
-    found = levels(admission, SOURCES[source], CACHES[cache], on=on, gateways=2)
+    found = levels(api, SOURCES[source], CACHES[cache], on=on, gateways=2)
     assert found == dict.fromkeys(found, "restricted")
     assert len(found) >= 3

@@ -8,6 +8,7 @@ from typing import Final
 
 import pytest
 import yaml
+from noctaya_apiserver.installed import unchecked_kind
 from noctaya_apiserver.noctaya import REPOSITORY, new_namespace
 from noctaya_apiserver.world import API, World, runtime
 from noctaya_kit import CLUSTER_SCOPED, ApiClient, Object, load_objects, plural_of
@@ -18,25 +19,6 @@ EXAMPLES: Final = REPOSITORY / "examples" / "security"
 FOLDERS: Final = sorted(file.parent for file in EXAMPLES.glob("*/kustomization.yaml"))
 SERVING: Final = {"client-keys", "mtls"}
 """Those that have a service."""
-
-
-def certificate_kinds() -> list[Object]:
-    """Enough of cert-manager for its kinds to be known."""
-    schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
-    return [
-        {
-            "apiVersion": "apiextensions.k8s.io/v1",
-            "kind": "CustomResourceDefinition",
-            "metadata": {"name": f"{kind.lower()}s.cert-manager.io"},
-            "spec": {
-                "group": "cert-manager.io",
-                "names": {"kind": kind, "plural": f"{kind.lower()}s"},
-                "scope": "Namespaced",
-                "versions": [{"name": "v1", "served": True, "storage": True, "schema": schema}],
-            },
-        }
-        for kind in ("Issuer", "Certificate")
-    ]
 
 
 def objects_of(folder: Path) -> list[Object]:
@@ -89,7 +71,9 @@ def nvidia(api: ApiClient) -> Iterator[None]:
 
 def test_all_examples_are_taken_in_one_go_and_their_services_come_up(world: World, nvidia: None) -> None:
     api = world.api
-    api.install(certificate_kinds())
+    api.install(
+        unchecked_kind("cert-manager.io", kind, plural_of(kind)) for kind in ("Issuer", "Certificate")
+    )
     places = {folder: new_namespace(api) for folder in FOLDERS}
     for folder, namespace in places.items():
         assert applied(api, folder, namespace)

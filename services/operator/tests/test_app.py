@@ -16,7 +16,7 @@ import pytest
 from cluster import raw_runtime
 from fake_apiserver import FakeApiServer
 from noctaya_api.process.lifecycle import Stop
-from noctaya_kit import eventually
+from noctaya_kit import Child, eventually
 from noctaya_operator.app import serve
 from noctaya_operator.kinds import LLM_SERVICES
 from noctaya_operator.kube.access import AccessError
@@ -62,11 +62,8 @@ async def running(
         await asyncio.wait_for(task, 30)
 
 
-async def until(server: FakeApiServer, name: str) -> None:
-    """Wait for a Deployment."""
-    async with asyncio.timeout(60):
-        while server.find(DEPLOYMENTS, "team", name) is None:
-            await server.api.store.changed()
+async def deployed(server: FakeApiServer, name: str) -> None:
+    await eventually(lambda: server.find(DEPLOYMENTS, "team", name), what=f"Deployment {name}")
 
 
 def holder(server: FakeApiServer) -> str:
@@ -86,7 +83,7 @@ async def test_it_reconciles_until_it_is_stopped(fake_apiserver: FakeApiServer, 
     fake_apiserver.put(raw_runtime())
     fake_apiserver.put(raw_service())
     async with running(settings(kubeconfig)):
-        await until(fake_apiserver, "chat-gateway")
+        await deployed(fake_apiserver, "chat-gateway")
     fake_apiserver.requests.clear()
     fake_apiserver.remove(DEPLOYMENTS, "team", "chat-gateway")
     assert fake_apiserver.requests == []
@@ -133,15 +130,15 @@ async def test_of_two_one_works_and_the_other_takes_over_at_once(
     fake_apiserver.put(raw_service())
     async with running(given) as first:
         leader = await held(fake_apiserver)
-        await until(fake_apiserver, "chat-gateway")
+        await deployed(fake_apiserver, "chat-gateway")
         async with running(given):
             fake_apiserver.put(raw_service(name="second"))
-            await until(fake_apiserver, "second-gateway")
+            await deployed(fake_apiserver, "second-gateway")
             assert holder(fake_apiserver) == leader
             first.trigger()
             successor = await held(fake_apiserver, by_other_than=leader)
             fake_apiserver.put(raw_service(name="third"))
-            await until(fake_apiserver, "third-gateway")
+            await deployed(fake_apiserver, "third-gateway")
         assert successor != leader
     assert holder(fake_apiserver) == ""
 
@@ -180,40 +177,35 @@ async def test_no_api_server_to_be_found_is_a_clear_error(tmp_path: Path) -> Non
 
 
 async def test_the_program_says_what_is_missing_and_ends(tmp_path: Path) -> None:
-    process = await program("--kubeconfig", str(tmp_path / "missing"), "--health-probe-bind-address=0")
-    _, told = await asyncio.wait_for(process.communicate(), 60)
-    assert process.returncode == 1
-    assert "can't go on: kubeconfig" in told.decode()
+    process = program(tmp_path, "--kubeconfig", str(tmp_path / "missing"), "--health-probe-bind-address=0")
+    assert await asyncio.to_thread(process.wait, 60) == 1
+    assert "can't go on: kubeconfig" in process.output()
 
 
 async def test_a_collector_s_address_with_a_password_ends_it_without_telling_it(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "http://user:hunter2secret@collector:4318")
-    process = await program("--kubeconfig", str(tmp_path / "missing"))
-    _, told = await asyncio.wait_for(process.communicate(), 60)
-    assert process.returncode == 1
-    assert "OTEL_EXPORTER_OTLP_ENDPOINT: must hold no user and no password" in told.decode()
-    assert "hunter2secret" not in told.decode()
+    process = program(tmp_path, "--kubeconfig", str(tmp_path / "missing"))
+    assert await asyncio.to_thread(process.wait, 60) == 1
+    assert "OTEL_EXPORTER_OTLP_ENDPOINT: must hold no user and no password" in process.output()
+    assert "hunter2secret" not in process.output()
 
 
 async def test_the_program_releases_its_lease_on_sigterm(
-    fake_apiserver: FakeApiServer, kubeconfig: str
+    fake_apiserver: FakeApiServer, kubeconfig: str, tmp_path: Path
 ) -> None:
     endpoints = ("--health-probe-bind-address=127.0.0.1:0", "--metrics-bind-address=127.0.0.1:0")
-    process = await program("--leader-elect", *endpoints, f"--kubeconfig={kubeconfig}")
+    process = program(tmp_path, "--leader-elect", *endpoints, f"--kubeconfig={kubeconfig}")
     await held(fake_apiserver)
-    process.send_signal(signal.SIGTERM)
-    _, told = await asyncio.wait_for(process.communicate(), 60)
-    assert process.returncode == 0, told.decode()
+    process.signal(signal.SIGTERM)
+    assert await asyncio.to_thread(process.wait, 60) == 0, process.output()
     assert holder(fake_apiserver) == ""
 
 
-async def program(*arguments: str) -> asyncio.subprocess.Process:
+def program(folder: Path, *arguments: str) -> Child:
     code = "from noctaya_operator.app import main; main()"
-    return await asyncio.create_subprocess_exec(
-        sys.executable, "-c", code, *arguments, stderr=asyncio.subprocess.PIPE
-    )
+    return Child("operator", [sys.executable, "-c", code, *arguments], log=folder / "operator.log")
 
 
 async def test_a_port_in_use_is_an_error(fake_apiserver: FakeApiServer, kubeconfig: str) -> None:

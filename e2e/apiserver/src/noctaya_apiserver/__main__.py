@@ -1,17 +1,10 @@
-"""`python -m noctaya_apiserver`: Kubernetes' API on loopback, to try the operator against.
-
-Prints `export KUBECONFIG=...` and stays until Ctrl-C or SIGTERM. Exit 1: a part is missing or fails.
-"""
-
-from __future__ import annotations
+"""Runs a Kubernetes API on loopback, prints `export KUBECONFIG=...` and stays until Ctrl-C or SIGTERM."""
 
 import argparse
 import signal
 import sys
 import tempfile
 import time
-from collections.abc import Sequence
-from contextlib import ExitStack
 from pathlib import Path
 
 from noctaya_kit import ChildFailed
@@ -20,17 +13,18 @@ from noctaya_parts import BuildError
 from .noctaya import noctaya_plane
 
 
-def main(argv: Sequence[str] | None = None) -> int:
+def main() -> int:
     parser = argparse.ArgumentParser(prog="noctaya-apiserver", description=__doc__)
     parser.add_argument("--no-keda", dest="keda", action="store_false", help="leave KEDA's CRDs out")
     parser.add_argument("--keep", type=Path, metavar="FOLDER", help="keep data and logs in this new folder")
-    options = parser.parse_args(argv)
+    options = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
-        with ExitStack() as stack:
-            folder = options.keep or Path(stack.enter_context(tempfile.TemporaryDirectory()))
-            plane = stack.enter_context(noctaya_plane(folder, keda=options.keda, report=_say))
-            _say(f"ready: {plane.server}; logs in {folder}; Ctrl-C ends it")
+        with (
+            tempfile.TemporaryDirectory() as scratch,
+            noctaya_plane(options.keep or Path(scratch), keda=options.keda, report=_say) as plane,
+        ):
+            _say(f"ready: {plane.server}; logs in {plane.folder}; Ctrl-C ends it")
             print(f"export KUBECONFIG={plane.kubeconfig()}", flush=True)
             while True:
                 plane.check()

@@ -1,22 +1,9 @@
-"""The API server's audit log: who asked for what. Bodies are left out, watches are logged when they begin."""
-
-from __future__ import annotations
+"""The API server's audit log."""
 
 import json
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Final
-
-POLICY: Final = """\
-apiVersion: audit.k8s.io/v1
-kind: Policy
-omitStages: [RequestReceived, Panic]
-rules:
-  - level: None
-    nonResourceURLs: ["/*"]
-  - level: Metadata
-    omitManagedFields: true
-"""
+from typing import Any
 
 
 @dataclass(frozen=True)
@@ -29,7 +16,7 @@ class Request:
     name: str
     code: int
     at: str
-    """When it came in: RFC 3339 with microseconds, so texts compare as times do."""
+    """The time of arrival in RFC 3339 with microseconds, which sorts as text."""
     group: str = ""
     answered_at: str = ""
 
@@ -52,15 +39,12 @@ class AuditLog:
         self._requests: list[Request] = []
 
     def requests(self) -> list[Request]:
-        """Every request so far, in the order of their answers. The last line may be in the making."""
+        """Every request so far, in the order of their answers. Skips an unfinished last line."""
         with self._file.open("rb") as file:
             file.seek(self._read)
             *lines, _ = file.read().split(b"\n")
         self._read += sum(len(line) + 1 for line in lines)
-        for event in map(json.loads, lines):
-            # A watch has two stages; its start is the one that is there while it lasts.
-            if (event["stage"], event["verb"]) != ("ResponseComplete", "watch"):
-                self._requests.append(_request(event))
+        self._requests += map(_request, map(json.loads, lines))
         return list(self._requests)
 
 

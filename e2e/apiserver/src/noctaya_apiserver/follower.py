@@ -1,84 +1,59 @@
-"""A thread that is shown every object of a kind, and again whenever it changes: half a controller."""
-
-from __future__ import annotations
+"""A list and watch of one collection, on a thread."""
 
 import threading
-from collections.abc import Callable
-from typing import Final
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 
 import httpx
 from noctaya_kit import ApiClient, Object, Refused
 
-PAUSE: Final = 0.1
-WATCH_SECONDS: Final = 1
-PASSING: Final = frozenset({404, 409, 410, 429, 500, 503})
-"""The object moved on, the kind is not there (yet), or the server is starting."""
+PASSING = {404, 409, 410, 429, 500, 503}
+"""Temporary refusals: the object has changed, its kind is not served yet, or the server is starting."""
 
 
-class Follower:
-    """Calls `seen` with each added or changed object of a collection, on a thread that owns `client`.
+class Follower(threading.Thread):
+    """Calls `handle` with each added or changed object. `stop` raises any error that was not temporary."""
 
-    It ignores PASSING refusals. Any other error ends the thread and is raised by `stop`.
-    """
-
-    def __init__(self, client: ApiClient, path: str, seen: Callable[[Object], None]) -> None:
-        self._client = client
-        self._path = path
-        self._seen = seen
+    def __init__(self, client: ApiClient, path: str, handle: Callable[[Object], None]) -> None:
+        super().__init__(name=f"follow {path}", daemon=True)
+        self._client, self._path, self._on_object = client, path, handle
         self._stopping = threading.Event()
         self._error: Exception | None = None
-        self._thread = threading.Thread(target=self._run, name=f"follow {path}", daemon=True)
-
-    def start(self) -> None:
-        self._thread.start()
 
     def stop(self) -> None:
         self._stopping.set()
-        self._thread.join(WATCH_SECONDS + 10)
+        self.join(timeout=11)
         if self._error is not None:
             raise self._error
 
-    def _run(self) -> None:
-        version = ""
+    def run(self) -> None:
         try:
             while not self._stopping.is_set():
-                try:
-                    version = self._follow(version) if version else self._list()
-                except httpx.TransportError:  # the server restarts
-                    self._stopping.wait(PAUSE)
-                except Refused as error:
-                    _raise_unless_passing(error)
-                    version = ""
-                    self._stopping.wait(PAUSE)
-        except Exception as error:  # noqa: BLE001  whatever it is belongs to the thread that waits for us
+                with _ignoring_passing(), suppress(httpx.TransportError):
+                    for obj in self._objects():
+                        with _ignoring_passing():
+                            self._on_object(obj)
+                self._stopping.wait(0.1)
+        except Exception as error:  # noqa: BLE001  `stop` raises it
             self._error = error
 
-    def _list(self) -> str:
-        found = self._client.get(self._path)
-        for item in found["items"]:
-            self._show(item)
-        return str(found["metadata"]["resourceVersion"])
-
-    def _follow(self, version: str) -> str:
-        """Follow from a version until the server ends the watch; returns the version to go on from."""
-        with self._client.watch(self._path, seconds=WATCH_SECONDS, resourceVersion=version) as events:
-            for event in events:
-                if event["type"] == "ERROR":
-                    return ""
+    def _objects(self) -> Iterator[Object]:
+        listed = self._client.get(self._path)
+        yield from listed["items"]
+        version = listed["metadata"]["resourceVersion"]
+        while not self._stopping.is_set():
+            for event in self._client.watch(self._path, timeoutSeconds="1", resourceVersion=version):
+                if event["type"] == "ERROR" or self._stopping.is_set():
+                    return
+                version = event["object"]["metadata"]["resourceVersion"]
                 if event["type"] in {"ADDED", "MODIFIED"}:
-                    self._show(event["object"])
-                version = str(event["object"]["metadata"]["resourceVersion"])
-                if self._stopping.is_set():
-                    break
-        return version
-
-    def _show(self, obj: Object) -> None:
-        try:
-            self._seen(obj)
-        except Refused as error:
-            _raise_unless_passing(error)
+                    yield event["object"]
 
 
-def _raise_unless_passing(error: Refused) -> None:
-    if error.status not in PASSING:
-        raise error
+@contextmanager
+def _ignoring_passing() -> Iterator[None]:
+    try:
+        yield
+    except Refused as error:
+        if error.status not in PASSING:
+            raise

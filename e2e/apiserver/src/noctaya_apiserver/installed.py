@@ -1,13 +1,11 @@
 """The operator as a Pod of its chart would run it, on a control plane that has the release but no nodes."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final
 
-from noctaya_kit import Object
+from noctaya_kit import Object, load_objects
 
-from .control_plane import ControlPlane
+from .control_plane import FILES, ControlPlane
 from .operator_process import OperatorProcess
 from .users import User, write_kubeconfig
 
@@ -30,20 +28,5 @@ def installed_operator(
 
 
 def unchecked_kind(group: str, kind: str, plural: str) -> Object:
-    """A CRD that makes a kind of somebody else known, whatever is in its objects."""
-    schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
-    return {
-        "apiVersion": "apiextensions.k8s.io/v1",
-        "kind": "CustomResourceDefinition",
-        "metadata": {
-            "name": f"{plural}.{group}",
-            # Asked for in groups of Kubernetes' own.
-            "annotations": {"api-approved.kubernetes.io": "unapproved, a stand-in for tests"},
-        },
-        "spec": {
-            "group": group,
-            "names": {"kind": kind, "plural": plural},
-            "scope": "Namespaced",
-            "versions": [{"name": "v1", "served": True, "storage": True, "schema": schema}],
-        },
-    }
+    """A CRD for another project's kind, which accepts any object."""
+    return load_objects(FILES / "unchecked-kind.yaml", group=group, kind=kind, plural=plural)[0]

@@ -1,7 +1,5 @@
 """KEDA's CRDs, as its own module ships them: no KEDA runs here, but the API server knows its kinds."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

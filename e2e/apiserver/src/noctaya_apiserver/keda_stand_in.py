@@ -1,11 +1,10 @@
 """Stand-in for KEDA. It uses KEDA's field manager, so that tests can see who owns `spec.replicas`."""
 
-from __future__ import annotations
-
-from datetime import UTC, datetime
 from typing import Final
 
 from noctaya_kit import ApiClient, Object, path_of
+
+from .nodes import now
 
 MANAGER: Final = "keda"
 SCALED_OBJECTS: Final = "/apis/keda.sh/v1alpha1/scaledobjects"
@@ -19,12 +18,11 @@ def report_ready(client: ApiClient, scaled_object: Object) -> None:
 
 
 def report_conditions(client: ApiClient, path: str, **conditions: str) -> None:
-    now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
     written = [
         {"type": name, "status": status, "reason": "ScaledObjectReported", "message": f"{name} is {status}"}
         for name, status in conditions.items()
     ]
-    status = {"conditions": written, "lastActiveTime": now}
+    status = {"conditions": written, "lastActiveTime": now()}
     client.merge(f"{path}/status", {"status": status}, manager=MANAGER)
 
 

@@ -1,17 +1,16 @@
 """A control plane set up for Noctaya: its CRDs, KEDA's, and a user with the operator's rights."""
 
-from __future__ import annotations
-
 import itertools
+import json
 from collections.abc import Iterable
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from noctaya_kit import ApiClient, Object, load_objects
 from noctaya_operator.rbac import CLUSTER_SCOPED, LEADER_ELECTION, NAMESPACED
 from noctaya_parts import Report
 
-from .control_plane import RUNNING_CONTROLLERS, ControlPlane
+from .control_plane import FILES, ControlPlane
 from .keda import keda_crds
 from .users import User
 
@@ -21,7 +20,6 @@ OPERATOR: Final = "operator"
 """User with the rights of `noctaya_operator.rbac` and no other."""
 SYSTEM: Final = "noctaya-system"
 """Namespace of the operator's own Lease."""
-RBAC: Final = "rbac.authorization.k8s.io"
 
 _numbers = itertools.count(1)
 
@@ -31,17 +29,10 @@ def noctaya_crds() -> list[Object]:
 
 
 def noctaya_plane(
-    folder: Path,
-    *,
-    keda: bool = True,
-    users: Iterable[User] = (),
-    controllers: Iterable[str] = RUNNING_CONTROLLERS,
-    report: Report = print,
+    folder: Path, *, keda: bool = True, users: Iterable[User] = (), report: Report = print, **options: Any
 ) -> ControlPlane:
-    """A control plane with everything the operator needs, not started; `keda` is whether it knows KEDA."""
     objects = [*noctaya_crds(), *(keda_crds(report=report) if keda else []), *operator_rights(OPERATOR)]
-    everybody = [User(OPERATOR), *users]
-    return ControlPlane(folder, users=everybody, objects=objects, controllers=controllers, report=report)
+    return ControlPlane(folder, users=[User(OPERATOR), *users], objects=objects, report=report, **options)
 
 
 def new_namespace(api: ApiClient) -> str:
@@ -55,23 +46,7 @@ def operator_rights(user: str, *, without: tuple[str, str] = ("", "")) -> list[O
     rules = [
         {**rule.manifest(), "resources": resources}
         for rule in (*CLUSTER_SCOPED, *NAMESPACED)
-        if (resources := [each for each in rule.resources if (rule.group, each) != without])
+        if (resources := [name for name in rule.resources if (rule.group, name) != without])
     ]
-    metadata: Object = {"name": f"noctaya-{user}"}
-    lease = [{**rule.manifest()} for rule in LEADER_ELECTION]
-    return [
-        {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": SYSTEM}},
-        *_granted("Cluster", user, metadata, rules),
-        *_granted("", user, {**metadata, "namespace": SYSTEM}, lease),
-    ]
-
-
-def _granted(scope: str, user: str, metadata: Object, rules: list[Object]) -> list[Object]:
-    role: Object = {"apiVersion": f"{RBAC}/v1", "kind": f"{scope}Role", "metadata": metadata}
-    binding: Object = {
-        **role,
-        "kind": f"{scope}RoleBinding",
-        "roleRef": {"apiGroup": RBAC, "kind": f"{scope}Role", "name": metadata["name"]},
-        "subjects": [{"apiGroup": RBAC, "kind": "User", "name": user}],
-    }
-    return [{**role, "rules": rules}, binding]
+    lease = json.dumps([rule.manifest() for rule in LEADER_ELECTION])
+    return load_objects(FILES / "operator-rights.yaml", user=user, rules=json.dumps(rules), lease=lease)

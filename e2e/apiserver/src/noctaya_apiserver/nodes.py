@@ -1,47 +1,31 @@
-"""Stand-in for scheduler and kubelet: binds Pods to a node and says what becomes of them. Nothing runs.
-
-What a Pod does is told by the image of its first container: `.../missing:1` can't be pulled, `.../slow:1`
-runs and gets ready when it is told to, `.../unschedulable:1` finds no node, `.../crash:1` crashes again and
-again. Pods of Jobs succeed. Everything else is ready at once.
-"""
-
-from __future__ import annotations
+"""Stand-in for the scheduler and the kubelet. No container runs: a Pod's image decides its status."""
 
 import itertools
 from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Final
 
-from noctaya_kit import Object
+from noctaya_kit import Object, load_objects, path_of
 from noctaya_kit.kubernetes import MERGE
+
+from .control_plane import FILES
 
 NODE: Final = "node-a"
 
 
 class FakeNode:
-    """What to do with each Pod; give `seen` to a Follower of `/api/v1/pods`."""
-
     def __init__(self, request: Callable[..., object]) -> None:
         self._request = request
         self._addresses = itertools.count(2)
 
     def register(self) -> None:
-        """Make the Node object and a default StorageClass."""
-        node = {"metadata": {"name": NODE, "labels": {"kubernetes.io/hostname": NODE}}}
-        self._request("POST", "/api/v1/nodes", node)
-        # The API server marks each new node as not ready.
-        untainted: Object = {"spec": {"taints": []}}
-        self._request("PATCH", f"/api/v1/nodes/{NODE}", untainted, content_type=MERGE)
-        default = {"storageclass.kubernetes.io/is-default-class": "true"}
-        storage: Object = {
-            "metadata": {"name": "standard", "annotations": default},
-            "provisioner": "example.com/none",
-            "volumeBindingMode": "WaitForFirstConsumer",
-        }
-        self._request("POST", "/apis/storage.k8s.io/v1/storageclasses", storage)
+        for obj in load_objects(FILES / "node.yaml", name=NODE):
+            self._request("POST", path_of(obj, named=False), obj)
+        # The API server taints each new node as not ready.
+        self._request("PATCH", f"/api/v1/nodes/{NODE}", {"spec": {"taints": []}}, content_type=MERGE)
 
     def seen(self, pod: Object) -> None:
-        """One step towards the Pod's fate."""
+        """Take the next step for a Pod: bind it, report its status, or finish its deletion."""
         metadata, spec = pod["metadata"], pod["spec"]
         if "deletionTimestamp" in metadata:
             if spec.get("nodeName"):
@@ -91,37 +75,25 @@ def fate_of(pod: Object) -> str:
 
 
 def _status(pod: Object, fate: str) -> Object:
-    ready = fate == "ready"
-    states: Object = {
-        "missing": {"waiting": {"reason": "ImagePullBackOff", "message": "Back-off pulling image"}},
-        "crash": {"waiting": {"reason": "CrashLoopBackOff", "message": "back-off 5m0s restarting"}},
-        "succeeded": {"terminated": {"exitCode": 0, "reason": "Completed"}},
-    }
-    status: Object = {
-        "imageID": "",
-        "ready": ready,
-        "started": ready,
-        "restartCount": 5 if fate == "crash" else 0,
-        "state": states.get(fate, {"running": {"startedAt": _now()}}),
-        "lastState": {"terminated": {"exitCode": 1, "reason": "Error"}} if fate == "crash" else {},
-    }
+    template = load_objects(FILES / "fates.yaml", now=now())[0][fate]
+    status, ready = template["container"], fate == "ready"
     containers = [
-        {"name": each["name"], "image": each["image"], **status} for each in pod["spec"]["containers"]
+        status | {"name": spec["name"], "image": spec["image"]} for spec in pod["spec"]["containers"]
     ]
     held = {"Initialized": True, "PodScheduled": True, "ContainersReady": ready, "Ready": ready}
     return {
-        "phase": {"succeeded": "Succeeded", "missing": "Pending"}.get(fate, "Running"),
-        "startTime": _now(),
+        "phase": template["phase"],
+        "startTime": now(),
         "containerStatuses": containers,
         "conditions": [_condition(name, holds) for name, holds in held.items()],
     }
 
 
 def _condition(name: str, holds: bool) -> Object:
-    return {"type": name, "status": str(holds), "lastTransitionTime": _now()}
+    return {"type": name, "status": str(holds), "lastTransitionTime": now()}
 
 
-def _now() -> str:
+def now() -> str:
     return datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 

@@ -1,6 +1,4 @@
-"""`noctaya-operator` as a process of its own, as a stranger starts it: flags, KUBECONFIG, nothing else."""
-
-from __future__ import annotations
+"""`noctaya-operator` as a child process."""
 
 import sys
 from functools import partial
@@ -24,7 +22,6 @@ class OperatorProcess:
         self.launcher: list[str] = []
         """What precedes the command, such as another Python."""
         self._child: Child | None = None
-        self._health = ""
         self.metrics_address = ""
         """Where /metrics is: `host:port`, another one after each start."""
 
@@ -60,13 +57,9 @@ class OperatorProcess:
 
     def ready(self) -> bool:
         self.child.check_running()
-        try:
-            return _get(f"http://{self._health}/readyz").is_success
-        except httpx.TransportError:
-            return False
+        return _get(f"http://{self._health}/readyz").is_success
 
     def metric(self, name: str, **labels: str) -> float:
-        """A metric's value, summed over the label sets that have these labels; 0 when there is none."""
         return metric_in(self.metrics(), name, **labels)
 
     def metrics(self) -> str:
@@ -74,7 +67,7 @@ class OperatorProcess:
 
 
 def metric_in(scrape: str, name: str, **labels: str) -> float:
-    """A metric's value in the text of one scrape; see `OperatorProcess.metric`."""
+    """The sum of a metric's series that have these labels."""
     total = 0.0
     for line in scrape.splitlines():
         series, _, value = line.rpartition(" ")

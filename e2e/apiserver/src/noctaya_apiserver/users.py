@@ -1,7 +1,5 @@
 """Who may talk to the control plane: static tokens, and kubeconfig files that hold them."""
 
-from __future__ import annotations
-
 import secrets
 from dataclasses import dataclass, field
 from pathlib import Path

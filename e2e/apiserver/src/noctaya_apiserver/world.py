@@ -1,6 +1,4 @@
-"""What a test of the operator does all the time: make services, wait for a status, look at objects."""
-
-from __future__ import annotations
+"""Helpers for tests of the operator: create services, wait for their status, read their objects."""
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
@@ -37,12 +35,8 @@ class World:
     def service(self, name: str = "chat", **spec: Any) -> Object:
         """An LLMService manifest of this namespace; keyword arguments are fields of its spec."""
         base = {"model": {"source": {"uri": "hf://org/model"}}, "runtime": {"name": "engine"}}
-        return {
-            "apiVersion": API,
-            "kind": "LLMService",
-            "metadata": {"name": name, "namespace": self.namespace},
-            "spec": {**base, **spec},
-        }
+        metadata = {"name": name, "namespace": self.namespace}
+        return {"apiVersion": API, "kind": "LLMService", "metadata": metadata, "spec": base | spec}
 
     def create(self, name: str = "chat", **spec: Any) -> Object:
         return self.api.create(self.service(name, **spec))
@@ -118,37 +112,28 @@ class World:
 
 def condition_of(status: Mapping[str, Any], kind: str) -> tuple[str, str]:
     """Status and reason of a condition; blank when it is not there."""
-    for each in status.get("conditions") or []:
-        if each["type"] == kind:
-            return each["status"], each["reason"]
+    for condition in status.get("conditions") or []:
+        if condition["type"] == kind:
+            return condition["status"], condition["reason"]
     return "", ""
 
 
 def runtime(name: str = "engine", *, image: str = "example.com/engine:1", **spec: Any) -> Object:
     """An InferenceRuntime manifest that needs no accelerator; keyword arguments are fields of its spec."""
-    base = {
-        "family": "custom",
-        "vendor": "cpu",
-        "container": {"image": image, "args": ["{{ .Model.Path }}"], "port": {}},
-    }
-    return {
-        "apiVersion": API,
-        "kind": "InferenceRuntime",
-        "metadata": {"name": name},
-        "spec": {**base, **spec},
-    }
+    container = {"image": image, "args": ["{{ .Model.Path }}"], "port": {}}
+    base = {"family": "custom", "vendor": "cpu", "container": container}
+    return {"apiVersion": API, "kind": "InferenceRuntime", "metadata": {"name": name}, "spec": base | spec}
 
 
 @contextmanager
-def stand_ins(plane: ControlPlane, *, keda: bool = True) -> Iterator[None]:
+def stand_ins(plane: ControlPlane) -> Iterator[None]:
     """Run the stand-ins for kubelet, scheduler and KEDA."""
+    node = FakeNode(plane.client().request)
+    node.register()
+    kubelet = Follower(plane.client(), "/api/v1/pods", node.seen)
+    keda = Follower(plane.client(), SCALED_OBJECTS, partial(report_ready, plane.client()))
     with ExitStack() as stack:
-        node = FakeNode(plane.client().request)
-        node.register()
-        followers = [Follower(plane.client(), "/api/v1/pods", node.seen)]
-        if keda:
-            followers.append(Follower(plane.client(), SCALED_OBJECTS, partial(report_ready, plane.client())))
-        for follower in followers:
+        for follower in (kubelet, keda):
             follower.start()
             stack.callback(follower.stop)
         yield

@@ -1,12 +1,6 @@
-"""A child process with its output in a file, which never outlives us.
-
-Started from the main thread: the kernel binds a child to the thread that started it.
-"""
-
-from __future__ import annotations
+"""A child process that writes to a log file. On Linux it dies with the thread that started it."""
 
 import os
-import signal
 import subprocess
 import sys
 from collections.abc import Callable, Mapping, Sequence
@@ -23,7 +17,7 @@ PORT_TAKEN = ("in use", "bind: permission denied")
 
 
 class ChildFailed(Exception):
-    """A process ended or did not do what was waited for; the message ends with its last words."""
+    """A process exited too early or too late. The message has the end of its log."""
 
 
 class Child:
@@ -46,10 +40,8 @@ class Child:
                 env={key: value for key, value in merged.items() if value is not None},
                 start_new_session=True,  # a Ctrl-C is for us; we end our children in order
             )
-
-    @property
-    def pid(self) -> int:
-        return self._process.pid
+        self.pid = self._process.pid
+        self.signal = self._process.send_signal
 
     @property
     def running(self) -> bool:
@@ -58,9 +50,6 @@ class Child:
     @property
     def exit_code(self) -> int | None:
         return self._process.poll()
-
-    def signal(self, number: signal.Signals) -> None:
-        self._process.send_signal(number)
 
     def wait(self, within: float) -> int:
         try:

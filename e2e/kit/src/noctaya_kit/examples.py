@@ -1,9 +1,4 @@
-"""How many examples hypothesis tries in the tests of components. Their conftest.py takes the hook from here.
-
-The inputs are the same in every run: a change is judged by what it does. `./dev fuzz` tries many new ones.
-"""
-
-from __future__ import annotations
+"""Hypothesis profiles for the component tests. Only `./dev fuzz` tries new inputs in each run."""
 
 import pytest
 from hypothesis import HealthCheck, settings
@@ -19,6 +14,5 @@ settings.register_profile(
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Few examples for a quick verdict."""
     if config.getoption("--hypothesis-profile") is None:
         settings.load_profile("quick" if "not slow" in config.option.markexpr else "whole")

@@ -1,11 +1,4 @@
-"""What the tools that install things make of a custom resource: whether they wait, go on or complain.
-
-Written after `pkg/kstatus/status` of sigs.k8s.io/cli-utils, by which Flux and `helm --wait` of Helm 4 go,
-and after Argo CD's gitops-engine, `pkg/health/health.go`. Helm 3 (`pkg/kube/ready.go`) takes
-every custom resource for ready as soon as it exists.
-"""
-
-from __future__ import annotations
+"""How Flux, `helm --wait` and Argo CD judge the health of a custom resource."""
 
 import re
 from enum import StrEnum
@@ -26,7 +19,7 @@ class Health(StrEnum):
 
 
 def kstatus(resource: Object) -> Health:
-    """The state of a custom resource. One that says nothing of itself is taken for done."""
+    """The rules of `pkg/kstatus/status` in sigs.k8s.io/cli-utils, which Flux and Helm 4 use."""
     metadata, status = resource["metadata"], resource.get("status") or {}
     if metadata.get("deletionTimestamp"):
         return Health.TERMINATING

@@ -1,54 +1,47 @@
-"""A small client of the API server in plain dictionaries, for tests and tools.
-
-It shares nothing with the operator's client: what a test sees must not depend on the code it judges.
-"""
-
-from __future__ import annotations
+"""A Kubernetes client for plain dictionaries. It shares no code with the operator, which the tests judge."""
 
 import json
 import ssl
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
-from typing import Any, Final, cast
+from string import Template
+from typing import Any, Final, Self, cast
 
 import httpx
 import yaml
 
-from .waiting import WAIT_SECONDS, until
+from .waiting import until
 
 Object = dict[str, Any]
 
 APPLY: Final = "application/apply-patch+yaml"
 MERGE: Final = "application/merge-patch+json"
 TABLE: Final = "application/json;as=Table;g=meta.k8s.io;v=v1"
-CLUSTER_SCOPED: Final = frozenset(
-    {
-        "namespaces",
-        "nodes",
-        "persistentvolumes",
-        "customresourcedefinitions",
-        "clusterroles",
-        "clusterrolebindings",
-        "storageclasses",
-        "priorityclasses",
-        "runtimeclasses",
-        "inferenceruntimes",
-        "clustertriggerauthentications",
-        "apiservices",
-        "validatingwebhookconfigurations",
-    }
-)
+CLUSTER_SCOPED: Final = {
+    "namespaces",
+    "nodes",
+    "persistentvolumes",
+    "customresourcedefinitions",
+    "clusterroles",
+    "clusterrolebindings",
+    "storageclasses",
+    "priorityclasses",
+    "runtimeclasses",
+    "inferenceruntimes",
+    "clustertriggerauthentications",
+    "apiservices",
+    "validatingwebhookconfigurations",
+}
 
 
 class Refused(Exception):
     def __init__(self, answer: httpx.Response) -> None:
-        self.body: Object = answer.json() if _is_json(answer) else {"message": answer.text}
+        body: Object = answer.json() if _is_json(answer) else {"message": answer.text}
         self.status = answer.status_code
-        self.reason = str(self.body.get("reason", ""))
-        self.message = str(self.body.get("message", ""))
-        causes = (self.body.get("details") or {}).get("causes") or []
+        self.reason = str(body.get("reason", ""))
+        self.message = str(body.get("message", ""))
+        causes = (body.get("details") or {}).get("causes") or []
         self.fields = [str(cause.get("field", "")) for cause in causes]
         super().__init__(f"{self.status} {self.reason}: {self.message}")
 
@@ -57,20 +50,18 @@ class ApiClient:
     """One user's connection to an API server, or to a plain HTTP proxy that logs in for us."""
 
     def __init__(self, server: str, *, token: str = "", ca_file: Path | None = None) -> None:
-        headers = {"User-Agent": "noctaya-tests"}
-        if token:
-            headers["Authorization"] = f"Bearer {token}"
+        authorization = {"Authorization": f"Bearer {token}"} if token else {}
         self.server = server
         self._http = httpx.Client(
             base_url=server,
-            headers=headers,
+            headers={"User-Agent": "noctaya-tests", **authorization},
             verify=ssl.create_default_context(cafile=str(ca_file)) if ca_file else False,
             timeout=60.0,
             trust_env=False,
         )
 
     @classmethod
-    def of_kubeconfig(cls, file: Path) -> ApiClient:
+    def of_kubeconfig(cls, file: Path) -> Self:
         config = yaml.safe_load(file.read_text())
         cluster, user = config["clusters"][0]["cluster"], config["users"][0]["user"]
         ca_file = Path(cluster["certificate-authority"])
@@ -132,7 +123,7 @@ class ApiClient:
         return cast(Object, self.request("PATCH", path, body, content_type=MERGE, **query))
 
     def delete(self, path: str, *, propagation: str = "Background") -> None:
-        """DELETE; an object that is not there is deleted already."""
+        """Delete an object if it exists."""
         try:
             self.request("DELETE", path, {"propagationPolicy": propagation})
         except Refused as error:
@@ -143,17 +134,14 @@ class ApiClient:
         return [self.apply(obj, **query) for obj in objects]
 
     def install(self, objects: Iterable[Mapping[str, Any]]) -> None:
-        """Apply in the order given and return when the kinds of CRDs among them are served."""
-        applied = self.apply_all(objects)
-        self.wait_for_crds(
-            obj["metadata"]["name"] for obj in applied if obj["kind"] == "CustomResourceDefinition"
-        )
+        """Apply the objects in order, and wait until the CRDs among them are served."""
+        crds = [obj for obj in self.apply_all(objects) if obj["kind"] == "CustomResourceDefinition"]
+        self.wait_for_crds(crd["metadata"]["name"] for crd in crds)
 
-    def wait_for_crds(self, names: Iterable[str], *, within: float = WAIT_SECONDS) -> None:
-        """Return when the API serves the kinds of these CRDs."""
+    def wait_for_crds(self, names: Iterable[str]) -> None:
         for name in names:
             path = f"/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{name}"
-            until(partial(self._served, path), within=within, what=f"CRD {name}")
+            until(partial(self._served, path), what=f"CRD {name}")
 
     def _served(self, path: str) -> bool:
         crd = self.find(path) or {}
@@ -168,35 +156,24 @@ class ApiClient:
                 return False
             raise
 
-    @contextmanager
-    def watch(self, path: str, *, seconds: int = 600, **query: str) -> Iterator[Iterator[Object]]:
-        params = {"watch": "true", "timeoutSeconds": str(seconds), **query}
-        with self._http.stream("GET", path, params=params, timeout=seconds + 30) as answer:
+    def watch(self, path: str, **query: str) -> Iterator[Object]:
+        with self._http.stream("GET", path, params={"watch": "true", **query}) as answer:
             if not answer.is_success:
                 answer.read()
                 raise Refused(answer)
-            yield _events(answer)
-
-
-def _events(answer: httpx.Response) -> Iterator[Object]:
-    """One event per line. httpx's `iter_lines` would also split at a U+0085 inside a string."""
-    rest = b""
-    for chunk in answer.iter_bytes():
-        *lines, rest = (rest + chunk).split(b"\n")
-        yield from map(json.loads, filter(None, lines))
+            rest = b""
+            for chunk in answer.iter_bytes():  # `iter_lines` would also split at a U+0085 inside a string
+                *lines, rest = (rest + chunk).split(b"\n")
+                yield from map(json.loads, filter(None, lines))
 
 
 def path_of(obj: Mapping[str, Any], *, named: bool = True) -> str:
     """URL path of an object or, not `named`, of its collection."""
     version, metadata = str(obj["apiVersion"]), obj["metadata"]
     plural = plural_of(str(obj["kind"]))
-    parts = ["api" if "/" not in version else "apis", version]
-    if plural not in CLUSTER_SCOPED:
-        parts += ["namespaces", metadata.get("namespace") or "default"]
-    parts.append(plural)
-    if named:
-        parts.append(metadata["name"])
-    return "/" + "/".join(parts)
+    scope = "" if plural in CLUSTER_SCOPED else f"/namespaces/{metadata.get('namespace') or 'default'}"
+    collection = f"/{'apis' if '/' in version else 'api'}/{version}{scope}/{plural}"
+    return f"{collection}/{metadata['name']}" if named else collection
 
 
 def plural_of(kind: str) -> str:
@@ -207,9 +184,10 @@ def plural_of(kind: str) -> str:
     return lower[:-1] + "ies" if lower.endswith("y") and not lower.endswith("ay") else lower + "s"
 
 
-def load_objects(*files: Path) -> list[Object]:
-    documents = (each for file in files for each in yaml.load_all(file.read_text(), yaml.CSafeLoader))
-    return [document for document in documents if document is not None]
+def load_objects(*files: Path, **values: object) -> list[Object]:
+    """The documents of YAML files. `values` replace `${name}` in the text."""
+    texts = (Template(file.read_text()).substitute(values) if values else file.read_text() for file in files)
+    return [obj for text in texts for obj in yaml.load_all(text, yaml.CSafeLoader) if obj is not None]
 
 
 def _is_json(answer: httpx.Response) -> bool:

@@ -1,7 +1,5 @@
 """A listening socket for servers that a test writes itself; nothing of it stays behind."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine

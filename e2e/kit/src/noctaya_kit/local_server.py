@@ -1,11 +1,21 @@
-"""An HTTP server of the standard library beside a test that writes its handler."""
-
-from __future__ import annotations
+"""Servers that run on a thread, beside a test that blocks."""
 
 import ssl
 import threading
+from collections.abc import Iterator
+from contextlib import AbstractAsyncContextManager, contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from typing import Self
+from typing import Self, TypeVar
+
+T = TypeVar("T")
+
+
+@contextmanager
+def beside(server: AbstractAsyncContextManager[T]) -> Iterator[T]:
+    from anyio.from_thread import start_blocking_portal  # noqa: PLC0415  most processes never need it
+
+    with start_blocking_portal() as portal, portal.wrap_async_context_manager(server) as running:
+        yield running
 
 
 class Handler(BaseHTTPRequestHandler):

@@ -1,11 +1,4 @@
-"""Programs of this repository, started by forking a process that has imported them already.
-
-Importing one takes a second of CPU, which a suite with hundreds of starts can't afford; a fork takes a tenth
-of that. Otherwise a program runs as from its console script: a process of its own, with its own environment
-and output. It dies with the process that started it.
-"""
-
-from __future__ import annotations
+"""Starts our programs by forking a process that has imported them, which takes a tenth of the CPU time."""
 
 import importlib
 import multiprocessing
@@ -24,7 +17,7 @@ _CONTEXT.set_forkserver_preload([_BOUND])
 
 
 def preload(*modules: str) -> None:
-    """What every program started from now on finds imported; only before the first start."""
+    """Choose the modules that the fork server imports. Call this before the first `start`."""
     _CONTEXT.set_forkserver_preload([_BOUND, *modules])
 
 

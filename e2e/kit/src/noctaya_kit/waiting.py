@@ -1,6 +1,4 @@
-"""Waiting for something to become true, with an account of what was there instead when it does not."""
-
-from __future__ import annotations
+"""Polling for a condition."""
 
 import asyncio
 import time
@@ -12,11 +10,10 @@ from typing import Final, TypeVar
 T = TypeVar("T")
 
 WAIT_SECONDS: Final = 120.0
-"""Only reached when something is wrong. A test has 300 s, and shall say what it waited for."""
+"""Less than a test's 300 s, so that the failure names what the test waited for."""
 EVERY: Final = 0.1
-"""Seconds between looks at another process: a look is a request or two."""
 WAITED: Final[defaultdict[str, float]] = defaultdict(float)
-"""Seconds that this process spent in `until`, by what was waited for: a report can name the longest."""
+"""Seconds that this process spent in `until`, by `what`."""
 
 
 class NotYet(AssertionError):
@@ -31,11 +28,7 @@ def until(
     seen: Callable[[], object] = lambda: "",
     every: float = EVERY,
 ) -> T:
-    """The first true value of `look`, asked at least twice.
-
-    `seen` is asked for an account of the surroundings, which goes into the message of NotYet after `within`
-    seconds. An AssertionError of `look` counts as "not yet" and is reported too.
-    """
+    """Poll `look`, at least twice, until it passes and returns a true value. A timeout reports `seen()`."""
     begun = time.monotonic()
     attempts, last = 0, ""
     try:
@@ -60,10 +53,7 @@ async def eventually(
     what: str = "",
     every: float | None = None,
 ) -> T:
-    """`until` for code that shares our event loop; `look` may be a coroutine function.
-
-    Without `every`, pauses grow from 5 to 50 ms: a long wait leaves the processor to what it waits for.
-    """
+    """`until` on an event loop. Without `every`, pauses grow from 5 to 50 ms to save CPU in long waits."""
     end, pause = time.monotonic() + within, 0.005
     while True:
         found = look()
@@ -79,10 +69,8 @@ async def eventually(
 def during(
     look: Callable[[], bool], *, seconds: float, what: str, seen: Callable[[], object] = lambda: ""
 ) -> None:
-    """`look` stays true for so long; AssertionError the moment it is not."""
+    """Assert that `look` stays true for `seconds`."""
     end = time.monotonic() + seconds
     while time.monotonic() < end:
-        assert look(), (
-            f"no longer so, {end - time.monotonic():.1f} s before the end: {what}\n{seen()}".rstrip()
-        )
+        assert look(), f"false {end - time.monotonic():.1f} s too early: {what}\n{seen()}".rstrip()
         time.sleep(EVERY)

@@ -1,10 +1,11 @@
 """The server as KEDA and a kubelet see it: health, pings, dead peers, ports."""
 
 import asyncio
-import os
+import re
 import signal
 import sys
 import textwrap
+from pathlib import Path
 from typing import Any
 
 import grpc
@@ -13,7 +14,7 @@ from grpc_health.v1 import health_pb2, health_pb2_grpc
 from noctaya_api.demand.signal import DemandSignal
 from noctaya_api.externalscaler.client import ExternalScalerClient
 from noctaya_api.externalscaler.server import SERVICE_NAME, ScalerServer
-from noctaya_kit import eventually
+from noctaya_kit import Child, eventually
 
 METADATA = {"targetValue": "5"}
 SERVING = health_pb2.HealthCheckResponse.SERVING
@@ -120,35 +121,32 @@ async def ping(port: int, *, count: int) -> None:
     writer.close()
 
 
-async def test_s3_a_dead_peer_is_noticed_and_its_stream_ends() -> None:
+async def test_s3_a_dead_peer_is_noticed_and_its_stream_ends(tmp_path: Path) -> None:
     server = ScalerServer(DemandSignal(), listen="127.0.0.1:0", keepalive=0.5)
     await server.start()
-    process = await asyncio.create_subprocess_exec(
-        sys.executable, "-c", CLIENT, f"127.0.0.1:{server.port}", stdout=asyncio.subprocess.PIPE
+    process = Child(
+        "client", [sys.executable, "-c", CLIENT, f"127.0.0.1:{server.port}"], log=tmp_path / "log"
     )
     try:
-        assert process.stdout is not None
-        assert await asyncio.wait_for(process.stdout.readline(), 60) == b"False\n"
+        assert (await eventually(lambda: re.findall("True|False", process.output())))[0] == "False"
         assert server.streams == 1
-        os.kill(process.pid, signal.SIGSTOP)  # the kernel still answers for it, the process does not
+        process.signal(signal.SIGSTOP)  # the kernel still answers for it, the process does not
         await eventually(lambda: server.streams == 0)
     finally:
         process.kill()
-        await process.wait()
         await server.stop(5)
 
 
-async def test_s3_a_killed_client_frees_its_stream() -> None:
+async def test_s3_a_killed_client_frees_its_stream(tmp_path: Path) -> None:
     server = ScalerServer(DemandSignal(1), listen="127.0.0.1:0", repeat=0.1)
     await server.start()
-    process = await asyncio.create_subprocess_exec(
-        sys.executable, "-c", CLIENT, f"127.0.0.1:{server.port}", stdout=asyncio.subprocess.PIPE
+    process = Child(
+        "client", [sys.executable, "-c", CLIENT, f"127.0.0.1:{server.port}"], log=tmp_path / "log"
     )
     try:
-        assert process.stdout is not None
-        assert await asyncio.wait_for(process.stdout.readline(), 60) == b"True\n"
+        assert (await eventually(lambda: re.findall("True|False", process.output())))[0] == "True"
         process.kill()
         await eventually(lambda: server.streams == 0)
     finally:
-        await process.wait()
+        process.kill()
         await server.stop(5)

@@ -118,7 +118,7 @@ async def test_scaler_safe_methods_push_nothing(lend: Lend) -> None:
 async def test_scaler_metric_spec_is_one_pending_with_the_target(lend: Lend) -> None:
     rig = await lend()
     async with Keda(rig.gateway.scaler_address, {"targetValue": "2.5"}) as keda:
-        (spec,) = (await keda.metric_spec()).metricSpecs
+        (spec,) = (await keda.raw_metric_spec()).metricSpecs
         assert spec.metricName == "pending"
         assert spec.targetSizeFloat == 2.5
         assert spec.targetSize > 0

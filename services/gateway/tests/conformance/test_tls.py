@@ -9,6 +9,7 @@ from pathlib import Path
 import grpc
 import pytest
 import trustme
+from noctaya_api.externalscaler.client import ClientTls
 from noctaya_kit import eventually
 from noctaya_kit.keda import Keda
 
@@ -77,14 +78,12 @@ async def test_scaler_behind_mutual_tls_refuses_plaintext_and_strangers(start: S
         NOCTAYA_SCALER_TLS_CLIENT_CA_FILE=str(tmp_path / "ca.crt"),
     )
 
-    def credentials(identity: trustme.LeafCert) -> grpc.ChannelCredentials:
-        return grpc.ssl_channel_credentials(
-            root_certificates=authority.cert_pem.bytes(),
-            private_key=identity.private_key_pem.bytes(),
-            certificate_chain=identity.cert_chain_pems[0].bytes(),
-        )
+    def credentials(identity: trustme.LeafCert) -> ClientTls:
+        identity.cert_chain_pems[0].write_to_path(tmp_path / "client.crt")
+        identity.private_key_pem.write_to_path(tmp_path / "client.key")
+        return ClientTls(ca=tmp_path / "ca.crt", cert=tmp_path / "client.crt", key=tmp_path / "client.key")
 
-    async with Keda(rig.gateway.scaler_address, credentials=credentials(client)) as keda:
+    async with Keda(rig.gateway.scaler_address, tls=credentials(client)) as keda:
         assert await keda.demand() == 0
         keda.watch()
         await keda.said(False)
@@ -92,6 +91,7 @@ async def test_scaler_behind_mutual_tls_refuses_plaintext_and_strangers(start: S
     expiry = "noctaya_gateway_scaler_certificate_expiry_timestamp_seconds"
     assert [value for (name, _), value in metrics.items() if name == expiry] == [ends.timestamp()]
     for bad in (None, credentials(stranger.issue_cert("keda.test"))):
-        async with Keda(rig.gateway.scaler_address, credentials=bad) as refused:
-            refused.watch()
-            assert await refused.stream_ended() is grpc.StatusCode.UNAVAILABLE
+        async with Keda(rig.gateway.scaler_address, tls=bad) as refused:
+            with pytest.raises(grpc.aio.AioRpcError) as error:
+                await refused.is_active()
+            assert error.value.code() is grpc.StatusCode.UNAVAILABLE

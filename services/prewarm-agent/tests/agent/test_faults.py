@@ -7,7 +7,7 @@ from itertools import pairwise
 from pathlib import Path
 
 import pytest
-from noctaya_kit import closed_port
+from noctaya_kit import closed_port, until
 from noctaya_model_hub import Effect, Hub, Match, Pattern, Served, too_many
 from noctaya_prewarm.download import download
 from noctaya_prewarm.errors import (
@@ -263,11 +263,9 @@ def test_many_files_and_many_connections(served: Served, hub: Hub, target: Path)
 
 
 def _abort_at(run: Run, count: int) -> None:
-    while run.progress.moved < count:
-        if run.error is not None:
-            return
-        time.sleep(0.001)
-    run.abort(Interrupted("stopped by the test"))
+    until(lambda: run.progress.moved >= count or run.error is not None, every=0.001, what=f"{count} bytes")
+    if run.progress.moved >= count:
+        run.abort(Interrupted("stopped by the test"))
 
 
 def test_every_error_says_its_exit_code() -> None:
