@@ -11,11 +11,10 @@ from typing import Any
 import pytest
 import yaml
 from noctaya_kit import load_objects
-from noctaya_monitoring.operators import Operators
 from noctaya_monitoring.pace import quickened
 from noctaya_monitoring.pictures import answers
 from noctaya_monitoring.prometheus import Prometheus
-from noctaya_monitoring.scrape import job
+from noctaya_monitoring.scrape import job, publish_operators
 from noctaya_wake import Fleet, ServiceProxy, have_programs
 
 from .faults import all_faults
@@ -62,8 +61,7 @@ def prometheus(
 ) -> Iterator[Prometheus]:
     """Prometheus with the shipped ServiceMonitors and alerts."""
     quick = quickened(rules, factor=FACTOR, factors=FACTORS, thresholds=THRESHOLDS)
-    operators = Operators(fleet)
-    with ServiceProxy(operators.resolve) as proxy:
+    with ServiceProxy(publish_operators(fleet)) as proxy:
         monitors = load_objects(EXAMPLE / "servicemonitors.yaml")
         jobs = [job(each, kubeconfig=fleet.plane.kubeconfig(), proxy=proxy.url) for each in monitors]
         with Prometheus(tmp_path_factory.mktemp("prometheus"), jobs=jobs, rules=quick) as running:

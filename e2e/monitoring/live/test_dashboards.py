@@ -47,7 +47,7 @@ def lived(fleet: Fleet, prometheus: Prometheus) -> None:
 
     cold = httpx.get(f"{url}/favicon.ico", headers={"x-api-key": KEY}, trust_env=False, timeout=WITHIN)
     assert cold.status_code == 503
-    with clients(url, 3, key=KEY), clients(url, 1, pause=0.5, patience=0.2, key=KEY):
+    with clients(url, 3, key=KEY), clients(url, 1, pause=0.5, timeout=0.2, key=KEY):
         (engine,) = until(lambda: fleet.engines("chat"), within=WITHIN, what="an engine")
 
         def control(**behaviour: int | bool) -> None:
@@ -103,6 +103,8 @@ def test_services_by_phase_are_those_of_the_cluster(prometheus: Prometheus, flee
 @pytest.mark.usefixtures("lived")
 def test_a_long_wait_leads_to_its_activation(prometheus: Prometheus) -> None:
     """Exemplars reach Prometheus, which reads OpenMetrics where it is offered."""
-    found = prometheus.exemplars('noctaya_gateway_activation_wait_seconds_bucket{llmservice="chat"}')
+    query = 'noctaya_gateway_activation_wait_seconds_bucket{llmservice="chat"}'
+    answer = prometheus.get("query_exemplars", query=query, start=prometheus.started_at)
+    found = [exemplar["labels"] for series in answer for exemplar in series["exemplars"]]
     assert found
     assert all(len(each["activation_id"]) == 32 for each in found)

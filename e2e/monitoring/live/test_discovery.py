@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 from noctaya_kit import until
-from noctaya_monitoring.operators import METRICS, NAMESPACE
 from noctaya_monitoring.prometheus import Prometheus
 from noctaya_wake import MODELS, PAIRS
 
@@ -12,7 +11,7 @@ EXPECTED = {
     (MODELS, "full", "full"): 1,
     (PAIRS, "pair", "pair"): 2,
     (PAIRS, "pair-scaler", "pair"): 1,
-    (NAMESPACE, METRICS, None): 2,
+    ("noctaya-system", "noctaya-metrics", None): 2,
 }
 """How many processes are scraped, by namespace, Service and label of the LLMService."""
 
@@ -20,7 +19,7 @@ EXPECTED = {
 @pytest.mark.usefixtures("faults")
 def test_the_service_monitors_find_gateways_scalers_and_operators(prometheus: Prometheus) -> None:
     def counted() -> dict[tuple[str, str, str | None], int]:
-        labels = [each["labels"] for each in prometheus.targets()]
+        labels = [each["labels"] for each in prometheus.get("targets", state="active")["activeTargets"]]
         found = [(each["namespace"], each["service"], each.get("llmservice")) for each in labels]
         return {identity: found.count(identity) for identity in EXPECTED}
 

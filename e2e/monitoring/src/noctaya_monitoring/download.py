@@ -1,11 +1,9 @@
 """A download that has stalled: a hub that sends no weights, and the agent behind a Job's Pod."""
 
-from __future__ import annotations
-
 import random
 import socket
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
@@ -15,25 +13,21 @@ from noctaya_model_hub import Effect, Hub, Match, Pattern, running_hub
 from noctaya_wake import Fleet, program_path
 
 MODEL: Final = "org/model"
-TRIES: Final = 50
 
 
 def agent_address() -> str:
     """A loopback address whose port for agents is free: the operator knows no other port."""
-    for _ in range(TRIES):
+    for _ in range(50):
         address = f"127.{random.randint(1, 254)}.{random.randint(0, 254)}.{random.randint(2, 254)}"
-        with socket.socket() as probe:
-            try:
-                probe.bind((address, names.PREWARM_PORT))
-            except OSError:
-                continue
+        with socket.socket() as probe, suppress(OSError):
+            probe.bind((address, names.PREWARM_PORT))
             return address
     raise OSError(f"port {names.PREWARM_PORT} is taken on loopback: another program listens on every address")
 
 
 @contextmanager
 def stalled_download(fleet: Fleet, folder: Path, *, service: str, size: int) -> Iterator[None]:
-    """Make a service whose weights, of so many bytes, are being downloaded without getting on."""
+    """Create a service whose download of `size` bytes makes no progress."""
     hub = Hub()
     tokenizer, weights = Pattern(size=size // 2), Pattern(size=size)
     hub.create(MODEL, {"config.json": "{}", "tokenizer.json": tokenizer, "model.safetensors": weights})

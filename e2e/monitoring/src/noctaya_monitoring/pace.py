@@ -1,37 +1,30 @@
-"""Alerts with their ranges, offsets and `for` shortened, so that a test can wait for them."""
+"""Alerts with shorter ranges, offsets and `for`, so that a test can wait for them."""
 
-from __future__ import annotations
-
+import copy
 import re
-from collections.abc import Mapping
-from typing import Any, Final
 
-UNITS: Final = {"s": 1, "m": 60, "h": 3600, "d": 86_400}
-TIMES: Final = re.compile(r"(\[|offset )(\d+)([smhd])")
+from noctaya_kit import Object
+
+MILLISECONDS = {"s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
+DURATION = re.compile(r"(^|\[|offset )(\d+)([smhd])")
 
 
 def quickened(
-    rules: Mapping[str, Any],
-    *,
-    factor: float,
-    factors: Mapping[str, float],
-    thresholds: Mapping[str, tuple[str, str]],
-) -> dict[str, Any]:
+    rules: Object, *, factor: float, factors: dict[str, float], thresholds: dict[str, tuple[str, str]]
+) -> Object:
     """`factors` and `thresholds` (old and new text of an expression) are exceptions by the alert's name."""
-
-    def faster(rule: Mapping[str, Any]) -> dict[str, Any]:
-        by = factors.get(rule["alert"], factor)
-        piece, instead = thresholds.get(rule["alert"], ("", ""))
-        assert piece in rule["expr"], f"{rule['alert']}: no {piece!r}"
-        expression = rule["expr"].replace(piece, instead) if piece else rule["expr"]
-        return {**rule, "expr": divided(expression, by), "for": divided(f"[{rule['for']}", by)[1:]}
-
-    return {
-        "groups": [{**group, "rules": [faster(rule) for rule in group["rules"]]} for group in rules["groups"]]
-    }
+    rules = copy.deepcopy(rules)
+    for group in rules["groups"]:
+        for rule in group["rules"]:
+            speed = factors.get(rule["alert"], factor)
+            old, new = thresholds.get(rule["alert"], ("", ""))
+            assert old in rule["expr"], f"{rule['alert']}: no {old!r}"
+            rule["expr"] = divided(rule["expr"].replace(old, new), speed)
+            rule["for"] = divided(rule["for"], speed)
+    return rules
 
 
-def divided(expression: str, factor: float) -> str:
-    return TIMES.sub(
-        lambda found: f"{found[1]}{round(1000 * int(found[2]) * UNITS[found[3]] / factor)}ms", expression
+def divided(text: str, factor: float) -> str:
+    return DURATION.sub(
+        lambda match: f"{match[1]}{int(match[2]) * MILLISECONDS[match[3]] / factor:.0f}ms", text
     )

@@ -1,7 +1,5 @@
 """What the dashboards show of a stretch of time, for `docs/pictures/dashboards.py` to draw."""
 
-from __future__ import annotations
-
 import json
 import math
 import re
@@ -16,7 +14,8 @@ STEP: Final = 2.0
 
 def answers(dashboards: Path, prometheus: Prometheus, *, start: float, end: float) -> dict[str, Any]:
     def series(target: dict[str, Any]) -> Iterator[dict[str, Any]]:
-        for result in prometheus.series(filled(target["expr"]), start=start, end=end, step=STEP):
+        answer = prometheus.get("query_range", query=filled(target["expr"]), start=start, end=end, step=STEP)
+        for result in answer["result"]:
             values: list[float | None] = [None] * (round((end - start) / STEP) + 1)
             for when, text in result["values"]:
                 if math.isfinite(value := float(text)):
@@ -42,7 +41,8 @@ def answers(dashboards: Path, prometheus: Prometheus, *, start: float, end: floa
         {"uid": board["uid"], "title": board["title"], "panels": list(map(record, board["panels"]))}
         for board in (json.loads(file.read_text()) for file in sorted(dashboards.glob("*.json")))
     ]
-    return {"source": prometheus.version(), "seconds": round(end - start), "step": STEP, "dashboards": boards}
+    source = f"Prometheus {prometheus.get('status/buildinfo')['version']}".rstrip()
+    return {"source": source, "seconds": round(end - start), "step": STEP, "dashboards": boards}
 
 
 def filled(expression: str) -> str:

@@ -1,6 +1,4 @@
-"""A Prometheus of our own on loopback, and what it answers."""
-
-from __future__ import annotations
+"""Runs and queries a Prometheus on loopback."""
 
 import time
 from collections.abc import Iterable, Mapping
@@ -52,8 +50,8 @@ class Prometheus:
 
     def values(self, expression: str) -> dict[str, float]:
         """What an expression gives now: values by their labels, written as `a=b,c=d`."""
-        found = self._get("query", query=expression)["result"]
-        return {_written(each["metric"]): float(each["value"][1]) for each in found}
+        found = self.get("query", query=expression)["result"]
+        return {_label_text(series["metric"]): float(series["value"][1]) for series in found}
 
     def value(self, expression: str) -> float:
         """The only value that an expression gives, 0 when there is none."""
@@ -69,24 +67,10 @@ class Prometheus:
         series = f'ALERTS{{alertname="{alert}",alertstate="firing"}}'
         return set(self.values(f"max by (namespace, llmservice, phase, controller) ({when.format(series)})"))
 
-    def exemplars(self, selector: str) -> list[dict[str, str]]:
-        end = time.time()
-        found = self._get("query_exemplars", query=selector, start=end - 3600, end=end)
-        return [each["labels"] for series in found for each in series["exemplars"]]
-
-    def version(self) -> str:
-        return f"Prometheus {self._get('status/buildinfo')['version']}".rstrip()
-
     def rules(self) -> list[dict[str, Any]]:
-        return [rule for group in self._get("rules")["groups"] for rule in group["rules"]]
+        return [rule for group in self.get("rules")["groups"] for rule in group["rules"]]
 
-    def targets(self) -> list[dict[str, Any]]:
-        return list(self._get("targets", state="active")["activeTargets"])
-
-    def series(self, expression: str, **span: float) -> list[dict[str, Any]]:
-        return list(self._get("query_range", query=expression, **span)["result"])
-
-    def _get(self, path: str, **query: Any) -> Any:
+    def get(self, path: str, **query: Any) -> Any:
         self._child.check_running()
         body = self._http.get(f"{self._url}/api/v1/{path}", params=query).json()
         if body["status"] != "success":
@@ -94,5 +78,5 @@ class Prometheus:
         return body["data"]
 
 
-def _written(labels: Mapping[str, str]) -> str:
+def _label_text(labels: Mapping[str, str]) -> str:
     return ",".join(f"{name}={labels[name]}" for name in sorted(labels) if name != "__name__")
