@@ -12,8 +12,14 @@ from hypothesis import strategies as st
 from noctaya_api.activation_timeline import phases, spans
 from noctaya_api.v1alpha1.llmservice_status import ActivationRecord
 from noctaya_operator.kube.objects import Object
-from noctaya_operator.report.activation_order import BEFORE_THE_POD, OF_THE_POD, in_order, ordered
-from noctaya_operator.report.activation_record import ActivationFacts, follow_activation
+from noctaya_operator.report.activation_record import (
+    BEFORE_THE_POD,
+    OF_THE_POD,
+    ActivationFacts,
+    follow_activation,
+    in_order,
+    ordered,
+)
 
 NOW = datetime(2026, 11, 30, 13, 4, tzinfo=UTC)
 

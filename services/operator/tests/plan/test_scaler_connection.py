@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from noctaya_operator.kube.objects import Object
-from noctaya_operator.render.scaler_connection import ScalerConnection, plan_connection
+from noctaya_operator.render.autoscaling import ScalerConnection, plan_connection
 
 OTHER = ScalerConnection(prefix="dns:///", lost="scaler-a")
 

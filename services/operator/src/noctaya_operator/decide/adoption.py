@@ -8,23 +8,40 @@ Pods of it run; the changes come at zero replicas, or with one that restarts the
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from copy import deepcopy
-from typing import Final
+from typing import Any, Final
 
 from noctaya_api import names
 from noctaya_api.engine.drain import TIMEOUT_FLAG
 from noctaya_api.engine.families import NAME_FLAG, REVISION_FLAG
+from noctaya_api.quantity import canonical_quantity
 from noctaya_api.v1alpha1.inference_runtime import Health
 
-from noctaya_operator.decide.pod_defaults import with_defaults
 from noctaya_operator.decide.pod_hash import pod_hash, stored_pod_hash, template_sources
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.service import ServicePlan
-from noctaya_operator.render.cache import compile_cache_mount
+from noctaya_operator.render.pod_parts import compile_cache_mount
 
 _SCRIPT: Final = ["python3", "-c"]
 _SLEEP: Final = ["/bin/sh", "-c"]
+_POD_DEFAULTS: Final[Object] = {
+    "restartPolicy": "Always",
+    "dnsPolicy": "ClusterFirst",
+    "schedulerName": "default-scheduler",
+    "terminationGracePeriodSeconds": 30,
+}
+_CONTAINER_DEFAULTS: Final = {
+    "terminationMessagePath": "/dev/termination-log",
+    "terminationMessagePolicy": "File",
+}
+_PROBE_DEFAULTS: Final = {
+    "timeoutSeconds": 1,
+    "periodSeconds": 10,
+    "successThreshold": 1,
+    "failureThreshold": 3,
+}
+_PROBES: Final = ("readinessProbe", "livenessProbe", "startupProbe")
 
 
 def keep_running_template(desired: Object, live: Object | None, plan: ServicePlan) -> Object:
@@ -136,3 +153,70 @@ def _without_foreign_metadata(live: Object, ours: Object) -> Object:
         known = {own, *wanted.get(field, {})}
         metadata[field] = {name: value for name, value in (found.get(field) or {}).items() if name in known}
     return {**live, "metadata": metadata}
+
+
+def with_defaults(template: Mapping[str, Any]) -> Object:
+    """A copy of a Pod template as the API server would store it.
+
+    A default that is missing here makes equal templates look different, never the other way round.
+    """
+    filled: Object = deepcopy(dict(template))
+    filled.get("metadata", {}).pop("creationTimestamp", None)
+    pod = {**_POD_DEFAULTS, **filled.get("spec", {})}
+    # The alias the API server keeps in step with the field below is of no meaning.
+    pod.pop("serviceAccount", None)
+    for kind in ("initContainers", "containers"):
+        if kind in pod:
+            pod[kind] = [_stored_container(container) for container in pod[kind]]
+    for volume in pod.get("volumes", ()):
+        for kind in volume.keys() & {"secret", "configMap", "downwardAPI"}:
+            volume[kind].setdefault("defaultMode", 0o644)
+    pruned: Object = _pruned({**filled, "spec": pod})
+    return pruned
+
+
+def _stored_container(container: Mapping[str, Any]) -> Object:
+    filled = {**_CONTAINER_DEFAULTS, **container}
+    filled.setdefault("imagePullPolicy", _pull_policy(str(container.get("image", ""))))
+    filled["ports"] = [{"protocol": "TCP", **port} for port in container.get("ports", ())]
+    filled["resources"] = _stored_resources(filled.get("resources", {}))
+    for probe in _PROBES:
+        if probe in filled:
+            filled[probe] = _stored_probe(filled[probe])
+    for entry in filled.get("env", ()):
+        reference = entry.get("valueFrom", {}).get("fieldRef")
+        if reference is not None:
+            reference.setdefault("apiVersion", "v1")
+    return filled
+
+
+def _stored_probe(probe: Mapping[str, Any]) -> Object:
+    given = {name: value for name, value in probe.items() if value not in (0, None)}
+    filled: Object = {**_PROBE_DEFAULTS, **given}
+    if "httpGet" in filled:
+        filled["httpGet"] = {"path": "/", "scheme": "HTTP", **filled["httpGet"]}
+    return filled
+
+
+def _stored_resources(resources: Mapping[str, Any]) -> Object:
+    limits = {name: canonical_quantity(amount) for name, amount in (resources.get("limits") or {}).items()}
+    requests = {
+        name: canonical_quantity(amount) for name, amount in (resources.get("requests") or {}).items()
+    }
+    # A limit without a request is the request too.
+    return {"limits": limits, "requests": {**limits, **requests}}
+
+
+def _pull_policy(image: str) -> str:
+    name = image.rpartition("/")[2]
+    if "@" in name:
+        return "IfNotPresent"
+    return "Always" if name.partition(":")[2] in {"", "latest"} else "IfNotPresent"
+
+
+def _pruned(value: Any) -> Any:
+    """Without empty fields: Go leaves them out, and whether they are there means nothing."""
+    if isinstance(value, dict):
+        pruned = {name: _pruned(item) for name, item in value.items()}
+        return {name: item for name, item in pruned.items() if item not in ("", None, [], {}, False)}
+    return [_pruned(item) for item in value] if isinstance(value, list) else value

@@ -26,7 +26,7 @@ from noctaya_operator.kube.objects import Key, Object, annotations_of, labels_of
 from noctaya_operator.ownership import check_ownership
 from noctaya_operator.plan.error import PlanError
 from noctaya_operator.render import Rendered, WriteMode, render_all
-from noctaya_operator.render.scaler_connection import plan_connection
+from noctaya_operator.render.autoscaling import plan_connection
 from noctaya_operator.report import status
 from noctaya_operator.report.diagnose import BackendState
 from noctaya_operator.report.notices import Notices, annotation_changes, notices_of

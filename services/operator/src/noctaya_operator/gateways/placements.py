@@ -25,8 +25,8 @@ from noctaya_operator.kube.resources import PODS
 from noctaya_operator.observe.caches import Caches
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.plan.service import ServicePlan
+from noctaya_operator.render.autoscaling import asked_gateway
 from noctaya_operator.render.frontend import LAME_DUCK
-from noctaya_operator.render.scaler_connection import asked_gateway
 from noctaya_operator.report.notices import Notices, says_the_same
 
 HEARD: Final = 2.5

@@ -17,7 +17,7 @@ from noctaya_api.conditions import ConditionType
 from noctaya_operator.kube.objects import Object, annotations_of, condition_of, metadata_of
 from noctaya_operator.kube.pods import is_ready
 from noctaya_operator.render import Rendered
-from noctaya_operator.render.scaler_connection import asked_gateway
+from noctaya_operator.render.autoscaling import asked_gateway
 from noctaya_operator.snapshot import Snapshot
 
 SLOW_POLLING_SECONDS: Final = 180

@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
 from typing import Final
 
 from noctaya_api import names
 from noctaya_api.turns import Turn
 from noctaya_api.v1alpha1.llmservice_schedule import Schedule
 
-from noctaya_operator.kube.objects import Object
+from noctaya_operator.kube.objects import Object, annotations_of, condition_of, deleting, key_of
+from noctaya_operator.kube.pods import is_ready
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render.metadata import backend_selector, manifest
-from noctaya_operator.render.scaler_connection import ScalerConnection
 from noctaya_operator.turns.report import turn_text
 
 POLLING_SECONDS: Final = 5
@@ -20,6 +21,23 @@ LONGEST_POLLING_SECONDS: Final = 30
 POLLS_A_COOLDOWN: Final = 10
 YIELDING_POLLING_SECONDS: Final = 1
 """How often KEDA looks at a service for whose accelerators another one waits."""
+OTHER_FORM: Final = "dns:///"
+"""gRPC takes an address with and without it for the same."""
+LOST: Final = "DeletionByTaintManager"
+"""Why Kubernetes stops the Pods of a node that is unreachable."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ScalerConnection:
+    """The form of the scaler's address.
+
+    KEDA keeps one connection for each address, and asks without a deadline. When the node behind it dies, the
+    kernel retries for 15 minutes and no request wakes the model. Another form makes KEDA connect again.
+    """
+
+    prefix: str = ""
+    lost: str = ""
+    """The Pod on a lost node for which it was changed last."""
 
 
 def polling_seconds(cooldown_seconds: int) -> int:
@@ -55,7 +73,7 @@ def render_scaled_object(
     *,
     hold_at_zero: bool,
     start: bool = False,
-    connection: ScalerConnection = ScalerConnection(),  # noqa: B008  it is frozen
+    connection: ScalerConnection = ScalerConnection(),
     turn: Turn | None = None,
     giving_cooldown: int = 0,
 ) -> Object:
@@ -115,3 +133,34 @@ def _push_triggers(plan: ServicePlan, connection: ScalerConnection, *, linger: i
             reference = settings.tls.authentication_ref
             trigger["authenticationRef"] = {"name": reference.name, "kind": str(reference.kind)}
         yield trigger
+
+
+def plan_connection(scaled_object: Object | None, pods: Sequence[Object]) -> ScalerConnection:
+    """The form in use, or the other one if one of the scaler `pods` was lost and another is ready."""
+    if scaled_object is None:
+        return ScalerConnection()
+    addresses = _addresses(scaled_object)
+    written = ScalerConnection(
+        prefix=OTHER_FORM if any(address.startswith(OTHER_FORM) for address in addresses) else "",
+        lost=annotations_of(scaled_object).get(names.ANNOTATION_LOST_SCALER, ""),
+    )
+    disruptions = {key_of(pod).name: condition_of(pod, "DisruptionTarget") for pod in pods if deleting(pod)}
+    lost = {name for name, condition in disruptions.items() if condition.get("reason") == LOST}
+    if not lost or written.lost in lost or not any(map(is_ready, pods)):
+        return written
+    return ScalerConnection(prefix="" if written.prefix else OTHER_FORM, lost=max(lost))
+
+
+def asked_gateway(scaled_object: Object | None) -> str:
+    """The LLMGateway whose scaler a ScaledObject names; empty when it names none."""
+    for address in _addresses(scaled_object or {}):
+        host = address.removeprefix(OTHER_FORM).partition(".")[0]
+        gateway = host.removesuffix(names.shared_scaler_name(""))
+        if gateway != host:
+            return gateway
+    return ""
+
+
+def _addresses(scaled_object: Object) -> list[str]:
+    triggers = (scaled_object.get("spec") or {}).get("triggers") or ()
+    return [str((trigger.get("metadata") or {}).get("scalerAddress")) for trigger in triggers]

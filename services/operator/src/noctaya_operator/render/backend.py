@@ -1,4 +1,4 @@
-"""The Deployment of the engine and its two Services.
+"""The Deployment of the engine, its two Services and the claim of its cache.
 
 Nothing sets `spec.replicas`: KEDA owns them. A rollout fits the hardware: without a spare accelerator, or
 with a cache that only one node can mount, the old Pod goes before the new one comes.
@@ -19,17 +19,21 @@ from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.accelerators import HOST_MOUNTS
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import security
-from noctaya_operator.render.cache import CACHE_VOLUME, cache_volume, compile_cache_mount
 from noctaya_operator.render.idle_watch import idle_watch
 from noctaya_operator.render.metadata import backend_selector, manifest, service_port
 from noctaya_operator.render.pod_parts import (
     AGENT,
+    CACHE_VOLUME,
+    cache_volume,
+    compile_cache_mount,
     container_port,
     non_empty,
     own_resources,
     pull_secrets,
     volume_mount,
 )
+from noctaya_operator.weights.cache import Cache
+from noctaya_operator.weights.hashes import spec_hash
 from noctaya_operator.weights.plan import Prewarm, Way
 
 ONE_AT_A_TIME: Final[Object] = {"maxSurge": 0, "maxUnavailable": 1}
@@ -200,3 +204,13 @@ def _wait_for_prewarm(plan: ServicePlan, prewarm: Prewarm) -> Object:
         "securityContext": security.OUR_USER | security.RESTRICTED_CONTAINER,
         "volumeMounts": [volume_mount(CACHE_VOLUME, names.CACHE_MOUNT)],
     }
+
+
+def render_claim(plan: ServicePlan, cache: Cache) -> Object:
+    """The PersistentVolumeClaim of the cache; the keys of its spec stand in Go's order, for the hash."""
+    spec: Object = {"accessModes": [cache.access_mode], "resources": {"requests": {"storage": cache.size}}}
+    spec |= non_empty(storageClassName=plan.service.spec.cache.storage_class_name)
+    annotations = {names.ANNOTATION_CREATE_ONCE_HASH: spec_hash(spec)}
+    if plan.service.spec.cache.retain:
+        annotations[names.ANNOTATION_RETAIN] = "true"
+    return manifest(plan.names.cache_claim, labels=backend_selector(plan), annotations=annotations, spec=spec)

@@ -13,19 +13,18 @@ from noctaya_operator.kube.objects import Object
 from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.plan.pod_templates import PodTemplates
 from noctaya_operator.plan.service import ServicePlan
-from noctaya_operator.render.autoscaling import render_scaled_object
+from noctaya_operator.render.autoscaling import ScalerConnection, render_scaled_object
 from noctaya_operator.render.backend import (
     render_backend,
     render_backend_pods_service,
     render_backend_service,
+    render_claim,
 )
-from noctaya_operator.render.cache import render_claim
 from noctaya_operator.render.demand_auth import demand_secret
 from noctaya_operator.render.gateway import frontend_of, render_gateway
 from noctaya_operator.render.metadata import backend_selector
 from noctaya_operator.render.pod_templates import with_pod_templates
 from noctaya_operator.render.prewarm import render_prewarm_job
-from noctaya_operator.render.scaler_connection import ScalerConnection
 from noctaya_operator.render.security import with_platform_users
 
 

@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any, Final, Literal
 
+from noctaya_api import names
 from noctaya_api.v1alpha1 import LLMGateway, LLMService
 
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.render.security import SECRET_MODE
+from noctaya_operator.weights.cache import Cache
 
 AGENT: Final = "noctaya-prewarm"
 _RESOURCES: Final = {
@@ -19,6 +21,7 @@ _RESOURCES: Final = {
 }
 """Requests are what a container takes at rest. Limits are generous: a gateway uses one core and fills up to
 half of its memory with request bodies."""
+CACHE_VOLUME: Final = "model-cache"
 
 
 def own_resources(role: Literal["gateway", "scaler", "transfer", "helper"]) -> Object:
@@ -64,3 +67,16 @@ def pull_secrets(owner: LLMService | LLMGateway, added: Iterable[str]) -> Object
     """`imagePullSecrets` with the owner's Secrets and the operator's, each once."""
     own = [reference.name for reference in owner.spec.image_pull_secrets if reference.name]
     return non_empty(imagePullSecrets=[{"name": name} for name in dict.fromkeys((*own, *added))])
+
+
+def cache_volume(cache: Cache) -> Object:
+    """The volume of Pods that use the cache."""
+    if cache.host_path:
+        return {"name": CACHE_VOLUME, "hostPath": {"path": cache.host_path, "type": "DirectoryOrCreate"}}
+    return {"name": CACHE_VOLUME, "persistentVolumeClaim": {"claimName": cache.claim_name}}
+
+
+def compile_cache_mount() -> Object:
+    """The one writable directory of a cache whose weights are mounted read-only."""
+    directory = names.COMPILE_CACHE_DIR.removeprefix(f"{names.CACHE_MOUNT}/")
+    return {"name": CACHE_VOLUME, "mountPath": names.COMPILE_CACHE_DIR, "subPath": directory}

@@ -19,10 +19,11 @@ from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import artifact, security
 from noctaya_operator.render.backend import MODEL_SECRET, beside_the_weights, placement, queue_annotations
-from noctaya_operator.render.cache import CACHE_VOLUME, cache_volume
 from noctaya_operator.render.metadata import backend_selector, manifest, workload_labels
 from noctaya_operator.render.pod_parts import (
     AGENT,
+    CACHE_VOLUME,
+    cache_volume,
     container_port,
     env_list,
     own_resources,

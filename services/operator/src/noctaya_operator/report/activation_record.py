@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
 from noctaya_api import names
@@ -22,11 +22,14 @@ from noctaya_api.v1alpha1.llmservice_status import ActivationDurations, Activati
 
 from noctaya_operator.kube.objects import Object, condition_holds, condition_of, key_of, metadata_of
 from noctaya_operator.kube.pods import container_status, state_of
-from noctaya_operator.report.activation_order import OF_THE_POD, in_order, timestamp
 
 STOPPED_WHILE_LOADING: Final = (
     "scaled to zero while the engine was loading; if it needs longer, raise scaling.activationTimeout"
 )
+BEFORE_THE_POD: Final = ("requested", "keda_told", "replicas_written")
+OF_THE_POD: Final = ("scheduled", "weights_present", "images_pulled", "started", "ready")
+AFTER_THE_POD: Final = ("first_byte",)
+_REST_OF_A_SECOND: Final = timedelta(milliseconds=999)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -200,3 +203,49 @@ def _pod_times(pod: Object) -> dict[str, str | None]:
         "started": engine.get("startedAt"),
         "ready": ready.get("lastTransitionTime") if ready.get("status") == "True" else None,
     }
+
+
+def timestamp(moment: datetime) -> str:
+    """RFC 3339 with milliseconds."""
+    return moment.astimezone(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+
+
+def in_order(record: ActivationRecord, *, created: str | None = None) -> ActivationRecord:
+    """The record with its moments in order. `created` is the creation time of its Pod."""
+    fields = [*BEFORE_THE_POD, "", *OF_THE_POD, *AFTER_THE_POD]
+    times = [getattr(record, field) if field else created for field in fields]
+    changes = {
+        field: timestamp(moment)
+        for field, time, moment in zip(fields, times, ordered(times), strict=True)
+        if field and time and moment is not None and datetime.fromisoformat(time) != moment
+    }
+    return record.model_copy(update=changes) if changes else record
+
+
+def ordered(times: Sequence[str | None]) -> list[datetime | None]:
+    """Moments that never run backwards, from RFC 3339 times in their proper order; None for an unknown one.
+
+    They come from several clocks. The operator sees a thing after it happened, and Kubernetes gives whole
+    seconds. So a moment that is too late moves back, and one that is too early moves forward within its
+    second. Doing it again changes nothing.
+    """
+    moments = [_milliseconds(time) if time else None for time in times]
+    latest: datetime | None = None
+    for place in reversed(range(len(moments))):
+        moment = moments[place]
+        if moment is None:
+            continue
+        end = moment if moment.microsecond else moment + _REST_OF_A_SECOND
+        latest = end if latest is None else min(latest, end)
+        moments[place] = min(moment, latest)
+    earliest: datetime | None = None
+    for place, moment in enumerate(moments):
+        if moment is not None:
+            earliest = moment if earliest is None else max(earliest, moment)
+            moments[place] = earliest
+    return moments
+
+
+def _milliseconds(time: str) -> datetime:
+    moment = datetime.fromisoformat(time)
+    return moment.replace(microsecond=moment.microsecond // 1000 * 1000)

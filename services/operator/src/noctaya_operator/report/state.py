@@ -38,8 +38,6 @@ class ServiceState:
     job: JobState
     held: bool
     """Whether the backend is kept at zero until the weights are there."""
-    asleep: bool
-    """Whether it is kept at zero because it was put to sleep."""
     terminating: Sequence[Object]
     """Backend Pods that are finishing their requests."""
     notes: tuple[str, ...]
@@ -91,7 +89,6 @@ def service_state(
         prewarm=_prewarm(snapshot, job) if plan.prewarm is not None else None,
         job=job_state(job),
         held=held,
-        asleep=plan.override.asleep,
         terminating=[pod for pod in engines if deleting(pod) and not finished(pod)],
         notes=tuple(filter(None, (trouble if scaled_object is not None else "", *replacements))),
     )

@@ -130,7 +130,7 @@ def _amended(
 def _activation(snapshot: Snapshot, state: ServiceState) -> ActivationRecord | None:
     before = snapshot.status
     facts = ActivationFacts(
-        demanded=state.demanded and not state.held and not state.asleep,
+        demanded=state.demanded and not state.held and not snapshot.plan.override.asleep,
         desired=state.backend.desired,
         ready=state.backend.ready,
         pods=state.backend.pods,
@@ -174,7 +174,7 @@ def _phase(plan: ServicePlan, state: ServiceState) -> Phase:
         return Phase.PREWARMING
     if state.backend.replicas > 0 or state.backend.pods:
         return Phase.LOADING
-    if (plan.min_replicas == 0 or state.asleep) and state.attached:
+    if (plan.min_replicas == 0 or plan.override.asleep) and state.attached:
         return Phase.SCALED_TO_ZERO
     return Phase.PENDING
 
@@ -186,7 +186,7 @@ def _ready(phase: Phase, plan: ServicePlan, state: ServiceState) -> Verdict:
         return _available(state.backend.ready)
     cold = phase in {Phase.SCALED_TO_ZERO, Phase.LOADING, Phase.PENDING} and state.attached
     wakes = plan.scaling.min == 0 and state.autoscaling.reason not in _NO_WAKE
-    return Verdict(cold and (state.asleep or wakes), *_why_no_replica(phase, plan, state))
+    return Verdict(cold and (plan.override.asleep or wakes), *_why_no_replica(phase, plan, state))
 
 
 def _why_no_replica(phase: Phase, plan: ServicePlan, state: ServiceState) -> tuple[str, str]:

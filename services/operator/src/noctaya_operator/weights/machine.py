@@ -25,7 +25,7 @@ from noctaya_operator.kube.objects import Object, deleting, metadata_of
 from noctaya_operator.kube.pods import node_of
 from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.plan.service import ServicePlan
-from noctaya_operator.render.cache import render_claim
+from noctaya_operator.render.backend import render_claim
 from noctaya_operator.render.pod_templates import with_pod_templates
 from noctaya_operator.render.prewarm import render_prewarm_job
 from noctaya_operator.report.diagnose import diagnose_pod
@@ -127,7 +127,10 @@ def decide(plan: ServicePlan, facts: Facts, *, now: datetime) -> Decision:
     retry = _retry_in(plan, facts.job, now=now)
     claim = tuple(_claim_replaced(plan, facts))
     anew = facts.lost or retry == 0 or any(not entry.waits for entry in claim)
-    replaced = (*_job_replaced(plan, facts, anew=anew), *claim)
+    replaced, job, prewarm = claim, facts.job, plan.prewarm
+    # A Job goes only where nothing is lost by it; `create_once` refuses other changes.
+    if prewarm and job and (anew or deleting(job) or _outdated(plan, prewarm, job, facts)):
+        replaced = (Replacement(ref=plan.names.prewarm_job, waits=deleting(job)), *claim)
     state = State.MISSING if replaced else _state(plan, facts.job)
     backend = _MEANING[state][facts.serving > 0]
     if backend is Backend.KEPT and _reads_them(plan, facts.backend):
@@ -173,21 +176,13 @@ def _claim_replaced(plan: ServicePlan, facts: Facts) -> Iterator[Replacement]:
         yield Replacement(ref=ref, waits=facts.busy, note=note)
 
 
-def _job_replaced(plan: ServicePlan, facts: Facts, *, anew: bool) -> Iterator[Replacement]:
-    """The Job, where nothing is lost by it: `anew` says that it has to be, or it brought nothing that is
-    there, or the service says so (`cache.replace`). Other changes are refused (`create_once`)."""
-    job, ref = facts.job, plan.names.prewarm_job
-    if plan.prewarm is None or job is None:
-        return
-    if deleting(job):
-        yield Replacement(ref=ref, waits=True)
-    elif anew or _older_than(job, facts.claim) or _outdated(plan, plan.prewarm, job, facts.pods):
-        yield Replacement(ref=ref, waits=False)
-
-
-def _outdated(plan: ServicePlan, prewarm: Prewarm, job: Object, pods: Sequence[Object]) -> bool:
+def _outdated(plan: ServicePlan, prewarm: Prewarm, job: Object, facts: Facts) -> bool:
     """Whether the Job is for something else and may go, or would fare better if it was made now."""
-    state, replace = job_state(job), plan.service.spec.cache.replace
+    done = _moment((job.get("status") or {}).get("completionTime"))
+    claim_made = _moment(metadata_of(facts.claim or {}).get("creationTimestamp"))
+    if done is not None and claim_made is not None and done < claim_made:
+        return True  # it filled a former claim
+    state, replace, pods = job_state(job), plan.service.spec.cache.replace, facts.pods
     if state is JobState.COMPLETE and not replace:
         return False
     wanted = with_pod_templates(render_prewarm_job(plan, prewarm), plan.pod_templates)
@@ -201,13 +196,6 @@ def _outdated(plan: ServicePlan, prewarm: Prewarm, job: Object, pods: Sequence[O
     # Its Pods would try for hours to pull an image that a new Job gets from elsewhere.
     reasons = (diagnose_pod(pod, container=names.CONTAINER_PREWARM).reason for pod in pods)
     return _pulls(job) != _pulls(wanted) and ObservationReason.IMAGE_PULL_FAILED in reasons
-
-
-def _older_than(job: Object, claim: Object | None) -> bool:
-    """Whether a download was complete before the claim it should have filled was made."""
-    done = _moment((job.get("status") or {}).get("completionTime"))
-    made = _moment(metadata_of(claim).get("creationTimestamp")) if claim is not None else None
-    return done is not None and made is not None and done < made
 
 
 def _pulls(job: Object) -> tuple[dict[str, str], set[str]]:
