@@ -1,12 +1,16 @@
+import os
+import pkgutil
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from noctaya_bench.__main__ import MEASURES, exit_code, main, parse_arguments
-from noctaya_bench.finding import Finding, find_section, not_measured, write
+from noctaya_bench.finding import Finding, find_section
+from noctaya_bench.measures import event_streams, json_requests
 
 
 def found(value: float) -> Finding:
-    finding = Finding("P2", "SSE, 64 streams", ("proxy", "CPU us"), [("nginx", "24.0")], seconds=90.0)
+    finding = Finding(("proxy", "CPU us"), [("nginx", "24.0")])
     finding.at_most("CPU a chunk <= 1.4 x nginx", value, 1.4, f"{value} x")
     return finding
 
@@ -35,8 +39,8 @@ def test_a_choice_that_can_not_be_is_refused(
     assert reason in capsys.readouterr().err
 
 
-def test_the_exit_code_says_whether_every_promise_was_reached(monkeypatch: pytest.MonkeyPatch) -> None:
-    failed = not_measured("P1", OSError("no nginx"))
+def test_the_exit_code_says_whether_every_target_was_reached(monkeypatch: pytest.MonkeyPatch) -> None:
+    failed = None
     monkeypatch.setenv("CI", "")
     assert [exit_code([found(1.4)]), exit_code([found(1.5)]), exit_code([failed])] == [0, 1, 0]
     monkeypatch.setenv("CI", "true")
@@ -44,16 +48,24 @@ def test_the_exit_code_says_whether_every_promise_was_reached(monkeypatch: pytes
 
 
 @pytest.mark.parametrize("form", ["", " table"])
-def test_only_a_measure_that_ran_is_rewritten(tmp_path: Path, form: str) -> None:
+def test_only_a_measure_that_ran_is_rewritten(
+    tmp_path: Path, form: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     before, after = f"<!-- P1 -->\nkept\n<!-- /P1 -->\n<!-- P2{form} -->\n", "<!-- /P2 -->\nmore"
     document = tmp_path / "performance.md"
     document.write_text(f"{before}old\n{after}")
-    write(document, found(1.5), "2 cores", quick=True)
-    write(document, not_measured("P1", OSError("no nginx")), "2 cores", quick=True)
+    monkeypatch.setattr(event_streams, "cost", lambda lab: setattr(lab, "finding", found(1.5)))
+    monkeypatch.setattr(json_requests, "cost", Mock(side_effect=OSError("no nginx")))
+    assert main(["--only=P1,P2", "--quick", f"--write={document}"]) == 1
     table = "| proxy | CPU us |\n| --- | --- |\n| nginx | 24.0 |\n\n" if form else ""
     text = document.read_text()
     assert text.startswith(f"{before}{table}- CPU a chunk <= 1.4 x nginx: 1.5 x, **missed**\n\n*")
-    assert text.endswith(f", quick run, 2 cores*\n{after}")
+    assert f", quick run, {os.cpu_count()} cores " in text
+    assert text.endswith(f"*\n{after}")
+
+
+def test_every_measure_has_a_function() -> None:
+    assert all(callable(pkgutil.resolve_name(f"noctaya_bench.measures.{path}")) for path in MEASURES.values())
 
 
 def test_the_page_has_a_place_for_every_measure() -> None:

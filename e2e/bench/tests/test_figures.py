@@ -4,22 +4,23 @@ from __future__ import annotations
 
 import sys
 from collections import Counter
-from contextlib import closing
 from pathlib import Path
 from typing import Any
 
 import pytest
 from noctaya_apiserver import Request
 from noctaya_bench.figures import paired_ratio, percentile, written
-from noctaya_bench.measures.aggregate_scaler import heard
-from noctaya_bench.measures.cold_starts import Watcher
+from noctaya_bench.measures.aggregate_scaler import push_delays
+from noctaya_bench.measures.cold_starts import History
 from noctaya_bench.measures.downloads import timed
 from noctaya_bench.measures.operator_scale import by_kind, most
-from noctaya_kit import ApiClient, ChildFailed
+from noctaya_kit import ChildFailed
 
 
 def test_a_slow_round_of_both_does_not_count() -> None:
-    assert paired_ratio([20.0, 200.0, 22.0], [10.0, 100.0, 11.0]) == 2.0
+    ours = [{"cpu": cpu} for cpu in (20.0, 200.0, 22.0)]
+    theirs = [{"cpu": cpu} for cpu in (10.0, 100.0, 11.0)]
+    assert paired_ratio(ours, theirs, "cpu") == 2.0
 
 
 @pytest.mark.parametrize(("share", "expected"), [(0, 1), (1, 1), (50, 50), (99, 99), (100, 100)])
@@ -38,16 +39,17 @@ def test_numbers_are_written_with_three_digits() -> None:
 
 def test_a_push_belongs_to_the_newest_change_of_its_kind_and_repeats_to_none() -> None:
     changes = [(1.0, True), (2.0, False), (3.0, True), (4.0, False)]
-    assert heard(changes, [(0.5, False), (1.1, True), (1.5, True), (4.2, False)]) == pytest.approx([100, 200])
+    assert push_delays(changes, [(0.5, False), (1.1, True), (1.5, True), (4.2, False)]) == pytest.approx(
+        [100, 200]
+    )
 
 
 def test_the_start_of_a_pod_is_put_together_from_news_in_any_order() -> None:
-    with closing(ApiClient("http://127.0.0.1:1")) as api:
-        watcher = Watcher(api, "models", scaler="")
+    history = History()
 
     def news(at: float, kind: str, name: str, **rest: Any) -> None:
         metadata = {"name": name, "labels": {"app.kubernetes.io/name": "chat"}}
-        watcher.seen[kind].append((at, {"metadata": metadata, "spec": {}, "status": {}, **rest}))
+        history.changes[kind].append((at, {"metadata": metadata, "spec": {}, "status": {}, **rest}))
 
     ready = {"conditions": [{"type": "Ready", "status": "True"}]}
     news(1.4, "events", "e", reason="Started", involvedObject={"name": "chat-1"})
@@ -58,7 +60,7 @@ def test_the_start_of_a_pod_is_put_together_from_news_in_any_order() -> None:
     news(1.5, "pods", "chat-0", status=ready)
     news(1.6, "pods", "chat-1", status=ready)
     moments = {"written": 1.1, "scheduled": 1.3, "started": 1.4, "ready": 1.6}
-    assert watcher.pod_start("chat", after=1.0) == moments
+    assert history.pod_start("chat", after=1.0) == moments
 
 
 def test_requests_of_the_operator_are_told_apart() -> None:
@@ -99,7 +101,7 @@ def test_requests_of_the_operator_are_told_apart() -> None:
 def test_a_process_is_measured_from_its_start_to_its_end(tmp_path: Path) -> None:
     busy = "import time\nkept = bytearray(64 << 20)\nwhile time.process_time() < 0.3: pass"
     run = timed([sys.executable, "-c", busy], env={}, log=tmp_path / "log")
-    assert run.cpu >= 0.3
-    assert run.peak >= 64
+    assert run["cpu"] >= 0.3
+    assert run["peak"] >= 64
     with pytest.raises(ChildFailed, match="ended with 1: no luck"):
         timed([sys.executable, "-c", "import sys; sys.exit('no luck')"], env={}, log=tmp_path / "log")

@@ -4,28 +4,24 @@ from __future__ import annotations
 
 import asyncio
 
-from noctaya_bench.request import chat_body, request_head, stream_request
-from noctaya_bench.streams import Streams
+from noctaya_bench.request import chat_body, stream_request
+from noctaya_bench.streams import count_cut, open_streams
 from noctaya_model_stub import Settings, Stub
 
 
 async def test_every_token_is_counted_and_every_end_checked() -> None:
-    async with (
-        Stub(Settings(token_delay=0.001)) as stub,
-        Streams(stub.port, stream_request(tokens=7)) as load,
-    ):
-        await load.open(70, over=0.01)
-        await load.until(lambda stream: stream.ended)
-        assert (load.tokens, load.cut) == (7 * 70 + 70, 0)  # the last chunk has no token but is one
+    async with Stub(Settings(token_delay=0.001)) as stub:
+        async with open_streams(stub.port, 70, tokens=7, over=0.01) as streams:
+            assert await count_cut(streams) == 0
+            assert [stream.tokens for stream in streams] == [8] * 70  # the final chunk counts too
         stub.behaviour.cut_after = 3
-        await load.open(2)
-        await load.until(lambda stream: stream.ended)
-        assert load.cut == 2
+        async with open_streams(stub.port, 2, tokens=7) as streams:
+            assert await count_cut(streams) == 2
 
 
 async def test_heartbeats_are_no_tokens_and_an_error_is_no_success() -> None:
     async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        await reader.readuntil(b"\r\n\r\n")
+        await reader.readexactly(len(stream_request(tokens=1)))
         writer.write(b"HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n: heart")
         await writer.drain()
         writer.write(b'beat\ndata: {"error":{"code":"x"}}\n\ndata: [DONE]\n\n')
@@ -33,10 +29,8 @@ async def test_heartbeats_are_no_tokens_and_an_error_is_no_success() -> None:
         await writer.wait_closed()
 
     server = await asyncio.start_server(answer, "127.0.0.1", 0)
-    async with server, Streams(server.sockets[0].getsockname()[1], request_head("/", 0)) as load:
-        await load.open(1)
-        await load.until(lambda stream: stream.ended)
-        assert load.cut == 1
+    async with server, open_streams(server.sockets[0].getsockname()[1], 1, tokens=1) as streams:
+        assert await count_cut(streams) == 1
 
 
 def test_requests_have_the_size_that_they_say() -> None:

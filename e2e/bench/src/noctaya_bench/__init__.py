@@ -1,1 +1,1 @@
-"""Measures Noctaya against its promises and against peers."""
+"""Measures Noctaya against its targets and against peers."""

@@ -1,63 +1,50 @@
-"""`python -m noctaya_bench`: run measures, print what they found, exit 0 when every promise was reached.
-
-Exit 1: a promise was missed. Exit 2: a measure could not be carried out, and this is CI.
-"""
+"""Run the benchmark. Exit code 1: a target was missed. Exit code 2, only in CI: a measure could not run."""
 
 from __future__ import annotations
 
 import argparse
 import os
+import pkgutil
 import platform
 import resource
 import subprocess
 import sys
 import tempfile
-import time
 import traceback
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Sequence
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Final
 
 import uvloop
 
 from .another import Another
-from .finding import Finding, conditions, figures, find_section, not_measured, write
+from .finding import Finding, find_section
 from .lab import Lab, describe_python, say
-from .measures import (
-    aggregate_scaler,
-    bad_clients,
-    cold_requests,
-    cold_starts,
-    downloads,
-    event_streams,
-    json_requests,
-    many_services,
-    operator_scale,
-    start_memory,
-    turns,
-)
 
-MEASURES: Final[dict[str, Callable[[Lab], Finding | Coroutine[None, None, Finding]]]] = {
-    "P1": json_requests.cost,
-    "P2": event_streams.cost,
-    "P3": json_requests.latency,
-    "P4": cold_requests.held_streams,
-    "P5": start_memory.measure,
-    "P6": json_requests.endurance,
-    "P7": bad_clients.measure,
-    "P8": event_streams.growth,
-    "P9": cold_requests.wake_latency,
-    "P10": aggregate_scaler.measure,
-    "P11": json_requests.routed_cost,
-    "P12": many_services.picture,
-    "P13": many_services.sleeping,
-    "O1": operator_scale.measure,
-    "O2": operator_scale.measure_burst,
-    "D1": downloads.measure,
-    "C1": cold_starts.measure,
-    "C2": turns.measure,
+MEASURES: Final = {
+    "P1": "json_requests:cost",
+    "P2": "event_streams:cost",
+    "P3": "json_requests:latency",
+    "P4": "cold_requests:held_streams",
+    "P5": "cold_requests:start_memory",
+    "P6": "json_requests:endurance",
+    "P7": "bad_clients:measure",
+    "P8": "event_streams:growth",
+    "P9": "cold_requests:wake_latency",
+    "P10": "aggregate_scaler:measure",
+    "P11": "json_requests:routed_cost",
+    "P12": "many_services:picture",
+    "P13": "many_services:sleeping",
+    "K1": "sleepers:measure",
+    "K2": "keda_writes:measure",
+    "O1": "operator_scale:measure",
+    "O2": "operator_scale:measure_burst",
+    "D1": "downloads:measure",
+    "C1": "cold_starts:measure",
+    "C2": "turns:measure",
 }
-SUBJECTS: Final = {"gateway": "P", "operator": "O", "prewarm": "D", "cluster": "C", "cold": "C1"}
+SUBJECTS: Final = {"gateway": "P", "keda": "K", "operator": "O", "prewarm": "D", "cluster": "C", "cold": "C1"}
 """How the names of a subject's measures begin."""
 
 
@@ -65,24 +52,11 @@ def main(argv: Sequence[str] | None = None) -> int:
     options = parse_arguments(argv)
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
-    findings = []
-    with tempfile.TemporaryDirectory(prefix="noctaya-bench-") as folder:
-        for name in options.only:
-            say(f"{name} ...")
-            findings.append(run(name, Path(folder) / name, options))
-            print(f"\n{figures(findings[-1])}\n")
-            print(f"{conditions(findings[-1], machine(), quick=options.quick)}\n", flush=True)
-            if options.write is not None:
-                write(options.write, findings[-1], machine(), quick=options.quick)
-    for finding in findings:
-        for verdict in finding.verdicts:
-            print(f"{finding.measure:<4} {verdict.word:<12} {verdict.promise}: {verdict.measured}")
-    print(f"took {sum(finding.seconds for finding in findings):.0f} s")
-    return exit_code(findings)
+    return exit_code([run(name, options) for name in options.only])
 
 
 def parse_arguments(argv: Sequence[str] | None) -> argparse.Namespace:
-    """Exits for what would make the run fail later."""
+    """Refuses at once what would make the run fail later."""
     parser = argparse.ArgumentParser(prog="noctaya_bench", description=__doc__)
     parser.add_argument("subject", nargs="?", choices=tuple(SUBJECTS), help="default: all but cluster")
     parser.add_argument("--quick", action="store_true", help="shorter and fewer rounds")
@@ -95,21 +69,17 @@ def parse_arguments(argv: Sequence[str] | None) -> argparse.Namespace:
     other.add_argument("--deployment", metavar="NAMESPACE/NAME", help="what it scales to zero")
     other.add_argument("--host", default="", help="Host header by which it finds the model")
     options = parser.parse_args(argv)
-    options.another = None
-    if options.url or options.deployment:
-        if options.subject != "cold" or not (options.url and options.deployment):
-            parser.error("another system takes the subject cold, --url and --deployment")
-        try:
-            options.another = Another(url=options.url, deployment=options.deployment, host=options.host)
-        except ValueError as error:
-            parser.error(str(error))
+    compares = options.url or options.deployment
+    if compares and not (options.subject == "cold" and options.url and options.deployment):
+        parser.error("another system takes the subject cold, --url and --deployment")
     if options.only and options.subject:
         parser.error("either a subject or --only")
     if not options.only:
-        # A cluster takes root, minutes and memory: one asks for it by name.
-        prefix = SUBJECTS[options.subject] if options.subject else ("P", "O", "D")
+        # A cluster takes root, minutes and memory, so it is not the default.
+        prefix = SUBJECTS[options.subject] if options.subject else ("P", "K", "O", "D")
         options.only = [name for name in MEASURES if name.startswith(prefix)]
     try:
+        options.another = Another(options.url, options.deployment, options.host) if compares else None
         for name in options.only if options.write else ():
             find_section(options.write.read_text(), name)
         minor = platform.python_version().rpartition(".")[0]
@@ -127,32 +97,27 @@ def measure_names(text: str) -> list[str]:
     return names
 
 
-def run(name: str, folder: Path, options: argparse.Namespace) -> Finding:
-    """One measure in a lab of its own; its failure is a finding and does not end the others."""
-    begun = time.monotonic()
+def run(name: str, options: argparse.Namespace) -> Finding | None:
+    """Run a measure and report its results. Returns None if it fails."""
+    say(f"{name} ...")
     try:
-        with Lab(folder, options.quick, options.another, options.python, options.baseline) as lab:
-            result = MEASURES[name](lab)
-            finding = result if isinstance(result, Finding) else uvloop.run(result)
-            finding.versions |= lab.versions
-    except Exception as error:  # noqa: BLE001  whatever it is
-        traceback.print_exc()
-        finding = not_measured(name, error)
-    finding.seconds = time.monotonic() - begun
-    return finding
+        with tempfile.TemporaryDirectory(prefix="noctaya-bench-") as folder, ExitStack() as stack:
+            lab = Lab(Path(folder), stack, options.quick, options.another, options.python, options.baseline)
+            if coroutine := pkgutil.resolve_name(f"noctaya_bench.measures.{MEASURES[name]}")(lab):
+                uvloop.run(coroutine)
+    except Exception:  # noqa: BLE001  the other measures still run
+        say(f"{name} was not measured:\n{traceback.format_exc()}")
+        return None
+    print(f"### {name}\n\n{lab.finding.markdown(lab.conditions())}", flush=True)
+    if options.write:
+        lab.finding.write(options.write, name, lab.conditions())
+    return lab.finding
 
 
-def machine() -> str:
-    lines = Path("/proc/cpuinfo").read_text().splitlines()
-    processor = next((line.partition(":")[2].strip() for line in lines if line.startswith("model name")), "")
-    return f"{os.cpu_count()} cores {processor or platform.machine()}"
-
-
-def exit_code(findings: Sequence[Finding]) -> int:
-    reached = [verdict.reached for finding in findings for verdict in finding.verdicts]
-    if False in reached:
+def exit_code(findings: Sequence[Finding | None]) -> int:
+    if any(finding.missed for finding in findings if finding):
         return 1
-    return 2 if None in reached and os.environ.get("CI", "").lower() == "true" else 0
+    return 2 if None in findings and os.environ.get("CI", "").lower() == "true" else 0
 
 
 if __name__ == "__main__":

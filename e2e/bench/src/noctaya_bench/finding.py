@@ -1,53 +1,33 @@
-"""What a measure hands over - figures, and for each promise whether it was reached - and its Markdown."""
+"""The results of a measure, and their Markdown."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
 from dataclasses import dataclass, field
-from datetime import UTC, datetime
 from pathlib import Path
 
 
-@dataclass(frozen=True, slots=True)
-class Verdict:
-    """One promise with what was measured; `reached` is None when it could not be measured."""
-
-    promise: str
-    measured: str
-    reached: bool | None
-
-    @property
-    def word(self) -> str:
-        return {None: "not measured", True: "reached", False: "MISSED"}[self.reached]
-
-
-@dataclass(slots=True)
+@dataclass
 class Finding:
-    measure: str
-    title: str
     columns: tuple[str, ...] = ()
     rows: list[tuple[str, ...]] = field(default_factory=list)
-    verdicts: list[Verdict] = field(default_factory=list)
-    seconds: float = 0.0
-    versions: dict[str, str] = field(default_factory=dict)
+    results: list[str] = field(default_factory=list)
+    missed: bool = False
 
-    def at_most(self, promise: str, value: float, limit: float, measured: str) -> None:
-        self.verdicts.append(Verdict(promise, measured, value <= limit))
+    def at_most(self, target: str, value: float, limit: float, measured: str) -> None:
+        self.missed |= value > limit
+        self.results.append(f"- {target}: {measured}{', **missed**' if value > limit else ''}")
 
+    def markdown(self, conditions: str, *, with_table: bool = True) -> str:
+        rows = (self.columns, ["---"] * len(self.columns), *self.rows)
+        table = [*(f"| {' | '.join(row)} |" for row in rows), ""] if with_table and self.rows else []
+        return "\n".join([*table, *self.results, "", f"*{conditions}*", ""])
 
-def not_measured(measure: str, error: Exception) -> Finding:
-    reason = f"{type(error).__name__}: {error}".replace("|", "/").replace("\n", " ")
-    return Finding(measure, "Not measured", ("why",), [(reason,)], [Verdict("measure", reason, None)])
-
-
-def figures(finding: Finding) -> str:
-    return f"### {finding.measure} {finding.title}\n\n{table(finding.columns, finding.rows)}"
-
-
-def table(columns: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
-    """A Markdown table; cells may not hold a pipe."""
-    return "\n".join(f"| {' | '.join(line)} |" for line in (columns, ["---"] * len(columns), *rows))
+    def write(self, document: Path, measure: str, conditions: str) -> None:
+        text = document.read_text()
+        section = find_section(text, measure)
+        results = self.markdown(conditions, with_table=bool(section[1]))
+        document.write_text(text[: section.start(2)] + results + text[section.end(2) :])
 
 
 def find_section(text: str, measure: str) -> re.Match[str]:
@@ -56,22 +36,3 @@ def find_section(text: str, measure: str) -> re.Match[str]:
     if found is None:
         raise ValueError(f"the document has no <!-- {measure} --> and <!-- /{measure} -->")
     return found
-
-
-def write(document: Path, finding: Finding, machine: str, *, quick: bool) -> None:
-    """Replace the results of one measure, unless it failed."""
-    if any(verdict.reached is None for verdict in finding.verdicts):
-        return
-    text = document.read_text()
-    section = find_section(text, finding.measure)
-    lines = [table(finding.columns, finding.rows), ""] if section[1] else []
-    for verdict in finding.verdicts:
-        mark = "" if verdict.reached else ", **missed**"
-        lines.append(f"- {verdict.promise}: {verdict.measured}{mark}")
-    lines += ["", f"*{conditions(finding, machine, quick=quick)}*", ""]
-    document.write_text(text[: section.start(2)] + "\n".join(lines) + text[section.end(2) :])
-
-
-def conditions(finding: Finding, machine: str, *, quick: bool) -> str:
-    versions = "".join(f", {name} {version}" for name, version in finding.versions.items())
-    return f"{datetime.now(UTC):%Y-%m-%d}, {'quick run, ' if quick else ''}{machine}{versions}"

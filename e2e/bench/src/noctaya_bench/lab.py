@@ -1,16 +1,19 @@
-"""Everything that one measure runs: a folder, processes, and what they took."""
+"""The processes of one measure, their CPU time and memory, and its results."""
 
 from __future__ import annotations
 
+import os
+import platform
 import re
 import socket
 import subprocess
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any, Self, TypeVar
+from typing import Any
 
 import httpx
 import psutil
@@ -18,15 +21,13 @@ from noctaya_kit import Child, free_ports, until
 from noctaya_parts import ensure
 
 from .another import Another
+from .figures import written
+from .finding import Finding
 from .request import API_KEY
-
-Amount = TypeVar("Amount", int, float)
 
 
 @dataclass(frozen=True, slots=True)
 class Peer:
-    """A process on a port of loopback, and what the kernel charged it."""
-
     name: str
     port: int
     process: psutil.Process
@@ -44,43 +45,47 @@ class Peer:
         """Resident memory."""
         return float(self.process.memory_info().rss) / 2**20
 
-    def forget_peak(self) -> None:
-        """Let `peak_megabytes` count from now on."""
-        Path(f"/proc/{self.process.pid}/clear_refs").write_text("5")
-
     def peak_megabytes(self) -> float:
-        return peak_megabytes(self.process.pid)
+        """Highest resident memory so far; 0 once the process has ended."""
+        found = re.search(r"VmHWM:\s+(\d+) kB", Path(f"/proc/{self.process.pid}/status").read_text())
+        return int(found[1]) / 1024 if found else 0.0
 
-
-def peak_megabytes(pid: int) -> float:
-    """Highest resident memory of a process so far; 0 once it has ended."""
-    found = re.search(r"VmHWM:\s+(\d+) kB", Path(f"/proc/{pid}/status").read_text())
-    return int(found[1]) / 1024 if found else 0.0
+    async def peak_growth(self, work: Awaitable[object]) -> float:
+        """Megabytes by which the peak during `work` exceeds the memory before it."""
+        Path(f"/proc/{self.process.pid}/clear_refs").write_text("5")  # noqa: ASYNC240  resets the peak
+        before = self.megabytes()
+        await work
+        return self.peak_megabytes() - before
 
 
 @dataclass
 class Lab:
-    """Ends its processes when it is left. The fields after `folder` are the command's options."""
+    """`stack` ends the processes. The fields after it are the command's options."""
 
     folder: Path
+    stack: ExitStack
     quick: bool
-    another: Another | None = None
-    python: str = sys.executable
-    baseline: str = ""
+    another: Another | None
+    python: str
+    baseline: str
 
     def __post_init__(self) -> None:
-        self.folder.mkdir(parents=True)
+        self.finding = Finding()
         self.versions: dict[str, str] = {}
-        self.stack = ExitStack()
-        self._http = self.stack.enter_context(httpx.Client(trust_env=False, timeout=60.0))
+        self.http = self.stack.enter_context(httpx.Client(trust_env=False, timeout=60.0))
+        self.key_file = self.folder / "key"
+        self.key_file.write_text(API_KEY)
 
-    def __enter__(self) -> Self:
-        return self
+    def at_most(self, target: str, value: float, limit: float, unit: str) -> None:
+        self.finding.at_most(target, value, limit, f"{written(value)} {unit}")
 
-    def __exit__(self, *_: object) -> None:
-        self.stack.close()
+    def conditions(self) -> str:
+        model = re.search(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())
+        machine = f"{os.cpu_count()} cores {model[1] if model else platform.machine()}"
+        versions = "".join(f", {name} {version}" for name, version in self.versions.items())
+        return f"{datetime.now(UTC):%Y-%m-%d}, {'quick run, ' if self.quick else ''}{machine}{versions}"
 
-    def pick(self, *, quick: Amount, full: Amount) -> Amount:
+    def pick(self, *, quick: int, full: int) -> int:
         return quick if self.quick else full
 
     def program(self, name: str, *version: str) -> str:
@@ -95,9 +100,7 @@ class Lab:
             self.versions[name] = number[0].replace("-", ".") if number else "(no version)"
         return str(path)
 
-    def start(
-        self, name: str, argv: Sequence[str], *, port: int, env: Mapping[str, str] | None = None
-    ) -> Peer:
+    def start(self, name: str, argv: Sequence[str], port: int, /, **env: str) -> Peer:
         child = Child(name, argv, log=self.folder / f"{name}-{port}.log", env=env)
         self.stack.callback(child.stop)
 
@@ -112,29 +115,19 @@ class Lab:
     def start_stub(self) -> Peer:
         """Start a model server that answers at once, with a kilobyte."""
         (port,) = free_ports(1)
-        env = {"STUB_TOKEN_DELAY": "0s", "STUB_TOKEN_COUNT": "100"}
         argv = [command("noctaya-model-stub"), "--host=127.0.0.1", f"--port={port}"]
-        return self.start("direct", argv, port=port, env=env)
+        return self.start("stub", argv, port, STUB_TOKEN_DELAY="0s", STUB_TOKEN_COUNT="100")
 
     def control(self, stub: Peer, **behaviour: Any) -> Any:
         """Change a stub's behaviour; returns its counters."""
-        return self._http.post(f"{stub.url}/control", json=behaviour).raise_for_status().json()
-
-    def secret_file(self) -> str:
-        """Holds API_KEY, which serves as the clients' key and as the demand token."""
-        file = self.folder / "secret"
-        if not file.exists():
-            file.write_text(f"{API_KEY}\n")
-        return str(file)
+        return self.http.post(f"{stub.url}/control", json=behaviour).raise_for_status().json()
 
     def pending(self, gateway: Peer) -> int:
-        metrics = self._http.get(f"{gateway.url}/metrics").raise_for_status().text
-        found = re.search(r"^noctaya_gateway_pending (\S+)", metrics, re.MULTILINE)
-        assert found is not None
-        return int(float(found[1]))
+        metrics = self.http.get(f"{gateway.url}/metrics").raise_for_status().text
+        return int(float(re.findall(r"^noctaya_gateway_pending (\S+)", metrics, re.MULTILINE)[0]))
 
     def is_warm(self, gateway: Peer) -> bool:
-        return bool(self._http.get(f"{gateway.url}/readyz").json()["backend_ready"])
+        return bool(self.http.get(f"{gateway.url}/readyz").json()["backend_ready"])
 
 
 def command(name: str) -> str:
@@ -148,9 +141,8 @@ def describe_python(python: str) -> str:
     build = subprocess.check_output([python, "-c", code, "CONFIG_ARGS", "PY_CORE_CFLAGS"], text=True)
     if "--with-dbmliborder=bdb:gdbm" in build:  # Debian optimises without recording it in these flags
         return f"{build.split()[0]} (Debian's build)"
-    return (
-        f"{build.split()[0]} ({'with' if re.search('enable-optimizations|profile-use', build) else 'no'} PGO)"
-    )
+    optimised = re.search("enable-optimizations|profile-use", build)
+    return f"{build.split()[0]} ({'with' if optimised else 'no'} PGO)"
 
 
 def say(line: str) -> None:

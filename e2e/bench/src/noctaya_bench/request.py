@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import secrets
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from typing import Final
 
 API_KEY: Final = f"sk-{secrets.token_hex(32)}"
@@ -12,14 +15,9 @@ MODEL: Final = "stub"
 BODY_BYTES: Final = 2048
 
 
-def chat_body(*, stream: bool, size: int = BODY_BYTES) -> bytes:
-    """A chat request of exactly so many bytes."""
-
-    def render(filler: str) -> bytes:
-        message = {"role": "user", "content": filler}
-        return json.dumps({"model": MODEL, "stream": stream, "messages": [message]}).encode()
-
-    return render("x" * (size - len(render(""))))
+def chat_body(*, stream: bool) -> bytes:
+    body = json.dumps({"model": MODEL, "stream": stream, "messages": [{"role": "user", "content": "x"}]})
+    return body.replace("x", "x" * (BODY_BYTES - len(body) + 1)).encode()
 
 
 def request_head(path: str, length: int) -> bytes:
@@ -30,5 +28,16 @@ def request_head(path: str, length: int) -> bytes:
 
 
 def stream_request(tokens: int) -> bytes:
-    body = chat_body(stream=True)
-    return request_head(f"{CHAT}?tokens={tokens}", len(body)) + body
+    return request_head(f"{CHAT}?tokens={tokens}", BODY_BYTES) + chat_body(stream=True)
+
+
+@asynccontextmanager
+async def send(port: int, data: bytes) -> AsyncIterator[tuple[asyncio.StreamReader, asyncio.StreamWriter]]:
+    """Send data on a new connection, which is aborted at the end of the block."""
+    reader, writer = await asyncio.open_connection("127.0.0.1", port)
+    try:
+        writer.write(data)
+        await writer.drain()
+        yield reader, writer
+    finally:
+        writer.transport.abort()

@@ -9,30 +9,30 @@ from __future__ import annotations
 import asyncio
 import random
 import time
-from collections.abc import Callable
-from typing import Final, Self, cast
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from typing import cast
 
 import httptools
 from noctaya_kit import eventually
 
-AT_ONCE: Final = 64
+from .request import stream_request
 
 
 class Stream(asyncio.Protocol):
-    def __init__(self, load: Streams, request: bytes) -> None:
-        self._load = load
+    def __init__(self, request: bytes) -> None:
         self._request = request
         self._parser = httptools.HttpResponseParser(self)
         self._line = b""
         self._failed = False
-        self._transport: asyncio.Transport
         self.first_token_at = 0.0
+        self.tokens = 0
         self.ended = False
         self.whole = False
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        self._transport = cast(asyncio.Transport, transport)
-        self._transport.write(self._request)
+        self.transport = cast(asyncio.Transport, transport)
+        self.transport.write(self._request)
 
     def data_received(self, data: bytes) -> None:
         self._parser.feed_data(data)
@@ -42,62 +42,39 @@ class Stream(asyncio.Protocol):
 
     def on_body(self, body: bytes) -> None:
         """A line may be cut anywhere."""
-        lines, newline, self._line = (self._line + body).rpartition(b"\n")
-        if not newline:
-            return
+        lines, _, self._line = (self._line + body).rpartition(b"\n")
         tokens = lines.count(b"data: {")
         if tokens and not self.first_token_at:
             self.first_token_at = time.monotonic()
-        self._load.tokens += tokens
+        self.tokens += tokens
         self._failed |= b'data: {"error"' in lines
         self.whole |= b"data: [DONE]" in lines and self._parser.get_status_code() == 200 and not self._failed
 
     def on_message_complete(self) -> None:
-        self.leave()
-
-    def leave(self) -> None:
-        """Close the connection, whatever the server still has to say."""
-        self.ended = True
-        self._transport.abort()
+        self.transport.abort()
 
 
-class Streams:
-    """Streams of the same request to one port; a context manager that leaves those which have not ended."""
+@asynccontextmanager
+async def open_streams(port: int, count: int, tokens: int, over: float = 0.0) -> AsyncIterator[list[Stream]]:
+    """The streams start spread `over` so many seconds, so that a proxy can't batch their tokens."""
+    loop, connecting, request = asyncio.get_running_loop(), asyncio.Semaphore(64), stream_request(tokens)
+    streams: list[Stream] = []
 
-    def __init__(self, port: int, request: bytes) -> None:
-        self._port = port
-        self._request = request
-        self.all: list[Stream] = []
-        self.tokens = 0
+    async def connect() -> None:
+        await asyncio.sleep(random.random() * over)
+        async with connecting:
+            _, stream = await loop.create_connection(lambda: Stream(request), "127.0.0.1", port)
+            streams.append(stream)
 
-    @property
-    def cut(self) -> int:
-        """Streams without `[DONE]`, with an error, or with another status than 200."""
-        return sum(not stream.whole for stream in self.all)
-
-    async def open(self, count: int, *, over: float = 0.0) -> None:
-        """Open so many, a few at a time; each waits up to `over` seconds, so that their tokens don't come
-        together and a proxy gains nothing by taking many at once."""
-        limit = asyncio.Semaphore(AT_ONCE)
-
-        async def connect() -> None:
-            await asyncio.sleep(random.random() * over)
-            async with limit:
-                loop = asyncio.get_running_loop()
-                _, stream = await loop.create_connection(
-                    lambda: Stream(self, self._request), "127.0.0.1", self._port
-                )
-                self.all.append(stream)
-
+    try:
         await asyncio.gather(*(connect() for _ in range(count)))
+        yield streams
+    finally:
+        for stream in streams:
+            stream.transport.abort()
 
-    async def until(self, holds: Callable[[Stream], object]) -> None:
-        await eventually(lambda: all(map(holds, self.all)), what="every stream", every=0.01)
 
-    async def __aenter__(self) -> Self:
-        return self
-
-    async def __aexit__(self, *_: object) -> None:
-        for stream in self.all:
-            stream.leave()
-        await asyncio.sleep(0)
+async def count_cut(streams: list[Stream]) -> int:
+    """Wait until all have ended; how many lack `[DONE]`, or have an error or another status than 200."""
+    await eventually(lambda: all(stream.ended for stream in streams), what="all streams end", every=0.01)
+    return sum(not stream.whole for stream in streams)

@@ -28,7 +28,6 @@ NOT_RUN: Final = {
     "./dev test": "it runs this",
     "./dev images ": "wants a registry or a cluster; e2e/release and e2e/scenarios run it",
     "./dev bench": "wants the whole machine for many minutes",
-    "python -m noctaya_wake.crowd": "wants the whole machine for many minutes",
     "kind ": "wants Docker and kind",
     "docker ": "wants Docker",
     "helm install keda ": "wants KEDA's chart from its repository",

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import itertools
 import time
-from collections.abc import Iterable
 from typing import Final
 
 import httpx
@@ -13,7 +12,6 @@ from noctaya_kit import free_ports
 from noctaya_kit.keda import Keda
 
 from ..figures import percentile
-from ..finding import Finding
 from ..lab import Lab, command
 from ..request import API_KEY
 
@@ -25,17 +23,16 @@ Moment = tuple[float, bool]
 """When, and whether there was demand."""
 
 
-async def measure(lab: Lab) -> Finding:
+async def measure(lab: Lab) -> None:
     """All gateways report 0 but one, which comes and goes; KEDA has to hear of each change."""
     http, grpc = free_ports(2)
     env = {
         "NOCTAYA_AGGREGATOR_LISTEN_ADDR": f"127.0.0.1:{http}",
         "NOCTAYA_SCALER_LISTEN_ADDR": f"127.0.0.1:{grpc}",
-        "NOCTAYA_DEMAND_AUTH_TOKEN_FILE": lab.secret_file(),
+        "NOCTAYA_DEMAND_AUTH_TOKEN_FILE": str(lab.key_file),
         "NOCTAYA_EXPECTED_GATEWAY_MEMBERS": str(GATEWAYS),
     }
-    scaler = lab.start("aggregate scaler", [command("noctaya-aggregate-scaler")], port=http, env=env)
-    seconds = lab.pick(quick=8, full=20)
+    scaler = lab.start("aggregate scaler", [command("noctaya-aggregate-scaler")], http, **env)
     reads: list[float] = []
     limits = httpx.Limits(max_keepalive_connections=GATEWAYS)
     headers = {"Authorization": f"Bearer {API_KEY}"}
@@ -71,43 +68,27 @@ async def measure(lab: Lab) -> Finding:
             tasks.append(group.create_task(read()))
             await asyncio.sleep(1)
             changes: list[Moment] = []
-            used, due = scaler.cpu_seconds(), time.monotonic()
-            for number in range(seconds * TRANSITIONS_A_SECOND):
+            scaler.process.cpu_percent()
+            due = time.monotonic()
+            for number in range(lab.pick(quick=8, full=20) * TRANSITIONS_A_SECOND):
                 changes.append((time.monotonic(), number % 2 == 0))
                 await report(0, int(number % 2 == 0))
                 due += 1 / TRANSITIONS_A_SECOND
                 await asyncio.sleep(max(0.0, due - time.monotonic()))
-            used = scaler.cpu_seconds() - used
+            lab.at_most("CPU < 5 % of a core", scaler.process.cpu_percent(), 5, "%")
             await asyncio.sleep(0.2)
             for task in tasks:
                 task.cancel()
-    pushes = heard(changes, keda.seen)
-    columns = ("CPU % of a core", "RSS MB", "GetMetrics p50 ms", "p99 ms", "push p50 ms", "p99 ms", "missed")
-    title = f"Aggregate scaler: {GATEWAYS} gateways, {TRANSITIONS_A_SECOND} transitions/s"
-    finding = Finding("P10", title, columns)
-    cpu = used / seconds * 100
-    times = [f"{percentile(each, share):.1f}" for each in (reads, pushes) for share in (50, 99)]
-    missed = f"{len(changes) - len(pushes)} of {len(changes)}"
-    finding.rows.append((f"{cpu:.1f}", f"{scaler.megabytes():.0f}", *times, missed))
-    finding.at_most("CPU < 5 % of a core", cpu, 5, f"{cpu:.1f} %")
-    finding.at_most("GetMetrics p99 < 10 ms", percentile(reads, 99), 10, f"{times[1]} ms")
-    finding.at_most("transition to push p99 < 20 ms", percentile(pushes, 99), 20, f"{times[3]} ms")
-    return finding
+    lab.at_most("GetMetrics p99 < 10 ms", percentile(reads, 99), 10, "ms")
+    delays = push_delays(changes, keda.seen)
+    note = f"({len(delays)} of {len(changes)} pushed)"
+    lab.at_most("transition to push p99 < 20 ms", percentile(delays, 99), 20, f"ms {note}")
 
 
-def heard(changes: Iterable[Moment], pushes: Iterable[Moment]) -> list[float]:
-    """Milliseconds from each change until KEDA was told; one that the next of its kind overtook is left out.
-
-    A push that repeats the last one belongs to no change.
-    """
-    moments = sorted(
-        [(at, active, False) for at, active in changes] + [(at, active, True) for at, active in pushes]
-    )
-    waiting: dict[bool, float] = {}
-    took = []
-    for at, active, is_push in moments:
-        if not is_push:
-            waiting[active] = at
-        elif active in waiting:
-            took.append((at - waiting.pop(active)) * 1000)
-    return took
+def push_delays(changes: list[Moment], pushes: list[Moment]) -> list[float]:
+    """Milliseconds from the newest change of its kind to each push. Repeated pushes don't count."""
+    delays: dict[float, float] = {}
+    for pushed_at, pushed in pushes:
+        if earlier := [at for at, active in changes if active == pushed and at <= pushed_at]:
+            delays.setdefault(earlier[-1], (pushed_at - earlier[-1]) * 1000)
+    return list(delays.values())

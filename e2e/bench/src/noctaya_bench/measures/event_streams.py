@@ -2,55 +2,46 @@
 
 from __future__ import annotations
 
-from functools import partial
+import asyncio
 
-from ..finding import Finding
-from ..lab import Lab
-from ..peers import GATEWAY, GO, NGINX, start_peers
-from ..rounds import Rounds, alternate, stream_round
+from noctaya_kit import eventually
+
+from ..figures import Round, paired_ratio
+from ..lab import Lab, Peer
+from ..peers import start_gateway, start_nginx
+from ..streams import count_cut, open_streams
 
 
-def cost(lab: Lab) -> Finding:
-    """P2: 64 streams with a chunk every 20 ms each, 50 tokens a second, what a fast model gives one user."""
+async def cost(lab: Lab) -> None:
     backend = lab.start_stub()
-    peers = start_peers(lab, backend)
-    once = partial(stream_round, lab, backend=backend, streams=64, interval=0.02)
-    results = alternate(
-        peers, partial(once, seconds=lab.pick(quick=2.0, full=3.0)), rounds=lab.pick(quick=2, full=4)
-    )
-    columns = ("proxy", "CPU us a chunk", "to nginx", "chunks/s", "streams cut")
-    finding = Finding("P2", "SSE, 64 streams, a chunk every 20 ms each", columns)
-    for name, rounds in results.items():
-        rate = rounds.text("rate")
-        to_nginx = f"{rounds.ratio(results[NGINX]):.2f}"
-        finding.rows.append((name, rounds.text("cpu_us"), to_nginx, rate, str(rounds.total("cut"))))
-    ratio = results[GATEWAY].ratio(results[NGINX])
-    finding.at_most("CPU a chunk <= 1.4 x nginx", ratio, 1.4, f"{ratio:.2f} x")
-    cut = results[GATEWAY].total("cut")
-    finding.at_most("no stream cut", cut, 0, f"{cut} cut")
-    return finding
+    nginx, gateway = start_nginx(lab, backend), start_gateway(lab, backend)
+    theirs, ours = [], []
+    for _ in range(lab.pick(quick=2, full=4)):
+        theirs.append(await load(lab, nginx, backend, count=64, interval=0.02))
+        ours.append(await load(lab, gateway, backend, count=64, interval=0.02))
+    lab.at_most("CPU a chunk <= 1.4 x nginx", paired_ratio(ours, theirs, "cpu"), 1.4, "x")
+    lab.at_most("no stream cut", sum(result["cut"] for result in ours), 0, "cut")
 
 
-def growth(lab: Lab) -> Finding:
-    """P8: sixteen times as many streams with the same number of chunks a second."""
+async def growth(lab: Lab) -> None:
     backend = lab.start_stub()
-    peers = start_peers(lab, backend, (NGINX, GATEWAY) if lab.quick else (NGINX, GATEWAY, GO))
-    once = partial(stream_round, lab, backend=backend, seconds=lab.pick(quick=2.0, full=3.0))
-    few = {name: Rounds() for name in peers}
-    many = {name: Rounds() for name in peers}
+    gateway = start_gateway(lab, backend)
+    few, many = [], []
     for _ in range(lab.pick(quick=2, full=3)):
-        for name, peer in peers.items():
-            few[name].append(once(peer, streams=64, interval=0.02))
-            many[name].append(once(peer, streams=1024, interval=0.32))
-    cut = {name: few[name].total("cut") + many[name].total("cut") for name in peers}
-    columns = ("proxy", "CPU us a chunk, 64", "CPU us a chunk, 1,024", "growth", "streams cut")
-    finding = Finding("P8", "From 64 to 1,024 streams", columns)
-    for name in peers:
-        grown = f"{many[name].ratio(few[name]) - 1:+.0%}"
-        finding.rows.append(
-            (name, few[name].text("cpu_us"), many[name].text("cpu_us"), grown, str(cut[name]))
-        )
-    ours = many[GATEWAY].ratio(few[GATEWAY]) - 1
-    finding.at_most("CPU a chunk grows < 20%", ours, 0.2, f"{ours:+.0%}")
-    finding.at_most("no stream cut", cut[GATEWAY], 0, f"{cut[GATEWAY]} cut")
-    return finding
+        few.append(await load(lab, gateway, backend, count=64, interval=0.02))
+        many.append(await load(lab, gateway, backend, count=1024, interval=0.32))
+    lab.at_most("CPU a chunk grows < 20%", (paired_ratio(many, few, "cpu") - 1) * 100, 20, "%")
+    lab.at_most("no stream cut", sum(result["cut"] for result in few + many), 0, "cut")
+
+
+async def load(lab: Lab, proxy: Peer, backend: Peer, *, count: int, interval: float) -> Round:
+    """Measure a window in which no stream begins or ends, with a token every `interval` seconds in each."""
+    window, spare = lab.pick(quick=2, full=3), 8
+    lab.control(backend, tokenDelay=f"{interval * 1000:g}ms")
+    async with open_streams(proxy.port, count, round((window + spare) / interval), over=interval) as streams:
+        await eventually(lambda: all(stream.tokens or stream.ended for stream in streams), what="tokens")
+        tokens, cpu = sum(stream.tokens for stream in streams), proxy.cpu_seconds()
+        await asyncio.sleep(window)
+        tokens, cpu = sum(stream.tokens for stream in streams) - tokens, proxy.cpu_seconds() - cpu
+        lab.control(backend, tokenDelay="0s")  # the rest comes at once
+        return {"cpu": cpu / max(1, tokens), "cut": await count_cut(streams)}

@@ -1,94 +1,87 @@
-"""P1, P3, P6, P11: small JSON requests."""
+"""P1, P3, P6, P11: small JSON requests, sent by wrk."""
 
 from __future__ import annotations
 
+import json
+import subprocess
 import time
-from functools import partial
+from pathlib import Path
 from statistics import median
-from typing import Final
 
-from ..finding import Finding
-from ..lab import Lab
-from ..peers import BASELINE, DIRECT, GATEWAY, GO, LITELLM, NGINX, ROUTED, start_backend, start_peers
-from ..rounds import Rounds, alternate, json_round
+from noctaya_kit import until
 
-FLAT_MB: Final = 2.0
-"""What "flat" means: a page or two of an allocator, not a leak."""
+from ..figures import Round, paired_ratio, written
+from ..lab import Lab, Peer
+from ..peers import start_baseline, start_gateway, start_go, start_litellm, start_nginx, start_routed
+from ..request import API_KEY, CHAT, chat_body
 
 
-def cost(lab: Lab) -> Finding:
-    """P1: CPU a request at 32 connections."""
-    return _compare(lab, Finding("P1", "JSON, one service"), GATEWAY, {NGINX: 2.2}, (GO,))
+def cost(lab: Lab) -> None:
+    backend = start_nginx(lab)
+    compare(lab, start_gateway(lab, backend), {start_nginx(lab, backend): 2.2})
 
 
-def routed_cost(lab: Lab) -> Finding:
-    """P11: the same for a request that is routed by its model."""
-    limits = {BASELINE if lab.baseline else GATEWAY: 1.15, NGINX: 2.3}
-    return _compare(lab, Finding("P11", "JSON, routed by model"), ROUTED, limits, (GATEWAY, GO, LITELLM))
+def routed_cost(lab: Lab) -> None:
+    backend = start_nginx(lab)
+    plain = start_gateway(lab, backend)
+    limits = {start_baseline(lab, backend) if lab.baseline else plain: 1.15, start_nginx(lab, backend): 2.3}
+    others = plain, start_go(lab, backend), start_litellm(lab, backend)
+    compare(lab, start_routed(lab, backend), limits, *others)
 
 
-def _compare(
-    lab: Lab, finding: Finding, ours: str, limits: dict[str, float], others: tuple[str, ...]
-) -> Finding:
-    peers = start_peers(lab, start_backend(lab), dict.fromkeys((ours, *limits, *others)))
-    once = partial(json_round, lab, connections=32)
-    alternate(peers, partial(once, seconds=1), rounds=1)
-    results = alternate(peers, partial(once, seconds=2), rounds=lab.pick(quick=3, full=7))
-    finding.columns = ("proxy", "CPU µs a request", "requests/s")
-    finding.rows = [(name, rounds.text("cpu_us"), rounds.text("rate")) for name, rounds in results.items()]
+def compare(lab: Lab, ours: Peer, limits: dict[Peer, float], *others: Peer) -> None:
+    results = alternate(lab, [ours, *limits, *others], connections=32, rounds=lab.pick(quick=3, full=7))
+    lab.finding.columns = ("proxy", "CPU µs a request", "requests/s")
+    for peer, rounds in results.items():
+        medians = (median(result[figure] for result in rounds) for figure in ("cpu_us", "rate"))
+        lab.finding.rows.append((peer.name, *map(written, medians)))
     for peer, limit in limits.items():
-        ratio = results[ours].ratio(results[peer])
-        finding.at_most(f"CPU a request <= {limit} x {peer}", ratio, limit, f"{ratio:.2f} x")
-    errors = sum(rounds.total("errors") for rounds in results.values())
-    finding.at_most("no error", errors, 0, f"{errors} errors")
-    return finding
+        ratio = paired_ratio(results[ours], results[peer], "cpu_us")
+        lab.at_most(f"CPU a request <= {limit} x {peer.name}", ratio, limit, "x")
+    errors = sum(result["errors"] for rounds in results.values() for result in rounds)
+    lab.at_most("no error", errors, 0, "errors")
 
 
-def latency(lab: Lab) -> Finding:
-    """P3: what a proxy adds to one request at a time; medians of the differences round by round."""
-    backend = start_backend(lab)
-    peers = {DIRECT: backend, **start_peers(lab, backend)}
-    once = partial(json_round, lab, connections=1)
-    alternate(peers, partial(once, seconds=1), rounds=1)
-    results = alternate(
-        peers, partial(once, seconds=lab.pick(quick=1, full=2)), rounds=lab.pick(quick=3, full=5)
-    )
-    columns = ("proxy", "p50 ms", "p99 ms", "added p50 ms", "added p99 ms", "CPU us a request")
-    finding = Finding("P3", "Latency at 1 connection", columns)
-    added = 0.0
-    for name, rounds in results.items():
-        pairs = list(zip(rounds, results[DIRECT], strict=True))
-        p50 = median(one["p50_ms"] - other["p50_ms"] for one, other in pairs)
-        p99 = median(one["p99_ms"] - other["p99_ms"] for one, other in pairs)
-        more = ("-", "-", "-") if name == DIRECT else (f"{p50:.3f}", f"{p99:.2f}", rounds.text("cpu_us"))
-        finding.rows.append((name, f"{rounds.median('p50_ms'):.3f}", f"{rounds.median('p99_ms'):.2f}", *more))
-        added = p50 if name == GATEWAY else added
-    finding.at_most("p50 grows by <= 0.2 ms", added, 0.2, f"{added:.3f} ms")
-    return finding
+def latency(lab: Lab) -> None:
+    backend = start_nginx(lab)
+    gateway = start_gateway(lab, backend)
+    results = alternate(lab, [backend, gateway], connections=1, rounds=lab.pick(quick=3, full=5))
+    added = median(ours["p50_ms"] - direct["p50_ms"] for direct, ours in zip(*results.values(), strict=True))
+    lab.at_most("p50 grows by <= 0.2 ms", added, 0.2, "ms")
 
 
-def endurance(lab: Lab) -> Finding:
-    """P6: 256 connections for a minute; memory is compared after the first and after the last round."""
-    peers = start_peers(lab, start_backend(lab), (GATEWAY, NGINX))
-    seconds = {GATEWAY: lab.pick(quick=7, full=20), NGINX: lab.pick(quick=3, full=7)}
-    results = {name: Rounds() for name in peers}
-    sizes = []
+def endurance(lab: Lab) -> None:
+    backend = start_nginx(lab)
+    gateway, nginx = start_gateway(lab, backend), start_nginx(lab, backend)
+    ours, theirs, sizes = [], [], []
     for _ in range(3):
-        for name, peer in peers.items():
-            results[name].append(json_round(lab, peer, connections=256, seconds=seconds[name]))
+        ours.append(load(lab, gateway, connections=256, seconds=lab.pick(quick=7, full=20)))
+        theirs.append(load(lab, nginx, connections=256, seconds=lab.pick(quick=3, full=7)))
         time.sleep(0.5)
-        sizes.append(peers[GATEWAY].megabytes())
-    columns = ("proxy", "requests", "errors", "requests/s", "p50 ms", "p99 ms", "CPU us a request")
-    finding = Finding("P6", f"256 connections, {3 * seconds[GATEWAY]} s", columns)
-    for name, rounds in results.items():
-        counts = f"{rounds.total('requests'):,}", str(rounds.total("errors"))
-        times = f"{rounds.median('p50_ms'):.1f}", f"{rounds.median('p99_ms'):.1f}"
-        finding.rows.append((name, *counts, rounds.text("rate"), *times, rounds.text("cpu_us")))
-    errors = results[GATEWAY].total("errors")
-    finding.at_most("no error", errors, 0, f"{errors} errors")
-    growth = sizes[-1] - sizes[0]
-    grown = f"{growth:+.1f} MB ({sizes[0]:.0f} to {sizes[-1]:.0f} MB)"
-    finding.at_most(f"RSS flat (<= {FLAT_MB:g} MB)", growth, FLAT_MB, grown)
-    tail = results[GATEWAY].ratio(results[NGINX], "p99_ms")
-    finding.at_most("p99 <= 3 x nginx", tail, 3, f"{tail:.2f} x")
-    return finding
+        sizes.append(gateway.megabytes())
+    lab.at_most("no error", sum(result["errors"] for result in ours), 0, "errors")
+    lab.at_most("RSS flat (<= 2 MB)", sizes[-1] - sizes[0], 2, f"MB ({sizes[0]:.0f} to {sizes[-1]:.0f} MB)")
+    lab.at_most("p99 <= 3 x nginx", paired_ratio(ours, theirs, "p99_ms"), 3, "x")
+
+
+def alternate(lab: Lab, peers: list[Peer], *, connections: int, rounds: int) -> dict[Peer, list[Round]]:
+    """Warm the peers up, then load them in turn."""
+    results: dict[Peer, list[Round]] = {peer: [] for peer in peers}
+    for peer in results:
+        load(lab, peer, connections, seconds=1)
+    for peer in list(results) * rounds:
+        results[peer].append(load(lab, peer, connections, seconds=2))
+    return results
+
+
+def load(lab: Lab, peer: Peer, connections: int, seconds: int) -> Round:
+    script = Path(__file__).parents[1] / "chat.lua"
+    wrk = [lab.program("wrk", "-v"), "-t1", f"-c{connections}", f"-d{seconds}s", "--timeout=10s"]
+    before = peer.cpu_seconds()
+    output = subprocess.check_output([*wrk, "-s", script, peer.url + CHAT, API_KEY, chat_body(stream=False)])
+    cpu = peer.cpu_seconds() - before
+    # A slow proxy still works on abandoned requests, which would disturb the next one's round.
+    until(lambda: peer.process.cpu_percent(0.05) < 50, what=f"an idle {peer.name}")
+    result = json.loads(output.splitlines()[-1])
+    count = result["requests"]
+    return {"cpu_us": cpu / max(1, count) * 1e6, "rate": count / result["seconds"], **result}

@@ -92,11 +92,10 @@ class Watched:
         return since
 
 
-def measure(lab: Lab) -> Finding:
+def measure(lab: Lab) -> None:
     """All stages on one control plane."""
     count = lab.pick(quick=200, full=1000)
-    title = f"Operator: {count:,} services, one gateway each, Kubernetes {KUBERNETES}"
-    finding = Finding("O1", title, COLUMNS)
+    finding = lab.finding
     plane, watched, services = prepare(lab, finding, count)
     converge(plane, watched, finding, services[1:])
     rest(watched, finding, seconds=lab.pick(quick=20, full=60))
@@ -106,12 +105,11 @@ def measure(lab: Lab) -> Finding:
     again = restart(lab, plane, finding, count)
     measured = f"{peak:.0f} MB, {again:.0f} MB after the restart"
     finding.at_most("RSS <= 250 MB at its highest", max(peak, again), 250, measured)
-    return finding
 
 
-def measure_burst(lab: Lab) -> Finding:
+def measure_burst(lab: Lab) -> None:
     """The time until 300 new services have converged, and the operator's CPU time until it is idle."""
-    finding = Finding("O2", f"Operator: {BURST} services created at once, Kubernetes {KUBERNETES}", COLUMNS)
+    finding = lab.finding
     plane, watched, services = prepare(lab, finding, BURST)
     pids = {"operator": watched.operator.child.pid, **plane.pids, "clients and stand-ins": os.getpid()}
     processes = [Peer(name, 0, psutil.Process(pid)) for name, pid in pids.items()]
@@ -123,7 +121,6 @@ def measure_burst(lab: Lab) -> Finding:
     finding.at_most(f"{BURST} services converge in <= 30 s", seconds, 30, measured)
     cpu = used["operator"]
     finding.at_most("they cost the operator <= 8 CPU seconds", cpu, 8, f"{cpu:.1f} s")
-    return finding
 
 
 def prepare(lab: Lab, finding: Finding, count: int) -> tuple[ControlPlane, Watched, list[Object]]:
@@ -135,7 +132,8 @@ def prepare(lab: Lab, finding: Finding, count: int) -> tuple[ControlPlane, Watch
     create(plane, services[:1])  # Kubernetes' own controllers have started when this one is there
     watched.idle_since()
     watched.stage("start", 0, lambda _: "")
-    finding.rows.clear()
+    finding.columns, finding.rows = COLUMNS, []
+    lab.versions["Kubernetes"] = KUBERNETES
     return plane, watched, services
 
 
