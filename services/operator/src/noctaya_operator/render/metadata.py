@@ -40,9 +40,9 @@ def manifest(ref: ObjectRef, *, labels: Labels, annotations: Labels | None = Non
 def _copied(value: Any) -> Any:
     if isinstance(value, (str, int)):
         return value
-    if isinstance(value, Mapping):
-        return {name: _copied(item) for name, item in value.items()}
-    return [_copied(item) for item in value] if isinstance(value, list | tuple) else value
+    if isinstance(value, (dict, Mapping)):
+        return {name: item if isinstance(item, str) else _copied(item) for name, item in value.items()}
+    return [_copied(item) for item in value] if isinstance(value, (list, tuple)) else value
 
 
 def service_port(name: str, port: int, target: int | str) -> Object:
