@@ -12,8 +12,9 @@ from pathlib import Path
 import httpx
 import pytest
 from noctaya_kit import until
+from noctaya_model_stub.__main__ import parse_options, settings_of
 from noctaya_model_stub.server import CHAT
-from noctaya_model_stub.settings import SettingError, read_settings
+from noctaya_model_stub.settings import BadInput
 
 
 def start(*arguments: str, **environment: str) -> subprocess.Popen[str]:
@@ -68,9 +69,19 @@ def test_a_setting_that_can_not_be_used_is_named_and_ends_the_start(name: str) -
 
 
 @pytest.mark.parametrize("port", ["-1", "65536", "x", ""])
-def test_a_port_that_is_none_is_refused(port: str) -> None:
-    with pytest.raises(SettingError, match="--port"):
-        read_settings(["--port", port], {})
+def test_a_port_that_is_none_is_refused(port: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("sys.argv", ["stub", "--port", port])
+    with pytest.raises(BadInput, match="--port"):
+        parse_options()
+
+
+def test_sglang_has_a_slow_health_check_unless_it_is_switched_off(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("sys.argv", ["stub"])
+    assert settings_of(parse_options()).health_delay == 0
+    monkeypatch.setenv("STUB_ENGINE", "sglang")
+    assert settings_of(parse_options()).health_delay > 1
+    monkeypatch.setenv("SGLANG_ENABLE_HEALTH_ENDPOINT_GENERATION", "false")
+    assert settings_of(parse_options()).health_delay == 0
 
 
 @contextlib.contextmanager

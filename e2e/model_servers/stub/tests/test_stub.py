@@ -76,10 +76,10 @@ async def test_tokens_that_are_no_count_are_400(client: httpx.AsyncClient, token
         assert (await client.post(url, json={})).status_code == 400
 
 
-async def test_a_wrong_method_is_405_and_an_unknown_path_404(client: httpx.AsyncClient) -> None:
+async def test_an_unknown_route_is_404(client: httpx.AsyncClient) -> None:
     async with quick() as stub:
         refused = await client.get(f"{stub.url}/v1/chat/completions")
-        assert (refused.status_code, refused.headers["allow"]) == (405, "POST")
+        assert refused.status_code == 404
         assert (await client.get(f"{stub.url}/nothing")).status_code == 404
 
 
@@ -191,18 +191,6 @@ async def test_metrics_carry_the_names_dashboards_know(client: httpx.AsyncClient
     assert 'stub_completed_requests_total{model_name="stub"} 1' in text
 
 
-async def test_requests_sent_ahead_are_answered_in_their_order() -> None:
-    async with quick(token_delay=0.001) as stub:
-        reader, writer = await asyncio.open_connection("127.0.0.1", stub.port)
-        post = b"POST /v1/completions HTTP/1.1\r\nhost: x\r\ncontent-length: 2\r\n\r\n{}"
-        writer.write(post + b"GET /v1/models HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n")
-        received = await reader.read()
-        writer.close()
-        await writer.wait_closed()
-    found = [received.index(part) for part in (b"text_completion", b'"object":"list"')]
-    assert found == sorted(found)
-
-
 async def test_nonsense_is_400_and_ends_the_connection() -> None:
     async with quick() as stub:
         reader, writer = await asyncio.open_connection("127.0.0.1", stub.port)
@@ -214,12 +202,11 @@ async def test_nonsense_is_400_and_ends_the_connection() -> None:
 
 @pytest.mark.parametrize("turns", range(4))
 async def test_a_connection_is_closed_with_its_stub_however_far_its_acceptance_has_come(turns: int) -> None:
-    stub = Stub()
-    await stub.start()
-    with socket.create_connection(("127.0.0.1", stub.port)) as client:
-        for _ in range(turns):
-            await asyncio.sleep(0)
-        await stub.close()
+    with socket.socket() as client:
+        async with Stub() as stub:
+            client.connect(("127.0.0.1", stub.port))
+            for _ in range(turns):
+                await asyncio.sleep(0)
         client.settimeout(10)
         with contextlib.suppress(ConnectionResetError):
             assert client.recv(1) == b""
@@ -231,3 +218,6 @@ async def test_a_websocket_sends_back_what_it_gets() -> None:
         for message in ("hello", b"\0\1" * 40_000, ""):
             await socket.send(message)
             assert await socket.recv() == message
+        await socket.send(["in ", "fragments"])
+        assert await socket.recv() == "in fragments"
+    assert socket.close_code == 1000

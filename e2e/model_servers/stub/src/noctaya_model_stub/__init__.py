@@ -1,10 +1,6 @@
-"""A model server without a model, whose timing and failures a test decides."""
+"""A model server without a model. Tests control its timing and failures."""
 
-from __future__ import annotations
-
-from .behaviour import Behaviour
-from .connection import Request
 from .server import Stub
-from .settings import Settings
+from .settings import Behaviour, Settings
 
-__all__ = ["Behaviour", "Request", "Settings", "Stub"]
+__all__ = ["Behaviour", "Settings", "Stub"]

@@ -1,62 +1,100 @@
-"""`noctaya-model-stub [ENGINE ARGUMENTS]`: serve until SIGTERM. Exit 2: a bad setting."""
+"""The stub as a process. It ignores unknown arguments, so an engine's manifest can start it."""
 
-from __future__ import annotations
-
+import argparse
 import asyncio
 import os
 import signal
+import socket
 import subprocess
 import sys
+from contextlib import suppress
+from functools import partial
 from pathlib import Path
+from typing import Any
 
 from .server import Stub
-from .settings import ProcessSettings, SettingError, read_settings
+from .settings import BadInput, Settings, integer, seconds
 
-BAD_SETTING = 2
-STUBBORN = "import signal, time; signal.signal(signal.SIGTERM, signal.SIG_IGN); time.sleep(600)"
+STUBBORN_WORKER = "import signal, time; signal.signal(signal.SIGTERM, signal.SIG_IGN); time.sleep(600)"
+SGLANG_HEALTH_DELAY = 1.1  # its /health generates a token and checks for it a second later
+SGLANG_SIGTERM_POLL = 5.0
+
+
+def parse_options() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
+
+    def add(name: str, default: str | None, *aliases: str, parse: Any = lambda _, text: text) -> None:
+        """Add the flag --stub-NAME, which defaults to the variable STUB_NAME."""
+        variable, flags = f"STUB_{name.upper()}", [*aliases, f"--stub-{name.replace('_', '-')}"]
+        checked = partial(parse, f"{flags[0]} ({variable})")
+        parser.add_argument(*flags, dest=name, type=checked, default=os.environ.get(variable) or default)
+
+    add("host", "0.0.0.0", "--host")
+    add("port", "8000", "--port", parse=partial(integer, highest=65535))
+    add("model", "stub", "--served-model-name", "--alias")
+    add("engine", "", parse=partial(one_of, ["", "sglang", "vllm"]))
+    add("shutdown_timeout", "0", "--shutdown-timeout", parse=integer)
+    add("startup_delay", "0s", parse=seconds)
+    add("token_delay", "50ms", parse=seconds)
+    add("token_count", "16", parse=partial(integer, lowest=1))
+    add("exit_after", None, parse=seconds)
+    add("exit_code", "1", parse=partial(integer, highest=255))
+    add("ignore_sigterm", "false", parse=partial(one_of, ["true", "false"]))
+    add("worker", None)
+    options, _ = parser.parse_known_args()
+    if options.engine == "vllm":  # a Service named vllm sets this to a URL, and vLLM then fails to start
+        integer("VLLM_PORT", os.environ.get("VLLM_PORT", "0"), highest=65535)
+    return options
+
+
+def one_of(choices: list[str], name: str, text: str) -> str:
+    if text not in choices:
+        raise BadInput(f"{name} must be one of {choices}, not {text!r}")
+    return text
+
+
+def settings_of(options: argparse.Namespace) -> Settings:
+    generates = os.environ.get("SGLANG_ENABLE_HEALTH_ENDPOINT_GENERATION", "true").lower() in {"true", "1"}
+    return Settings(
+        **{name: value for name, value in vars(options).items() if hasattr(Settings, name)},
+        pod=os.environ.get("HOSTNAME") or socket.gethostname(),
+        health_delay=SGLANG_HEALTH_DELAY if options.engine == "sglang" and generates else 0.0,
+        kept_requests=0,
+    )
+
+
+async def serve(options: argparse.Namespace) -> None:
+    stopped, loop = asyncio.Event(), asyncio.get_running_loop()
+    began = loop.time()
+
+    def on_sigterm() -> None:
+        next_poll = SGLANG_SIGTERM_POLL - (loop.time() - began) % SGLANG_SIGTERM_POLL
+        if options.ignore_sigterm == "false":
+            loop.call_later(next_poll if options.engine == "sglang" else 0, stopped.set)
+
+    loop.add_signal_handler(signal.SIGINT, stopped.set)
+    loop.add_signal_handler(signal.SIGTERM, on_sigterm)
+    if options.exit_after is not None:
+        loop.call_later(options.exit_after, os._exit, options.exit_code)
+    async with Stub(settings_of(options)) as stub:
+        print(f"noctaya-model-stub: {options.model} on port {stub.port}", file=sys.stderr, flush=True)
+        await stopped.wait()
+        await stub.drain({"": 0, "vllm": options.shutdown_timeout, "sglang": 3600}[options.engine])
 
 
 def main() -> None:
-    """Console script `noctaya-model-stub`."""
     try:
-        settings, process = read_settings(sys.argv[1:])
-    except SettingError as error:
+        options = parse_options()
+    except BadInput as error:
         print(f"noctaya-model-stub: {error}", file=sys.stderr)
-        sys.exit(BAD_SETTING)
-    if process.worker:
-        worker = subprocess.Popen([sys.executable, "-c", STUBBORN], start_new_session=True)
-        Path(process.worker).write_text(str(worker.pid))
-    with asyncio.Runner(loop_factory=new_event_loop) as runner:
-        runner.run(serve(Stub(settings), process))
-
-
-def new_event_loop() -> asyncio.AbstractEventLoop:
-    """The quicker one where it is installed: a stub must cost less than the gateway that is measured."""
-    try:
-        import uvloop  # noqa: PLC0415  the image does without
-    except ImportError:
-        return asyncio.new_event_loop()
-    return uvloop.new_event_loop()
-
-
-async def serve(stub: Stub, process: ProcessSettings) -> None:
-    """Serve until SIGTERM or SIGINT."""
-    stopped = asyncio.Event()
-    loop = asyncio.get_running_loop()
-    began = loop.time()
-
-    def terminate() -> None:
-        every = process.looks_every
-        loop.call_later(every - (loop.time() - began) % every if every else 0.0, stopped.set)
-
-    loop.add_signal_handler(signal.SIGINT, stopped.set)
-    loop.add_signal_handler(signal.SIGTERM, (lambda: None) if process.ignore_sigterm else terminate)
-    if process.exit_after is not None:
-        loop.call_later(process.exit_after, os._exit, process.exit_code)
-    async with stub:
-        print(f"noctaya-model-stub: {stub.settings.model} on port {stub.port}", file=sys.stderr, flush=True)
-        await stopped.wait()
-        await stub.drain(process.drain)
+        sys.exit(2)
+    if options.worker:
+        worker = subprocess.Popen([sys.executable, "-c", STUBBORN_WORKER], start_new_session=True)
+        Path(options.worker).write_text(str(worker.pid))
+    run: Any = asyncio.run
+    with suppress(ImportError):
+        from uvloop import run  # noqa: PLC0415 - faster in benchmarks; the image does not have it
+    run(serve(options))
 
 
 if __name__ == "__main__":
