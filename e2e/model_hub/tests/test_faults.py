@@ -112,7 +112,7 @@ async def test_a_revision_moves_between_two_calls(hub: Hub, http: httpx.AsyncCli
 
 
 async def test_headers_are_replaced_or_removed(hub: Hub, http: httpx.AsyncClient) -> None:
-    hub.faults.add(Match(route="resolve"), Effect(headers=(("X-Repo-Commit", ""), ("etag", '"other"'))))
+    hub.faults.add(Match(route="resolve"), Effect(headers={"X-Repo-Commit": "", "etag": '"other"'}))
     reply = await http.head("/org/model/resolve/main/config.json")
     assert "x-repo-commit" not in reply.headers
     assert reply.headers["etag"] == '"other"'

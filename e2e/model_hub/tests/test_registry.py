@@ -3,12 +3,14 @@
 import asyncio
 from pathlib import Path
 
-from noctaya_model_hub import Hub, Served
+from noctaya_model_hub import Content, Hub, Served
 from noctaya_parts import ensure
 
 
 async def test_oras_pulls_with_the_password_alone(served: Served, hub: Hub, tmp_path: Path) -> None:
-    digest = hub.artifact("team/model", {"config.json": "{}"}, tag="v1", users={"puller": "right"})
+    digest = hub.artifacts["team/model"].push(
+        {"config.json": Content(b"{}")}, tag="v1", users={"puller": "right"}
+    )
     host = served.url.removeprefix("http://")
 
     async def pull(reference: str, password: str) -> bool:

@@ -4,7 +4,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 from noctaya_model_hub.exchange import Request
-from noctaya_model_hub.sigv4 import Refused, check_signature
+from noctaya_model_hub.sigv4 import signature_error
 
 KEYS = {"AKIAIOSFODNN7EXAMPLE": "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY"}
 HOST = {"host": "examplebucket.s3.amazonaws.com"}
@@ -18,7 +18,7 @@ LAST_MOMENT = datetime(2013, 5, 25, tzinfo=UTC)
 
 def test_the_published_link_is_accepted() -> None:
     request = Request(method="GET", target=LINK, headers=HOST)
-    assert check_signature(request, KEYS, now=LAST_MOMENT) == "AKIAIOSFODNN7EXAMPLE"
+    assert signature_error(request, KEYS, now=LAST_MOMENT) == ""
 
 
 @pytest.mark.parametrize(
@@ -33,5 +33,4 @@ def test_the_published_link_is_accepted() -> None:
 )
 def test_any_other_is_refused(target: str, keys: dict[str, str], late: int, code: str) -> None:
     request = Request(method="GET", target=target, headers=HOST)
-    with pytest.raises(Refused, match=code):
-        check_signature(request, keys, now=LAST_MOMENT + timedelta(seconds=late))
+    assert signature_error(request, keys, now=LAST_MOMENT + timedelta(seconds=late)) == code

@@ -5,24 +5,21 @@ import asyncio
 import signal
 import sys
 
-from noctaya_model_hub.repository import Hub
-from noctaya_model_hub.serving import running_hub
+from .repository import Hub
+from .serving import running_hub
 
 
-def main() -> int:
-    """Run until SIGTERM or SIGINT. Exit status 0, or 1 when an address can't be used."""
+def main() -> None:
     parser = argparse.ArgumentParser(prog="noctaya-model-hub")
     parser.add_argument("--host", default="", help="interface to listen on; every one by default")
     parser.add_argument("--port", type=int, default=8080, help="Hugging Face, ModelScope, registry, control")
     parser.add_argument("--cdn-port", type=int, default=8081, help="where large files come from")
     parser.add_argument("--s3-port", type=int, default=8082)
-    given = parser.parse_args()
+    options = parser.parse_args()
     try:
-        asyncio.run(_serve(given.host, (given.port, given.cdn_port, given.s3_port)))
+        asyncio.run(_serve(options.host, (options.port, options.cdn_port, options.s3_port)))
     except OSError as error:
-        sys.stderr.write(f"noctaya-model-hub: {error}\n")
-        return 1
-    return 0
+        sys.exit(f"noctaya-model-hub: {error}")
 
 
 async def _serve(host: str, ports: tuple[int, int, int]) -> None:
@@ -30,10 +27,9 @@ async def _serve(host: str, ports: tuple[int, int, int]) -> None:
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, stop.set)
     async with running_hub(Hub(), host=host, ports=ports, cdn_host="") as served:
-        sys.stdout.write(f"hub {served.url} cdn {served.cdn_url} s3 {served.s3_url}\n")
-        sys.stdout.flush()
+        print(f"hub {served.url} cdn {served.cdn_url} s3 {served.s3_url}", flush=True)
         await stop.wait()
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

@@ -3,15 +3,19 @@
 import functools
 import hashlib
 import random
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 
 PIECE = 1 << 20
-"""Bytes that are handed to the socket at once."""
 
 
 class Content:
     def __init__(self, data: bytes = b"") -> None:
         self.size, self._data = len(data), data
+
+    @staticmethod
+    def of(value: "Content | bytes | str") -> "Content":
+        data = value.encode() if isinstance(value, str) else value
+        return Content(data) if isinstance(data, bytes) else data
 
     def pieces(self, start: int, end: int) -> Iterator[bytes]:
         for position in range(start, end, PIECE):
@@ -38,26 +42,17 @@ class Pattern(Content):
 
 
 @functools.cache
-def _digest(content: Content, algorithm: str, start: bytes = b"") -> str:
-    found = hashlib.new(algorithm, start)
+def digest(content: Content, algorithm: str, start: bytes = b"") -> str:
+    hasher = hashlib.new(algorithm, start)
     for piece in content.pieces(0, content.size):
-        found.update(piece)
-    return found.hexdigest()
+        hasher.update(piece)
+    return hasher.hexdigest()
 
 
 def sha256(content: Content) -> str:
-    return _digest(content, "sha256")
+    return digest(content, "sha256")
 
 
 def git_sha1(content: Content) -> str:
     """The name git gives to a blob with this content, which is what hubs call `oid`."""
-    return _digest(content, "sha1", b"blob %d\0" % content.size)
-
-
-def md5(content: Content) -> str:
-    return _digest(content, "md5")
-
-
-def as_contents(files: Mapping[str, Content | bytes | str]) -> dict[str, Content]:
-    encoded = {path: value.encode() if isinstance(value, str) else value for path, value in files.items()}
-    return {path: Content(value) if isinstance(value, bytes) else value for path, value in encoded.items()}
+    return digest(content, "sha1", b"blob %d\0" % content.size)

@@ -1,90 +1,60 @@
-"""Requests and answers, and how a range is cut out of a file."""
+"""Requests, their log, and responses."""
 
 import json
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from fnmatch import fnmatchcase
 from urllib.parse import parse_qsl, unquote, urlsplit
 
-from noctaya_model_hub.content import Content
-
-_RANGE = re.compile(r"bytes=(\d+)-(\d*)")
+from .content import Content
 
 
-@dataclass(frozen=True, kw_only=True)
 class Request:
-    """A request as it came; header names are in lower case."""
+    """Header names are in lower case. The handler sets `route` and the file's `path` for faults and log."""
 
-    method: str
-    target: str
-    headers: Mapping[str, str]
-    body: bytes = b""
+    def __init__(self, method: str, target: str, headers: Mapping[str, str], body: bytes = b"") -> None:
+        self.method, self.target, self.headers, self.body = method, target, headers, body
+        _, _, self.url_path, query, _ = urlsplit(target)  # a proxy gets the whole URL
+        self.segments = [unquote(part) for part in self.url_path.split("/")[1:]]
+        self.query = dict(parse_qsl(query, keep_blank_values=True))
+        self.host = headers.get("host", "localhost")
+        self.range = headers.get("range", "")
+        self.authorization = headers.get("authorization", "")
+        self.bearer = self.authorization.partition("Bearer ")[2]
+        self.route, self.path = "unknown", ""
+        self.status = self.sent = 0  # of the response; `sent` counts the bytes of its body
 
-    @property
-    def path(self) -> str:
-        """Still percent-encoded."""
-        return urlsplit(self.target).path
-
-    @property
-    def segments(self) -> list[str]:
-        """Decoded parts of the path; an encoded slash stays inside its part."""
-        return [unquote(part) for part in self.path.split("/")[1:]]
-
-    @property
-    def query(self) -> dict[str, str]:
-        return dict(parse_qsl(urlsplit(self.target).query, keep_blank_values=True))
-
-    @property
-    def bearer(self) -> str:
-        scheme, _, token = self.headers.get("authorization", "").partition(" ")
-        return token.strip() if scheme.lower() == "bearer" else ""
-
-    @property
-    def base(self) -> str:
-        """The URL under which the client knows this server."""
-        return f"http://{self.headers.get('host', 'localhost')}"
+    def __repr__(self) -> str:
+        return f"<{self.route}: {self.method} {self.target} {self.range}: {self.status}, {self.sent} bytes>"
 
 
-@dataclass(frozen=True, kw_only=True)
+class RequestLog(list[Request]):
+    """Finished requests, oldest first."""
+
+    def of(self, route: str, path: str = "*", *, method: str = "") -> list[Request]:
+        to_route = (request for request in self if request.route == route and method in {"", request.method})
+        return [request for request in to_route if fnmatchcase(request.path, path)]
+
+
 class Reply:
-    """Sends `content` from `start` to `end`. Faults and the log identify it by `route` and `path`."""
+    """Sends the bytes `span` of its content. A dict or a list is sent as JSON."""
 
-    route: str
-    path: str = ""
-    status: int = 200
-    headers: Mapping[str, str] = field(default_factory=dict)
-    content: Content = field(default_factory=Content)
-    start: int = 0
-    end: int = 0
-
-
-Headers = Mapping[str, str] | None
+    def __init__(self, status: int, body: object = "", headers: Mapping[str, str] | None = None) -> None:
+        self.status, self.headers = status, dict(headers or {})
+        if not isinstance(body, Content | bytes | str):
+            self.headers["Content-Type"] = "application/json; charset=utf-8"
+            body = json.dumps(body)
+        self.content = Content.of(body)
+        self.span = range(self.content.size)
 
 
-def text_reply(route: str, status: int, text: str, *, path: str = "", headers: Headers = None) -> Reply:
-    data = Content(text.encode())
-    return Reply(route=route, path=path, status=status, headers=headers or {}, content=data, end=data.size)
-
-
-def json_reply(
-    route: str, value: object, *, status: int = 200, path: str = "", headers: Headers = None
-) -> Reply:
-    shown = {"Content-Type": "application/json; charset=utf-8", **(headers or {})}
-    return text_reply(route, status, json.dumps(value), path=path, headers=shown)
-
-
-def file_reply(
-    route: str, path: str, content: Content, request: Request, *, etag: str, headers: Headers = None
-) -> Reply:
-    """A file or the range of it that was asked for (one range, as all hubs and stores do)."""
-    shown = {"Content-Type": "application/octet-stream", "Accept-Ranges": "bytes", "ETag": f'"{etag}"'}
-    shown |= headers or {}
-    size = content.size
-    found = _RANGE.fullmatch(request.headers.get("range", ""))
-    if found is None:
-        return Reply(route=route, path=path, headers=shown, content=content, end=size)
-    start, end = int(found[1]), min(int(found[2] or size) + 1, size)
-    if start >= end:
-        return Reply(route=route, path=path, status=416, headers={"Content-Range": f"bytes */{size}"})
-    shown["Content-Range"] = f"bytes {start}-{end - 1}/{size}"
-    return Reply(route=route, path=path, status=206, headers=shown, content=content, start=start, end=end)
+def file_reply(request: Request, content: Content, etag: str, headers: Mapping[str, str]) -> Reply:
+    """The file, or the one range of it that the request names."""
+    usual = {"Content-Type": "application/octet-stream", "Accept-Ranges": "bytes", "ETag": f'"{etag}"'}
+    reply = Reply(200, content, {**usual, **headers})
+    if limits := re.fullmatch(r"bytes=(\d+)-(\d*)", request.range):
+        reply.status, reply.span = 206, reply.span[int(limits[1]) : int(limits[2] or content.size) + 1]
+        if not reply.span:
+            return Reply(416, headers={"Content-Range": f"bytes */{content.size}"})
+        reply.headers["Content-Range"] = f"bytes {reply.span[0]}-{reply.span[-1]}/{content.size}"
+    return reply

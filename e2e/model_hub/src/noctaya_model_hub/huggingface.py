@@ -1,79 +1,67 @@
-"""The routes of Hugging Face that downloads use, with the statuses and headers of the public service."""
+"""Hugging Face's download routes, with the statuses and headers of the public service."""
 
-import urllib.parse
-from collections.abc import Mapping
+from urllib.parse import quote, urlencode
 
-from noctaya_model_hub.cdn import signed_link
-from noctaya_model_hub.content import Content, git_sha1, sha256
-from noctaya_model_hub.exchange import Reply, Request, file_reply, json_reply
-from noctaya_model_hub.repository import Commit, Hub, is_large
+from .content import Content, git_sha1, sha256
+from .exchange import Reply, Request, file_reply
+from .repository import Commit, Hub, is_large
 
 
 def answer(
     hub: Hub, request: Request, cdn_url: str, route: str, name: str, revision: str, path: str = ""
 ) -> Reply:
+    request.route, request.path = route, path
     repository, token = hub.repositories.get(name), request.bearer
     if token and token not in hub.tokens:
-        return _error(route, 401, "", "Invalid credentials in Authorization header")
-    if repository is None or (repository.private and token not in repository.allowed):
-        return _error(route, 404 if token else 401, "RepoNotFound", "Repository not found")
-    if route in {"resolve", "cache"} and repository.gated and token not in repository.allowed:
-        return _error(route, 403 if token else 401, "GatedRepo", f"Access to {name} is restricted.")
+        return _error(401, "", "Invalid credentials in Authorization header")
+    if repository is None or (repository.private and token not in repository.tokens):
+        return _error(404 if token else 401, "RepoNotFound", "Repository not found")
+    if route in {"resolve", "cache"} and repository.gated and token not in repository.tokens:
+        return _error(403 if token else 401, "GatedRepo", f"Access to {name} is restricted.")
     if (commit := repository.find(revision)) is None:
-        return _error(route, 404, "RevisionNotFound", f"Invalid rev id: {revision}")
+        return _error(404, "RevisionNotFound", f"Invalid rev id: {revision}")
     if route == "info":
         siblings = [{"rfilename": file} for file in sorted(commit.files)]
-        return json_reply(route, {"id": name, "sha": commit.sha, "siblings": siblings})
+        return Reply(200, {"id": name, "sha": commit.sha, "siblings": siblings})
     if route == "tree":
-        return _tree(commit, path, request, hub.page_size)
+        return _tree(commit, request, hub.page_size)
     if (content := commit.files.get(path)) is None:
-        return _error(route, 404, "EntryNotFound", "Entry not found", path=path)
+        return _error(404, "EntryNotFound", "Entry not found")
+    etag = sha256(content) if is_large(path, content) else git_sha1(content)
+    headers = {"X-Repo-Commit": commit.sha, "Accept-Ranges": "bytes"}
     if route == "cache":
-        headers = {"X-Repo-Commit": commit.sha}
-        return file_reply(route, path, content, request, etag=git_sha1(content), headers=headers)
-    return _redirect(cdn_url, name, commit, path)
-
-
-def _tree(commit: Commit, folder: str, request: Request, page_size: int) -> Reply:
-    found = commit.below(folder, recursive=request.query.get("recursive", "").lower() in {"1", "true"})
-    if folder and not found:
-        return _error("tree", 404, "EntryNotFound", f"{folder} does not exist")
-    offset = int(request.query.get("cursor", "0"))
-    page = [_entry(commit, *item) for item in list(found.items())[offset : offset + page_size]]
-    headers = {}
-    if offset + page_size < len(found):
-        query = urllib.parse.urlencode({**request.query, "cursor": offset + page_size})
-        headers["Link"] = f'<{request.base}{request.path}?{query}>; rel="next"'
-    return json_reply("tree", page, path=folder, headers=headers)
-
-
-def _redirect(cdn_url: str, name: str, commit: Commit, path: str) -> Reply:
-    content = commit.files[path]
+        return file_reply(request, content, etag, headers)
+    headers |= {"ETag": f'"{etag}"', "X-Linked-Etag": f'"{etag}"', "X-Linked-Size": str(content.size)}
     if is_large(path, content):
-        status, etag, target = 302, sha256(content), signed_link(cdn_url, name, content)
-    else:
-        status, etag = 307, git_sha1(content)
-        target = f"/api/resolve-cache/models/{name}/{commit.sha}/{urllib.parse.quote(path, safe='')}"
-    headers = {
-        "X-Repo-Commit": commit.sha,
-        "Location": target,
-        "ETag": f'"{etag}"',
-        "X-Linked-Etag": f'"{etag}"',
-        "X-Linked-Size": str(content.size),
-        "Accept-Ranges": "bytes",
-    }
-    return Reply(route="resolve", path=path, status=status, headers=headers)
+        return Reply(302, headers=headers | {"Location": cdn_url + hub.signed_link(path, content)})
+    cached = f"/api/resolve-cache/models/{name}/{commit.sha}/{quote(path, safe='')}"
+    return Reply(307, headers=headers | {"Location": cached})
 
 
-def _error(route: str, status: int, code: str, text: str, *, path: str = "") -> Reply:
-    headers = {"X-Error-Message": text} | ({"X-Error-Code": code} if code else {})
-    return json_reply(route, {"error": text}, status=status, headers=headers, path=path)
+def _tree(commit: Commit, request: Request, page_size: int) -> Reply:
+    entries = commit.below(
+        request.path, recursive=request.query.get("recursive", "").lower() in {"1", "true"}
+    )
+    if request.path and not entries:
+        return _error(404, "EntryNotFound", f"{request.path} does not exist")
+    offset = int(request.query.get("cursor", "0"))
+    reply = Reply(200, [_entry(commit, *item) for item in list(entries.items())[offset : offset + page_size]])
+    if offset + page_size < len(entries):
+        query = urlencode({**request.query, "cursor": offset + page_size})
+        reply.headers["Link"] = f'<http://{request.host}{request.url_path}?{query}>; rel="next"'
+    return reply
 
 
-def _entry(commit: Commit, path: str, content: Content | None) -> Mapping[str, object]:
+def _entry(commit: Commit, path: str, content: Content | None) -> dict[str, object]:
     if content is None:
         return {"type": "directory", "oid": commit.sha, "size": 0, "path": path}
     entry = {"type": "file", "oid": git_sha1(content), "size": content.size, "path": path}
-    if not is_large(path, content):
-        return entry
-    return entry | {"lfs": {"oid": sha256(content), "size": content.size, "pointerSize": 134}}
+    if is_large(path, content):
+        entry["lfs"] = {"oid": sha256(content), "size": content.size, "pointerSize": 134}
+    return entry
+
+
+def _error(status: int, code: str, text: str) -> Reply:
+    return Reply(
+        status, {"error": text}, {"X-Error-Message": text} | ({"X-Error-Code": code} if code else {})
+    )

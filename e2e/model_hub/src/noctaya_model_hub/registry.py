@@ -2,10 +2,9 @@
 
 import base64
 import json
-from collections.abc import Mapping
 
-from noctaya_model_hub.content import Content, sha256
-from noctaya_model_hub.exchange import Reply, Request, file_reply, json_reply
+from .content import Content, sha256
+from .exchange import Reply, Request, file_reply
 
 _MANIFEST = "application/vnd.oci.image.manifest.v1+json"
 _TITLE = "org.opencontainers.image.title"
@@ -15,12 +14,15 @@ class Artifacts:
     """One repository; without `users` (passwords by name) it is public."""
 
     def __init__(self) -> None:
-        self.users: Mapping[str, str] = {}
+        self.users: dict[str, str] = {}
         self._tags: dict[str, str] = {}
         self._blobs: dict[str, Content] = {}
 
-    def push(self, files: Mapping[str, Content], *, tag: str) -> str:
+    def push(
+        self, files: dict[str, Content], tag: str = "latest", users: dict[str, str] | None = None
+    ) -> str:
         """Add plain files as oras does; returns the digest."""
+        self.users = self.users if users is None else users
         manifest = {
             "schemaVersion": 2,
             "mediaType": _MANIFEST,
@@ -35,18 +37,17 @@ class Artifacts:
         return self._tags[tag]
 
     def pull(self, request: Request, kind: str, reference: str) -> Reply:
-        route = "oci-manifest" if kind == "manifests" else "oci-blob"
+        request.route, request.path = "oci-manifest" if kind == "manifests" else "oci-blob", reference
         logins = [base64.b64encode(":".join(login).encode()).decode() for login in self.users.items()]
-        if logins and request.headers.get("authorization", "").removeprefix("Basic ") not in logins:
-            headers = {"WWW-Authenticate": 'Basic realm="hub"'}
-            return json_reply(route, {"errors": [{"code": "UNAUTHORIZED"}]}, status=401, headers=headers)
+        if logins and request.authorization.removeprefix("Basic ") not in logins:
+            return Reply(401, {"errors": [{"code": "UNAUTHORIZED"}]}, {"WWW-Authenticate": "Basic realm=hub"})
         digest = self._tags.get(reference, reference)
         if digest not in self._blobs:
-            return json_reply(route, {"errors": [{"code": "MANIFEST_UNKNOWN"}]}, status=404)
+            return Reply(404, {"errors": [{"code": "MANIFEST_UNKNOWN"}]})
         headers = {"Docker-Content-Digest": digest}
         if kind == "manifests":
             headers["Content-Type"] = _MANIFEST
-        return file_reply(route, reference, self._blobs[digest], request, etag=digest, headers=headers)
+        return file_reply(request, self._blobs[digest], digest, headers)
 
     def _add(self, content: Content, media_type: str) -> dict[str, object]:
         digest = f"sha256:{sha256(content)}"

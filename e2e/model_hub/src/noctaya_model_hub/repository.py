@@ -1,121 +1,97 @@
-"""Repositories as a hub keeps them: commits that never change, and names that point to them and may move."""
+"""The hub's state: repositories, buckets, artifacts and credentials."""
 
 import hashlib
 import json
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
-from typing import Any
+from collections import defaultdict
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
 
-from noctaya_model_hub.content import Content, as_contents, git_sha1, sha256
-from noctaya_model_hub.faults import Faults, RequestLog
-from noctaya_model_hub.registry import Artifacts
+from .content import Content, git_sha1, sha256
+from .exchange import RequestLog
+from .faults import Faults
+from .registry import Artifacts
 
 Files = Mapping[str, Content | bytes | str]
 
-_DEFAULT_BRANCHES = ("main", "master")
-"""Hugging Face's and ModelScope's default branch; both names always point to the same commit."""
-_LARGE = 10_000_000
-_LARGE_SUFFIXES = (".safetensors", ".bin", ".gguf", ".pt", ".onnx")
-
 
 def is_large(path: str, content: Content) -> bool:
-    """Whether a hub keeps the file outside git (LFS): then its ETag is a SHA-256 and a CDN serves it."""
-    return path.endswith(_LARGE_SUFFIXES) or content.size > _LARGE
+    """Whether a hub keeps the file in LFS. Then its ETag is a SHA-256 and a CDN serves it."""
+    return path.endswith((".safetensors", ".bin", ".gguf", ".pt", ".onnx")) or content.size > 10_000_000
 
 
-@dataclass(frozen=True, kw_only=True)
+@dataclass
 class Commit:
     sha: str
     files: Mapping[str, Content]
 
     def below(self, root: str, *, recursive: bool) -> dict[str, Content | None]:
-        """Files and folders below a folder, by path; a folder has no content."""
+        """The entries of a folder, by path. A subfolder has no content."""
         prefix = f"{root}/" if root else ""
-        found: dict[str, Content | None] = {}
-        for path, content in sorted(self.files.items()):
-            if path.startswith(prefix):
-                parts = path.removeprefix(prefix).split("/")
-                folders = [prefix + "/".join(parts[:depth]) for depth in range(1, len(parts))]
-                found |= dict.fromkeys(folders if recursive else folders[:1])
-                if recursive or not folders:
-                    found[path] = content
-        return found
+        entries: dict[str, Content | None] = {}
+        for path in sorted(path for path in self.files if path.startswith(prefix)):
+            parts = path.removeprefix(prefix).split("/")
+            for depth in range(len(parts) if recursive else 1):
+                entry = prefix + "/".join(parts[: depth + 1])
+                entries[entry] = self.files.get(entry)
+        return entries
 
 
-@dataclass(kw_only=True)
 class Repository:
-    """A `gated` one gives files only to `allowed` tokens; a `private` one is hidden from others."""
+    """Without one of `tokens`, a `gated` repository refuses downloads and a `private` one is hidden."""
 
-    name: str
-    gated: bool = False
-    private: bool = False
-    allowed: frozenset[str] = frozenset()
-    commits: dict[str, Commit] = field(default_factory=dict)
-    refs: dict[str, str] = field(default_factory=dict)
+    def __init__(
+        self, name: str, tokens: Collection[str], gated: bool = False, private: bool = False
+    ) -> None:
+        self.name, self.tokens, self.gated, self.private = name, tokens, gated, private
+        self.commits: dict[str, Commit] = {}
+        self.refs: dict[str, str] = {}
 
-    def commit(self, files: Files, *, branch: str = "main") -> Commit:
-        """Add a commit that holds exactly `files` and move the branch to it."""
-        contents = as_contents(files)
+    def commit(self, files: Files) -> None:
+        """Replace all files on the default branch, which ModelScope calls master."""
+        contents = {path: Content.of(value) for path, value in files.items()}
         tree = {path: git_sha1(content) for path, content in sorted(contents.items())}
-        text = json.dumps([self.name, len(self.commits), tree])
-        made = Commit(sha=hashlib.sha1(text.encode()).hexdigest(), files=contents)
-        self.commits[made.sha] = made
-        self.refs |= dict.fromkeys(_DEFAULT_BRANCHES if branch in _DEFAULT_BRANCHES else (branch,), made.sha)
-        return made
+        sha = hashlib.sha1(json.dumps([self.name, len(self.commits), tree]).encode()).hexdigest()
+        self.commits[sha] = Commit(sha, contents)
+        self.refs["main"] = self.refs["master"] = sha
 
     def find(self, revision: str) -> Commit | None:
         return self.commits.get(self.refs.get(revision, revision))
 
-    def large_file(self, digest: str) -> tuple[str, Content] | None:
-        files = (file for commit in self.commits.values() for file in commit.files.items())
-        return next((file for file in files if is_large(*file) and sha256(file[1]) == digest), None)
 
-
-@dataclass(kw_only=True)
-class S3Habits:
-    """What differs between S3 services."""
-
-    domain: str = ""  # buckets have host names below it
-    refuses_paths: str = ""  # the error code for a bucket that is named in the path
-    region: str = ""  # refuses signatures for other regions
-    lists_by_marker: bool = False  # knows only the first version of ListObjects
-    headers: Mapping[str, str] = field(default_factory=dict)  # sent with every object
-
-
-@dataclass(kw_only=True)
 class Hub:
     """Everything that the hub serves. A test may change it at any time."""
 
-    repositories: dict[str, Repository] = field(default_factory=dict)
-    artifacts: dict[str, Artifacts] = field(default_factory=dict)
-    buckets: dict[str, dict[str, Content]] = field(default_factory=dict)
-    s3: S3Habits = field(default_factory=S3Habits)
-    s3_keys: dict[str, str] = field(default_factory=dict)  # without any, the buckets are public
-    s3_roles: dict[str, str] = field(default_factory=dict)  # by identity token
-    s3_sessions: dict[str, str] = field(default_factory=dict)  # session tokens by temporary access key
-    tokens: set[str] = field(default_factory=set)  # any other token is invalid
-    page_size: int = 1000  # of Hugging Face's and S3's listings
-    truncate_at: int = 3000  # ModelScope's listing silently ends here
-    faults: Faults = field(default_factory=Faults)
-    requests: RequestLog = field(default_factory=RequestLog)
+    def __init__(self) -> None:
+        self.repositories: dict[str, Repository] = {}
+        self.tokens: set[str] = set()  # any other token is invalid
+        self.links: dict[str, tuple[str, Content]] = {}  # the CDN's files and their paths, by signed link
+        self.artifacts: dict[str, Artifacts] = defaultdict(Artifacts)
+        self.buckets: dict[str, dict[str, Content]] = {}
+        self.s3_keys: dict[str, str] = {}  # without any, the buckets are public
+        self.s3_roles: dict[str, str] = {}  # by identity token
+        self.s3_sessions: dict[str, str] = {}  # session tokens by temporary access key
+        self.s3_domain = ""  # buckets have host names below it
+        self.s3_path_style_error = ""  # the error code for a bucket that is named in the path
+        self.s3_region = ""  # signatures for other regions are refused
+        self.s3_lists_by_marker = False  # only the first version of ListObjects works
+        self.s3_headers: Mapping[str, str] = {}  # sent with every object
+        self.page_size = 1000  # of Hugging Face's and S3's listings
+        self.truncate_at = 3000  # ModelScope's listing silently ends here
+        self.faults = Faults()
+        self.requests = RequestLog()
 
-    def create(self, name: str, files: Files, *, tokens: Iterable[str] = (), **access: Any) -> Repository:
-        """Make or replace a repository, `gated` or `private` for all but `tokens`."""
-        repository = Repository(name=name, allowed=frozenset(tokens), **access)
+    def create(self, name: str, files: Files, *, tokens: Collection[str] = (), **access: bool) -> None:
+        repository = Repository(name, tokens, **access)
         repository.commit(files)
-        self.tokens |= repository.allowed
+        self.tokens.update(tokens)
         self.repositories[name] = repository
-        return repository
 
     def bucket(self, name: str, objects: Files) -> dict[str, Content]:
-        self.buckets[name] = as_contents(objects)
+        self.buckets[name] = {key: Content.of(value) for key, value in objects.items()}
         return self.buckets[name]
 
-    def artifact(
-        self, name: str, files: Files, *, tag: str = "latest", users: Mapping[str, str] | None = None
-    ) -> str:
-        """Push an OCI artifact; returns its digest."""
-        repository = self.artifacts.setdefault(name, Artifacts())
-        if users is not None:
-            repository.users = users
-        return repository.push(as_contents(files), tag=tag)
+    def signed_link(self, path: str, content: Content) -> str:
+        signature = hashlib.sha1(path.encode()).hexdigest()
+        link = f"/{sha256(content)}?Expires=1900000000&Signature={signature}"
+        self.links[link] = path, content
+        return link

@@ -1,24 +1,21 @@
-"""The stand-in as a whole: hub, content network and S3, each on an address of its own."""
+"""Starts the hub, its CDN and S3, each on its own port, and routes their requests."""
 
 import ssl
 from collections.abc import AsyncIterator
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from functools import partial
+from urllib.parse import urlencode
 
-from noctaya_model_hub import cdn, control, huggingface, modelscope, s3
-from noctaya_model_hub.exchange import Reply, Request, json_reply, text_reply
-from noctaya_model_hub.registry import Artifacts
-from noctaya_model_hub.repository import Hub
-from noctaya_model_hub.server import Answer, Server
+from . import control, huggingface, modelscope, s3
+from .exchange import Reply, Request, file_reply
+from .repository import Hub
+from .server import listening
 
 
-@dataclass(frozen=True, kw_only=True)
+@dataclass
 class Served:
-    """Where the running stand-in is; `url` is for HF_ENDPOINT and MODELSCOPE_ENDPOINT alike."""
-
-    hub: Hub
-    url: str
+    url: str  # for HF_ENDPOINT and MODELSCOPE_ENDPOINT
     cdn_url: str
     s3_url: str
 
@@ -38,32 +35,38 @@ async def running_hub(
         return f"{'https' if tls else 'http'}://{name or 'localhost'}:{port}"
 
     def front(request: Request) -> Reply:
-        name = cdn_host or request.headers.get("host", "").rsplit(":", 1)[0]
-        return _route(hub, request, url(name, cdn_port))
+        return _route(hub, request, url(cdn_host or request.host.rsplit(":", 1)[0], cdn_port))
 
-    async def serve(answer: Answer, port: int) -> int:
-        server = Server(answer, faults=hub.faults, log=hub.requests)
-        return await stack.enter_async_context(server.listening(host, port, tls))
+    async with (
+        listening(partial(_cdn, hub), hub, host, ports[1], tls) as cdn_port,
+        listening(partial(s3.answer, hub), hub, host, ports[2], tls) as s3_port,
+        listening(front, hub, host, ports[0], tls) as port,
+    ):
+        yield Served(url(host, port), url(cdn_host or host, cdn_port), url(host, s3_port))
 
-    async with AsyncExitStack() as stack:
-        cdn_port = await serve(partial(cdn.answer, hub), ports[1])
-        s3_url = url(host, await serve(partial(s3.answer, hub), ports[2]))
-        hub_url = url(host, await serve(front, ports[0]))
-        yield Served(hub=hub, url=hub_url, cdn_url=url(cdn_host or host, cdn_port), s3_url=s3_url)
+
+def _cdn(hub: Hub, request: Request) -> Reply:
+    request.route = "cdn"
+    link = f"{request.url_path}?{urlencode(request.query)}"
+    if link not in hub.links:
+        return Reply(403, "<Error><Code>AccessDenied</Code></Error>")
+    request.path, content = hub.links[link]
+    if "authorization" in request.headers:
+        return Reply(400, "Only one auth mechanism allowed")
+    return file_reply(request, content, request.segments[0], {})
 
 
 def _route(hub: Hub, request: Request, cdn_url: str) -> Reply:
     hugging_face = partial(huggingface.answer, hub, request, cdn_url)
     match request.segments:
-        case ["_hub", _, *_]:
-            return control.answer(hub, request)
+        case ["_hub", collection, *name]:
+            return control.answer(hub, request, collection, "/".join(name))
         case ["v2"] | ["v2", ""]:
-            return json_reply("oci-ping", {})
+            return Reply(200, {})
         case ["v2", *name, "manifests" | "blobs" as kind, reference] if name:
-            return hub.artifacts.get("/".join(name), Artifacts()).pull(request, kind, reference)
+            return hub.artifacts["/".join(name)].pull(request, kind, reference)
         case ["api", "v1", "models", owner, model, "repo", *listing]:
-            route = "ms-files" if listing else "ms-file"
-            return modelscope.answer(hub, request, cdn_url, route, f"{owner}/{model}")
+            return modelscope.answer(hub, request, cdn_url, f"{owner}/{model}", listing=bool(listing))
         case ["api", "models", owner, model, "tree", revision, *path]:
             return hugging_face("tree", f"{owner}/{model}", revision, "/".join(path))
         case ["api", "models", *name, "revision", revision]:
@@ -74,4 +77,4 @@ def _route(hub: Hub, request: Request, cdn_url: str) -> Reply:
             return hugging_face("cache", "/".join(name), revision, file)
         case [owner, model, "resolve", revision, *path]:
             return hugging_face("resolve", f"{owner}/{model}", revision, "/".join(path))
-    return text_reply("unknown", 404, "nothing is served here")
+    return Reply(404, "nothing is served here")

@@ -3,37 +3,29 @@
 import hashlib
 import hmac
 from collections.abc import Mapping
-from datetime import UTC, datetime, timedelta
-from urllib.parse import quote, unquote
+from datetime import datetime, timedelta
+from urllib.parse import quote, unquote, urlencode
 
-from noctaya_model_hub.exchange import Request
-
-_SAFE = "-_.~"
+from .exchange import Request
 
 
-class Refused(Exception):
-    """The message is S3's error code."""
-
-
-def check_signature(request: Request, keys: Mapping[str, str], *, now: datetime) -> str:
-    """The access key whose secret key, among `keys`, signed the request. Raises Refused."""
-    query = request.query
+def signature_error(request: Request, keys: Mapping[str, str], *, now: datetime) -> str:
+    """S3's error code, or nothing if one of `keys` signed the request."""
+    query = dict(request.query)
     signature = query.pop("X-Amz-Signature", None)
     if signature is None:
-        raise Refused("AccessDenied")
+        return "AccessDenied"
     access_key, _, scope = query["X-Amz-Credential"].partition("/")
     if access_key not in keys:
-        raise Refused("InvalidAccessKeyId")
+        return "InvalidAccessKeyId"
     stamp = query["X-Amz-Date"]
-    signed_at = datetime.strptime(stamp, "%Y%m%dT%H%M%SZ").replace(tzinfo=UTC)
-    if now > signed_at + timedelta(seconds=int(query["X-Amz-Expires"])):
-        raise Refused("AccessDenied")
+    if now > datetime.fromisoformat(stamp) + timedelta(seconds=int(query["X-Amz-Expires"])):
+        return "AccessDenied"
     signed = query["X-Amz-SignedHeaders"].split(";")
-    pairs = sorted((quote(name, safe=_SAFE), quote(value, safe=_SAFE)) for name, value in query.items())
     canonical = [
         request.method,
-        quote(unquote(request.path), safe=f"/{_SAFE}"),
-        "&".join(f"{name}={value}" for name, value in pairs),
+        quote(unquote(request.url_path)),
+        urlencode(sorted(query.items()), quote_via=quote),
         *(f"{name}:{request.headers.get(name, '')}" for name in signed),
         "",
         ";".join(signed),
@@ -44,6 +36,4 @@ def check_signature(request: Request, keys: Mapping[str, str], *, now: datetime)
     for part in scope.split("/"):
         key = hmac.digest(key, part.encode(), "sha256")
     text = "\n".join(["AWS4-HMAC-SHA256", stamp, scope, hashed])
-    if hmac.digest(key, text.encode(), "sha256").hex() != signature:
-        raise Refused("SignatureDoesNotMatch")
-    return access_key
+    return "" if hmac.digest(key, text.encode(), "sha256").hex() == signature else "SignatureDoesNotMatch"

@@ -133,7 +133,7 @@ def test_m3_a_token_that_changes_meanwhile_counts_at_once(
     allowed = hub.repositories["org/gated"]
 
     def rotate() -> None:
-        allowed.allowed = frozenset({"new"})
+        allowed.tokens = frozenset({"new"})
         hub.tokens.add("new")
         # Replaced as a whole, as the kubelet does: nobody sees an empty file.
         (tmp_path / "fresh").write_text("new")

@@ -185,7 +185,7 @@ def test_m1_a_branch_that_moves_is_listed_again_or_given_up(
     number = iter(range(100))
 
     def move() -> None:
-        hub.repositories[REPOSITORY].commit({"config.json": "x" * (100 + next(number))}, branch="main")
+        hub.repositories[REPOSITORY].commit({"config.json": "x" * (100 + next(number))})
 
     hub.faults.add(Match(route="ms-file", path="config.json", calls=calls), Effect(then=move))
     if calls:

@@ -7,7 +7,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 import pytest
-from noctaya_model_hub import Hub, S3Habits, Served
+from noctaya_model_hub import Hub, Served
 from noctaya_prewarm.errors import BadSettings, NetworkFault, NotAuthorised, NotFound
 from noctaya_prewarm.sources.s3_address import Address, Style, region_of
 from noctaya_prewarm.sources.s3_answers import parse_page
@@ -54,7 +54,7 @@ def keys(hub: Hub, monkeypatch: pytest.MonkeyPatch) -> None:
 def test_a_service_that_refuses_buckets_in_the_path_gets_them_in_the_host(
     served: Served, hub: Hub, target: Path, under: Under, code: str, name: str
 ) -> None:
-    hub.s3 = S3Habits(domain=DOMAIN, refuses_paths=code)
+    hub.s3_domain, hub.s3_path_style_error = DOMAIN, code
     fetch(served, target, source="s3://weights/m", endpoint=under(name))
     assert (target / "a b.bin").read_text() == "x"
     assert len([seen for seen in hub.requests.of("s3-list") if seen.status == 403]) <= 1, "asked once"
@@ -64,7 +64,7 @@ def test_a_service_that_refuses_buckets_in_the_path_gets_them_in_the_host(
 def test_an_endpoint_that_is_the_buckets_own_address_is_understood(
     served: Served, hub: Hub, target: Path, under: Under
 ) -> None:
-    hub.s3 = S3Habits(domain=DOMAIN)
+    hub.s3_domain = DOMAIN
     fetch(served, target, source="s3://weights/m", endpoint=under(f"weights.{DOMAIN}"))
     assert (target / "config.json").read_text() == "{}"
 
@@ -73,7 +73,7 @@ def test_an_endpoint_that_is_the_buckets_own_address_is_understood(
 def test_the_region_that_a_refusal_names_is_signed_for(
     served: Served, hub: Hub, target: Path, under: Under
 ) -> None:
-    hub.s3 = S3Habits(region="eu-central-003")
+    hub.s3_region = "eu-central-003"
     fetch(served, target, source="s3://weights/m", endpoint=under("MinIO.test"))
     assert (target / "config.json").read_text() == "{}"
     assert len([seen for seen in hub.requests if seen.status == 400]) == 1
@@ -82,7 +82,7 @@ def test_the_region_that_a_refusal_names_is_signed_for(
 def test_a_server_that_knows_only_the_first_version_of_listings_gives_all_objects(
     served: Served, hub: Hub, target: Path
 ) -> None:
-    hub.s3 = S3Habits(lists_by_marker=True)
+    hub.s3_lists_by_marker = True
     hub.page_size = 3
     hub.bucket("many", {f"m/{n:02} +ü": str(n) for n in range(10)})
     fetch(served, target, source="s3://many/m", endpoint=served.s3_url)
@@ -122,7 +122,7 @@ def test_what_consoles_and_tools_leave_for_empty_folders_is_no_file(
 def test_an_object_in_an_archive_is_named_before_anything_is_downloaded(
     served: Served, hub: Hub, target: Path, headers: dict[str, str], refused: bool
 ) -> None:
-    hub.s3 = S3Habits(headers=headers)
+    hub.s3_headers = headers
     hub.bucket("weights", {"m/config.json": "{}"})
     if refused:
         with pytest.raises(BadSettings, match=r"config\.json.*restore it"):

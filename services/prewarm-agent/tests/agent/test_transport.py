@@ -230,6 +230,6 @@ def test_redirects_in_a_circle_end(served: Served, hub: Hub, target: Path) -> No
 
 
 def test_a_server_that_closes_idle_connections_is_asked_again(served: Served, hub: Hub, target: Path) -> None:
-    hub.faults.add(Match(route="cdn", calls={1}), Effect(headers=(("Connection", "close"),)))
+    hub.faults.add(Match(route="cdn", calls={1}), Effect(headers={"Connection": "close"}))
     fetch(served, target, connections=1)
     assert_whole(target, hub)

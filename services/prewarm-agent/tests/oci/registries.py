@@ -9,11 +9,11 @@ from pathlib import Path
 from subprocess import CompletedProcess, run
 
 from noctaya_kit import beside
-from noctaya_model_hub import Faults
+from noctaya_model_hub import Hub
 from noctaya_model_hub.content import Content
-from noctaya_model_hub.exchange import Reply, Request, file_reply, json_reply, text_reply
-from noctaya_model_hub.faults import RequestLog
-from noctaya_model_hub.server import Answer, Server
+from noctaya_model_hub.exchange import Reply, Request, file_reply
+from noctaya_model_hub.faults import Faults
+from noctaya_model_hub.server import Answer, listening
 from noctaya_parts import ensure
 from noctaya_parts.registry import PASSWORD, USER
 from oci_artifacts import MANIFEST, sha256
@@ -50,12 +50,15 @@ def pull(reference: str, layout: Path, *, config: Path | None = None) -> "Comple
 
 def serve_beside(answer: Answer, *, faults: Faults | None = None) -> AbstractContextManager[str]:
     """Serve answers from a thread of its own. Gives host and port."""
-    return beside(_serving(Server(answer, faults=Faults() if faults is None else faults, log=RequestLog())))
+    hub = Hub()
+    if faults is not None:
+        hub.faults = faults
+    return beside(_serving(answer, hub))
 
 
 @asynccontextmanager
-async def _serving(server: Server) -> AsyncIterator[str]:
-    async with server.listening() as port:
+async def _serving(answer: Answer, hub: Hub) -> AsyncIterator[str]:
+    async with listening(answer, hub) as port:
         yield f"127.0.0.1:{port}"
 
 
@@ -89,31 +92,30 @@ class LyingRegistry:
             case ["v2", "team", "model", kind, name]:
                 return self._content(kind, name, request)
             case ["v2", ""] | ["v2"]:
-                return text_reply("ping", 200, "{}")
-        return text_reply("unknown", 404, "{}")
+                return Reply(200, "{}")
+        return Reply(404, "{}")
 
     def _content(self, kind: str, name: str, request: Request) -> Reply:
+        request.route, request.path = kind, name
         if self._token and request.bearer != self._token:
-            challenge = (
-                f'Bearer realm="{request.base}/token",service="tests",scope="repository:team/model:pull"'
-            )
-            return text_reply(kind, 401, "{}", headers={"WWW-Authenticate": challenge})
+            challenge = f'Bearer realm="http://{request.host}/token",service="tests",scope="repository:team/model:pull"'
+            return Reply(401, "{}", headers={"WWW-Authenticate": challenge})
         content = self._blobs.get(name)
         if content is None:
-            return json_reply(kind, {"errors": [{"code": "MANIFEST_UNKNOWN"}]}, status=404)
+            return Reply(404, {"errors": [{"code": "MANIFEST_UNKNOWN"}]})
         headers = {
             "Content-Type": self._media_types.get(
                 name, MANIFEST if kind == "manifests" else "application/octet-stream"
             ),
             "Docker-Content-Digest": name if ":" in name else f"sha256:{sha256(content)}",
         }
-        return file_reply(kind, name, Content(content), request, etag=name, headers=headers)
+        return file_reply(request, Content(content), name, headers)
 
     def _give_token(self, request: Request) -> Reply:
         form = dict(urllib.parse.parse_qsl(request.body.decode()))
         if self._refresh and form.get("refresh_token") == self._refresh:
-            return json_reply("token", {"access_token": self._token})
-        return text_reply("token", 401, "{}")
+            return Reply(200, {"access_token": self._token})
+        return Reply(401, "{}")
 
 
 def basic(user: str = USER, password: str = PASSWORD) -> str:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 from noctaya_kit import Child, until
-from noctaya_model_hub import Effect, Faults, Match
+from noctaya_model_hub.faults import Effect, Faults, Match
 from noctaya_prewarm.errors import DeadlineExceeded, Interrupted
 from noctaya_prewarm.pull_progress import arrived, follow_pull
 from noctaya_prewarm.run import Run

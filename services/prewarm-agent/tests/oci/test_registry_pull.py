@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from noctaya_model_hub import Effect, Faults, Match
+from noctaya_model_hub.faults import Effect, Faults, Match
 from noctaya_parts.registry import running_registry
 from noctaya_prewarm.errors import PrewarmError
 from noctaya_prewarm.registry_auth import login
