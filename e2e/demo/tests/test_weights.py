@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from noctaya_demo.weights import FOLDER, MODEL, WeightsUnavailable, ensure_weights
+from noctaya_demo.weights import MODEL, WeightsUnavailable, ensure_weights, folder_of
 from noctaya_kit import beside
 from noctaya_model_hub import Hub, running_hub
 
@@ -22,14 +22,13 @@ def empty_hub() -> Iterator[str]:
 
 
 def test_a_hub_without_the_model_is_named_and_nothing_is_left(
-    empty_hub: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    empty_hub: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("HF_ENDPOINT", empty_hub)
-    said: list[str] = []
     with pytest.raises(WeightsUnavailable, match=MODEL):
-        ensure_weights(tmp_path, report=said.append)
-    assert empty_hub in said[0]
-    assert [path.relative_to(tmp_path) for path in tmp_path.rglob("*")] == [Path(FOLDER)]
+        ensure_weights(tmp_path)
+    assert empty_hub in capsys.readouterr().out
+    assert [path.relative_to(tmp_path) for path in tmp_path.rglob("*")] == [Path(folder_of(MODEL))]
 
 
 @pytest.mark.parametrize(("ci", "code"), [("", 0), ("true", 1)])

@@ -1,7 +1,5 @@
 """`./dev demo`: exit code 0 only if every step held."""
 
-from __future__ import annotations
-
 import argparse
 import signal
 import sys
@@ -31,9 +29,7 @@ def main() -> int:
         metavar="|".join(PROVIDERS),
         help="on a Kubernetes with KEDA instead of this machine alone; made here, and removed again",
     )
-    parser.add_argument(
-        "--yes-use-this-cluster", action="store_true", help="with --cluster existing: the cluster may be used"
-    )
+    parser.add_argument("--yes-use-this-cluster", action="store_true", help="confirms --cluster existing")
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     began = time.monotonic()
@@ -46,13 +42,7 @@ def main() -> int:
             from noctaya_demo import cluster  # noqa: PLC0415 - 1 s of imports
 
             failures += cluster.FAILURES
-            cluster.show(
-                options.manifests[0] if options.manifests else QUICKSTART,
-                provider=options.cluster or None,
-                confirmed=options.yes_use_this_cluster,
-                port=options.port,
-                keep=options.keep,
-            )
+            cluster.show(options.manifests[0] if options.manifests else QUICKSTART, options)
     except failures as error:
         print(f"\n\n  ✗ The demo stopped here and is shut down: {error}\n", file=sys.stderr)
         return 1

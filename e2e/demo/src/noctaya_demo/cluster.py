@@ -1,9 +1,8 @@
 """The demo on a Kubernetes with KEDA: images, chart, weights on a claim, and the quickstart as it is."""
 
-from __future__ import annotations
-
 import subprocess
 import tempfile
+from argparse import Namespace
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -12,8 +11,8 @@ from noctaya_cluster import Cluster, ClusterError, Kubectl, choose_provider
 from noctaya_engine import EngineError, images
 from noctaya_kit import Child, until
 
-from noctaya_demo.story import SERVICE, stay, step, tell
-from noctaya_demo.weights import FOLDER, ensure_weights, models_directory
+from noctaya_demo.story import SERVICE, say, stay, step, wake_and_sleep
+from noctaya_demo.weights import MODEL, ensure_weights, folder_of, models_directory
 
 NAMESPACE = "noctaya-demo"
 SYSTEM = "noctaya-system"
@@ -21,45 +20,27 @@ MODEL_IMAGE = "llamacpp-server"
 IMAGES = ("operator", "gateway", "aggregate-scaler", MODEL_IMAGE)
 HERE = f"--namespace={NAMESPACE}"
 FAILURES = (ClusterError, EngineError, noctaya_parts.BuildError, subprocess.CalledProcessError)
+FOLDER = folder_of(MODEL)
 RECEIVE = f"""
 import os, shutil, sys
 os.makedirs("/models/{FOLDER}", exist_ok=True)
 with open("/models/{FOLDER}/model.gguf", "wb") as file:
     shutil.copyfileobj(sys.stdin.buffer, file)
 """
-LOADER = """
-apiVersion: v1
-kind: PersistentVolumeClaim
-metadata: {name: models}
-spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
----
-apiVersion: v1
-kind: Pod
-metadata: {name: loader}
-spec:
-  securityContext: {runAsUser: 65532, fsGroup: 65532, runAsNonRoot: true,
-    seccompProfile: {type: RuntimeDefault}}
-  containers:
-    - name: loader
-      image: IMAGE
-      command: [python3, -c, "import time; time.sleep(3600)"]
-      securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
-      volumeMounts: [{name: models, mountPath: /models}]
-  volumes: [{name: models, persistentVolumeClaim: {claimName: models}}]
-"""
+LOADER = Path(__file__).with_name("loader.yaml").read_text()
 
 
-def show(manifests: Path, *, provider: str | None, confirmed: bool, port: int, keep: bool) -> None:
-    """Everything, in order; raises when a step does not hold. What it made is gone afterwards either way."""
+def show(manifests: Path, options: Namespace) -> None:
+    """Install Noctaya, run the steps, and remove whatever this created."""
     with ExitStack() as undo:
         ensure_weights(models_directory())
-        cluster = choose_provider(provider, confirmed=confirmed)
+        cluster = choose_provider(options.cluster or None, confirmed=options.yes_use_this_cluster)
         start_cluster(cluster, undo)
         kubectl = cluster.kubectl
         built = images.ensure(*IMAGES, report=print)
         cluster.load_image(*(image.tar for image in built.values()))
         install(cluster, undo)
-        with step("apply") as say:
+        with step("apply"):
             kubectl.run("create", "namespace", NAMESPACE)
             undo.callback(kubectl.run, "delete", "namespace", NAMESPACE)
             objects = (HERE, f"--filename={manifests}", "--ignore-not-found")
@@ -71,7 +52,7 @@ def show(manifests: Path, *, provider: str | None, confirmed: bool, port: int, k
                 kubectl.run("wait", HERE, f"--for={state}", f"llmservice/{SERVICE}", "--timeout=180s")
             say(f"{manifests} as it is, on {cluster.name}")
         folder = undo.enter_context(tempfile.TemporaryDirectory(prefix="noctaya-demo-"))
-        forward = [*kubectl.prefix, "port-forward", HERE, f"service/{SERVICE}", f"{port or ''}:80"]
+        forward = [*kubectl.prefix, "port-forward", HERE, f"service/{SERVICE}", f"{options.port or ''}:80"]
         service = Child("kubectl port-forward", forward, log=Path(folder, "log"))
         undo.callback(service.stop)
 
@@ -86,8 +67,8 @@ def show(manifests: Path, *, provider: str | None, confirmed: bool, port: int, k
         def running() -> set[str]:
             return {SERVICE} if kubectl.run("get", "pods", HERE, label, "--output=name") else set()
 
-        tell(address, running, names=[SERVICE])
-        if keep:
+        wake_and_sleep(address, running, names=[SERVICE])
+        if options.keep:
             print(f"\n  export KUBECONFIG={cluster.kubeconfig}")
             print(f"  kubectl --namespace {NAMESPACE} get llmservices,pods")
             stay(address, service)

@@ -1,7 +1,5 @@
 """A model as Hugging Face keeps it (safetensors) → the one file that llama.cpp reads, in 8 bits."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

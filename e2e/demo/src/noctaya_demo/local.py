@@ -1,13 +1,12 @@
 """The demo on this machine: `noctaya run` with two models on one address."""
 
-from __future__ import annotations
-
 import importlib
 import json
 import os
 import sys
 import tempfile
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -15,23 +14,11 @@ import psutil
 from noctaya_api.manifests import load_manifests
 from noctaya_kit import Child, until
 
-from noctaya_demo.story import stay, step, tell
-from noctaya_demo.weights import (
-    MODEL,
-    MODEL_SERVER,
-    SECOND_MODEL,
-    WeightsUnavailable,
-    fetching,
-    folder_of,
-    models_directory,
-    stand_in,
-)
-
-END_SECONDS = 60.0
+from noctaya_demo import weights
+from noctaya_demo.story import say, stay, step, wake_and_sleep
 
 
 def show(manifests: Sequence[Path], *, port: int, keep: bool) -> None:
-    """Run the manifests and use them; raises when a step does not hold. Nothing is left running."""
     with tempfile.TemporaryDirectory(prefix="noctaya-demo-") as folder:
         models = prepare_weights(manifests, Path(folder))
         events = Path(folder, "events")
@@ -49,43 +36,42 @@ def show(manifests: Sequence[Path], *, port: int, keep: bool) -> None:
             return [record for record in records if record["event"] == "service_started"]
 
         try:
-            with step("run") as say:
+            with step("run"):
                 say(f"noctaya {' '.join(command)}")
                 services = until(started, what="noctaya run serves")
-            address = services[0]["url"]  # with several services that of all
-            tell(address, lambda: running(service.pid), names=[record["service"] for record in services])
+            address = services[0]["url"]  # all services share it
+            names = [record["service"] for record in services]
+            wake_and_sleep(address, lambda: running(service.pid), names=names)
             if keep:
                 stay(address, service)
         finally:
-            service.stop(grace=END_SECONDS)
+            service.stop(grace=60)
 
 
 def prepare_weights(manifests: Sequence[Path], scratch: Path) -> Path:
     """The folder with the models of the manifests. Without a hub, `scratch` gets the stand-ins."""
     sources = [service.spec.model.source for service in load_manifests(manifests).services]
     uris = {source.uri for source in sources if source is not None}
-    wanted = [model for model in (MODEL, SECOND_MODEL) if f"pvc://models/{folder_of(model)}" in uris]
-    with step("weights") as say:
+    wanted = [model for model in weights.MODELS if f"pvc://models/{weights.folder_of(model)}" in uris]
+    with step("weights"):
         try:
-            with fetching(wanted, scratch, report=lambda text: say(f"{text}, ")):
+            with weights.fetching(wanted, scratch, report=lambda text: say(f"{text}, ")):
                 for module in ("openai.resources.chat", "noctaya_cli.session", "noctaya_gateway.app"):
                     importlib.import_module(module)  # compiles it, which takes seconds the first time
-        except WeightsUnavailable as error:
-            say("\n  ! " + stand_in(error, models=scratch / "models", programs=scratch))
+        except weights.WeightsUnavailable as error:
+            say("\n  ! " + weights.stand_in(error, models=scratch / "models", programs=scratch))
             return scratch / "models"
-        say(f"in {models_directory()}")
-    return models_directory()
+        say(f"in {weights.models_directory()}")
+    return weights.models_directory()
 
 
 def running(parent: int) -> set[str]:
     """The services whose model server is among the descendants of a process."""
     found = set()
     for process in psutil.Process(parent).children(recursive=True):
-        try:
+        with suppress(psutil.Error):  # it may have exited
             words = process.cmdline()
-        except psutil.Error:  # gone meanwhile
-            continue
-        # Its guard has the same words among its own arguments; the server has them as its program.
-        if any(Path(word).name == MODEL_SERVER for word in words[:2]):
-            found.add(words[words.index("--alias") + 1])
+            # Only the program counts: the server's guard has the same name among its arguments.
+            if any(Path(word).name == weights.MODEL_SERVER for word in words[:2]):
+                found.add(words[words.index("--alias") + 1])
     return found

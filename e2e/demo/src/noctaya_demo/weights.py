@@ -1,7 +1,5 @@
 """The weights of the examples on a CPU: fetched from Hugging Face once, by noctaya-prewarm."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal
@@ -18,22 +16,17 @@ from noctaya_kit import Child
 from noctaya_kit.unavailable import in_ci
 
 MODEL = "HuggingFaceTB/SmolLM2-135M-Instruct"
-SECOND_MODEL = "HuggingFaceTB/SmolLM-135M-Instruct"
+MODELS = (MODEL, "HuggingFaceTB/SmolLM-135M-Instruct")
 MODEL_SERVER = "noctaya-llamacpp"
-PATIENCE = "60s"
-"""A person watches: a hub that can't be reached is named soon."""
-
-
-def folder_of(model: str) -> str:
-    """Of a model, on the claim and in the directory that stands for it."""
-    return model.rpartition("/")[2].lower()
-
-
-FOLDER = folder_of(MODEL)
+PATIENCE = "60s"  # a person is waiting, so an unreachable hub fails soon
 
 
 class WeightsUnavailable(Exception):
-    """They can't be fetched; the message says why."""
+    """The download failed."""
+
+
+def folder_of(model: str) -> str:
+    return model.rpartition("/")[2].lower()
 
 
 def models_directory() -> Path:
@@ -41,37 +34,26 @@ def models_directory() -> Path:
     return Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "noctaya" / "models"
 
 
-def ensure_weights(models: Path, *, model: str = MODEL, report: Callable[[str], None] = print) -> bool:
-    """Have a model in its folder of `models`; True when it had to be fetched. Raises WeightsUnavailable.
-
-    The file gets its name when it is whole, whatever was interrupted before.
-    """
+def ensure_weights(models: Path, model: str = MODEL) -> None:
+    """Download and convert a model unless it is there. An interruption leaves no partial model.gguf."""
     target = models / folder_of(model) / "model.gguf"
     if target.exists():
-        return False
+        return
     from noctaya_demo.conversion import write_gguf  # noqa: PLC0415 - loads numpy
 
-    report(f"fetching {model} from {os.environ.get('HF_ENDPOINT') or 'huggingface.co'}, 270 MB")
+    print(f"fetching {model} from {os.environ.get('HF_ENDPOINT') or 'huggingface.co'}, 270 MB")
     target.parent.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=models, prefix=".fetching-") as folder:
         repository, partial = Path(folder, "repository"), Path(folder, "model.gguf")
-        download(model, repository, report)
+        download(model, repository)
         write_gguf(repository, partial)
         partial.replace(target)
-    return True
 
 
-def download(model: str, target: Path, report: Callable[[str], None]) -> None:
-    """A model's repository, every file verified. Raises WeightsUnavailable."""
+def download(model: str, target: Path) -> None:
     settings = {"LISTEN_ADDR": "127.0.0.1:0", "TERMINATION_LOG": os.devnull, "RETRY_LIMIT": PATIENCE}
-    agent = [
-        sys.executable,
-        "-m",
-        "noctaya_prewarm",
-        "download",
-        f"--source=hf://{model}",
-        f"--target={target}",
-    ]
+    arguments = ["download", f"--source=hf://{model}", f"--target={target}"]
+    agent = [sys.executable, "-m", "noctaya_prewarm", *arguments]
     environment = {**os.environ, **{f"NOCTAYA_PREWARM_{name}": value for name, value in settings.items()}}
     record: dict[str, Any] = {"msg": "noctaya-prewarm said nothing"}
     with subprocess.Popen(agent, env=environment, stderr=subprocess.PIPE, text=True) as process:
@@ -80,7 +62,7 @@ def download(model: str, target: Path, report: Callable[[str], None]) -> None:
             for line in process.stderr:
                 record = json.loads(line) if line.startswith("{") else {"msg": line.strip()}
                 if record.get("state") == "Downloading":
-                    report(f"{record['bytesDone'] >> 20} of {record['bytesTotal'] >> 20} MiB")
+                    print(f"{record['bytesDone'] >> 20} of {record['bytesTotal'] >> 20} MiB")
         except KeyboardInterrupt:
             process.kill()
             raise
@@ -114,7 +96,7 @@ def stand_in(error: WeightsUnavailable, *, models: Path, programs: Path) -> str:
     """Make empty models, and the stub under the engine's name; returns a notice. In CI raises `error`."""
     if in_ci():
         raise error
-    for model in (MODEL, SECOND_MODEL):
+    for model in MODELS:
         (models / folder_of(model)).mkdir(parents=True)
     (programs / MODEL_SERVER).unlink(missing_ok=True)
     (programs / MODEL_SERVER).symlink_to(Path(sys.executable).with_name("noctaya-model-stub"))

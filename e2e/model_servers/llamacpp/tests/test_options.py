@@ -26,7 +26,7 @@ def refusal(*arguments: str | Path) -> str:
 def test_defaults(model: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("LLAMACPP_HOST", raising=False)
     options = parse_options(["--model", str(model), "--port", "0"])
-    assert (options.alias, options.host, options.parallel, options.context) == ("tiny", "127.0.0.1", 4, 2048)
+    assert (options.alias, options.host, options.parallel, options.ctx) == ("tiny", "127.0.0.1", 4, 2048)
     assert options.threads >= 1
 
 

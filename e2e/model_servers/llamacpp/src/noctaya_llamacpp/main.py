@@ -1,13 +1,4 @@
-"""Start llama.cpp's native server on one model and stop it on SIGTERM, after its last answer.
-
-Loading happens in one call of the engine that holds the interpreter lock, so no Python signal handler can
-run meanwhile. Until the model is loaded SIGTERM therefore keeps its default action (the process ends at
-once, nothing is in flight yet); as process 1 of a container the default action would be to ignore it, so
-there a handler is installed from the start and takes effect when the load is over.
-
-The native server breaks running answers off when it stops. So SIGTERM waits for them; a second signal, or
-SIGINT, does not.
-"""
+"""Runs llama.cpp's server. SIGTERM waits for running requests; a second one, or SIGINT, cuts them."""
 
 import os
 import re
@@ -15,24 +6,20 @@ import signal
 import sys
 import threading
 import urllib.request
-from types import FrameType
+from argparse import Namespace
 
-from noctaya_llamacpp.options import OptionError, Options, parse_options
+from noctaya_llamacpp.options import OptionError, parse_options
 
-BAD_OPTION = 2
-QUIET = 2  # the engine's verbosity: warnings and errors
-LOOK = 0.1  # seconds between looks whether the last answer has ended
 DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 AT_WORK = re.compile(rb"^llamacpp:requests_(?:processing|deferred) [1-9]", re.MULTILINE)
 
 
 def main() -> None:
     try:
-        options = parse_options(sys.argv[1:])
-        serve(options)
+        serve(parse_options(sys.argv[1:]))
     except OptionError as error:
         log(str(error))
-        sys.exit(BAD_OPTION)
+        sys.exit(2)
 
 
 def log(message: str) -> None:
@@ -48,15 +35,16 @@ def busy(address: str) -> bool:
         return False
 
 
-def serve(options: Options) -> None:
-    """Load the model and serve until SIGTERM or SIGINT."""
+def serve(options: Namespace) -> None:
     stopped, hurried = threading.Event(), threading.Event()
 
-    def stop(number: int, _frame: FrameType | None) -> None:
+    def stop(number: int, _frame: object) -> None:
         if stopped.is_set() or number == signal.SIGINT:
             hurried.set()
         stopped.set()
 
+    # Loading holds the GIL and blocks handlers, so SIGTERM keeps its default action until then.
+    # PID 1 has no default action: it needs the handler now.
     if os.getpid() == 1:
         signal.signal(signal.SIGTERM, stop)
     import xllamacpp  # noqa: PLC0415 - 35 ms that a wrong option need not wait for
@@ -67,12 +55,12 @@ def serve(options: Options) -> None:
     parameters.hostnames = [options.host]
     parameters.port = options.port
     parameters.n_parallel = options.parallel
-    parameters.n_ctx = options.context * options.parallel
+    parameters.n_ctx = options.ctx * options.parallel
     parameters.cpuparams.n_threads = options.threads
     parameters.cpuparams_batch.n_threads = options.threads
     parameters.endpoint_metrics = True
     parameters.ui = False
-    parameters.verbosity = QUIET
+    parameters.verbosity = 2  # warnings and errors
     log(f"loading {options.model.name}")
     try:
         server = xllamacpp.Server(parameters)
@@ -83,7 +71,7 @@ def serve(options: Options) -> None:
     log(f"serving {options.alias} on {server.listening_address}")
     stopped.wait()
     log("stopping")
-    while busy(server.listening_address) and not hurried.wait(LOOK):
+    while busy(server.listening_address) and not hurried.wait(0.1):
         pass
     del server
 
