@@ -37,6 +37,9 @@ def test_what_is_offered_today_is_on_the_list(surface: str) -> None:
         ("noctaya_api.duration:parse_duration(text, unit=None)", "too many positional arguments"),
         ("noctaya_api.duration:parse_duration()", "missing a required argument: 'text'"),
         ("noctaya_api.duration:parse_time(text)", "has no attribute 'parse_time'"),
+        ("noctaya_api.duration:parse_duration(words)", "missing a required argument: 'text'"),
+        ("noctaya_api.v1alpha1:LLMService.spec", ""),
+        ("noctaya_api.v1alpha1:LLMService.specs", "specs"),
         ("noctaya_api.durations:parse_duration(text)", "No module named"),
     ],
 )

@@ -1,7 +1,5 @@
 """The installed commands: subcommands, options, environment variables, and their choices."""
 
-from __future__ import annotations
-
 import argparse
 import importlib
 from collections.abc import Iterator

@@ -1,13 +1,5 @@
-"""The library `noctaya_api`: public functions, classes, methods and constants, with their arguments.
+"""The public names of `noctaya_api`, as entries such as `noctaya_api.duration:parse_duration(text)`."""
 
-An entry of something that can be called ends with its parameters as a call sees them:
-`noctaya_api.duration:parse_duration(text)`. `still_takes` says whether today's code takes the calls that the
-entry stands for.
-"""
-
-from __future__ import annotations
-
-import ast
 import importlib
 import inspect
 import pkgutil
@@ -17,8 +9,7 @@ from typing import Any, Final
 
 import noctaya_api
 
-SKIPPED: Final = ("_pb2", "_pb2_grpc")
-"""Generated from the .proto files, which KEDA owns."""
+SKIPPED: Final = ("_pb2", "_pb2_grpc")  # generated from KEDA's .proto files
 
 
 def offered() -> Iterator[str]:
@@ -29,26 +20,28 @@ def offered() -> Iterator[str]:
 
 
 def still_takes(entry: str) -> str:
-    """Blank when what an entry names is there and takes the same calls, else what is wrong."""
+    """Why code that uses the entry would fail today; empty if it works."""
     path, _, parameters = entry.partition("(")
-    module, _, name = path.partition(":")
     try:
-        found: Any = importlib.import_module(module)
-        for part in name.split("."):
-            found = _attribute(found, part)
-    except (ImportError, AttributeError) as error:
+        target = pkgutil.resolve_name(path)
+        if parameters:
+            _check_calls(
+                inspect.signature(eval(f"lambda {parameters[:-1]}: None")), inspect.signature(target)
+            )
+    except AttributeError as error:  # a class has no attribute for a field of its instances
+        fields = {*getattr(error.obj, "model_fields", ()), *getattr(error.obj, "__annotations__", ())}
+        return "" if error.name in fields and not parameters else str(error)
+    except (ImportError, TypeError) as error:
         return str(error)
-    if not parameters:
-        return ""
-    if not callable(found):
-        return f"{name} can't be called"
-    signature = inspect.signature(found)
-    for positional, named in _calls(parameters.removesuffix(")")):
-        try:
-            signature.bind(*positional, **named)
-        except TypeError as error:
-            return f"{name}{signature}: {error}"
     return ""
+
+
+def _check_calls(old: inspect.Signature, new: inspect.Signature) -> None:
+    """Bind all old arguments, by position where possible; then only the required ones, by name."""
+    positional = [item for item in old.parameters.values() if item.kind is item.POSITIONAL_OR_KEYWORD]
+    keywords = [item for item in old.parameters.values() if item.kind is item.KEYWORD_ONLY]
+    new.bind(*positional, **{item.name: None for item in keywords})
+    new.bind(**{item.name: None for item in positional + keywords if item.default is item.empty})
 
 
 def _entries(module: ModuleType) -> Iterator[str]:
@@ -56,26 +49,20 @@ def _entries(module: ModuleType) -> Iterator[str]:
     for name, value in vars(module).items():
         if name.startswith("_") or inspect.ismodule(value):
             continue
-        home = getattr(value, "__module__", None)
-        if isinstance(value, type) or inspect.isroutine(value):
-            if home == module.__name__ or name in exported:
-                yield from _of_callable(module.__name__, name, value)
-        elif name.isupper():
-            yield f"{module.__name__}:{name}"
+        path = f"{module.__name__}:{name}"
+        if not (inspect.isclass(value) or inspect.isroutine(value)):
+            yield from [path] if name.isupper() else []
+        elif name in exported or getattr(value, "__module__", None) == module.__name__:
+            yield path + _parameters(value)
+            if inspect.isclass(value):
+                yield from (f"{path}.{member}" for member in _members(value))
 
 
-def _of_callable(module: str, name: str, value: Any) -> Iterator[str]:
-    yield f"{module}:{name}{_parameters(value)}"
-    if not isinstance(value, type):
-        return
-    for member, found in vars(value).items():
-        if member.startswith("_") or member == "model_config":
-            continue
-        if inspect.isroutine(found) or isinstance(found, classmethod | staticmethod):
-            yield f"{module}:{name}.{member}{_parameters(getattr(value, member))}"
-        else:
-            yield f"{module}:{name}.{member}"
-    yield from (f"{module}:{name}.{field}" for field in getattr(value, "model_fields", ()))
+def _members(owner: type) -> Iterator[str]:
+    yield from getattr(owner, "model_fields", ())
+    for name, member in vars(owner).items():
+        if not name.startswith("_") and name != "model_config":
+            yield name + _parameters(getattr(owner, name)) if inspect.isroutine(member) else name
 
 
 def _parameters(value: Any) -> str:
@@ -89,25 +76,3 @@ def _parameters(value: Any) -> str:
         for old in parameters
     ]
     return str(inspect.Signature(bare)).replace(", /", "")
-
-
-def _calls(parameters: str) -> Iterator[tuple[list[None], dict[str, None]]]:
-    """Calls that an entry promises: with all arguments, by place; with the required ones, by name."""
-    arguments = ast.parse(f"def f({parameters}): pass").body[0].args  # type: ignore[attr-defined]
-    places = [each.arg for each in arguments.args]
-    named = [each.arg for each in arguments.kwonlyargs]
-    yield [None] * len(places), dict.fromkeys(named)
-    needed = places[: len(places) - len(arguments.defaults)]
-    needed += [name for name, default in zip(named, arguments.kw_defaults, strict=True) if default is None]
-    yield [], dict.fromkeys(needed)
-
-
-def _attribute(owner: Any, name: str) -> Any:
-    """An attribute, a field of a model, or one that instances get."""
-    try:
-        return getattr(owner, name)
-    except AttributeError:
-        fields = {*getattr(owner, "model_fields", ()), *getattr(owner, "__annotations__", ())}
-        if name in fields:
-            return None
-        raise

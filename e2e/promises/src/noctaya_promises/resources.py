@@ -1,10 +1,4 @@
-"""The values of the charts, and the fields of the custom resources with their types and choices.
-
-A field that may be left out has a second entry that says so: were it required one day, stored objects would
-be refused.
-"""
-
-from __future__ import annotations
+"""The values of the charts, and the fields of the custom resources with their types and choices."""
 
 from collections.abc import Iterator, Mapping
 from pathlib import Path
@@ -37,11 +31,10 @@ def crd_fields() -> Iterator[str]:
 
 
 def _fields(path: str, schema: Mapping[str, Any]) -> Iterator[str]:
-    required = schema.get("required", ())
     for name, field in schema.get("properties", {}).items():
         here = f"{path}{name}"
         yield f"{here}: {field.get('type', 'any')}"
-        if name not in required:
+        if name not in schema.get("required", ()):  # requiring it later would break stored objects
             yield f"{here}: optional"
         yield from (f"{here}: {word!r}" for word in field.get("enum", ()))
         yield from _fields(f"{here}.", field)
