@@ -7,8 +7,7 @@ from typing import Any
 
 import pytest
 from noctaya_charts.generated import BEGIN, END, render_readme
-from noctaya_charts.schema import render_schema
-from noctaya_charts.values import ChartFault, parse_values
+from noctaya_charts.values import ChartFault, parse_values, render_schema
 
 TEXT = """\
 # A heading that belongs to nothing.

@@ -1,7 +1,5 @@
 """Every file of the charts that is not written by hand, as path and text."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator
@@ -11,8 +9,7 @@ from typing import Final
 import yaml
 from noctaya_operator.rbac import CLUSTER_SCOPED, DEMAND_SECRETS, LEADER_ELECTION, NAMESPACED
 
-from noctaya_charts.schema import render_schema
-from noctaya_charts.values import ChartFault, Value, parse_values
+from noctaya_charts.values import ChartFault, Value, parse_values, render_schema
 
 REPOSITORY: Final = Path(__file__).parents[4]
 CHARTS: Final = REPOSITORY / "charts"

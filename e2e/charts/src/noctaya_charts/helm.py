@@ -1,4 +1,4 @@
-"""helm as a function: arguments in, objects or a fault out, with nothing of the user's own configuration."""
+"""Runs helm without the user's configuration."""
 
 from __future__ import annotations
 
@@ -32,19 +32,13 @@ class Helm:
 
     def run(self, *arguments: str | Path, values: Mapping[str, Any] | None = None) -> str:
         """Standard output of one call, with `values` as a file of values. Raises HelmFault."""
-        given = ["--values", "-"] if values is not None else []
+        argv = [self.program, *arguments, *([] if values is None else ["--values", "-"])]
         env = {name: value for name, value in os.environ.items() if not name.startswith(("HELM_", "KUBE"))}
         env |= {f"HELM_{name}_HOME": str(self.home / name) for name in ("CACHE", "CONFIG", "DATA")}
         # A kubeconfig that is not there is an empty one: no cluster by accident.
         env["KUBECONFIG"] = str(self.kubeconfig or self.home / "no-cluster")
-        done = subprocess.run(
-            [self.program, *arguments, *given],
-            input=json.dumps(values),
-            env=env,
-            capture_output=True,
-            text=True,
-            check=False,
-        )
+        stdin = json.dumps(values)
+        done = subprocess.run(argv, input=stdin, env=env, capture_output=True, text=True, check=False)
         if done.returncode:
             raise HelmFault(done.stderr.strip() or done.stdout.strip())
         return done.stdout
@@ -59,4 +53,4 @@ class Helm:
         flags: tuple[str, ...] = (),
     ) -> list[Object]:
         text = self.run("template", release, chart, "--namespace", namespace, *flags, values=values or {})
-        return [each for each in yaml.load_all(text, yaml.CSafeLoader) if each is not None]
+        return [item for item in yaml.load_all(text, yaml.CSafeLoader) if item is not None]

@@ -1,20 +1,20 @@
-"""A chart's values with what their comments say.
-
-The comment block directly above a key describes it; a last line `# @schema ...` says what its default can't:
-the name of a definition (`@schema env`), or fields of JSON schema in YAML's flow style
-(`@schema {minimum: 1}`). A mapping whose keys have comments is a group; any other mapping is one value.
-"""
+"""Reads values.yaml with its comments, and makes the JSON schema. The README describes the comments."""
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from itertools import takewhile
+from pathlib import Path
 from typing import Any, Final
 
 import yaml
 
 _SCHEMA: Final = "@schema "
+DEFINITIONS: Final[dict[str, Any]] = yaml.safe_load(Path(__file__).with_name("definitions.yaml").read_bytes())
+DRAFT: Final = "http://json-schema.org/draft-07/schema#"
+TYPES: Final = {bool: "boolean", int: "integer", float: "number", str: "string", list: "array"}
 
 
 class ChartFault(Exception):
@@ -27,21 +27,42 @@ class Value:
     description: str
     default: Any
     line: int
-    schema: str | Mapping[str, Any] | None
-    """Name of a definition, fields of JSON schema, or None: the default says it."""
-    children: list[Value] = field(default_factory=list)
-    """Described keys below it; with any of them it is a group."""
+    schema: str | Mapping[str, Any] | None  # a definition's name, or fields of JSON schema
+    children: list[Value] = field(default_factory=list)  # only if its keys have comments
 
     @property
     def name(self) -> str:
         return ".".join(self.path)
 
     def leaves(self) -> Iterator[Value]:
-        """Itself, or everything below it that is a value of its own."""
         if not self.children:
             yield self
         for child in self.children:
             yield from child.leaves()
+
+    def json_schema(self) -> dict[str, Any]:
+        described = {"description": self.description} if self.description else {}
+        if self.children:  # Helm merges a parent chart's `global` into ours, with keys that we don't know
+            return described | _object_schema(self.children, other_keys=self.name == "global")
+        fields = DEFINITIONS.get(self.schema) if isinstance(self.schema, str) else self.schema or {}
+        if fields is None:
+            raise ChartFault(f"{self.name}: there is no definition {self.schema!r}")
+        if not isinstance(self.schema, str) and not fields.keys() & {"type", "anyOf"}:
+            kind = TYPES.get(type(self.default))
+            if kind is None or (kind == "array" and not fields):
+                raise ChartFault(f"{self.name}: its default {self.default!r} says no type; add `@schema`")
+            described["type"] = kind
+        return {**described, **fields, "default": self.default}
+
+
+def render_schema(chart: str, values: list[Value]) -> str:
+    root = {"$schema": DRAFT, "title": f"Values of the chart {chart}", **_object_schema(values)}
+    return json.dumps(root, indent=2, ensure_ascii=False) + "\n"
+
+
+def _object_schema(values: list[Value], *, other_keys: bool = False) -> dict[str, Any]:
+    properties = {value.path[-1]: value.json_schema() for value in values}
+    return {"type": "object", "properties": properties, "additionalProperties": other_keys}
 
 
 def parse_values(text: str) -> list[Value]:

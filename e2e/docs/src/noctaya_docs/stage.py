@@ -1,7 +1,5 @@
 """Where commands of a page are run: a shell in a checkout, and an API server with an operator at work."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess
@@ -9,7 +7,7 @@ import sys
 from collections.abc import Mapping
 from contextlib import ExitStack
 from pathlib import Path
-from typing import Final, Self
+from typing import Final
 
 import noctaya_parts
 from noctaya_apiserver import ControlPlane
@@ -17,15 +15,13 @@ from noctaya_apiserver.installed import installed_operator, unchecked_kind
 from noctaya_apiserver.keda import keda_crds
 from noctaya_apiserver.operator_process import OperatorProcess
 from noctaya_apiserver.world import stand_ins
-from noctaya_kit import ApiClient, until
+from noctaya_kit import until
 
-from noctaya_docs.commands import REPOSITORY, fault_of
+from noctaya_docs.commands import OUTPUT, REPOSITORY
 
 SECONDS: Final = 900.0
 """For one command; the slowest installs packages, which takes a busy machine more than five minutes."""
-CRDS: Final = tuple(
-    f"{kind}.serving.noctaya.io" for kind in ("llmservices", "llmgateways", "inferenceruntimes")
-)
+CRDS: Final = [f"{kind}.serving.noctaya.io" for kind in ("llmservices", "llmgateways", "inferenceruntimes")]
 NAMES: Final = {"SERVICE": "smollm2", "NODE": "node-a", "NAMESPACE": "default"}
 """Words that stand for something in the pages."""
 FOREIGN_KINDS: Final = (
@@ -42,11 +38,7 @@ REMOVE: Final = (
     "helm uninstall noctaya -n noctaya-system",
     f"kubectl delete crd {' '.join(CRDS)}",
 )
-READERS_HAVE: Final = "kubectl apply -f examples/quickstart/runtime.yaml -f examples/quickstart/service.yaml"
-
-
-class CommandFailed(AssertionError):
-    """A command ended or spoke otherwise than the page promises; the message has all of it."""
+QUICKSTART: Final = "kubectl apply -f examples/quickstart/runtime.yaml -f examples/quickstart/service.yaml"
 
 
 class Shell:
@@ -71,7 +63,7 @@ class Shell:
         }
 
     def run(self, command: str) -> str:
-        """What it prints. Raises CommandFailed."""
+        """Check the command's exit code and output, and return the output."""
         for word, name in self._names.items():
             command = re.sub(rf"\b{re.escape(word)}\b", name, command)
         done = subprocess.run(
@@ -85,52 +77,38 @@ class Shell:
             check=False,
             timeout=SECONDS,
         )
-        if fault := fault_of(command, done.returncode, done.stdout):
-            raise CommandFailed(f"{command}\n{fault}:\n{done.stdout}")
+        codes = {0, 1} if command.startswith("noctaya doctor") else {0}  # 1: it found a problem
+        assert done.returncode in codes, f"{command}\nended with {done.returncode}:\n{done.stdout}"
+        expected = next((pattern for start, pattern in OUTPUT.items() if command.startswith(start)), "")
+        assert re.search(expected, done.stdout), f"{command}\ndid not print {expected!r}:\n{done.stdout}"
         return done.stdout
 
 
 class Stage:
-    """An API server that knows KEDA, and a shell for it. A context manager.
+    """An API server with a shell. An operator runs with the chart's rights while the chart is installed."""
 
-    While the release is there the operator works, with the rights of the chart's ServiceAccount. The service
-    that `SERVICE` stands for comes with the release.
-    """
-
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, cleanup: ExitStack) -> None:
         self._folder = folder
-        self._stack = ExitStack()
         self._operator: OperatorProcess | None = None
         self._starts = 0
-
-    def __enter__(self) -> Self:
         objects = [*keda_crds(), *(unchecked_kind(*kind) for kind in FOREIGN_KINDS)]
-        with ExitStack() as stack:
-            self._plane = stack.enter_context(ControlPlane(self._folder / "plane", objects=objects))
-            stack.enter_context(stand_ins(self._plane))
-            stack.callback(lambda: self._operator and self._operator.stop())
-            self._stack = stack.pop_all()
-        self.api: ApiClient = self._plane.client()
-        self.shell = Shell(self._folder, kubeconfig=self._plane.kubeconfig())
+        self._plane = cleanup.enter_context(ControlPlane(folder / "plane", objects=objects))
+        cleanup.enter_context(stand_ins(self._plane))
+        cleanup.callback(lambda: self._operator and self._operator.stop())
+        self.api = self._plane.client()
+        self.shell = Shell(folder, kubeconfig=self._plane.kubeconfig())
         for name in ("apps", "models", "monitoring"):
             self.api.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}})
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self._stack.close()
 
     def prepare(self, *, installed: bool) -> None:
-        """As the reader of a page has it: Noctaya with the quickstart's service, or nothing of ours."""
-        if installed and self._operator is None:
-            self.run(INSTALL)
+        """Install Noctaya with the quickstart's service, or remove both."""
         if installed:
-            self.run(READERS_HAVE)
+            self.run(QUICKSTART if self._operator else INSTALL)
         elif self._operator is not None:
             for command in REMOVE:
                 self.run(command)
 
     def run(self, command: str) -> str:
-        """What a command prints; the operator comes and goes with the release. Raises CommandFailed."""
         if command.startswith("helm uninstall noctaya ") and self._operator is not None:
             self._operator.stop()
             self._operator = None
@@ -140,7 +118,7 @@ class Stage:
             self._starts += 1
             self._operator = installed_operator(self._plane, self._folder, name=f"operator-{self._starts}")
             self._operator.start()
-            self.shell.run(READERS_HAVE)
+            self.shell.run(QUICKSTART)
         if command.startswith("kubectl delete crd "):
             path = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
             until(lambda: not any(self.api.find(f"{path}/{name}") for name in CRDS), what="CRDs are gone")
