@@ -17,15 +17,15 @@ class Completion:
     include_usage: bool
 
     def whole(self) -> bytes:
-        text = "".join(map(self._token, range(self.tokens)))
+        text = "".join(self._tokens())
         content = {"message": {"role": "assistant", "content": text}} if self.chat else {"text": text}
         choice = {"index": 0, **content, "finish_reason": "stop"}
         return self._document("chat.completion", choices=[choice], usage=self._usage())
 
     def events(self) -> Iterator[bytes]:
-        for index in range(self.tokens):
+        for index, token in enumerate(self._tokens()):
             role = {"role": "assistant"} if index == 0 else {}
-            yield self._event({**role, "content": self._token(index)}, None)
+            yield self._event({**role, "content": token}, None)
 
     def last_events(self) -> bytes:
         events = self._event({}, "stop")
@@ -33,8 +33,8 @@ class Completion:
             events += b"data: %b\n\n" % self._document(choices=[], usage=self._usage())
         return events + b"data: [DONE]\n\n"
 
-    def _token(self, index: int) -> str:
-        return f"token{index} ".ljust(self.token_size)
+    def _tokens(self) -> Iterator[str]:
+        return (f"token{index} ".ljust(self.token_size) for index in range(self.tokens))
 
     def _event(self, delta: dict[str, str], finish: str | None) -> bytes:
         content = {"delta": delta} if self.chat else {"text": delta.get("content", "")}

@@ -143,8 +143,9 @@ class Stub:
         response = self._response(200, completion.whole())
         if self.behaviour.token_delay or self.behaviour.cut_after:
             return self._delay(response, completion.tokens)
-        with self._counted():
-            return response
+        self.peak = max(self.peak, self.running + 1)
+        self.completed += 1
+        return response
 
     @contextmanager
     def _counted(self) -> Iterator[None]:
