@@ -15,6 +15,7 @@ from .noctaya import noctaya_plane
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="noctaya-apiserver", description=__doc__)
+    parser.add_argument("command", nargs="?", choices=("up", "build"), help="build only fills the cache")
     parser.add_argument("--no-keda", dest="keda", action="store_false", help="leave KEDA's CRDs out")
     parser.add_argument("--keep", type=Path, metavar="FOLDER", help="keep data and logs in this new folder")
     options = parser.parse_args()
@@ -24,6 +25,8 @@ def main() -> int:
             tempfile.TemporaryDirectory() as scratch,
             noctaya_plane(options.keep or Path(scratch), keda=options.keda, report=_say) as plane,
         ):
+            if options.command == "build":
+                return 0
             _say(f"ready: {plane.server}; logs in {plane.folder}; Ctrl-C ends it")
             print(f"export KUBECONFIG={plane.kubeconfig()}", flush=True)
             while True:
