@@ -45,7 +45,6 @@ def test_a_stream_of_the_stub_is_whole_and_counted(client: Client) -> None:
     seen = client.stream(tokens=7).result(20)
     assert seen.whole
     assert (seen.tokens, seen.heartbeats, seen.body) == (7, 0, "")
-    assert seen.text.startswith("token0 token1")
     assert seen.sent_at < seen.head_at <= seen.first_token_at < seen.ended_at
     assert seen.headers["x-stub-pod"] == "pod-a"
 

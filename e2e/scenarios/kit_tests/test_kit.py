@@ -1,40 +1,15 @@
-"""Traffic, samples, names: what the scenarios rely on."""
+"""Traffic, manifests, names: what the scenarios rely on."""
 
 from __future__ import annotations
 
 import pytest
 from noctaya_kit import until
+from noctaya_kit.repetition import repeating
 from noctaya_model_stub import Stub
 from noctaya_scenarios.chat import Client
 from noctaya_scenarios.lab import namespace_prefix
 from noctaya_scenarios.manifests import merged, service_spec
-from noctaya_scenarios.scene import sample
 from noctaya_scenarios.traffic import CUT, WHOLE, Traffic
-
-METRICS = """\
-# TYPE a gauge
-a 1
-ab 7
-a_total{code="200",path="x\\"y"} 3
-a_total{code="503",path="z"} 4e0
-"""
-
-
-@pytest.mark.parametrize(
-    ("name", "labels", "value"),
-    [
-        ("a", {}, 1.0),
-        ("ab", {}, 7.0),
-        ("a_total", {}, 7.0),
-        ("a_total", {"code": "200"}, 3.0),
-        ("a_total", {"code": "404"}, None),
-        ("b", {}, None),
-    ],
-)
-def test_a_sample_is_the_sum_of_what_carries_the_labels(
-    name: str, labels: dict[str, str], value: float | None
-) -> None:
-    assert sample(METRICS, name, **labels) == value
 
 
 def test_traffic_tells_what_each_request_came_to(stub: Stub, client: Client) -> None:
@@ -43,23 +18,26 @@ def test_traffic_tells_what_each_request_came_to(stub: Stub, client: Client) -> 
         stub.behaviour.fail_status = 503
         until(lambda: traffic.outcomes.get("503 None", 0) >= 2, what="refusals")
     with pytest.raises(AssertionError, match=r"503.*first:\n  sent \d\d:\d\d:\d\d\.\d+, .* later: 503"):
-        traffic.assert_nothing_failed(at_least=1)
-    assert traffic.longest > 0
+        traffic.stop_and_check(at_least=1)
 
 
-def test_traffic_goes_on_until_it_tells_something_but_not_for_ever(client: Client) -> None:
+def test_traffic_goes_on_until_it_has_made_enough_requests(client: Client) -> None:
     with Traffic(client, clients=1, pause=0.01) as traffic:
-        traffic.stop(after=7)
-        traffic.assert_nothing_failed(at_least=7)
-    with Traffic(client, clients=1, pause=0.01) as slow:
-        slow.stop(after=10**9, within=0.1)
+        traffic.stop_and_check(at_least=7)
+    assert traffic.outcomes["200"] >= 7
+
+
+def test_an_error_in_a_repeating_job_stops_the_others_and_is_raised() -> None:
+    with pytest.raises(ZeroDivisionError), repeating(lambda: None, lambda: 1 / 0, pause=0.01) as stopped:
+        was_stopped = stopped.wait(60)
+    assert was_stopped
 
 
 def test_traffic_that_hardly_flowed_proves_nothing(client: Client) -> None:
     with Traffic(client, clients=1, pause=60) as traffic:
         until(lambda: traffic.outcomes, what="an answer")
     with pytest.raises(AssertionError, match="only 1 requests"):
-        traffic.assert_nothing_failed(at_least=2)
+        traffic.stop_and_check(at_least=2, within=0.1)
 
 
 def test_streams_of_traffic_count_only_when_whole(stub: Stub, client: Client) -> None:
@@ -67,9 +45,8 @@ def test_streams_of_traffic_count_only_when_whole(stub: Stub, client: Client) ->
         until(lambda: traffic.outcomes.get(WHOLE), what="a whole stream")
         stub.behaviour.cut_after = 2
         until(lambda: traffic.outcomes.get(CUT), what="a cut stream")
-    traffic.assert_nothing_failed(at_least=1, but={CUT})
     with pytest.raises(AssertionError, match=CUT):
-        traffic.assert_nothing_failed(at_least=1)
+        traffic.stop_and_check(at_least=1)
 
 
 def test_a_spec_is_merged_field_by_field_and_none_takes_a_field_away() -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from noctaya_scenarios.soak import FILES, MEMORY, told
+from noctaya_scenarios.soak import FILES, MEMORY, report_growth
 
 
 @pytest.mark.parametrize(
@@ -16,7 +16,7 @@ from noctaya_scenarios.soak import FILES, MEMORY, told
     ],
 )
 def test_growth_is_named(values: list[float], grown: list[str], capsys: pytest.CaptureFixture[str]) -> None:
-    assert told({("gateway", MEMORY): values, ("scaler", FILES): [21.0]}) == grown
+    assert report_growth({("gateway", MEMORY): values, ("scaler", FILES): [21.0]}) == grown
     lines = capsys.readouterr().out.splitlines()
     assert lines[2].endswith("| GROWS |" if grown else "| flat |")
     assert lines[3] == "| scaler | 21.0 open files | 21.0 open files | flat |"

@@ -30,10 +30,9 @@ def test_half_a_minute_without_an_api_server_fails_no_warm_request_and_holds_the
                 stream = cold.stream(tokens=5)
                 stream.await_heartbeats(2)
                 time.sleep(max(0.0, begun + AWAY_SECONDS - time.monotonic()))
-                assert stream.running, stream.seen
-                assert stream.seen.tokens == 0
+                assert stream.running, stream
+                assert stream.tokens == 0
             seen = stream.result(WAKE_SECONDS)
-            traffic.stop(after=100)
-            traffic.assert_nothing_failed(at_least=100)
+            traffic.stop_and_check(at_least=100)
         assert seen.whole, seen
         lab.await_operators()

@@ -8,7 +8,7 @@ from itertools import pairwise
 import pytest
 from noctaya_api import names
 from noctaya_kit import during
-from noctaya_scenarios.clocks import settable
+from noctaya_scenarios.clocks import shiftable_clocks
 from noctaya_scenarios.lab import Lab
 from noctaya_scenarios.manifests import LONG, SLOW
 from noctaya_scenarios.release import NAMESPACE, OPERATOR
@@ -39,14 +39,14 @@ def test_t1_gateway_and_scaler_with_wrong_clocks_keep_a_busy_model_and_tell_the_
 ) -> None:
     client = scene.deploy(runtime=scene.runtime(**SLOW))
     deployments = (names.gateway_name("chat"), names.scaler_name("chat"))
-    with settable(lab, scene.namespace, *deployments) as clocks:
+    with shiftable_clocks(lab, scene.namespace, *deployments) as shift:
         scene.await_idle()
-        clocks.set(scene.ready_pods("gateway")[0], SKEW)
-        clocks.set(scene.ready_pods("scaler")[0], -SKEW)
+        shift(scene.ready_pods("gateway")[0], SKEW)
+        shift(scene.ready_pods("scaler")[0], -SKEW)
         streams = scene.stream_everywhere(client, tokens=LONG)
         for stream in streams:
             stream.await_tokens(within=WAKE_SECONDS)
-        first = streams[0].seen
+        first = streams[0]
         assert_right_timeline(scene, first.first_token_at - first.sent_at)
         during(lambda: scene.replicas() == 1, seconds=20, what="the busy model stays up")
         scene.hurry(scene.replica())
@@ -59,13 +59,13 @@ def test_t1_an_operator_with_a_wrong_clock_leads_on_and_takes_no_lease_that_hold
     lab: Lab, scene: Scene, turns: Turns
 ) -> None:
     client = scene.deploy()
-    with turns.alone(), settable(lab, NAMESPACE, OPERATOR) as clocks:
+    with turns.alone(), shiftable_clocks(lab, NAMESPACE, OPERATOR) as shift:
         leader = lab.await_operators()
         (other,) = set(lab.operators()) - {leader}
-        clocks.set(other, SKEW)
+        shift(other, SKEW)
         during(lambda: lab.leader() == leader, seconds=LEASE_SECONDS + 5, what=f"{leader} leads on")
-        clocks.set(other, 0)
-        clocks.set(leader, SKEW)
+        shift(other, 0)
+        shift(leader, SKEW)
         scene.await_idle()
         seen = client.stream(tokens=5).result(WAKE_SECONDS)
         assert seen.whole, seen

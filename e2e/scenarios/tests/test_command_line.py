@@ -47,7 +47,7 @@ def test_a_service_is_pinned_without_a_request_then_sleeps_whatever_is_asked_the
     scene.await_known(1)
     stream = client.stream(tokens=LONG)
     stream.await_tokens()
-    assert "x-noctaya-cold-start" not in stream.seen.headers
+    assert "x-noctaya-cold-start" not in stream.headers
     told("sleep")
     scene.until(lambda: scene.replicas() == 0, within=60, what="no replica wanted")
     scene.hurry(pod)

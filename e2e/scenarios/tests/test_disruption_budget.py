@@ -30,7 +30,7 @@ def test_e4_one_of_two_gateways_may_be_evicted_not_both(scene: Scene) -> None:
         within=60,
         what="Kubernetes counts two gateways",
     )
-    with faults.no_new_pods(scene.api, scene.namespace):
+    with faults.no_new_pods(scene):
         assert evict(scene, first) == 201
         assert evict(scene, second) == 429, "the last gateway was evicted"
         scene.until(lambda: scene.ready_pods("gateway") == [second], within=60, what="one gateway is left")

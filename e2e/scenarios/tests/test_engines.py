@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import pytest
-from noctaya_api import names
 from noctaya_scenarios import manifests
 from noctaya_scenarios.delivery import DELIVERY_SECONDS, MIB, STAYS, model, model_path
-from noctaya_scenarios.lab import Lab
-from noctaya_scenarios.model_places import model_places
+from noctaya_scenarios.hub import Hub
 from noctaya_scenarios.scene import Scene
 
 pytestmark = pytest.mark.long
@@ -20,22 +18,21 @@ graph.mkdir(parents=True, exist_ok=True)
 """
 
 
-def test_the_next_replica_finds_compiled_graphs_beside_read_only_weights(lab: Lab, scene: Scene) -> None:
+def test_the_next_replica_finds_compiled_graphs_beside_read_only_weights(scene: Scene) -> None:
     def compile_in(pod: str) -> list[str]:
-        where = ("-n", scene.namespace, "exec", pod, "-c", names.CONTAINER_SERVING, "--")
-        return lab.kubectl(*where, "python3", "-c", COMPILE, model_path(scene)).split()
+        return scene.python(pod, COMPILE, model_path(scene)).split()
 
     runtime = scene.runtime(vllm=True)
     as_user = {"spec": {"podSecurity": {"runAsUser": 1000}}}
     scene.api.apply(manifests.merged(manifests.stub_runtime(runtime, vllm=True), as_user))
-    with model_places(scene) as places:
-        key, secret = "access-key-of-the-test", "secret-key-of-the-test"
-        places.bucket("models", model(MIB), keys={key: secret})
-        scene.secret("bucket", AWS_ACCESS_KEY_ID=key, AWS_SECRET_ACCESS_KEY=secret)
-        source = {"uri": "s3://models", "endpoint": places.s3_endpoint, "secretRef": {"name": "bucket"}}
-        cache = {"strategy": "NodeLocalPVC", "size": "1Gi"}
-        scene.create(**manifests.service_spec(runtime, model={"source": source}, cache=cache, scaling=STAYS))
-        scene.await_idle(within=DELIVERY_SECONDS)
+    hub = Hub(scene)
+    key, secret = "access-key-of-the-test", "secret-key-of-the-test"
+    hub.bucket("models", model(MIB), keys={key: secret})
+    scene.secret("bucket", AWS_ACCESS_KEY_ID=key, AWS_SECRET_ACCESS_KEY=secret)
+    source = {"uri": "s3://models", "endpoint": hub.s3_endpoint, "secretRef": {"name": "bucket"}}
+    cache = {"strategy": "NodeLocalPVC", "size": "1Gi"}
+    scene.create(**manifests.service_spec(runtime, model={"source": source}, cache=cache, scaling=STAYS))
+    scene.await_idle(within=DELIVERY_SECONDS)
     scene.until(lambda: scene.client().ask().status == 200, within=90, what="an answer of the model")
     first = scene.replica()
     assert compile_in(first) == ["compiled", "ro"]

@@ -28,7 +28,6 @@ def test_keda_killed_in_a_hold_and_under_load_fails_nothing(lab: Lab, scene: Sce
             faults.await_keda(lab.api)
             scene.until(lambda: scene.streams("warm") == 1, within=150, what="KEDA listens again")
             assert scene.replicas("warm") == 1
-            traffic.stop(after=50)
-            traffic.assert_nothing_failed(at_least=50)
+            traffic.stop_and_check(at_least=50)
     for name in ("cold", "warm"):
         scene.await_zero(name)

@@ -64,7 +64,7 @@ def test_three_models_wake_at_one_url_and_a_move_in_and_out_loses_no_request(sce
             held.await_heartbeats()
             for name in ("red", "blue"):
                 scene.api.merge(scene.path(name), {"metadata": {"labels": {"shared": shared}}})
-            assert held.result(WAKE_SECONDS).whole, held.seen
+            assert held.result(WAKE_SECONDS).whole, held
             for name in ("red", "blue"):
                 scene.until(
                     lambda name=name, gateway=gateway: arrived(scene, name, gateway),
@@ -72,8 +72,7 @@ def test_three_models_wake_at_one_url_and_a_move_in_and_out_loses_no_request(sce
                     what=f"{name} served by {gateway or 'a gateway of its own'}",
                 )
         assert scene.replica("red") == engine, "the engine was started anew"
-        traffic.stop(after=50)
-        traffic.assert_nothing_failed(at_least=50)
+        traffic.stop_and_check(at_least=50)
 
 
 def arrived(scene: Scene, name: str, gateway: str | None) -> bool:

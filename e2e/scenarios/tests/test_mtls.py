@@ -134,8 +134,7 @@ def test_e15_s2_only_who_has_a_certificate_talks_to_the_scaler_while_all_certifi
         scene.until(
             lambda: served(scene) == fingerprint(last[0]), within=TAKEN_UP_SECONDS, what="the last rotation"
         )
-        traffic.stop(after=100)
-        traffic.assert_nothing_failed(at_least=100)
+        traffic.stop_and_check(at_least=100)
     former = files(tmp_path / "former", old.client(), trusted=both)
     with pytest.raises(grpc.aio.AioRpcError):
         is_active(scene, former)

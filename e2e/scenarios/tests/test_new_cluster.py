@@ -23,11 +23,11 @@ from noctaya_kit import Unavailable
 from noctaya_parts.registry import PASSWORD, USER, running_registry
 from noctaya_release import images
 from noctaya_release.destination import Destination
-from noctaya_scenarios.delivery import hashes_of, in_engine, job_pods, model, prewarmed, served_files
-from noctaya_scenarios.lab import Lab, api_of, state_folder
+from noctaya_scenarios.delivery import assert_engine_has, model, prewarmed
+from noctaya_scenarios.hub import Hub, pull_secret
+from noctaya_scenarios.lab import Lab, open_lab
 from noctaya_scenarios.manifests import merged, service_spec
-from noctaya_scenarios.model_places import model_places, pull_secret
-from noctaya_scenarios.release import CHART, NAMESPACE, RELEASE, Release, helm_for
+from noctaya_scenarios.release import CHART, NAMESPACE, RELEASE
 from noctaya_scenarios.scene import READY_SECONDS, Scene
 
 pytestmark = [pytest.mark.long, pytest.mark.xdist_group("new-cluster")]
@@ -50,11 +50,9 @@ def lab() -> Iterator[Lab]:
     try:
         cluster.start()
         cluster.load_image(*(image.tar for image in ensure("model-stub", "model-hub").values()))
-        with api_of(cluster) as api:
+        with open_lab(cluster, gateways=1, as_installed=True) as lab:
             cluster.kubectl.run("apply", "-f", str(RANDOM_USERS))
-            yield Lab(
-                cluster, api, release=Release(helm_for(cluster), api), gateways=1, folder=state_folder()
-            )
+            yield lab
     finally:
         cluster.stop()
 
@@ -79,7 +77,7 @@ def install(lab: Lab, registry: str, *, login: bool = True) -> str:
     if login:
         give_login(lab, NAMESPACE, registry)
         options += [f"--set=global.imagePullSecrets={{{SECRET}}}", "--wait", "--timeout=240s"]
-    return helm_for(lab.cluster).run("upgrade", "--install", RELEASE, str(CHART), *options)
+    return lab.release.helm("upgrade", "--install", RELEASE, str(CHART), *options)
 
 
 def give_login(lab: Lab, namespace: str, registry: str) -> None:
@@ -119,10 +117,10 @@ def test_every_pod_works_as_the_random_user_that_the_platform_gives_it(lab: Lab,
     scene.create(**prewarmed(scene))
     scene.await_idle()
     scene.await_answer()
-    assert in_engine(lab, scene, "import os; print(os.getuid())") == str(RANDOM_USER)
-    assert served_files(lab, scene) == hashes_of(model(1024))
+    assert scene.python(scene.replica(), "import os; print(os.getuid())") == str(RANDOM_USER)
+    assert_engine_has(scene, model(1024))
     operators = lab.api.items(f"/api/v1/namespaces/{NAMESPACE}/pods")
-    for pod in [*operators, *scene.pods("gateway"), *job_pods(scene)]:
+    for pod in [*operators, *scene.pods("gateway"), *scene.pods("download")]:
         assert users_of(pod) == {RANDOM_USER}, pod["metadata"]["name"]
 
 
@@ -146,7 +144,7 @@ def test_download_and_engine_go_to_the_tainted_node_and_the_gateway_does_not(
     scene.create(**prewarmed(scene, scene.runtime(spec={"accelerator": placement})))
     scene.await_idle()
     scene.await_answer()
-    parts = job_pods(scene), scene.pods("backend"), scene.pods("gateway")
+    parts = scene.pods("download"), scene.pods("backend"), scene.pods("gateway")
     assert [{pod["spec"]["nodeName"] for pod in pods} for pods in parts] == [
         {"node-2"},
         {"node-2"},
@@ -181,13 +179,13 @@ def test_removing_a_service_and_then_noctaya_leaves_what_the_page_says(
     await_left("chat", "persistentvolumeclaims/chat-cache")
     scene.await_answer("other")
 
-    with model_places(scene) as hub:
-        downloads = hub.requests("cdn")
-        scene.create(**merged(spec, {"cache": {"retain": True}}))
-        scene.await_idle()
-        scene.await_answer()
-        assert served_files(lab, scene) == hashes_of(model(1024))
-        assert hub.requests("cdn") == downloads != [], "the retained weights are not downloaded again"
+    hub = Hub(scene)
+    downloads = hub.requests("cdn")
+    scene.create(**merged(spec, {"cache": {"retain": True}}))
+    scene.await_idle()
+    scene.await_answer()
+    assert_engine_has(scene, model(1024))
+    assert hub.requests("cdn") == downloads != [], "the retained weights are not downloaded again"
 
     for beginning in ("kubectl delete llmservices,", "helm uninstall noctaya", "kubectl delete crd"):
         run(beginning)

@@ -44,8 +44,7 @@ def test_a_node_drain_fails_no_request_and_cuts_no_stream(lab: Lab, scene: Scene
                 assert client.ask().status == 200
                 places = {pod["spec"]["nodeName"] for pod in scene.pods("backend", leaving=False)}
                 assert node not in places
-            traffic.stop(after=10)
-            traffic.assert_nothing_failed(at_least=10)
+            traffic.stop_and_check(at_least=10)
         lab.await_operators()
     assert all(seen.whole and seen.tokens == LONG for seen in ended), ended
 

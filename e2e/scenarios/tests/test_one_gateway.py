@@ -40,8 +40,7 @@ def test_l4_one_gateway_does_all_that_two_do_and_the_way_there_and_back_fails_no
                 scene.hurry(scene.replica())
                 assert stream.result(120).whole
                 await_gateways(scene, 1)
-                traffic.stop(after=20)
-                traffic.assert_nothing_failed(at_least=20)
+                traffic.stop_and_check(at_least=20)
             assert_its_death_takes_no_model_along(scene)
             scene.await_zero()
             seen = client.stream(tokens=5).result(WAKE_SECONDS)
@@ -49,8 +48,7 @@ def test_l4_one_gateway_does_all_that_two_do_and_the_way_there_and_back_fails_no
             with Traffic(client, clients=2, tokens=1) as traffic:
                 lab.release.rollback()
                 await_gateways(scene, lab.gateways)
-                traffic.stop(after=20)
-                traffic.assert_nothing_failed(at_least=20)
+                traffic.stop_and_check(at_least=20)
         finally:
             lab.release.install(gateways=lab.gateways)
     assert scene.await_object("apps/v1/deployments", "chat-gateway")["metadata"]["uid"] == uid
@@ -82,5 +80,4 @@ def assert_its_death_takes_no_model_along(scene: Scene) -> None:
         # Longer than a service without demand would stay.
         during(lambda: scene.ready_pods("backend") == [backend], seconds=20, what="the busy model stays up")
         scene.until(lambda: scene.streams() == 1, within=150, what="KEDA listens again")
-        traffic.stop(after=20)
-        traffic.assert_nothing_failed(at_least=20)
+        traffic.stop_and_check(at_least=20)

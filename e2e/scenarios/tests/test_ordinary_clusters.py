@@ -6,13 +6,13 @@ import json
 from pathlib import Path
 from typing import Any
 
-import noctaya_parts
 import pytest
+from noctaya_cluster import ClusterError
 from noctaya_kit.health import Health, argo_health, kstatus
-from noctaya_scenarios.delivery import STAYS, in_engine, job_pods, prewarmed
+from noctaya_scenarios.delivery import STAYS, prewarmed
 from noctaya_scenarios.lab import Lab
 from noctaya_scenarios.manifests import STUB_IMAGE, service_spec
-from noctaya_scenarios.release import REPOSITORY, Helm, HelmFailed
+from noctaya_scenarios.release import REPOSITORY
 from noctaya_scenarios.scene import WAKE_SECONDS, Scene
 from noctaya_scenarios.visitor import QUESTION, WAIT, visiting
 
@@ -20,8 +20,7 @@ POLICIES = REPOSITORY / "examples" / "security" / "network-policies-egress"
 
 
 def apply(scene: Scene, kind: str, spec: dict[str, Any], *, version: str = "v1", name: str = "team") -> None:
-    metadata = {"name": name, "namespace": scene.namespace}
-    scene.api.apply({"apiVersion": version, "kind": kind, "metadata": metadata, "spec": spec})
+    scene.apply(version, kind, name, spec=spec)
 
 
 def test_a_quota_is_named_while_it_is_too_small_and_a_model_fits_it_and_a_limit_range(scene: Scene) -> None:
@@ -39,7 +38,12 @@ def test_a_quota_is_named_while_it_is_too_small_and_a_model_fits_it_and_a_limit_
     apply(scene, "ResourceQuota", {"hard": {**hard, "services": "10"}})
     scene.await_idle()
     scene.await_answer()
-    for pod in [*scene.pods("gateway"), *scene.pods("scaler"), *scene.pods("backend"), *job_pods(scene)]:
+    for pod in [
+        *scene.pods("gateway"),
+        *scene.pods("scaler"),
+        *scene.pods("backend"),
+        *scene.pods("download"),
+    ]:
         defaulted = pod["metadata"].get("annotations", {}).get("kubernetes.io/limit-ranger")
         assert not defaulted, "a quota without a LimitRange would refuse this Pod"
 
@@ -61,7 +65,7 @@ def test_a_namespace_that_denies_all_traffic_works_with_the_policies_of_the_exam
     apply(scene, "NetworkPolicy", {"podSelector": {}, "policyTypes": ["Ingress", "Egress"]}, version=version)
     hub = {"podSelector": {"matchExpressions": [{"key": "app", "operator": "Exists"}]}, "ingress": [{}]}
     apply(scene, "NetworkPolicy", hub, version=version, name="hub")
-    lab.kubectl("-n", scene.namespace, "apply", "-k", str(POLICIES))
+    scene.kubectl("apply", "-k", str(POLICIES))
     scene.create(**spec)
     with visiting(lab, "client", **{"client-access": "true"}) as client:
         scene.await_condition("Ready", "True", "ScaledToZero")
@@ -74,7 +78,7 @@ def test_a_namespace_that_denies_all_traffic_works_with_the_policies_of_the_exam
 
 
 def test_a_pod_template_gives_the_engine_a_runtime_class_a_secret_and_a_sidecar(
-    lab: Lab, scene: Scene, request: pytest.FixtureRequest
+    scene: Scene, request: pytest.FixtureRequest
 ) -> None:
     name = scene.namespace
     runtime_class = {"handler": "runc", "overhead": {"podFixed": {"memory": "7Mi"}}}
@@ -93,29 +97,24 @@ def test_a_pod_template_gives_the_engine_a_runtime_class_a_secret_and_a_sidecar(
     (pod,) = scene.pods("backend")
     assert pod["spec"]["overhead"] == {"memory": "7Mi"}
     assert {container["name"] for container in pod["spec"]["containers"]} == {"serving", "sidecar"}
-    assert in_engine(lab, scene, "import os; print(os.environ['LICENCE'])") == "granted"
-
-
-@pytest.fixture
-def helm4(lab: Lab) -> Helm:
-    """Helm 4 waits for custom resources, with the library by which Flux judges them; Helm 3 does not."""
-    return Helm(program=noctaya_parts.ensure("helm4")["helm4"], kubeconfig=lab.cluster.kubeconfig)
+    assert scene.python(scene.replica(), "import os; print(os.environ['LICENCE'])") == "granted"
 
 
 def test_helm_waits_until_a_sleeping_service_can_be_woken_and_gitops_calls_it_healthy(
-    scene: Scene, helm4: Helm, tmp_path: Path
+    lab: Lab, scene: Scene, tmp_path: Path
 ) -> None:
+    """Helm 4 waits for custom resources, with the library by which Flux judges them; Helm 3 does not."""
     (tmp_path / "Chart.yaml").write_text("apiVersion: v2\nname: models\nversion: 1.0.0\n")
     (tmp_path / "templates").mkdir()
     service = scene.service(**service_spec(f"{scene.namespace}-stub"))
     (tmp_path / "templates" / "chat.yaml").write_text(json.dumps(service))
     install = ("upgrade", "--install", "models", str(tmp_path), f"--namespace={scene.namespace}", "--wait")
-    with pytest.raises(HelmFailed, match="deadline"):  # its runtime does not exist yet
-        helm4.run(*install, "--timeout=5s")
+    with pytest.raises(ClusterError, match="deadline"):  # its runtime does not exist yet
+        lab.release.helm(*install, "--timeout=5s", program="helm4")
     assert argo_health(scene.api.get(scene.path())) != "Healthy"
 
     scene.runtime()
-    helm4.run(*install, "--timeout=240s")
+    lab.release.helm(*install, "--timeout=240s", program="helm4")
     assert scene.ready_pods("gateway")
     scene.await_idle()
     installed = scene.api.get(scene.path())

@@ -19,7 +19,7 @@ SILENT_SECONDS = 15
 @pytest.mark.long
 @pytest.mark.fault
 def test_s1_a_busy_service_outlives_a_scaler_that_nobody_reaches(lab: Lab, scene: Scene) -> None:
-    keda = [pod["status"]["podIP"] for pod in lab.api.items(f"/api/v1/namespaces/{faults.KEDA}/pods")]
+    keda = [pod["status"]["podIP"] for pod in lab.api.items(faults.KEDA_PODS)]
     changes = {"scaleDownStabilization": "60s"}  # for so long gateways may be unheard
     names = ("unheard", "unasked")
     clients = [scene.deploy(name, scaling=changes) for name in names]
@@ -40,8 +40,7 @@ def test_s1_a_busy_service_outlives_a_scaler_that_nobody_reaches(lab: Lab, scene
         )
         assert [scene.replicas(name) for name in names] == [1, 1]
         for traffic in (first, second):
-            traffic.stop(after=50)
-            traffic.assert_nothing_failed(at_least=50)
+            traffic.stop_and_check(at_least=50)
 
 
 @pytest.mark.alone
@@ -64,5 +63,4 @@ def test_without_dns_no_warm_request_fails_and_a_slow_one_wakes_a_model(
                 scene.await_zero("cold")
                 again = cold.stream(tokens=5).result(WAKE_SECONDS)
                 assert again.whole, again
-            traffic.stop(after=100)
-            traffic.assert_nothing_failed(at_least=100)
+            traffic.stop_and_check(at_least=100)

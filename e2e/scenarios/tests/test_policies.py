@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 import pytest
+from noctaya_apiserver.operator_process import metric_in
 from noctaya_scenarios.lab import Lab
 from noctaya_scenarios.release import REPOSITORY
-from noctaya_scenarios.scene import Scene, sample
+from noctaya_scenarios.scene import Scene
 from noctaya_scenarios.visitor import QUESTION, Visitor, visiting
 
 POLICIES = REPOSITORY / "examples" / "security" / "network-policies-monitoring"
@@ -33,10 +34,10 @@ def stranger(lab: Lab) -> Iterator[Visitor]:
 
 @pytest.mark.long
 def test_e5_policies_let_in_clients_keda_and_gateways_and_nobody_else(
-    lab: Lab, scene: Scene, client: Visitor, monitor: Visitor, stranger: Visitor
+    scene: Scene, client: Visitor, monitor: Visitor, stranger: Visitor
 ) -> None:
     scene.deploy(scaling={"scaleDownStabilization": "10m"})
-    lab.kubectl("-n", scene.namespace, "apply", "-k", str(POLICIES))
+    scene.kubectl("apply", "-k", str(POLICIES))
     health = f"http://chat.{scene.namespace}.svc/healthz"
     scene.until(lambda: not stranger.gets(health), within=120, what="a stranger is kept out")
     scene.until(lambda: client.gets(health), within=120, what="a client gets in")
@@ -50,8 +51,8 @@ def test_e5_policies_let_in_clients_keda_and_gateways_and_nobody_else(
 
     def connected() -> bool:
         _, _, text = monitor.fetch(metrics).partition(" ")
-        members = sample(text, "noctaya_scaler_gateway_members")
-        return (members, sample(text, "noctaya_gateway_scaler_streams")) == (scene.gateways, 1)
+        members = metric_in(text, "noctaya_scaler_gateway_members")
+        return (members, metric_in(text, "noctaya_gateway_scaler_streams")) == (scene.gateways, 1)
 
     scene.until(connected, within=120, what="every gateway and KEDA reach the scaler")
     completions = f"http://chat.{scene.namespace}.svc/v1/chat/completions"

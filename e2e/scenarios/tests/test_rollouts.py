@@ -34,6 +34,5 @@ def test_g8_fifty_streams_survive_the_end_of_their_gateways_then_of_their_backen
         assert all(stream.running for stream in streams), "the streams ended before their backend did"
         scene.hurry(old, *scene.ready_pods("backend"))
         ended = [stream.result(120) for stream in streams]
-        traffic.stop(after=20)
-        traffic.assert_nothing_failed(at_least=20)
+        traffic.stop_and_check(at_least=20)
     assert [seen for seen in ended if not (seen.whole and seen.tokens == LONG)] == []

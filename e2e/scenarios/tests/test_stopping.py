@@ -67,8 +67,7 @@ def test_an_engine_that_can_not_be_told_to_finish_is_stopped_when_it_is_idle(
     """One breaks its answers off at SIGTERM, the other looks for it every 5 s."""
     family = engine or "custom"
     runtime = scene.runtime(
-        family=family,
-        shell=True,
+        spec={"family": family, "lifecycle": {"shell": True}},
         STUB_ENGINE=engine,
         STUB_TOKEN_DELAY="1s",
     )

@@ -109,7 +109,7 @@ def await_spans(scene: Scene, trace: str, record: dict[str, Any]) -> list[Span]:
         within=TRACE_SECONDS,
         what="every span of the trace",
     )
-    return spans_of(scene.api, trace)
+    return list(spans_of(scene.api, trace))
 
 
 def phases(record: dict[str, Any]) -> set[str]:
@@ -120,7 +120,7 @@ def phases(record: dict[str, Any]) -> set[str]:
 
 def access_lines(scene: Scene) -> list[dict[str, Any]]:
     """What the access logs of the gateways hold of model requests."""
-    lines = "\n".join(scene.log(pod, "gateway") for pod in scene.ready_pods("gateway")).splitlines()
+    lines = "\n".join(scene.kubectl("logs", pod) for pod in scene.ready_pods("gateway")).splitlines()
     parsed = [json.loads(line) for line in lines if line.startswith("{")]
     return [each for each in parsed if each.get("logger") == "access" and each.get("path") == CHAT]
 

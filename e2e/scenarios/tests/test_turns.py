@@ -81,7 +81,7 @@ def test_a_turn_ends_though_scaler_gateway_operator_or_keda_is_killed_in_its_mid
 ) -> None:
     def shared(part: str) -> list[str]:
         pods = scene.api.items(f"/api/v1/namespaces/{scene.namespace}/pods", labelSelector=part)
-        return [faults.name_of(pod) for pod in pods]
+        return [pod["metadata"]["name"] for pod in pods]
 
     kills: dict[str, Callable[[], None]] = {
         "scaler": lambda: faults.kill_containers(*shared(names.LABEL_SCALER)),

@@ -1,44 +1,35 @@
-"""A client of an OpenAI-compatible endpoint that sees the bytes: heads, heartbeats, tokens, ends, and when.
+"""A chat client that records heartbeats, tokens and times. Each request opens a new connection."""
 
-Every request has a connection of its own, so that it goes where a new client would go. Streams run on threads
-and are looked at while they run.
-"""
-
-from __future__ import annotations
-
-import http.client
 import json
 import socket
 import threading
 import time
 from collections.abc import Mapping
-from dataclasses import dataclass, field
-from typing import Any, Final
+from contextlib import closing
+from dataclasses import dataclass, field, replace
+from http.client import HTTPConnection, HTTPException, HTTPResponse
+from typing import Any, Final, Self
 
-from noctaya_kit import until
+from noctaya_kit import Object, until
 
 CHAT: Final = "/v1/chat/completions"
-PATIENCE: Final = 180.0
-"""Seconds without a byte after which a client gives up: longer than any test waits for one."""
-CHUNK: Final = 1 << 16
+QUESTION: Final = {"model": "stub", "messages": [{"role": "user", "content": "count"}]}
+READ_TIMEOUT: Final = 180.0
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Answer:
-    """One answer, whole. `seconds` is the time from sending to the last byte."""
-
     status: int
     headers: Mapping[str, str]
     body: bytes
     seconds: float
 
     def json(self) -> Any:
-        """The body."""
         return json.loads(self.body)
 
     @property
     def code(self) -> str:
-        """`code` of an error in OpenAI's shape; blank for anything else."""
+        """The code of an OpenAI error; empty for any other body."""
         try:
             return str(self.json()["error"]["code"])
         except (ValueError, KeyError, TypeError):
@@ -46,191 +37,123 @@ class Answer:
 
     @property
     def pod(self) -> str:
-        """Pod of the stub that answered; blank when the gateway answered itself."""
+        """The stub that answered; empty if the gateway did."""
         return self.headers.get("x-stub-pod", "")
 
 
-@dataclass(slots=True)
-class Seen:
-    """What of a stream has arrived so far; times are time.monotonic()."""
+@dataclass
+class Stream:
+    """What a streaming request has received so far. Times are `time.monotonic()`."""
 
     status: int = 0
-    headers: dict[str, str] = field(default_factory=dict)
+    headers: Mapping[str, str] = field(default_factory=dict)
     sent_at: float = 0.0
     head_at: float = 0.0
     first_token_at: float = 0.0
     ended_at: float = 0.0
     heartbeats: int = 0
     tokens: int = 0
-    text: str = ""
-    errors: list[dict[str, Any]] = field(default_factory=list)
+    errors: list[Object] = field(default_factory=list)
     done: bool = False
     body: str = ""
     failure: str = ""
+    _ended: threading.Event = field(default_factory=threading.Event, repr=False)
+    _socket: socket.socket | None = field(default=None, repr=False)
 
     @property
     def whole(self) -> bool:
-        """200, tokens, [DONE], and nothing after it or instead of it."""
         return self.status == 200 and self.tokens > 0 and self.done and not self.errors and not self.failure
-
-
-class Stream:
-    """A streaming request that is under way on its own thread."""
-
-    def __init__(self, client: Client, path: str, body: Mapping[str, Any]) -> None:
-        self.seen = Seen()
-        self._client, self._path, self._body = client, path, body
-        self._connection = client.connection()
-        self._socket: socket.socket | None = None
-        self._thread = threading.Thread(target=self._run, name=f"stream {path}", daemon=True)
-        self._thread.start()
 
     @property
     def running(self) -> bool:
-        """Whether it has not ended yet."""
-        return self._thread.is_alive()
+        return not self._ended.is_set()
 
     def leave(self) -> None:
-        """Close the connection, as a client that is no longer interested."""
-        sock = until(lambda: self._socket, within=10, what="a connection")
-        assert sock is not None
-        sock.shutdown(socket.SHUT_RDWR)
-        self._thread.join(10)
+        until(lambda: self._socket, within=10, what="a connection").shutdown(socket.SHUT_RDWR)
+        self.result(10)
 
-    def result(self, within: float) -> Seen:
-        """Everything, once it has ended. AssertionError when it goes on."""
-        self._thread.join(within)
-        assert not self._thread.is_alive(), f"the stream still goes on after {within:g} s: {self.seen}"
-        return self.seen
+    def result(self, within: float) -> Self:
+        assert self._ended.wait(within), f"the stream is still running after {within:g} s: {self}"
+        return self
 
-    def await_heartbeats(self, count: int = 1, *, within: float = 30.0) -> None:
-        """Return when it is held: it got that many heartbeats."""
-        until(
-            lambda: self.seen.heartbeats >= count, within=within, what=f"{count} heartbeats", seen=self._now
-        )
+    def await_heartbeats(self, count: int = 1) -> None:
+        until(lambda: self.heartbeats >= count, within=30, what=f"{count} heartbeats", seen=lambda: self)
 
     def await_tokens(self, count: int = 1, *, within: float = 60.0) -> None:
-        """Return when it flows: it got that many tokens."""
-        until(lambda: self.seen.tokens >= count, within=within, what=f"{count} tokens", seen=self._now)
+        until(lambda: self.tokens >= count, within=within, what=f"{count} tokens", seen=lambda: self)
 
-    def _now(self) -> Seen:
-        return self.seen
-
-    def _run(self) -> None:
-        seen = self.seen
+    def run(self, client: "Client", body: Object) -> None:
+        connection = HTTPConnection(client.host, client.port, timeout=READ_TIMEOUT)
         try:
-            self._connection.connect()
-            self._socket = self._connection.sock  # http.client forgets it once the head is read
-            seen.sent_at = time.monotonic()
-            response = self._client.send(self._connection, "POST", self._path, self._body)
-            seen.head_at = time.monotonic()
-            seen.status = response.status
-            seen.headers = _headers(response)
+            connection.connect()
+            self._socket = connection.sock  # http.client drops it after the headers
+            self.sent_at = time.monotonic()
+            response = client.send(connection, CHAT, body)
+            self.head_at = time.monotonic()
+            self.status, self.headers = response.status, _headers(response)
             rest = b""
-            while data := response.read1(CHUNK):
+            while data := response.read1(1 << 16):  # readline() would hide a missing final chunk
                 *lines, rest = (rest + data).split(b"\n")
                 for line in lines:
-                    self._line(line.decode())
-            seen.body += rest.decode()
-        except (OSError, http.client.HTTPException) as error:
-            seen.failure = f"{type(error).__name__}: {error}"
+                    self._record(line.decode())
+            self.body += rest.decode()
+        except (OSError, HTTPException) as error:
+            self.failure = repr(error)
         finally:
-            seen.ended_at = time.monotonic()
-            self._connection.close()
+            self.ended_at = time.monotonic()
+            connection.close()
+            self._ended.set()
 
-    def _line(self, line: str) -> None:
-        seen = self.seen
+    def _record(self, line: str) -> None:
         if line == ": heartbeat":
-            seen.heartbeats += 1
-        elif line.startswith("data: "):
-            data = line.removeprefix("data: ")
-            if data == "[DONE]":
-                seen.done = True
-            else:
-                self._event(json.loads(data))
-        elif line:
-            seen.body += line
-
-    def _event(self, event: dict[str, Any]) -> None:
-        seen = self.seen
-        if "error" in event:
-            seen.errors.append(event["error"])
-            return
-        for choice in event["choices"]:
-            said = choice.get("delta", {}).get("content") or choice.get("text")
-            if said:
-                seen.first_token_at = seen.first_token_at or time.monotonic()
-                seen.tokens += 1
-                seen.text += said
+            self.heartbeats += 1
+        elif line == "data: [DONE]":
+            self.done = True
+        elif not line.startswith("data: "):
+            self.body += line
+        elif "error" in (event := json.loads(line.removeprefix("data: "))):
+            self.errors.append(event["error"])
+        elif any(choice.get("delta", {}).get("content") for choice in event["choices"]):
+            self.first_token_at = self.first_token_at or time.monotonic()
+            self.tokens += 1
 
 
+@dataclass(frozen=True)
 class Client:
-    """Talks to one endpoint.
+    host: str
+    port: int
+    headers: Mapping[str, str] = field(default_factory=dict)
 
-    Args:
-        host: address.
-        port: port.
-        headers: sent with every request, credentials for one.
-    """
-
-    def __init__(self, host: str, port: int, *, headers: Mapping[str, str] | None = None) -> None:
-        self.host, self.port = host, port
-        self._headers = dict(headers or {})
-
-    def with_key(self, key: str) -> Client:
-        """The same with an API key."""
-        return Client(self.host, self.port, headers={**self._headers, "Authorization": f"Bearer {key}"})
+    def with_key(self, key: str) -> Self:
+        return replace(self, headers={**self.headers, "Authorization": f"Bearer {key}"})
 
     def stream(self, *, tokens: int = 10, **fields: Any) -> Stream:
-        """Begin a chat stream of so many tokens."""
-        return Stream(self, CHAT, {**_question(), "max_tokens": tokens, "stream": True, **fields})
+        """Start a stream in the background."""
+        stream = Stream()
+        body = {**QUESTION, "max_tokens": tokens, "stream": True, **fields}
+        threading.Thread(target=stream.run, args=(self, body), daemon=True).start()
+        return stream
 
-    def ask(self, *, tokens: int = 1, within: float = PATIENCE, **fields: Any) -> Answer:
-        """A chat completion in one piece."""
-        return self.post(CHAT, {**_question(), "max_tokens": tokens, **fields}, within=within)
+    def ask(self, *, tokens: int = 1, within: float = READ_TIMEOUT, **fields: Any) -> Answer:
+        return self._fetch(CHAT, {**QUESTION, "max_tokens": tokens, **fields}, within)
 
-    def get(self, path: str, *, within: float = 30.0) -> Answer:
-        """GET."""
-        return self._exchange("GET", path, None, within)
+    def get(self, path: str) -> Answer:
+        return self._fetch(path, None, 30)
 
-    def post(self, path: str, body: Mapping[str, Any], *, within: float = PATIENCE) -> Answer:
-        """POST of JSON."""
-        return self._exchange("POST", path, body, within)
-
-    def connection(self, within: float = PATIENCE) -> http.client.HTTPConnection:
-        """A new connection, not made yet."""
-        return http.client.HTTPConnection(self.host, self.port, timeout=within)
-
-    def send(
-        self,
-        connection: http.client.HTTPConnection,
-        method: str,
-        path: str,
-        body: Mapping[str, Any] | None,
-    ) -> http.client.HTTPResponse:
-        """Send a request and read the head of its answer. Raises OSError, HTTPException."""
-        headers = {"Connection": "close", **self._headers}
-        content = None
-        if body is not None:
-            content = json.dumps(body)
-            headers["Content-Type"] = "application/json"
-        connection.request(method, path, body=content, headers=headers)
+    def send(self, connection: HTTPConnection, path: str, body: Object | None) -> HTTPResponse:
+        headers = {"Connection": "close", **self.headers}
+        if body is None:
+            connection.request("GET", path, headers=headers)
+        else:
+            connection.request("POST", path, json.dumps(body), headers | {"Content-Type": "application/json"})
         return connection.getresponse()
 
-    def _exchange(self, method: str, path: str, body: Mapping[str, Any] | None, within: float) -> Answer:
-        begun = time.monotonic()
-        connection = self.connection(within)
-        try:
-            response = self.send(connection, method, path, body)
-            content = response.read()
-        finally:
-            connection.close()
-        return Answer(response.status, _headers(response), content, time.monotonic() - begun)
+    def _fetch(self, path: str, body: Object | None, timeout: float) -> Answer:
+        start = time.monotonic()
+        with closing(HTTPConnection(self.host, self.port, timeout=timeout)) as connection:
+            response = self.send(connection, path, body)
+            return Answer(response.status, _headers(response), response.read(), time.monotonic() - start)
 
 
-def _headers(response: http.client.HTTPResponse) -> dict[str, str]:
+def _headers(response: HTTPResponse) -> dict[str, str]:
     return {name.lower(): value for name, value in response.getheaders()}
-
-
-def _question() -> dict[str, Any]:
-    return {"model": "stub", "messages": [{"role": "user", "content": "count"}]}

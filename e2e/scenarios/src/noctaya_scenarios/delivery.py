@@ -1,35 +1,26 @@
-"""What a scenario of model delivery looks at: the download in the status, the files as a server sees them."""
-
-from __future__ import annotations
+"""Checks on a model's delivery: the download's status and Job, and the files that the engine sees."""
 
 import hashlib
 import json
 import random
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 from noctaya_api import names
+from noctaya_kit import Object
 
-from noctaya_scenarios import manifests
-from noctaya_scenarios.lab import Lab
-from noctaya_scenarios.model_places import model_places
+from noctaya_scenarios.hub import Hub
+from noctaya_scenarios.manifests import ACCELERATOR, merged, service_spec
 from noctaya_scenarios.scene import Scene
-
-Object = dict[str, Any]
 
 MIB: Final = 1 << 20
 DELIVERY_SECONDS: Final = 240.0
-"""For weights to be there; a Pod of the download that failed is started again after up to 40 s."""
-SHARED: Final = {
-    "strategy": "SharedPVC",
-    "storageClassName": "noctaya-shared",
-    "size": "1Gi",
-    "prewarm": True,
-}
-"""A cache that a download fills and servers read."""
+"""Kubernetes waits up to 40 s before it restarts a failed download."""
+CACHE: Final = {"strategy": "NodeLocalPVC", "size": "1Gi", "prewarm": True}
+SHARED: Final = {**CACHE, "strategy": "SharedPVC", "storageClassName": "noctaya-shared"}
 STAYS: Final = {"scaleDownStabilization": "2m"}
-"""Scaling of a service whose files are looked at after an answer, for as long as that takes."""
-_HASHES: Final = """
+"""Keeps the engine up while a scenario inspects it."""
+HASH_FILES: Final = """
 import hashlib, json, pathlib, sys
 root = pathlib.Path(sys.argv[1])
 files = {str(path.relative_to(root)): path.read_bytes() for path in root.rglob("*") if path.is_file()}
@@ -38,102 +29,63 @@ print(json.dumps({path: hashlib.sha256(content).hexdigest() for path, content in
 
 
 def model(size: int, *, seed: int = 0) -> dict[str, str]:
-    """The files of a model: a large one of so many bytes, an even number, and a small one."""
     return {"config.json": "{}", "model.safetensors": random.Random(seed).randbytes(size // 2).hex()}
 
 
-def hashes_of(files: Mapping[str, str]) -> dict[str, str]:
-    """SHA-256 by path of a model's files."""
-    return {path: hashlib.sha256(content.encode()).hexdigest() for path, content in files.items()}
-
-
 def prewarmed(scene: Scene, runtime: str = "", **changes: Any) -> Object:
-    """The spec of a service whose small model is downloaded from a hub that this starts in the namespace."""
-    with model_places(scene) as places:
-        places.repository("org/model", model(1024))
-    source = {"source": {"uri": "hf://org/model", "endpoint": places.endpoint}}
-    cache = {"strategy": "NodeLocalPVC", "size": "1Gi", "prewarm": True}
-    spec = manifests.service_spec(runtime or scene.runtime(), model=source, cache=cache, scaling=STAYS)
-    return manifests.merged(spec, changes)
+    """Start a hub with a small model. Returns the spec of a service that downloads it."""
+    hub = Hub(scene)
+    hub.repository("org/model", model(1024))
+    source = {"source": {"uri": "hf://org/model", "endpoint": hub.endpoint}}
+    return merged(service_spec(runtime or scene.runtime(), model=source, cache=CACHE, scaling=STAYS), changes)
 
 
-def in_engine(lab: Lab, scene: Scene, script: str, *arguments: str, name: str = "chat") -> str:
-    """What a Python script prints in the serving container."""
-    where = ("-n", scene.namespace, "exec", scene.replica(name), "-c", names.CONTAINER_SERVING, "--")
-    return lab.kubectl(*where, "python3", "-c", script, *arguments).strip()
+def assert_engine_has(scene: Scene, files: Mapping[str, str]) -> None:
+    actual = json.loads(scene.python(scene.replica(), HASH_FILES, model_path(scene)))
+    assert actual.pop(names.READY_MARKER, None), "the ready marker is missing"
+    expected = {path: hashlib.sha256(content.encode()).hexdigest() for path, content in files.items()}
+    assert actual == expected, f"the engine has {actual}, not {expected}"
 
 
-def served_files(lab: Lab, scene: Scene, name: str = "chat") -> dict[str, str]:
-    """SHA-256 by path of every file that the serving container has as its model, but the marker."""
-    found = json.loads(in_engine(lab, scene, _HASHES, model_path(scene, name), name=name))
-    assert found.pop(names.READY_MARKER), "the marker lies beside the files"
-    return dict(found)
+def model_path(scene: Scene) -> str:
+    (serving,) = scene.await_object("apps/v1/deployments", "chat")["spec"]["template"]["spec"]["containers"]
+    return str(serving["args"][0])
 
 
-def model_path(scene: Scene, name: str = "chat") -> str:
-    """What the backend's server is pointed to."""
-    deployment = scene.await_object("apps/v1/deployments", name)
-    (serving,) = deployment["spec"]["template"]["spec"]["containers"]
-    path: str = serving["args"][0]
-    return path
-
-
-def prewarm_of(scene: Scene, name: str = "chat") -> Object:
-    """The download as the status tells of it; empty before there is one."""
-    found: Object = scene.status(name).get("prewarm") or {}
-    return found
-
-
-def await_told(scene: Scene, *, reason: str = "", message: str = "") -> Object:
-    """Wait until the status tells of a download that failed, in these words."""
-
+def await_download(scene: Scene, matches: Callable[[Object], object], what: str) -> Object:
     def look() -> Object | None:
-        found = prewarm_of(scene)
-        right = reason in {"", found.get("reason")} and message in found.get("message", "")
-        return found if found.get("message") and right else None
+        prewarm = scene.status().get("prewarm") or {}
+        return prewarm if matches(prewarm) else None
 
-    told = scene.until(look, within=DELIVERY_SECONDS, what=f"a download that tells of {reason or message}")
-    assert told is not None
-    return told
+    return scene.until(look, within=DELIVERY_SECONDS, what=f"a download that reports {what}")
+
+
+def await_failure(scene: Scene, reason: str) -> None:
+    await_download(scene, lambda status: status.get("reason") == reason and status.get("message"), reason)
 
 
 def await_bytes(scene: Scene) -> Object:
-    """Wait until the status tells how far a download is that runs."""
-
-    def look() -> Object | None:
-        found = prewarm_of(scene)
-        return found if found.get("state") == "Running" and found.get("bytesDone", 0) > 0 else None
-
-    told = scene.until(look, within=DELIVERY_SECONDS, what="bytes of the running download in the status")
-    assert told is not None
-    return told
+    return await_download(
+        scene, lambda status: status.get("state") == "Running" and status.get("bytesDone"), "progress"
+    )
 
 
 def paused_at_zero(scene: Scene) -> bool:
-    """Whether there is an autoscaler, and it is told to keep the service at no replicas."""
-    found = scene.get("keda.sh/v1alpha1/scaledobjects", "chat") or {"metadata": {}}
-    annotations = found["metadata"].get("annotations") or {}
-    return bool(annotations.get(names.ANNOTATION_KEDA_PAUSED_REPLICAS) == "0")
+    scaled = scene.get("keda.sh/v1alpha1/scaledobjects", "chat") or {"metadata": {}}
+    return bool(scaled["metadata"].get("annotations", {}).get(names.ANNOTATION_KEDA_PAUSED_REPLICAS) == "0")
 
 
 def nothing_runs(scene: Scene) -> bool:
-    """Whether the service is kept at zero without a Pod, and its download asks for no accelerator."""
-    asked = [
-        container
-        for pod in job_pods(scene)
+    """Whether the service is paused without a Pod, and its download asks for no accelerator."""
+    takes_accelerator = any(
+        ACCELERATOR in container.get("resources", {}).get("limits", {})
+        for pod in scene.pods("download")
         for container in [*pod["spec"].get("initContainers", []), *pod["spec"]["containers"]]
-        if manifests.ACCELERATOR in (container.get("resources") or {}).get("limits", {})
-    ]
-    return paused_at_zero(scene) and not scene.pods("backend") and not asked
-
-
-def job_pods(scene: Scene) -> list[Object]:
-    """Pods of the download."""
-    label = "batch.kubernetes.io/job-name=chat-prewarm"
-    return scene.api.items(f"/api/v1/namespaces/{scene.namespace}/pods", labelSelector=label)
+    )
+    return paused_at_zero(scene) and not scene.pods("backend") and not takes_accelerator
 
 
 def give_up(scene: Scene) -> None:
-    """Have Kubernetes end the Job of a download now, as it does after the last attempt."""
+    """Fail the download's Job now, as Kubernetes does after the last attempt."""
     path = f"/apis/batch/v1/namespaces/{scene.namespace}/jobs/chat-prewarm"
     scene.api.merge(path, {"spec": {"activeDeadlineSeconds": 1}})

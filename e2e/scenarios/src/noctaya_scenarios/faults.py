@@ -1,170 +1,101 @@
-"""What breaks: processes killed or stopped, ways between Pods closed, nodes drained, KEDA killed."""
+"""Faults to inject. Those that are context managers last until the end of the block."""
 
-from __future__ import annotations
-
-import os
 import signal
 import subprocess
-import threading
+import time
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
-from pathlib import Path
-from typing import Any, Final
+from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
+from typing import Final
 
+import psutil
 from noctaya_kit import ApiClient, path_of, until
+from noctaya_kit.repetition import repeating
 
 from noctaya_scenarios.lab import Lab
-from noctaya_scenarios.scene import holds
+from noctaya_scenarios.scene import Scene, holds
 
-KEDA: Final = "keda"
-DNS: Final = "coredns"
-DNS_LABEL: Final = "k8s-app=kube-dns"
-KEDA_SECONDS: Final = 120.0
-QUOTA_SECONDS: Final = 90.0
+KEDA_PODS: Final = "/api/v1/namespaces/keda/pods"
 
 
-class NoSuchProcess(Exception):
-    """A container's process can't be found on this machine."""
+def processes_of(pod: str) -> list[psutil.Process]:
+    """The nodes of a test cluster run on this machine, so their processes are visible here."""
+    processes = []
+    for pid in psutil.pids():
+        with suppress(psutil.Error, OSError):
+            process = psutil.Process(pid)
+            if process.environ().get("HOSTNAME") == pod:
+                processes.append(process)
+    assert processes, f"found no process of Pod {pod}: this needs root, and its node on this machine"
+    return processes
 
 
-def processes_of(pod: str) -> list[int]:
-    """Ids of every process of a Pod that has the Pod's name in its environment.
-
-    The nodes of the clusters that tests start are containers or namespaces of this machine, so their
-    processes are seen from here. Raises NoSuchProcess.
-    """
-    found = [int(each.name) for each in Path("/proc").iterdir() if each.name.isdigit() and _is_of(each, pod)]
-    if not found:
-        raise NoSuchProcess(
-            f"no process of Pod {pod} is on this machine: its node must be, and we must be root"
-        )
-    return found
-
-
-def _is_of(process: Path, pod: str) -> bool:
-    try:
-        environment = (process / "environ").read_bytes().split(b"\0")
-    except (PermissionError, FileNotFoundError, ProcessLookupError):
-        return False
-    return f"HOSTNAME={pod}".encode() in environment
-
-
-def signal_pods(number: signal.Signals, *pods: str) -> None:
-    """Send a signal to every process of Pods. Raises NoSuchProcess."""
-    for process in [each for pod in pods for each in processes_of(pod)]:
-        with suppress(ProcessLookupError):
-            os.kill(process, number)
-
-
-def kill_containers(*pods: str) -> None:
-    """SIGKILL to every process of Pods. Raises NoSuchProcess."""
-    signal_pods(signal.SIGKILL, *pods)
+def kill_containers(*pods: str, number: signal.Signals = signal.SIGKILL) -> None:
+    for process in [process for pod in pods for process in processes_of(pod)]:
+        with suppress(psutil.NoSuchProcess):
+            process.send_signal(number)
 
 
 @contextmanager
 def stopped(*pods: str) -> Iterator[None]:
-    """SIGSTOP within the block: the Pods are there and silent, as behind a network that swallows packets."""
+    """The Pods keep their connections open but don't answer."""
     try:
-        signal_pods(signal.SIGSTOP, *pods)
+        kill_containers(*pods, number=signal.SIGSTOP)
         yield
     finally:
-        signal_pods(signal.SIGCONT, *pods)
+        kill_containers(*pods, number=signal.SIGCONT)
 
 
-@contextmanager
-def silent_dns(lab: Lab) -> Iterator[None]:
-    """Within the block cluster DNS does not answer."""
-    pods = lab.api.items("/api/v1/namespaces/kube-system/pods", labelSelector=DNS_LABEL)
-    with stopped(*map(name_of, pods)) if pods else lab.cluster.pause_component(DNS):
-        yield
+def silent_dns(lab: Lab) -> AbstractContextManager[None]:
+    if pods := lab.api.items("/api/v1/namespaces/kube-system/pods", labelSelector="k8s-app=kube-dns"):
+        return stopped(*(pod["metadata"]["name"] for pod in pods))
+    return lab.cluster.pause_component("coredns")
 
 
-@contextmanager
-def slow_dns(lab: Lab, *, late: float = 0.8) -> Iterator[None]:
-    """Within the block answers of cluster DNS come up to so many seconds late."""
-    over = threading.Event()
+def slow_dns(lab: Lab) -> AbstractContextManager[object]:
+    def delay_answers() -> None:
+        with silent_dns(lab):
+            time.sleep(0.8)
 
-    def alternate() -> None:
-        while not over.is_set():
-            with silent_dns(lab):
-                over.wait(late)
-            over.wait(late / 4)
-
-    thread = threading.Thread(target=alternate, name="slow DNS", daemon=True)
-    thread.start()
-    try:
-        yield
-    finally:
-        over.set()
-        thread.join()
+    return repeating(delay_answers, pause=0.2)
 
 
 @contextmanager
 def parted(pod: str, addresses: Sequence[str]) -> Iterator[None]:
-    """Within the block no packet passes between a Pod and these addresses, on connections old or new."""
-    into = ["nsenter", f"--net=/proc/{processes_of(pod)[0]}/ns/net", "iptables", "-w"]
-    rules = [rule for each in addresses for rule in (["INPUT", "-s", each], ["OUTPUT", "-d", each])]
-    closed: list[list[str]] = []
-    try:
-        for rule in rules:
-            subprocess.run([*into, "-I", *rule, "-j", "DROP"], check=True, timeout=30)
-            closed.append(rule)
+    """Drop all packets between a Pod and these addresses, on open connections too."""
+    iptables = ["nsenter", f"--net=/proc/{processes_of(pod)[0].pid}/ns/net", "iptables", "-w"]
+    with ExitStack() as undo:
+        for address in addresses:
+            for rule in (["INPUT", "-s", address], ["OUTPUT", "-d", address]):
+                subprocess.check_call([*iptables, "-I", *rule, "-j", "DROP"], timeout=30)
+                undo.callback(subprocess.check_call, [*iptables, "-D", *rule, "-j", "DROP"], timeout=30)
         yield
-    finally:
-        for rule in closed:
-            subprocess.run([*into, "-D", *rule, "-j", "DROP"], check=True, timeout=30)
 
 
 @contextmanager
-def no_new_pods(api: ApiClient, namespace: str) -> Iterator[None]:
-    """Within the block nothing new runs in this namespace, as if no node had room: its quota is used up."""
-    quota = {
-        "apiVersion": "v1",
-        "kind": "ResourceQuota",
-        "metadata": {"name": "no-new-pods", "namespace": namespace},
-        "spec": {"hard": {"pods": "0"}},
-    }
-    path = path_of(api.create(quota))
+def no_new_pods(scene: Scene) -> Iterator[None]:
+    quota = path_of(scene.apply("v1", "ResourceQuota", "no-new-pods", spec={"hard": {"pods": "0"}}))
     try:
-        # A quota holds from the moment its status tells what is used.
-        until(
-            lambda: api.get(path).get("status", {}).get("used"), within=QUOTA_SECONDS, what="the quota holds"
-        )
+        # Kubernetes enforces a quota once its status shows the usage.
+        scene.until(lambda: scene.api.get(quota).get("status", {}).get("used"), within=90, what="the quota")
         yield
     finally:
-        api.delete(path)
+        scene.api.delete(quota)
 
 
 @contextmanager
-def drained(lab: Lab, node: str, *, within: float = 180.0) -> Iterator[None]:
-    """Empty a node as an administrator does before maintenance; back in service after the block."""
-    options = ("--ignore-daemonsets", "--delete-emptydir-data", f"--timeout={within:.0f}s")
+def drained(lab: Lab, node: str) -> Iterator[None]:
     try:
-        lab.kubectl("drain", node, *options, timeout=within + 30)
+        lab.kubectl("drain", node, "--ignore-daemonsets", "--delete-emptydir-data", "--timeout=180s")
         yield
     finally:
         lab.kubectl("uncordon", node)
 
 
 def kill_keda(api: ApiClient) -> None:
-    """Every Pod of KEDA goes without warning: operator, metrics server, webhooks."""
-    pods = f"/api/v1/namespaces/{KEDA}/pods"
-    found = api.items(pods)
-    assert found, f"no Pod is in the namespace {KEDA}"
-    for pod in found:
-        api.request("DELETE", f"{pods}/{name_of(pod)}", {"gracePeriodSeconds": 0})
+    deleted = api.request("DELETE", KEDA_PODS, {"gracePeriodSeconds": 0})
+    assert deleted["items"], "KEDA has no Pods"
 
 
 def await_keda(api: ApiClient) -> None:
-    """Wait until all of KEDA is available."""
-    path = f"/apis/apps/v1/namespaces/{KEDA}/deployments"
-    until(
-        lambda: all(holds(each["status"], "Available") for each in api.items(path)),
-        within=KEDA_SECONDS,
-        what="KEDA is available",
-    )
-
-
-def name_of(pod: dict[str, Any]) -> str:
-    """Of an object."""
-    return str(pod["metadata"]["name"])
+    path = "/apis/apps/v1/namespaces/keda/deployments"
+    until(lambda: all(holds(part["status"], "Available") for part in api.items(path)), what="KEDA available")

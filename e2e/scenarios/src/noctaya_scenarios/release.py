@@ -1,21 +1,17 @@
-"""Our images on the nodes and our chart in the cluster: what has to be there before a scenario begins."""
+"""Noctaya's images and Helm release in a cluster."""
 
-from __future__ import annotations
-
-import subprocess
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
 import noctaya_parts
 from noctaya_cluster import Cluster
+from noctaya_cluster.commands import must
 from noctaya_engine import images
-from noctaya_kit import ApiClient
+from noctaya_kit import ApiClient, path_of
 
 from noctaya_scenarios.traces import ENDPOINT
-
-Report = Callable[[str], None]
 
 RELEASE: Final = "noctaya"
 NAMESPACE: Final = "noctaya-system"
@@ -23,92 +19,47 @@ OPERATOR: Final = "noctaya-controller-manager"
 OPERATOR_LABELS: Final = "app.kubernetes.io/name=noctaya,app.kubernetes.io/component=controller-manager"
 LEASE: Final = f"/apis/coordination.k8s.io/v1/namespaces/{NAMESPACE}/leases/6d7012cb.noctaya.io"
 REPOSITORY: Final = Path(__file__).parents[4]
-"""This package is used in place, from a checkout."""
 CHART: Final = REPOSITORY / "charts" / "operator"
-IMAGES: Final = (
-    "operator",
-    "gateway",
-    "aggregate-scaler",
-    "prewarm-agent",
-    "oras",
-    "model-hub",
-    "model-stub",
-    "llamacpp-server",
-)
-LOADED: Final = {"name": "noctaya-scenarios-images", "namespace": "default"}
-"""A ConfigMap that remembers which build of each image the nodes have."""
-INSTALL_SECONDS: Final = 240
+PRODUCT_IMAGES: Final = ("operator", "gateway", "aggregate-scaler", "prewarm-agent")
+TEST_IMAGES: Final = ("oras", "model-hub", "model-stub", "llamacpp-server")
+LOADED: Final = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "noctaya-scenarios-images"}}
+"""Records which build of each image the nodes have."""
+OPTIONS: Final = (f"--namespace={NAMESPACE}", "--wait", "--timeout=240s")
 
 
-class HelmFailed(Exception):
-    """helm refused or did not finish; the message is its own."""
-
-
-@dataclass(frozen=True, kw_only=True)
-class Helm:
-    """helm against one cluster."""
-
-    program: Path
-    kubeconfig: Path
-
-    def run(self, *arguments: str, within: float = INSTALL_SECONDS + 60) -> str:
-        """What it says. Raises HelmFailed."""
-        argv = [str(self.program), f"--kubeconfig={self.kubeconfig}", *arguments]
-        done = subprocess.run(argv, capture_output=True, text=True, check=False, timeout=within)
-        if done.returncode != 0:
-            raise HelmFailed(f"helm {' '.join(arguments)}: {done.stderr.strip()}")
-        return done.stdout
-
-
+@dataclass(frozen=True)
 class Release:
-    """The operator's chart in one cluster."""
+    cluster: Cluster
+    api: ApiClient
 
-    def __init__(self, helm: Helm, api: ApiClient) -> None:
-        self._helm, self._api = helm, api
+    def helm(self, *arguments: str, program: str = "helm") -> str:
+        """Helm's output. Raises ClusterError."""
+        path = noctaya_parts.ensure(program)[program]
+        return must([str(path), f"--kubeconfig={self.cluster.kubeconfig}", *arguments])
 
     def install(self, *, gateways: int) -> str:
-        """Install or upgrade, and wait until the operators are ready; helm's notes. Raises HelmFailed."""
-        wanted = [
+        values = [
             f"--set=gateway.replicas={gateways}",
-            # Only requests whose client asks for a trace leave one.
             f"--set=tracing.endpoint={ENDPOINT}",
-            "--set=tracing.samplingRatio=0",
-            # Another build of the image under the same name makes new Pods.
-            f"--set-string=operator.podAnnotations.image={loaded(self._api).get('operator', '')}",
+            "--set=tracing.samplingRatio=0",  # trace only the requests that ask for it
+            # A new build of the image must replace the Pods, although its tag is the same.
+            f"--set-string=operator.podAnnotations.image={self._loaded().get('operator', '')}",
         ]
-        where = (f"--namespace={NAMESPACE}", "--create-namespace")
-        return self._helm.run("upgrade", "--install", RELEASE, str(CHART), *where, *wanted, *_WAIT)
+        return self.helm("upgrade", "--install", RELEASE, str(CHART), "--create-namespace", *OPTIONS, *values)
 
     def rollback(self) -> None:
-        """Go back to what was installed before the last upgrade. Raises HelmFailed."""
-        self._helm.run("rollback", RELEASE, f"--namespace={NAMESPACE}", *_WAIT)
+        self.helm("rollback", RELEASE, *OPTIONS)
 
     def uninstall(self) -> None:
-        """Take the release away. Raises HelmFailed."""
-        self._helm.run("uninstall", RELEASE, f"--namespace={NAMESPACE}", "--ignore-not-found", *_WAIT)
+        self.helm("uninstall", RELEASE, "--ignore-not-found", *OPTIONS)
 
+    def load_images(self, report: Callable[[str], None]) -> None:
+        built = images.ensure(*PRODUCT_IMAGES, *TEST_IMAGES, report=report).values()
+        loaded = self._loaded()
+        if missing := [image for image in built if loaded.get(image.name) != image.key]:
+            report(f"loading {', '.join(image.name for image in missing)}")
+            self.cluster.load_image(*(image.tar for image in missing))
+            self.api.apply({**LOADED, "data": {image.name: image.key for image in built}})
 
-_WAIT: Final[Sequence[str]] = ("--wait", f"--timeout={INSTALL_SECONDS}s")
-
-
-def helm_for(cluster: Cluster, *, report: Report = print) -> Helm:
-    """helm for a cluster."""
-    return Helm(program=noctaya_parts.ensure("helm", report=report)["helm"], kubeconfig=cluster.kubeconfig)
-
-
-def load_images(cluster: Cluster, api: ApiClient, *, report: Report = print) -> None:
-    """Build what is not built, and bring to the nodes what they do not have."""
-    built = images.ensure(*IMAGES, report=report)
-    there = loaded(api)
-    missing = [each for each in built.values() if there.get(each.name) != each.key]
-    if missing:
-        report(f"loading {', '.join(each.name for each in missing)}")
-        cluster.load_image(*(each.tar for each in missing))
-        keys = {each.name: each.key for each in built.values()}
-        api.apply({"apiVersion": "v1", "kind": "ConfigMap", "metadata": LOADED, "data": keys})
-
-
-def loaded(api: ApiClient) -> dict[str, str]:
-    """Which build of each image the nodes have, by its name."""
-    found = api.find(f"/api/v1/namespaces/{LOADED['namespace']}/configmaps/{LOADED['name']}")
-    return dict((found or {}).get("data") or {})
+    def _loaded(self) -> dict[str, str]:
+        return dict((self.api.find(path_of(LOADED)) or {}).get("data", {}))

@@ -1,6 +1,4 @@
-"""One namespace with what a scenario does in it: services, their parts, their clients."""
-
-from __future__ import annotations
+"""A scenario's namespace: its services, their Pods and their clients."""
 
 import json
 from collections.abc import Callable
@@ -8,249 +6,220 @@ from typing import Any, Final, TypeVar
 
 import httpx
 from noctaya_api import names
+from noctaya_apiserver.operator_process import metric_in
 from noctaya_apiserver.world import World
-from noctaya_kit import ApiClient, Refused, until
-from prometheus_client.parser import text_string_to_metric_families
+from noctaya_kit import ApiClient, Object, Refused, until
 
 from noctaya_scenarios import manifests
 from noctaya_scenarios.chat import Client, Stream
 from noctaya_scenarios.reach import Reach
 
-Object = dict[str, Any]
 T = TypeVar("T")
 
 READY_SECONDS: Final = 180.0
-"""For a new service to be wholly there; 15 s on an idle machine."""
-REACH_SECONDS: Final = 90.0
+"""A new service needs 15 s on an idle machine."""
 WAKE_SECONDS: Final = 150.0
 ZERO_SECONDS: Final = 120.0
 """E8: back to zero within two minutes."""
 POLL_SECONDS: Final = 0.3
 """Several scenarios poll at once, on the cores that the cluster needs."""
-TOLD: Final = (
+DESCRIBED_KINDS: Final = (
     "serving.noctaya.io/v1alpha1/llmservices",
     "keda.sh/v1alpha1/scaledobjects",
     "autoscaling/v2/horizontalpodautoscalers",
     "apps/v1/deployments",
     "v1/pods",
 )
-"""Kinds whose status is in the message when something did not happen."""
-STATUS_TOLD: Final = 700
 
 
 class Scene(World):
-    """A namespace of the cluster, and the InferenceRuntimes that belong to it."""
-
-    def __init__(self, api: ApiClient, namespace: str, *, reach: Reach, gateways: int) -> None:
+    def __init__(
+        self, api: ApiClient, namespace: str, kubectl: Callable[..., str], reach: Reach, gateways: int
+    ) -> None:
         super().__init__(api, namespace)
-        self.gateways = gateways
-        self.reach = reach
+        self.reach, self.gateways = reach, gateways
+        self._kubectl = kubectl
         self._runtimes: set[str] = set()
 
+    def apply(self, version: str, kind: str, name: str, **fields: Any) -> Object:
+        metadata = {"name": name, "namespace": self.namespace}
+        return self.api.apply({"apiVersion": version, "kind": kind, "metadata": metadata, **fields})
+
+    def secret(self, name: str, **data: str) -> None:
+        self.apply("v1", "Secret", name, stringData=data)
+
     def runtime(self, name: str = "stub", *, spec: Object | None = None, **options: Any) -> str:
-        """Make or change a runtime of this namespace's own, with `spec` merged in; returns its full name."""
-        full = f"{self.namespace}-{name}"
-        self._runtimes.add(full)
-        self.api.apply(manifests.merged(manifests.stub_runtime(full, **options), {"spec": spec or {}}))
-        return full
+        """Apply a stub runtime with `spec` merged in. Returns its cluster-wide name."""
+        name = f"{self.namespace}-{name}"
+        self._runtimes.add(name)
+        self.api.apply(manifests.merged(manifests.stub_runtime(name, **options), {"spec": spec or {}}))
+        return name
 
     def deploy(self, name: str = "chat", *, runtime: str = "", **changes: Any) -> Client:
-        """Make a service that runs the stub, wait until it is idle at zero; a client of its endpoint."""
-        spec = manifests.service_spec(runtime or self.runtime(), **changes)
-        self.create(name, **spec)
+        self.create(name, **manifests.service_spec(runtime or self.runtime(), **changes))
         self.await_idle(name)
         return self.client(name)
 
+    def run_pod(self, name: str, spec: Object) -> Object:
+        self.apply("v1", "Pod", name, spec=spec)
+        path = self._path("v1/pods", name)
+        self.until(lambda: holds(self.api.get(path)["status"], "Ready"), within=120, what=f"Pod {name} ready")
+        return self.await_object("v1/pods", name)
+
     def client(self, name: str = "chat") -> Client:
-        """A client of a service's endpoint."""
         return Client(*self.reach.endpoint(self.namespace, name))
 
     def scaler_address(self, name: str = "chat") -> tuple[str, int]:
-        """Where KEDA asks for demand."""
         return self.reach.endpoint(self.namespace, f"{name}-scaler", port=names.SCALER_GRPC_PORT)
 
-    def await_idle(self, name: str = "chat", *, within: float = READY_SECONDS) -> None:
-        """Wait until a service with min 0 is whole and at zero: gateways, scaler, KEDA, no backend Pod."""
-        self.await_phase("ScaledToZero", name, within=within)
-        self.await_condition("AutoscalingReady", "True", "ScaledObjectApplied", name, within=within)
-        self.until(
-            lambda: len(self.ready_pods("gateway", name)) == self.gateways,
-            within=within,
-            what=f"{self.gateways} gateways of {name} ready",
-        )
-        self.until(
-            lambda: holds(self.scaled_object(name)["status"], "Ready"),
-            within=within,
-            what=f"KEDA takes the ScaledObject {name}",
-        )
-        self.until(lambda: self.streams(name) >= 1, within=within, what=f"KEDA listens to {name}")
-        self.await_reach(name)
-        assert self.replicas(name) == 0
-
-    def await_reach(self, name: str = "chat") -> None:
-        """Wait until an endpoint can be connected to.
-
-        Nodes learn of gateways that come and go a moment later, on a busy machine after seconds.
-        """
-        client = self.client(name)
-        self.until(lambda: reaches(client), within=REACH_SECONDS, what=f"the nodes know the way to {name}")
-
-    def await_answer(self, name: str = "chat") -> None:
-        """Ask until the model answers: gateways refuse until they learn that a download or fault is over."""
-        self.await_reach(name)
-        self.until(lambda: self.client(name).ask().status == 200, within=WAKE_SECONDS, what="an answer")
-
-    def await_zero(self, name: str = "chat", *, within: float = ZERO_SECONDS) -> None:
-        """Wait until no backend Pod is left and the status says so."""
-        self.until(
-            lambda: self.replicas(name) == 0 and not self.pods("backend", name),
-            within=within,
-            what=f"{name} back at zero",
-        )
-        self.await_phase("ScaledToZero", name, within=within)
-
-    def until(self, look: Callable[[], T], *, within: float, what: str) -> T:
-        """The first true value; the failure tells what the namespace looks like."""
-        return until(look, within=within, what=what, seen=self.account, every=POLL_SECONDS)
+    def until(self, look: Callable[[], T | None], *, within: float, what: str) -> T:
+        return until(look, within=within, what=what, seen=self.describe, every=POLL_SECONDS)
 
     def await_status(
         self, holds: Callable[[Object], bool], name: str = "chat", *, within: float = READY_SECONDS
     ) -> Object:
-        """Wait until the status of the newest generation is as wanted."""
-        found: Object = {}
+        def look() -> Object | None:
+            service = self.api.get(self.path(name))
+            status = service.get("status") or {}
+            current = status.get("observedGeneration") == service["metadata"]["generation"]
+            return status if current and holds(status) else None
 
-        def look() -> bool:
-            found.clear()
-            found.update(self.api.get(self.path(name)))
-            status = found.get("status") or {}
-            current = status.get("observedGeneration") == found["metadata"]["generation"]
-            return current and holds(status)
-
-        self.until(look, within=within, what=f"the wanted status of {name}")
-        status: Object = found["status"]
-        return status
+        return self.until(look, within=within, what=f"the expected status of {name}")
 
     def await_condition(
         self, kind: str, status: str, reason: str, name: str = "chat", *, within: float = READY_SECONDS
     ) -> Object:
-        """Wait for a condition; returns the whole status."""
         return super().await_condition(kind, status, reason, name, within=within)
 
     def await_phase(self, phase: str, name: str = "chat", *, within: float = READY_SECONDS) -> Object:
-        """Wait for a phase; returns the whole status."""
         return super().await_phase(phase, name, within=within)
 
-    def await_event(self, reason: str, name: str = "chat") -> None:
-        """Wait for an Event; they are written after what they tell of."""
-        self.until(
-            lambda: any(event["reason"] == reason for event in self.events(name)),
-            within=REACH_SECONDS,
-            what=f"an Event {reason} about {name}",
-        )
+    def await_idle(self, name: str = "chat", *, within: float = READY_SECONDS) -> None:
+        """Wait until the service is at zero and a request can wake it."""
+        self.await_phase("ScaledToZero", name, within=within)
+        self.await_condition("AutoscalingReady", "True", "ScaledObjectApplied", name, within=within)
 
-    def pods(self, part: str, name: str = "chat", *, leaving: bool = True) -> list[Object]:
-        """Pods of a service's part - gateway, scaler, backend - sorted by name, with those that leave."""
-        label = {
-            "gateway": f"{names.LABEL_GATEWAY}={name}",
-            "scaler": f"{names.LABEL_SCALER}={name}",
-            "backend": f"{names.LABEL_LLMSERVICE}={name},{names.LABEL_RUNTIME}",
-        }[part]
-        found = self.api.items(self._path("v1/pods"), labelSelector=label)
-        kept = (pod for pod in found if leaving or "deletionTimestamp" not in pod["metadata"])
-        return sorted(kept, key=lambda pod: str(pod["metadata"]["name"]))
+        def connected() -> bool:
+            assert len(self.ready_pods("gateway", name)) == self.gateways, "a gateway is not ready"
+            assert holds(self.scaled_object(name).get("status", {}), "Ready"), "the ScaledObject is not ready"
+            return self.streams(name) >= 1
 
-    def ready_pods(self, part: str, name: str = "chat") -> list[str]:
-        """Names of the ready Pods of a part that are not leaving."""
-        pods = self.pods(part, name, leaving=False)
-        return [pod["metadata"]["name"] for pod in pods if holds(pod["status"], "Ready")]
+        self.until(connected, within=within, what=f"KEDA connected to {name}")
+        self.await_reach(name)
+        assert self.replicas(name) == 0
 
-    def replica(self, name: str = "chat") -> str:
-        """The only replica, once the kubelet calls it ready: gateways use it before that."""
-        (pod,) = self.until(
-            lambda: self.ready_pods("backend", name), within=WAKE_SECONDS, what=f"the replica of {name} ready"
-        )
-        return pod
+    def await_reach(
+        self, name: str = "chat", *, port: int = names.SERVICE_PORT, path: str = names.PATH_HEALTHZ
+    ) -> Client:
+        """Wait until a Service answers. On a busy machine kube-proxy is seconds behind the Pods."""
+        client = Client(*self.reach.endpoint(self.namespace, name, port=port))
+
+        def answers() -> bool:
+            try:
+                return client.get(path).status == 200
+            except OSError:
+                return False
+
+        self.until(answers, within=90, what=f"Service {name} reachable")
+        return client
+
+    def await_answer(self, name: str = "chat") -> None:
+        """Ask until the model answers: gateways refuse until they learn that a download or fault is over."""
+        client = self.await_reach(name)
+        self.until(lambda: client.ask().status == 200, within=WAKE_SECONDS, what="an answer")
+
+    def await_zero(self, name: str = "chat") -> None:
+        def at_zero() -> bool:
+            return self.replicas(name) == 0 and not self.pods("backend", name)
+
+        self.until(at_zero, within=ZERO_SECONDS, what=f"{name} back at zero")
+        self.await_phase("ScaledToZero", name, within=ZERO_SECONDS)
+
+    def await_event(self, reason: str) -> None:
+        what = f"an Event {reason}"
+        self.until(lambda: any(event["reason"] == reason for event in self.events()), within=90, what=what)
 
     def await_activation(self, *, within: float = READY_SECONDS) -> Object:
-        """The record of an activation that has succeeded, with its first byte, which may come first."""
+        """The record of a successful activation. Its outcome and its first byte arrive in either order."""
 
         def ended(status: Object) -> bool:
             record = status.get("lastActivation") or {}
             return "firstByte" in record and record["outcome"] != "InProgress"
 
         record: Object = self.await_status(ended, within=within)["lastActivation"]
-        assert record["outcome"] == "Succeeded"
+        assert record["outcome"] == "Succeeded", record
         return record
 
+    def await_known(self, replicas: int) -> None:
+        """Each gateway looks up the ready replicas by itself, every few seconds."""
+        what = f"every gateway knows {replicas} replicas"
+        self.until(lambda: set(self._samples("backends", state="ready")) == {replicas}, within=90, what=what)
+
+    def await_another(self, part: str, old: str) -> str:
+        new = self.until(
+            lambda: set(self.ready_pods(part)) - {old}, within=WAKE_SECONDS, what=f"a new {part}"
+        )
+        return min(new)
+
+    def pods(self, part: str, name: str = "chat", *, leaving: bool = True) -> list[Object]:
+        selectors = {
+            "gateway": f"{names.LABEL_GATEWAY}={name}",
+            "scaler": f"{names.LABEL_SCALER}={name}",
+            "backend": f"{names.LABEL_LLMSERVICE}={name},{names.LABEL_RUNTIME}",
+            "download": f"batch.kubernetes.io/job-name={name}-prewarm",
+        }
+        pods = self.api.items(self._path("v1/pods"), labelSelector=selectors[part])
+        return [pod for pod in pods if leaving or "deletionTimestamp" not in pod["metadata"]]
+
+    def ready_pods(self, part: str, name: str = "chat") -> list[str]:
+        return ready_names(self.pods(part, name))
+
+    def replica(self, name: str = "chat") -> str:
+        """The only replica. Waits for it, because gateways use it before the kubelet reports it ready."""
+        (pod,) = self.until(
+            lambda: self.ready_pods("backend", name), within=WAKE_SECONDS, what=f"{name} ready"
+        )
+        return pod
+
     def replicas(self, name: str = "chat") -> int:
-        """Replicas that the backend's Deployment asks for."""
-        deployment = self.api.get(self._path("apps/v1/deployments", name))
-        found: int = deployment["spec"]["replicas"]
-        return found
+        return int(self.api.get(self._path("apps/v1/deployments", name))["spec"]["replicas"])
 
     def scaled_object(self, name: str = "chat") -> Object:
-        """The service's ScaledObject; its status is there, empty if need be."""
-        found: Object = self.api.get(self._path("keda.sh/v1alpha1/scaledobjects", name))
-        return {"status": {}, **found}
-
-    def metrics(self, pod: str, *, port: int = names.GATEWAY_PORT) -> str:
-        """A Pod's /metrics, through the API server."""
-        path = f"{self._path('v1/pods', pod)}:{port}/proxy/metrics"
-        return str(self.api.request("GET", path, accept="*/*"))
-
-    def gateway_sample(self, pod: str, metric: str, **labels: str) -> float:
-        """A metric of one gateway, 0 when it is absent."""
-        return sample(self.metrics(pod), f"noctaya_gateway_{metric}", **labels) or 0.0
-
-    def await_known(self, replicas: int, name: str = "chat") -> None:
-        """Wait until every gateway knows so many ready replicas; each looks for itself, every few seconds."""
-        self.until(
-            lambda: all(
-                self.gateway_sample(pod, "backends", state="ready") == replicas
-                for pod in self.ready_pods("gateway", name)
-            ),
-            within=REACH_SECONDS,
-            what=f"every gateway of {name} knows {replicas} replicas",
-        )
-
-    def await_another(self, part: str, old: str, name: str = "chat") -> str:
-        """Wait until a part has one ready Pod again, which is another one; its name."""
-        self.until(
-            lambda: self.ready_pods(part, name) not in ([], [old]),
-            within=WAKE_SECONDS,
-            what=f"another {part}",
-        )
-        return self.ready_pods(part, name)[0]
+        return dict(self.api.get(self._path("keda.sh/v1alpha1/scaledobjects", name)))
 
     def demand(self, name: str = "chat") -> float:
-        """The demand that KEDA is told: of the scaler, or of the only gateway."""
+        """The demand that KEDA gets from the scaler, or from the only gateway."""
         if self.gateways == 1:
-            return sum(self.gateway_sample(pod, "demand") for pod in self.ready_pods("gateway", name))
+            return sum(self._samples("demand", name))
         return self.scaler_sample("noctaya_scaler_demand", name)
 
     def streams(self, name: str = "chat") -> float:
-        """Streams that KEDA holds open to the service's scaler."""
+        """KEDA's open streams to the scaler, or to the only gateway."""
         if self.gateways == 1:
-            return sum(self.gateway_sample(pod, "scaler_streams") for pod in self.ready_pods("gateway", name))
+            return sum(self._samples("scaler_streams", name))
         return self.scaler_sample("noctaya_gateway_scaler_streams", name)
 
-    def scaler_sample(self, metric: str, name: str = "chat") -> float:
-        """A metric of the aggregate scaler, 0 when it is absent."""
-        pods = self.ready_pods("scaler", name)
-        return sum(sample(self.metrics(pod, port=names.AGGREGATOR_PORT), metric) or 0.0 for pod in pods)
+    def gateway_sample(self, pod: str, metric: str, **labels: str) -> float:
+        return metric_in(self._scrape(pod, names.GATEWAY_PORT), f"noctaya_gateway_{metric}", **labels)
 
-    def stub(self, pod: str, **behaviour: Any) -> Object:
-        """Tell one stub how to behave; what it says of itself."""
-        path = f"{self._path('v1/pods', pod)}:8000/proxy/control"
-        found: Object = self.api.request("POST", path, behaviour)
-        return found
+    def scaler_sample(self, metric: str, name: str = "chat") -> float:
+        pods = self.ready_pods("scaler", name)
+        return sum(metric_in(self._scrape(pod, names.AGGREGATOR_PORT), metric) for pod in pods)
+
+    def _samples(self, metric: str, name: str = "chat", **labels: str) -> list[float]:
+        return [self.gateway_sample(pod, metric, **labels) for pod in self.ready_pods("gateway", name)]
+
+    def _scrape(self, pod: str, port: int) -> str:
+        return str(
+            self.api.request("GET", f"{self._path('v1/pods', pod)}:{port}/proxy/metrics", accept="*/*")
+        )
 
     def stream_everywhere(self, client: Client, *, count: int = 1, **fields: Any) -> list[Stream]:
-        """So many streams, and more until every gateway has one: which of them gets a request is chance."""
+        """Start `count` streams, and more until every gateway has one. The Service picks at random."""
         streams = [client.stream(**fields) for _ in range(count)]
 
         def everywhere() -> bool:
-            if all(self.gateway_sample(pod, "pending") for pod in self.ready_pods("gateway")):
+            if all(self._samples("pending")):
                 return True
             streams.append(client.stream(**fields))
             return False
@@ -258,66 +227,49 @@ class Scene(World):
         self.until(everywhere, within=60, what="a stream at every gateway")
         return streams
 
+    def stub(self, pod: str, **behaviour: Any) -> Object:
+        """Change a stub's behaviour. Returns its state."""
+        return dict(self.api.request("POST", f"{self._path('v1/pods', pod)}:8000/proxy/control", behaviour))
+
     def hurry(self, *pods: str) -> None:
-        """Let the streams of stubs come to their end: what they had to be slow for has been seen."""
         for pod in pods:
             self.stub(pod, tokenDelay="10ms")
 
-    def log(self, pod: str, container: str) -> str:
-        """A container's log."""
-        path = f"{self._path('v1/pods', pod)}/log"
-        return str(self.api.request("GET", path, accept="*/*", container=container))
+    def python(self, pod: str, script: str, *arguments: str) -> str:
+        """Run a script in the Pod's default container. Returns its output."""
+        return self.kubectl("exec", pod, "--", "python3", "-c", script, *arguments).strip()
 
-    def account(self) -> str:
-        """What the namespace looks like, for the message of a failure; the report has more."""
-        lines = [f"--- namespace {self.namespace}"]
-        for kind in TOLD:
-            try:
-                found = self.api.items(self._path(kind))
-            except (Refused, httpx.HTTPError) as error:
-                found = []
-                lines.append(f"{kind}: {error}")
-            for item in found:
-                status = json.dumps(item.get("status"))[:STATUS_TOLD]
-                lines.append(f"{kind.rpartition('/')[2]}/{item['metadata']['name']}: {status}")
-        return "\n".join(lines)
-
-    def secret(self, name: str, **data: str) -> None:
-        """Make or change a Secret."""
-        metadata = {"name": name, "namespace": self.namespace}
-        self.api.apply({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": data})
+    def kubectl(self, *arguments: str) -> str:
+        return self._kubectl(f"--namespace={self.namespace}", *arguments)
 
     def delete_pod(self, pod: str, *, grace: int | None = None) -> None:
-        """Delete a Pod, with a grace of its own if given."""
-        body = {} if grace is None else {"gracePeriodSeconds": grace}
-        self.api.request("DELETE", self._path("v1/pods", pod), body)
+        self.api.request("DELETE", self._path("v1/pods", pod), {"gracePeriodSeconds": grace})
+
+    def describe(self) -> str:
+        """The status of the main objects, for failure messages."""
+        lines = [f"--- namespace {self.namespace}"]
+        for kind in DESCRIBED_KINDS:
+            try:
+                for item in self.api.items(self._path(kind)):
+                    status = json.dumps(item.get("status"))
+                    lines.append(f"{kind.rpartition('/')[2]}/{item['metadata']['name']}: {status:.700}")
+            except (Refused, httpx.HTTPError) as error:
+                lines.append(f"{kind}: {error}")
+        return "\n".join(lines)
 
     def close(self) -> None:
-        """Delete the namespace, without waiting for it or for Pods that drain, and the runtimes."""
+        """Delete everything, without waiting for Pods to drain."""
         self.api.delete(f"/api/v1/namespaces/{self.namespace}")
         self.api.request("DELETE", self._path("v1/pods"), {"gracePeriodSeconds": 0})
         for runtime in self._runtimes:
             self.api.delete(f"/apis/{names.API_VERSION}/inferenceruntimes/{runtime}")
 
 
-def reaches(client: Client) -> bool:
-    """Whether an endpoint can be connected to; wakes nothing, needs no key."""
-    try:
-        return client.get(names.PATH_HEALTHZ).status == 200
-    except OSError:
-        return False
+def ready_names(pods: list[Object]) -> list[str]:
+    staying = (pod for pod in pods if "deletionTimestamp" not in pod["metadata"])
+    return sorted(pod["metadata"]["name"] for pod in staying if holds(pod["status"], "Ready"))
 
 
-def holds(status: Object, kind: str) -> bool:
-    """Whether a condition of any object's status is True."""
+def holds(status: Object, condition: str) -> bool:
     conditions = status.get("conditions") or []
-    return any(each["type"] == kind and each["status"] == "True" for each in conditions)
-
-
-def sample(text: str, name: str, **labels: str) -> float | None:
-    """Sum of the samples of a metric that carry these labels, in Prometheus text; None when there is none."""
-    lines = (line for line in text.splitlines() if line.startswith(name))
-    families = text_string_to_metric_families("\n".join(lines))
-    samples = (each for family in families for each in family.samples if each.name == name)
-    found = [each.value for each in samples if labels.items() <= each.labels.items()]
-    return sum(found) if found else None
+    return any(entry["type"] == condition and entry["status"] == "True" for entry in conditions)

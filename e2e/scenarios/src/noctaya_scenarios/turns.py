@@ -1,63 +1,43 @@
-"""Turns: a scenario that takes something away from the whole cluster does so alone.
-
-Every scenario is in company of others from its beginning to its end. One that pauses the API server, drains a
-node or kills KEDA leaves the company for just that while: what comes before and after happens beside others.
-Turns are in the order in which they were asked for, so that nobody who wants to be alone waits for ever. The
-locks are the kernel's: a process that dies gives its turn up.
-"""
-
-from __future__ import annotations
+"""A read-write lock on the cluster, across test processes. The kernel releases it if a process dies."""
 
 import fcntl
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from types import TracebackType
-from typing import IO, Self
+from typing import Self
 
 from noctaya_kit.waiting import WAITED
 
 
 class Turns:
-    """One scenario's part in the order of all scenarios of a cluster; a context manager: in company.
-
-    Args:
-        folder: for the locks, the same for all processes that use the cluster.
-    """
+    """As a context manager, it shares the cluster with other scenarios."""
 
     def __init__(self, folder: Path) -> None:
-        self._queue, self._room = folder / "queue.lock", folder / "room.lock"
-        self._company: IO[str] | None = None
+        folder.mkdir(parents=True, exist_ok=True)
+        self._folder = folder
 
     def __enter__(self) -> Self:
-        self._company = self._enter(fcntl.LOCK_SH)
+        self._cluster = (self._folder / "cluster.lock").open("a")
+        self._lock(fcntl.LOCK_SH)
         return self
 
-    def __exit__(self, *_: type[BaseException] | BaseException | TracebackType | None) -> None:
-        if self._company is not None:
-            self._company.close()
+    def __exit__(self, *_: object) -> None:
+        self._cluster.close()
 
     @contextmanager
     def alone(self) -> Iterator[None]:
-        """Within the block no other scenario is under way; what this one needs may have changed before it."""
-        self.__exit__()
+        """No other scenario runs during the block. Another one may have disturbed the cluster just before."""
+        self._lock(fcntl.LOCK_EX)
         try:
-            with self._enter(fcntl.LOCK_EX):
-                yield
+            yield
         finally:
-            self.__enter__()
+            self._lock(fcntl.LOCK_SH)
 
-    def _enter(self, kind: int) -> IO[str]:
-        """The room, held until it is closed; those who come later wait behind us."""
-        begun = time.monotonic()
-        with _locked(self._queue, fcntl.LOCK_EX):
-            room = _locked(self._room, kind)
-        WAITED["its turn"] += time.monotonic() - begun
-        return room
-
-
-def _locked(file: Path, kind: int) -> IO[str]:
-    handle = file.open("a")
-    fcntl.flock(handle, kind)
-    return handle
+    def _lock(self, mode: int) -> None:
+        start = time.monotonic()
+        fcntl.flock(self._cluster, fcntl.LOCK_UN)
+        with (self._folder / "queue.lock").open("a") as queue:  # keeps new scenarios from starving `alone`
+            fcntl.flock(queue, fcntl.LOCK_EX)
+            fcntl.flock(self._cluster, mode)
+        WAITED["its turn"] += time.monotonic() - start

@@ -41,7 +41,7 @@ def measure(lab: Lab) -> None:
     cluster = start_cluster(lab)
     for gateways in (1, 2):
         with (
-            open_lab(cluster, lab.folder / str(gateways), gateways=gateways, report=say) as opened,
+            open_lab(cluster, gateways=gateways, report=say) as opened,
             opened.scene("bench") as scene,
         ):
             deploy(scene)

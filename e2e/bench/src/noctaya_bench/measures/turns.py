@@ -23,7 +23,7 @@ def measure(lab: Lab) -> None:
     lab.finding.columns = ("phase", "p50 ms", "max ms")
     turns = []
     with (
-        open_lab(start_cluster(lab), lab.folder, report=say) as opened,
+        open_lab(start_cluster(lab), report=say) as opened,
         opened.scene("bench") as scene,
         one_accelerator(scene, MODELS, minRunTime="10s", maxWait="5s") as client,
         History().record(scene) as history,

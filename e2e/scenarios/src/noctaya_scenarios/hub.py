@@ -1,0 +1,54 @@
+"""The stand-in for model hub, registry and S3. It runs in a scenario's namespace and is deleted with it."""
+
+import base64
+import json
+from collections.abc import Mapping
+from typing import Any, Final
+
+import httpx
+from noctaya_kit import Object
+
+from noctaya_scenarios.manifests import server
+from noctaya_scenarios.scene import Scene
+
+IMAGE: Final = "noctaya/model-hub:0.5.0"
+HTTP_PORT, CDN_PORT, S3_PORT = 8080, 8081, 8082
+
+
+class Hub:
+    def __init__(self, scene: Scene) -> None:
+        self.host = f"hub.{scene.namespace}.svc:{HTTP_PORT}"
+        self.endpoint = f"http://{self.host}"
+        self.s3_endpoint = f"http://hub.{scene.namespace}.svc:{S3_PORT}"
+        scene.api.apply_all(server("hub", scene.namespace, HTTP_PORT, CDN_PORT, S3_PORT, image=IMAGE))
+        client = scene.await_reach("hub", port=HTTP_PORT, path="/_hub/healthz")
+        self._control = f"http://{client.host}:{client.port}/_hub"
+
+    def repository(self, name: str, files: Mapping[str, str]) -> str:
+        return str(self._call("PUT", f"repositories/{name}", files=files)["sha"])
+
+    def artifact(self, name: str, files: Mapping[str, str], **options: Any) -> str:
+        return str(self._call("PUT", f"artifacts/{name}", files=files, **options)["digest"])
+
+    def bucket(self, name: str, objects: Mapping[str, str], *, keys: Mapping[str, str]) -> None:
+        self._call("PUT", f"buckets/{name}", objects=objects, keys=keys)
+
+    def fault(self, *, effect: Object, **on: Any) -> None:
+        self._call("POST", "faults", on=on, effect=effect)
+
+    def heal(self) -> None:
+        self._call("DELETE", "faults")
+
+    def requests(self, route: str) -> list[Object]:
+        return [request for request in self._call("GET", "requests") if request["route"] == route]
+
+    def _call(self, method: str, path: str, **body: Any) -> Any:
+        url = f"{self._control}/{path}"
+        response = httpx.request(method, url, json=body or None, trust_env=False, timeout=30)
+        assert response.is_success, response.text
+        return response.json()
+
+
+def pull_secret(registry: str, *, user: str, password: str) -> str:
+    encoded = base64.b64encode(f"{user}:{password}".encode()).decode()
+    return json.dumps({"auths": {registry: {"auth": encoded}}})
