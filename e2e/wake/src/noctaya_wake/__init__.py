@@ -1,10 +1,7 @@
 """A running system without nodes, containers or rights: `Fleet`."""
 
-from __future__ import annotations
-
 from .container import program_path
-from .fleet import MODELS, PAIRS, Fleet
-from .programs import have_programs
+from .fleet import MODELS, PAIRS, Fleet, have_programs
 from .service_proxy import ServiceProxy
 
 __all__ = ["MODELS", "PAIRS", "Fleet", "ServiceProxy", "have_programs", "program_path"]

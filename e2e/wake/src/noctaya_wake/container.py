@@ -1,19 +1,18 @@
 """One container of a Pod as a plain process: its environment, files and ports, on loopback."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re
-import shutil
 import sys
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
 import httpx
 from noctaya_api import names
-from noctaya_kit import Child, ChildFailed, NotYet, Object, free_ports
+from noctaya_kit import ApiClient, Child, NotYet, Object, free_ports
+
+from .service_proxy import Resolve
 
 PROGRAMS: Final = {
     names.CONTAINER_GATEWAY: "noctaya-gateway",
@@ -22,169 +21,127 @@ PROGRAMS: Final = {
 }
 """What runs instead of the image, by the name of the container."""
 QUICK: Final = {names.ENV_READY_GRACE: "1s", names.ENV_LAME_DUCK: "0s"}
-"""What nobody wants to wait for here; no manifest sets these."""
+"""Shorter grace periods. No manifest sets these."""
 NOTHING: Final = "http://127.0.0.1:1"
 """A Service without endpoints: connections are refused."""
-PROBE_SECONDS: Final = 1.0
 
 
 class Container:
-    """The first container of a Pod.
+    """The first container of a Pod. Raises NotYet while a Secret or the aggregate scaler is missing."""
 
-    Args:
-        pod: as the API server has it.
-        folder: for its log and what it has mounted.
-        secret: finds a Secret of the Pod's namespace.
-        config_map: finds a ConfigMap there.
-        resolve: finds a port of a host.
-        backends: file with the addresses of the service's engines.
-        extra: variables over what is rendered.
-        launcher: precedes the command, such as another Python.
-
-    Raises:
-        NotYet: a Secret or the aggregate scaler is not there.
-    """
-
-    def __init__(
-        self,
-        pod: Object,
-        folder: Path,
-        *,
-        secret: Callable[[str], Object | None],
-        config_map: Callable[[str], Object | None],
-        resolve: Callable[[str, int], str | None],
-        backends: Path,
-        extra: Mapping[str, str],
-        launcher: Sequence[str] = (),
-    ) -> None:
-        spec = pod["spec"]["containers"][0]
-        wanted = [port["containerPort"] for port in spec["ports"]]
-        self.ports = dict(zip(wanted, free_ports(len(wanted)), strict=True))
-        """Where each port of the container is on loopback."""
-        self.pod = str(pod["metadata"]["name"])
+    def __init__(self, api: ApiClient, pod: Object, folder: Path) -> None:
+        self._api, self._folder, self._service = api, folder, service_of(pod)
+        self._metadata, self._spec = pod["metadata"], pod["spec"]["containers"][0]
+        self.pod = str(self._metadata["name"])
         self.ready = False
-        self._folder = folder / self.pod
-        self._probe = spec["readinessProbe"]["httpGet"]
-        self._volumes = {volume["name"]: volume for volume in pod["spec"].get("volumes", [])}
-        self._mounts = {mount["name"]: mount["mountPath"] for mount in spec.get("volumeMounts", [])}
-        for name, path in self._mounts.items():
-            if "secret" in self._volumes.get(name, {}):
-                self._mount_secret(self._volumes[name]["secret"], self._below(path), secret)
-        self._documents = Documents(config_map, backends.parent, str(pod["metadata"]["namespace"]))
+        declared = [port["containerPort"] for port in self._spec["ports"]]
+        self.ports = dict(zip(declared, free_ports(len(declared)), strict=True))
+        volumes = {volume["name"]: volume for volume in pod["spec"].get("volumes", [])}
+        mounts = self._spec.get("volumeMounts", [])
+        self._volumes = {mount["mountPath"]: volumes[mount["name"]] for mount in mounts}
+        self._annotations: Object | None = None
+        for path, volume in self._volumes.items():
+            if "secret" in volume:
+                self._mount_secret(volume["secret"], self._local_path(path))
         self.update(pod)
-        rendered = {each["name"]: each.get("value", pod["metadata"]["uid"]) for each in spec.get("env", [])}
-        env = {name: self._here(value) for name, value in rendered.items()}
+
+    def start(self, resolve: Resolve, launcher: Sequence[str], extra: Mapping[str, str]) -> None:
+        uid = self._metadata["uid"]  # stands in for each valueFrom
+        env = {entry["name"]: self._localize(entry.get("value", uid)) for entry in self._spec.get("env", [])}
         if names.ENV_BACKEND_URL in env:
-            env |= {names.ENV_BACKEND_URL: NOTHING, names.ENV_BACKEND_ENDPOINTS: backends.as_uri()}
+            env[names.ENV_BACKEND_URL] = NOTHING
+            env[names.ENV_BACKEND_ENDPOINTS] = self.backends_file(self._service).as_uri()
         if names.ENV_DEMAND_AGGREGATOR_URL in env:
             url = httpx.URL(env[names.ENV_DEMAND_AGGREGATOR_URL])
             address = resolve(url.host, url.port or 80)
             if address is None:
                 raise NotYet(url.host)
             env[names.ENV_DEMAND_AGGREGATOR_URL] = f"http://{address}{url.path}"
-        program, arguments = PROGRAMS[spec["name"]], []
-        if spec["name"] == names.CONTAINER_SERVING:
-            # The last port counts. Of the rest the stub heeds how long vLLM finishes its answers.
-            arguments = [
-                *spec.get("args", ()),
-                "--host=127.0.0.1",
-                f"--port={next(iter(self.ports.values()))}",
-            ]
-        log = folder / f"{self.pod}.log"
-        self.child = Child(
-            self.pod, [*launcher, program_path(program), *arguments], log=log, env={**env, **QUICK, **extra}
-        )
+        command = [*launcher, program_path(PROGRAMS[self._spec["name"]])]
+        if self._spec["name"] == names.CONTAINER_SERVING:
+            # The stub uses the last --port, and vLLM's shutdown timeout from the rendered arguments.
+            port = next(iter(self.ports.values()))
+            command += [*self._spec.get("args", ()), "--host=127.0.0.1", f"--port={port}"]
+        log = self._folder / f"{self.pod}.log"
+        self.child = Child(self.pod, command, log=log, env={**env, **QUICK, **extra})
 
     def address(self, port: int) -> str:
-        """Where a port of the container is."""
         return f"127.0.0.1:{self.ports[port]}"
 
+    def backends_file(self, service: str) -> Path:
+        """Gateways read the addresses of a service's engines from this file instead of DNS."""
+        return self._folder / f"{self._metadata['namespace']}.{service}.backends"
+
     def answers(self, http: httpx.Client) -> bool:
-        """Ask its readiness probe."""
+        probe = self._spec["readinessProbe"]["httpGet"]
         try:
-            url = f"http://{self.address(self._probe['port'])}{self._probe['path']}"
-            return http.get(url, timeout=PROBE_SECONDS).is_success
+            return http.get(f"http://{self.address(probe['port'])}{probe['path']}", timeout=1).is_success
         except httpx.TransportError:
             return False
 
     def update(self, pod: Object) -> None:
-        """Write the Pod's annotations where the container has them mounted."""
+        """Like a kubelet, refresh the mounted files when the Pod's annotations change."""
         annotations = pod["metadata"].get("annotations") or {}
-        for name, path in self._mounts.items():
-            for item in self._volumes.get(name, {}).get("downwardAPI", {}).get("items", []):
-                found = re.fullmatch(r"metadata\.annotations\['(.+)'\]", item["fieldRef"]["fieldPath"])
-                if found:
-                    content = annotations.get(found[1], "").encode()
-                    replace_file(self._below(path) / item["path"], content)
-            sources = self._volumes.get(name, {}).get("projected", {}).get("sources", [])
-            self._documents.mount(sources, self._below(path), told=annotations, here=self._here)
+        if annotations == self._annotations:
+            return
+        for path, volume in self._volumes.items():
+            folder = self._local_path(path)
+            for item in volume.get("downwardAPI", {}).get("items", []):
+                if key := re.fullmatch(r"metadata\.annotations\['(.+)'\]", item["fieldRef"]["fieldPath"]):
+                    replace_file(folder / item["path"], annotations.get(key[1], "").encode())
+            if sources := volume.get("projected", {}).get("sources"):
+                self._mount_config_maps(sources, folder)
+        self._annotations = annotations
 
-    def _mount_secret(self, volume: Object, folder: Path, secret: Callable[[str], Object | None]) -> None:
-        found = secret(volume["secretName"])
-        if found is None:
-            if volume.get("optional"):
-                return
+    def _mount_secret(self, volume: Object, folder: Path) -> None:
+        secret = self._find("secrets", volume["secretName"])
+        if not secret and not volume.get("optional"):
             raise NotYet(volume["secretName"])
         items = {item["key"]: item["path"] for item in volume.get("items", [])}
-        for key, value in found.get("data", {}).items():
+        for key, value in secret.get("data", {}).items():
             if not items or key in items:
                 replace_file(folder / items.get(key, key), base64.b64decode(value))
 
-    def _below(self, path: str) -> Path:
-        return self._folder / path.lstrip("/")
-
-    def _here(self, value: str) -> str:
-        """A rendered value with our paths and ports."""
-        if port := re.fullmatch(r":(\d+)", value):
-            return self.address(int(port[1]))
-        for path in self._mounts.values():
-            value = value.replace(path, str(self._below(path)))
-        return value
-
-
-class Documents:
-    """Documents of services, brought to a gateway when its Pod changes, as a kubelet does it.
-
-    Args:
-        config_map: finds a ConfigMap.
-        backends: folder with the addresses of engines.
-        namespace: of the Pod.
-    """
-
-    def __init__(self, config_map: Callable[[str], Object | None], backends: Path, namespace: str) -> None:
-        self._config_map, self._backends, self._namespace = config_map, backends, namespace
-        self._told: Mapping[str, str] | None = None
-
-    def mount(
-        self, sources: list[Object], folder: Path, *, told: Mapping[str, str], here: Callable[[str], str]
-    ) -> None:
-        """Write the files of all ConfigMaps if the Pod has other annotations than before."""
-        if not sources or told == self._told:
-            return
-        self._told = dict(told)
+    def _mount_config_maps(self, sources: list[Object], folder: Path) -> None:
         folder.mkdir(parents=True, exist_ok=True)
         files: dict[str, str] = {}
         for source in sources:
-            files |= (self._config_map(source["configMap"]["name"]) or {}).get("data", {})
+            files |= self._find("configmaps", source["configMap"]["name"]).get("data", {})
         for file in folder.iterdir():
             if file.name not in files:
                 file.unlink()
         for name, text in files.items():
-            replace_file(
-                folder / name, (self._local(text, here) if name.endswith(".json") else text).encode()
-            )
+            content = self._localize_service(json.loads(text)) if name.endswith(".json") else text
+            replace_file(folder / name, content.encode())
 
-    def _local(self, text: str, here: Callable[[str], str]) -> str:
-        """A document with our paths, and the addresses of engines from a file instead of by DNS."""
-        document = {
-            name: here(value) if isinstance(value, str) else value for name, value in json.loads(text).items()
-        }
-        backends = self._backends / f"{self._namespace}.{document['name']}.backends"
-        return json.dumps({**document, "backendUrl": NOTHING, "backendEndpoints": backends.as_uri()})
+    def _find(self, plural: str, name: str) -> Object:
+        return self._api.find(f"/api/v1/namespaces/{self._metadata['namespace']}/{plural}/{name}") or {}
+
+    def _local_path(self, path: str) -> Path:
+        return self._folder / self.pod / path.lstrip("/")
+
+    def _localize(self, value: str) -> str:
+        """Replace the container's ports and mount paths with those of this machine."""
+        if port := re.fullmatch(r":(\d+)", value):
+            return self.address(int(port[1]))
+        for path in self._volumes:
+            value = value.replace(path, str(self._local_path(path)))
+        return value
+
+    def _localize_service(self, document: Object) -> str:
+        strings = {name: self._localize(value) for name, value in document.items() if isinstance(value, str)}
+        backends = {"backendUrl": NOTHING, "backendEndpoints": self.backends_file(document["name"]).as_uri()}
+        return json.dumps(document | strings | backends)
+
+
+def service_of(pod: Object) -> str:
+    labels = pod["metadata"]["labels"]
+    keys = (names.LABEL_LLMSERVICE, names.LABEL_GATEWAY, names.LABEL_SCALER)
+    return next(str(labels[key]) for key in keys if key in labels)
 
 
 def replace_file(file: Path, content: bytes) -> None:
-    """Write a file as a whole, unless that is what it holds."""
+    """Write atomically, and only if the content changed."""
     if file.exists() and file.read_bytes() == content:
         return
     file.parent.mkdir(parents=True, exist_ok=True)
@@ -194,9 +151,4 @@ def replace_file(file: Path, content: bytes) -> None:
 
 
 def program_path(name: str) -> str:
-    """A command beside the Python that runs us, or on PATH. ChildFailed when it is not installed."""
-    beside = Path(sys.executable).with_name(name)
-    found = str(beside) if beside.exists() else shutil.which(name)
-    if found is None:
-        raise ChildFailed(f"{name} is not installed")
-    return found
+    return str(Path(sys.executable).with_name(name))

@@ -1,10 +1,4 @@
-"""A running system: a real API server, KEDA, our operators, and each Pod that they make as a process.
-
-Services are made as users make them. Scheduler, kubelet and names are `Node`; all else is what runs in a
-cluster, on loopback, and ends with this process.
-"""
-
-from __future__ import annotations
+"""A real API server, KEDA and the operator on loopback. Each Pod runs as a process."""
 
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
@@ -17,6 +11,7 @@ from noctaya_apiserver.noctaya import OPERATOR, noctaya_plane
 from noctaya_apiserver.operator_process import OperatorProcess
 from noctaya_apiserver.world import World, runtime
 from noctaya_kit import until
+from noctaya_parts import ensure
 
 from .container import Container
 from .keda import Keda
@@ -29,20 +24,19 @@ GATEWAYS: Final = {MODELS: 1, PAIRS: 2}
 IMAGE: Final = "example.com/slow:1"
 """Its Pods are ready when the process behind them is."""
 CONTROLLERS: Final = (*RUNNING_CONTROLLERS, "endpoints-controller")
-"""With what Prometheus finds Pods by."""
+"""Prometheus discovers Pods through Endpoints."""
 START_SECONDS: Final = 240.0
 """For the gateways of a service, while a busy machine starts a dozen others."""
 HEALTH: Final = {"httpGet": {"path": "/health", "port": 8000}}
 
 
-class Fleet:
-    """Everything that runs; a context manager.
+def have_programs(*others: str) -> None:
+    """Install what a fleet needs, or skip the test with the reason. In CI the test fails instead."""
+    ensure("etcd", "kube-apiserver", "kube-controller-manager", "keda-operator", *others)
 
-    Args:
-        folder: for data and logs.
-        gateways: how many each service of a namespace has, by namespace.
-        launcher: precedes the commands of operators and containers, such as another Python.
-    """
+
+class Fleet:
+    """Runs one operator per namespace in `gateways`. `launcher` prefixes Noctaya's commands."""
 
     def __init__(
         self, folder: Path, *, gateways: Mapping[str, int] = GATEWAYS, launcher: Sequence[str] = ()
@@ -53,8 +47,6 @@ class Fleet:
         self._stack = ExitStack()
         self.operators: dict[str, OperatorProcess] = {}
         self.plane: ControlPlane = noctaya_plane(folder / "plane", controllers=CONTROLLERS)
-        self.node: Node
-        self.keda: Keda
 
     def __enter__(self) -> Self:
         try:
@@ -69,10 +61,8 @@ class Fleet:
 
     def _start(self) -> None:
         self._stack.enter_context(self.plane)
-        self.node = Node(self.plane.client(), self._folder / "node")
-        self.node.launcher = self._launcher
-        self.node.start()
-        self._stack.callback(self.node.stop)
+        self.node = Node(self.plane.client(), self._folder / "node", self._launcher)
+        self._stack.enter_context(self.node.running())
         self.keda = Keda(self.plane.kubeconfig(), self._folder / "keda", self.node.resolve)
         self._stack.callback(self.keda.close)
         self.keda.start()
@@ -97,7 +87,6 @@ class Fleet:
             operator.start()
 
     def world(self, namespace: str = MODELS) -> World:
-        """A namespace as its administrator sees it."""
         return World(self.plane.client(), namespace)
 
     def create(self, name: str, namespace: str = MODELS, **spec: Any) -> None:
@@ -110,11 +99,10 @@ class Fleet:
         labels = {names.LABEL_GATEWAY: name}
 
         def look() -> list[str] | None:
-            ready = [each.address(names.GATEWAY_PORT) for each in self.node.containers(namespace, labels)]
+            ready = [pod.address(names.GATEWAY_PORT) for pod in self.node.containers(namespace, labels)]
             return ready if len(ready) == self._gateways[namespace] else None
 
         found = until(look, within=START_SECONDS, what=f"gateways of {name}")
-        assert found is not None
         return [f"http://{address}" for address in found]
 
     def engines(self, name: str, namespace: str = MODELS) -> list[Container]:
@@ -122,6 +110,5 @@ class Fleet:
         return list(self.node.containers(namespace, {names.LABEL_LLMSERVICE: name}))
 
     def replicas(self, name: str, namespace: str = MODELS) -> int:
-        """How many engines KEDA wants now."""
         path = f"/apis/apps/v1/namespaces/{namespace}/deployments/{name}"
         return int(self.plane.client().get(path)["spec"]["replicas"])

@@ -1,79 +1,56 @@
-"""Scheduler, kubelet and name server for Pods whose containers are plain processes on loopback.
-
-Each turn looks at all Pods and does for each the next step: start it, say that it is ready, end it, start it
-again when it ended by itself.
-"""
-
-from __future__ import annotations
+"""Scheduler, kubelet and DNS for Pods that run as processes on loopback."""
 
 import signal
-import threading
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Final
 
 import httpx
 from noctaya_api import names
 from noctaya_apiserver.follower import PASSING
 from noctaya_apiserver.nodes import NODE, FakeNode, fate_of
 from noctaya_kit import ApiClient, NotYet, Object, Refused
+from noctaya_kit.repetition import repeating
 
-from .container import PROGRAMS, Container, replace_file
-
-TURN: Final = 0.1
-"""Seconds between two looks at all Pods."""
+from .container import PROGRAMS, Container, replace_file, service_of
 
 
 class Node(FakeNode):
-    """Runs Pods on a thread of its own from `start` to `stop`.
-
-    Args:
-        api: for this alone.
-        folder: for logs and what Pods have mounted.
-    """
-
-    def __init__(self, api: ApiClient, folder: Path) -> None:
+    def __init__(self, api: ApiClient, folder: Path, launcher: Sequence[str]) -> None:
         super().__init__(api.request)
         self.extra: defaultdict[str, dict[str, str]] = defaultdict(dict)
-        """Variables for the next engines of a service, or Pods of an LLMGateway, over what is rendered."""
+        """Extra environment for the next engines of a service, or the next Pods of an LLMGateway."""
         self.accelerators: int | None = None
         """How many the node has; None: enough for all."""
         self.job_address = ""
-        """That of Pods of Jobs, whose processes are up to the test."""
-        self.launcher: list[str] = []
-        """What precedes the command of each container, such as another Python."""
+        """The IP of the Pods of Jobs. The test starts their processes."""
+        self._launcher = launcher
         self._api = api
         self._folder = folder
         self._pods: dict[str, Object] = {}
         self._containers: dict[str, Container] = {}
-        self._stopping = threading.Event()
-        self._error: Exception | None = None
-        self._thread = threading.Thread(target=self._run, name="node")
 
-    def start(self) -> None:
-        """Begin."""
+    @contextmanager
+    def running(self) -> Iterator[None]:
         self._folder.mkdir(parents=True)
         self.register()
-        self._thread.start()
-
-    def stop(self) -> None:
-        """End every container; raises what ended the node before."""
-        self._stopping.set()
-        self._thread.join()
-        if self._error is not None:
-            raise self._error
+        try:
+            with httpx.Client(trust_env=False) as http, repeating(lambda: self._sync(http), pause=0.1):
+                yield
+        finally:
+            for container in self._containers.values():
+                container.child.kill()
 
     def address(self, pod: Object) -> str:
-        """As of every stand-in, but for Jobs where they have an address of their own."""
         owners = pod["metadata"].get("ownerReferences") or [{}]
         if self.job_address and owners[0].get("kind") == "Job":
             return self.job_address
         return super().address(pod)
 
     def containers(self, namespace: str, labels: dict[str, str]) -> Iterator[Container]:
-        """The ready containers of Pods with these labels that are not on their way out."""
+        """The ready containers of Pods with these labels that are not terminating."""
         for uid, pod in self._pods.items():
             metadata = pod["metadata"]
             container = self._containers.get(uid)
@@ -83,7 +60,7 @@ class Node(FakeNode):
                 yield container
 
     def resolve(self, host: str, port: int) -> str | None:
-        """Where a port is, of a Pod by its address or of a Service by its name; None when nobody listens."""
+        """The loopback address for a Pod IP or a Service name; None if nothing listens."""
         for uid, pod in self._pods.items():
             if pod["status"].get("podIP") == host:
                 return self._containers[uid].address(port) if uid in self._containers else None
@@ -95,18 +72,7 @@ class Node(FakeNode):
         behind = self.containers(namespace, service["spec"]["selector"])
         return next((container.address(target) for container in behind), None)
 
-    def _run(self) -> None:
-        try:
-            with httpx.Client(trust_env=False) as http:
-                while not self._stopping.wait(TURN):
-                    self._turn(http)
-        except Exception as error:  # noqa: BLE001  it belongs to the thread that stops us
-            self._error = error
-        finally:
-            for container in self._containers.values():
-                container.child.kill()
-
-    def _turn(self, http: httpx.Client) -> None:
+    def _sync(self, http: httpx.Client) -> None:
         try:
             pods = {pod["metadata"]["uid"]: pod for pod in self._api.items("/api/v1/pods")}
         except httpx.TransportError:  # the API server restarts
@@ -137,7 +103,7 @@ class Node(FakeNode):
                 self.find_no_node(pod, f"0/1 nodes are available: 1 Insufficient {lacking}.")
         elif "podIP" not in pod["status"]:
             self.seen(pod)
-            pod["spec"]["nodeName"] = NODE  # the next one that is looked at finds less
+            pod["spec"]["nodeName"] = NODE  # its accelerators are taken for the rest of this pass
         elif pod["spec"]["containers"][0]["name"] in PROGRAMS and fate_of(pod) == "slow":
             if container is None or not container.child.running:
                 self._containers[uid] = self._started(pod)
@@ -157,35 +123,19 @@ class Node(FakeNode):
         return "" if total + sum(wanted.values()) <= self.accelerators else next(iter(wanted))
 
     def _started(self, pod: Object) -> Container:
-        metadata = pod["metadata"]
-        namespace, service = metadata["namespace"], _service(pod)
-        is_engine = pod["spec"]["containers"][0]["name"] == names.CONTAINER_SERVING
-        return Container(
-            pod,
-            self._folder,
-            secret=lambda name: self._api.find(f"/api/v1/namespaces/{namespace}/secrets/{name}"),
-            config_map=lambda name: self._api.find(f"/api/v1/namespaces/{namespace}/configmaps/{name}"),
-            resolve=self.resolve,
-            launcher=self.launcher,
-            backends=self._backends(namespace, service),
-            extra=self.extra[service if is_engine else metadata["labels"].get(names.LABEL_LLMGATEWAY, "")],
-        )
-
-    def _backends(self, namespace: str, service: str) -> Path:
-        return self._folder / f"{namespace}.{service}.backends"
+        owner = service_of(pod) if _is_engine(pod) else pod["metadata"]["labels"].get(names.LABEL_LLMGATEWAY)
+        container = Container(self._api, pod, self._folder)
+        container.start(self.resolve, self._launcher, self.extra[owner or ""])
+        return container
 
     def _write_backends(self) -> None:
-        """What DNS says of the headless Services of engines, as gateways read it from a file."""
-        found: dict[Path, list[str]] = {}
-        for uid, pod in self._pods.items():
-            container = self._containers.get(uid)
-            if container is None:
-                continue
-            addresses = found.setdefault(self._backends(pod["metadata"]["namespace"], _service(pod)), [])
-            is_engine = pod["spec"]["containers"][0]["name"] == names.CONTAINER_SERVING
-            if is_engine and container.ready and "deletionTimestamp" not in pod["metadata"]:
-                addresses += [container.address(port) for port in container.ports]
-        for file, addresses in found.items():
+        files: dict[Path, list[str]] = {}
+        for uid, container in self._containers.items():
+            pod = self._pods[uid]
+            addresses = files.setdefault(container.backends_file(service_of(pod)), [])
+            if _is_engine(pod) and container.ready and "deletionTimestamp" not in pod["metadata"]:
+                addresses += map(container.address, container.ports)
+        for file, addresses in files.items():
             replace_file(file, "\n".join(addresses).encode())
 
 
@@ -194,7 +144,5 @@ def _accelerators(pod: Object) -> dict[str, int]:
     return {name: int(amount) for name, amount in limits.items() if "/" in name}
 
 
-def _service(pod: Object) -> str:
-    labels = pod["metadata"]["labels"]
-    keys = (names.LABEL_LLMSERVICE, names.LABEL_GATEWAY, names.LABEL_SCALER)
-    return next(str(labels[key]) for key in keys if key in labels)
+def _is_engine(pod: Object) -> bool:
+    return bool(pod["spec"]["containers"][0]["name"] == names.CONTAINER_SERVING)

@@ -1,20 +1,16 @@
-"""The way to Pods for programs that know them by name or address: an HTTP proxy.
+"""An HTTP proxy from the names of Services and the IPs of Pods to processes on loopback.
 
-KEDA dials `chat-scaler.models.svc:9090` with gRPC, which leaves names to the proxy of `HTTPS_PROXY`. So no
-name server, no /etc/hosts and no rights are needed for it to reach a process on loopback.
+gRPC lets `HTTPS_PROXY` resolve names, so KEDA reaches `chat-scaler.models.svc` without DNS or root.
 """
-
-from __future__ import annotations
 
 import select
 import socket
 from collections.abc import Callable
 from contextlib import suppress
 from http import HTTPStatus
-from http.server import BaseHTTPRequestHandler
 from urllib.parse import urlsplit
 
-from noctaya_kit import LocalServer
+from noctaya_kit import Handler, LocalServer
 
 Resolve = Callable[[str, int], str | None]
 """Where a port of a host is, as `127.0.0.1:PORT`; None when nothing answers there."""
@@ -24,7 +20,7 @@ class ServiceProxy(LocalServer):
     """Answers CONNECT and GET; a context manager, left when its clients have ended."""
 
     def __init__(self, resolve: Resolve) -> None:
-        class Handler(BaseHTTPRequestHandler):
+        class Tunnel(Handler):
             def do_CONNECT(self) -> None:
                 self.pass_on(self.path, b"")
 
@@ -34,7 +30,7 @@ class ServiceProxy(LocalServer):
                 self.pass_on(url.netloc, f"GET {url.path} HTTP/1.1\r\n{headers}\r\n\r\n".encode())
 
             def pass_on(self, target: str, first: bytes) -> None:
-                """Connect with a Pod, send it the first bytes or say that it is there, then relay."""
+                """Connect to a Pod, forward the GET or confirm the CONNECT, then relay."""
                 host, _, port = target.rpartition(":")
                 address = resolve(host, int(port))
                 if address is None:
@@ -51,10 +47,7 @@ class ServiceProxy(LocalServer):
                         self.end_headers()
                     relay(self.connection, behind)
 
-            def log_message(self, *_: object) -> None:
-                """Say nothing."""
-
-        super().__init__(Handler, outlived=False)
+        super().__init__(Tunnel, outlived=False)
 
 
 def relay(client: socket.socket, behind: socket.socket) -> None:
