@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 import pytest
-from noctaya_engine import Built, EngineUnavailable, images
+from noctaya_engine import Built, images
 from noctaya_engine.catalogue import IMAGES
 from noctaya_engine.engine import Engine, opened
-from noctaya_kit import Unavailable
 
 from .contents import Contents, identity_of, read
 from .trials import TRIALS, Trial
@@ -25,10 +24,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 @pytest.fixture(scope="session")
 def built() -> dict[str, Built]:
     """Every image as files."""
-    try:
-        return images.ensure()
-    except EngineUnavailable as error:
-        raise Unavailable(str(error)) from error
+    return images.ensure()
 
 
 @pytest.fixture(scope="session")

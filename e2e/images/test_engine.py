@@ -27,7 +27,7 @@ with opened(Path(folder), report=print) as engine:
 def test_a_killed_run_leaves_no_container_and_no_mount(
     bare_engine: Engine, built: dict[str, Built], tmp_path: Path
 ) -> None:
-    if not bare_engine.scratch:
+    if not bare_engine.enter:
         pytest.skip("is about podman as root; here containers are run by the machine's own engine")
     stub = built["model-stub"]
     command = [sys.executable, "-c", USER, str(tmp_path / "engine"), str(stub.tar), stub.reference]

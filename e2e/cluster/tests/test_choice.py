@@ -5,10 +5,10 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from noctaya_cluster import ClusterError, choose_provider
-from noctaya_cluster.existing import loader_for
+from noctaya_cluster import choose_provider
 from noctaya_cluster.host.cluster import mounts_below
-from noctaya_cluster.host.network import BLOCKS, free
+from noctaya_cluster.host.network import BLOCKS, free_blocks
+from noctaya_parts import ToolError
 
 
 @pytest.fixture
@@ -35,7 +35,7 @@ def test_kind_where_kind_and_docker_answer(commands: Path) -> None:
 def test_where_nothing_can_work_the_error_says_what_each_lacks(commands: Path, docker: str) -> None:
     say(commands / "docker", docker)
 
-    with pytest.raises(ClusterError, match=r"kind lacks a Docker that answers; host lacks .*(root|Linux)"):
+    with pytest.raises(ToolError, match=r"kind lacks a Docker that answers; host lacks .*(root|Linux)"):
         choose_provider()
 
 
@@ -46,26 +46,13 @@ def test_the_one_asked_for_beats_the_environment_which_beats_detection(
 
     assert choose_provider("host").name == "host"
     assert choose_provider().name == "existing"
-    with pytest.raises(ClusterError, match="there is no provider 'minikube'; there are kind, host, existing"):
+    with pytest.raises(ToolError, match="there is no provider 'minikube'; there are kind, host, existing"):
         choose_provider("minikube")
 
 
 def test_the_cluster_of_a_kubeconfig_is_taken_only_when_that_is_confirmed(commands: Path) -> None:
-    with pytest.raises(ClusterError, match="say --yes-use-this-cluster if that is what you want"):
+    with pytest.raises(ToolError, match="say --yes-use-this-cluster if that is what you want"):
         choose_provider("existing").start()
-
-
-@pytest.mark.parametrize(
-    ("context", "command"),
-    [
-        ("kind-my-own", "kind load image-archive --name=my-own"),
-        ("k3d-dev", "k3d image import --cluster=dev"),
-        ("minikube", "minikube image load"),
-        ("arn:aws:eks:eu-west-1:1:cluster/kind-of-large", ""),
-    ],
-)
-def test_images_get_into_local_clusters_by_their_own_tools(context: str, command: str) -> None:
-    assert " ".join(loader_for(context) or []) == command
 
 
 @pytest.mark.parametrize(
@@ -79,9 +66,9 @@ def test_images_get_into_local_clusters_by_their_own_tools(context: str, command
     ],
 )
 def test_a_network_that_this_machine_has_a_route_to_is_left_alone(route: str, block: int | None) -> None:
-    found = [addresses.all for addresses in free(["default", route])]
+    found = free_blocks(["default", route])
 
-    assert found[:1] == ([] if block is None else [f"10.{BLOCKS[block]}.0.0/14"])
+    assert found[:1] == ([] if block is None else [BLOCKS[block]])
 
 
 def test_what_is_mounted_in_a_folder_is_found(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -7,14 +7,18 @@ from __future__ import annotations
 
 import os
 import signal
+import subprocess
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 
+import psutil
 import pytest
-from noctaya_cluster import Cluster, ClusterError, choose_provider
+from noctaya_cluster import Cluster, choose_provider
 from noctaya_cluster.existing import ExistingCluster
 from noctaya_cluster.host.cluster import HostCluster
 from noctaya_kit import Unavailable, until
+from noctaya_parts import ToolError
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("cluster"), pytest.mark.timeout(900)]
 
@@ -32,7 +36,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         patch.setenv("NOCTAYA_CLUSTER_STATE", str(folder / "state"))
         try:
             cluster = choose_provider()
-        except ClusterError as error:
+        except ToolError as error:
             raise Unavailable(str(error)) from error
     try:
         yield cluster
@@ -41,14 +45,14 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 
 def test_up_brings_a_cluster_and_another_up_leaves_it_alone(cluster: Cluster, kernel: object) -> None:
-    with pytest.raises(ClusterError):
+    with pytest.raises(ToolError):
         cluster.status()
     cluster.start()
-    made = cluster.kubectl.get("namespace", "kube-system")["metadata"]["uid"]
+    made = cluster.kubectl.run("get", "namespace/kube-system", "-o=jsonpath={.metadata.uid}")
 
     cluster.start()
 
-    assert cluster.kubectl.get("namespace", "kube-system")["metadata"]["uid"] == made
+    assert cluster.kubectl.run("get", "namespace/kube-system", "-o=jsonpath={.metadata.uid}") == made
     assert cluster.faults() == []
     assert "health      well" in cluster.status()
 
@@ -65,6 +69,30 @@ def test_the_kubeconfig_of_a_cluster_is_enough_to_use_it(
 
     assert "http" in (tmp_path / "report/pods.txt").read_text()
     assert cluster.faults() == []
+
+
+PAUSE = """
+import pathlib, sys
+from noctaya_cluster.host.cluster import HostCluster
+with HostCluster(pathlib.Path(sys.argv[1])).pause_component("coredns"):
+    sys.stdin.read()
+"""
+
+
+def test_a_pause_ends_with_its_caller_and_a_dead_component_is_reported(cluster: Cluster) -> None:
+    if not isinstance(cluster, HostCluster):
+        pytest.skip("of provider host alone")
+    state = cluster.kubeconfig.parent
+    children = psutil.Process(int((state / "pid").read_text())).children(recursive=True)
+    (dns,) = (p for p in psutil.process_iter(["name"]) if p.info["name"] == "coredns" and p in children)
+
+    with subprocess.Popen([sys.executable, "-c", PAUSE, state], stdin=subprocess.PIPE) as caller:
+        until(lambda: dns.status() == psutil.STATUS_STOPPED, what="coredns is paused")
+        caller.kill()
+    until(lambda: dns.status() != psutil.STATUS_STOPPED, what="coredns runs again")
+
+    dns.kill()
+    until(lambda: cluster.faults() == ["coredns does not run"], seen=cluster.faults)
 
 
 def test_the_end_of_the_first_process_is_the_end_of_everything(

@@ -7,7 +7,7 @@ import tarfile
 from pathlib import Path
 
 import pytest
-from noctaya_engine import images
+from noctaya_engine.archive import bill_in
 from noctaya_engine.engine import VARIABLE, opened
 from noctaya_kit import Unavailable
 from noctaya_parts import ensure
@@ -32,7 +32,7 @@ def test_buildah_builds_and_saves_what_docker_would(tmp_path: Path, monkeypatch:
     with opened(report=print) as engine:
         engine.build(tmp_path / "context", f"--tag={REFERENCE}")
         engine.save(REFERENCE, archive)
-    assert images.bill_in(archive) == b"{}"
+    assert bill_in(archive) == b"{}"
     with tarfile.open(archive) as tar:
         manifest = tar.extractfile("manifest.json")
         assert manifest is not None

@@ -5,8 +5,9 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from noctaya_engine import EngineUnavailable, UnknownImage, catalogue, engine, images
+from noctaya_engine import catalogue, engine, images
 from noctaya_engine.catalogue import IMAGES, Image
+from noctaya_parts import ToolError, ToolMissing
 
 DOCKERFILE = """\
 FROM scratch AS build
@@ -44,12 +45,12 @@ def test_nothing_starts_for_an_image_that_is_there_until_one_of_its_files_change
     (repository / "other.txt").write_text("not in the image")
     assert images.ensure("trial") == {"trial": planned}
     (repository / "folder/two.txt").write_text("three")
-    with pytest.raises(EngineUnavailable, match="must be one of docker, podman"):
+    with pytest.raises(ToolMissing, match="must be one of docker, podman"):
         images.ensure("trial")
 
 
 def test_an_unknown_image_is_refused_with_the_names_there_are() -> None:
-    with pytest.raises(UnknownImage, match="no image 'gatway'; there are operator, gateway"):
+    with pytest.raises(ToolError, match="no image 'gatway'; there are operator, gateway"):
         images.ensure("gatway")
 
 

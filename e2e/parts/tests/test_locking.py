@@ -3,7 +3,7 @@ from __future__ import annotations
 import threading
 from pathlib import Path
 
-from noctaya_parts.locking import locked
+from noctaya_parts.cache import locked
 
 
 def never() -> None:

@@ -6,8 +6,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from noctaya_parts import BuildError, UnknownPart, ensure
-from noctaya_parts.program import Program, Report, provide
+from noctaya_parts import Report, ToolError, ToolMissing, ensure
+from noctaya_parts.catalogue import UnknownPart
+from noctaya_parts.program import Program, provide
 
 
 class Folder:
@@ -66,8 +67,8 @@ def test_what_an_interrupted_installation_left_is_not_used(source: Folder) -> No
 
 
 def test_a_missing_program_is_named_with_what_would_bring_it(source: Folder) -> None:
-    source.error = BuildError("no network")
-    with pytest.raises(BuildError, match=r"tool is missing: no network\. Or put tool on the PATH"):
+    source.error = ToolError("no network")
+    with pytest.raises(ToolMissing, match=r"tool is missing: no network\. Or put tool on the PATH"):
         provide(Program("tool", source, "bin/tool"), str)
     with pytest.raises(UnknownPart, match=r"no program etdc; there are .*etcd"):
         ensure("etdc")

@@ -11,12 +11,11 @@ from pathlib import Path
 
 import pytest
 from noctaya_cluster.host.image import write_image
-from noctaya_engine import Built, EngineUnavailable, images
+from noctaya_engine import Built, images
 from noctaya_engine.catalogue import IMAGES, VERSION
+from noctaya_parts import ToolError, ToolMissing
 from noctaya_parts.registry import PASSWORD, USER, running_registry
-from noctaya_release import local_cluster
 from noctaya_release.destination import OURS, Destination, short_name
-from noctaya_release.errors import ReleaseError
 from noctaya_release.images import main
 from noctaya_release.registry import remedy
 
@@ -134,7 +133,7 @@ def test_a_registry_is_a_host_with_a_path(text: str, image: str) -> None:
     ],
 )
 def test_what_is_no_registry_is_refused_with_the_reason(text: str, why: str) -> None:
-    with pytest.raises(ReleaseError, match=why):
+    with pytest.raises(ToolError, match=why):
         Destination.parse(text)
 
 
@@ -205,9 +204,9 @@ def test_without_such_a_cluster_nothing_is_built(
 def test_without_the_tool_of_a_cluster_it_is_named(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setitem(local_cluster.TOOLS, "kind", local_cluster.Tool("kind-of-nobody", (), ()))
+    monkeypatch.setenv("PATH", "/nowhere")
     assert main(["load", "kind-dev"]) == 1
-    assert "kind-of-nobody is not installed" in capsys.readouterr().err
+    assert "kind is not installed" in capsys.readouterr().err
 
 
 @pytest.mark.usefixtures("home", "tools")
@@ -215,7 +214,7 @@ def test_without_a_builder_it_says_which_would_do(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     def ensure(*_: str, **__: object) -> dict[str, Built]:
-        raise EngineUnavailable("images need a docker that answers, podman or buildah: no Debian")
+        raise ToolMissing("images need a docker that answers, podman or buildah: no Debian")
 
     monkeypatch.setattr(images, "ensure", ensure)
     assert main(["push", "registry.example.com"]) == 1

@@ -8,7 +8,7 @@ import time
 from pathlib import Path
 
 from noctaya_kit import ChildFailed
-from noctaya_parts import BuildError
+from noctaya_parts import ToolError
 
 from .noctaya import noctaya_plane
 
@@ -32,7 +32,7 @@ def main() -> int:
             while True:
                 plane.check()
                 time.sleep(1.0)
-    except (BuildError, ChildFailed) as error:
+    except (ToolError, ChildFailed) as error:
         _say(f"noctaya-apiserver: {error}")
         return 1
     except KeyboardInterrupt:

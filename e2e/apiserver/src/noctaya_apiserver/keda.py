@@ -15,7 +15,7 @@ ANY_OBJECT: Object = {"type": "object", "x-kubernetes-preserve-unknown-fields": 
 
 
 def keda_crds(*, report: Report = print) -> list[Object]:
-    """KEDA's CRDs as objects. Raises BuildError."""
+    """KEDA's CRDs as objects. Raises ToolError."""
     file = cache_root() / f"keda-crds-{KEDA}.json"
     if not file.exists():
         folder = keda_source(report=report) / "config" / "crd"

@@ -1,10 +1,9 @@
 """A Kubernetes cluster with KEDA for tests: `choose_provider()`, `python -m noctaya_cluster up`."""
 
-from __future__ import annotations
+from noctaya_parts import ToolError as ClusterError
 
 from .choice import choose_provider
-from .errors import ClusterError, Unsupported
 from .kubectl import Kubectl
-from .provider import Cluster, Report
+from .provider import Cluster
 
-__all__ = ["Cluster", "ClusterError", "Kubectl", "Report", "Unsupported", "choose_provider"]
+__all__ = ["Cluster", "ClusterError", "Kubectl", "choose_provider"]

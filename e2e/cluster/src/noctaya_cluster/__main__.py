@@ -1,74 +1,43 @@
-"""`python -m noctaya_cluster up | down | status | load | kubectl | diagnostics`.
-
-Exit 1: no cluster, or it does not work; the message says what to do.
-"""
-
-from __future__ import annotations
+"""Manages a Kubernetes cluster with KEDA for tests. Exit 1: there is none, or it does not work."""
 
 import argparse
 import os
 import signal
 import sys
-from collections.abc import Sequence
 from pathlib import Path
 
-from noctaya_kit import NotYet
-from noctaya_parts import BuildError
+from noctaya_parts.commands import exit_code, say
 
 from .choice import ENVIRONMENT, PROVIDERS, choose_provider
-from .errors import ClusterError
 from .existing import FLAG
-from .provider import Cluster
 
 
-class Stopped(Exception):
-    """SIGTERM."""
+def main() -> int:
+    signal.signal(signal.SIGTERM, _interrupt)
+    return exit_code("noctaya-cluster", lambda: execute(parse_arguments()))
 
 
-def main(argv: Sequence[str] | None = None) -> int:
-    """The command."""
-    options = parse_arguments(argv)
-    signal.signal(signal.SIGTERM, _stop)
-    try:
-        cluster = choose_provider(options.cluster, confirmed=options.confirmed, report=_say)
-        return carry_out(options, cluster)
-    except (ClusterError, BuildError, NotYet) as error:
-        _say(f"noctaya-cluster: {error}")
-        return 1
-    except (KeyboardInterrupt, Stopped):
-        return 130
-
-
-def parse_arguments(argv: Sequence[str] | None) -> argparse.Namespace:
-    """The command line."""
-    which = argparse.ArgumentParser(add_help=False)
-    which.add_argument(
-        "--cluster", choices=PROVIDERS, help=f"instead of {ENVIRONMENT}, or of what works on this machine"
-    )
-    which.add_argument(
-        FLAG, dest="confirmed", action="store_true", help="with `--cluster existing`: the cluster may be used"
-    )
+def parse_arguments() -> argparse.Namespace:
+    common = argparse.ArgumentParser(add_help=False)
+    common.add_argument("--cluster", choices=PROVIDERS, help=f"default: {ENVIRONMENT}, or what works here")
+    common.add_argument(FLAG, dest="confirmed", action="store_true", help="confirms `--cluster existing`")
     parser = argparse.ArgumentParser(prog="noctaya-cluster", description=__doc__)
     commands = parser.add_subparsers(dest="command", required=True)
-    commands.add_parser("up", parents=[which], help="bring the cluster up, or see that it is well")
-    commands.add_parser("down", parents=[which], help="remove the cluster and everything of it")
-    commands.add_parser("status", parents=[which], help="nodes, versions, KEDA, disk")
-    load = commands.add_parser("load", parents=[which], help="bring images to every node")
+    commands.add_parser("up", parents=[common], help="create the cluster, or check the running one")
+    commands.add_parser("down", parents=[common], help="remove the cluster")
+    commands.add_parser("status", parents=[common], help="show health and nodes")
+    load = commands.add_parser("load", parents=[common], help="bring images to every node")
     load.add_argument("archives", nargs="+", type=Path, metavar="IMAGE.tar", help="of `docker save`")
-    report = commands.add_parser(
-        "diagnostics", parents=[which], help="objects, events and logs into a folder"
-    )
+    report = commands.add_parser("diagnostics", parents=[common], help="save objects, events and logs")
     report.add_argument("folder", type=Path)
-    report.add_argument(
-        "--namespace", action="append", default=[], help="besides the system's; all by default"
-    )
-    kubectl = commands.add_parser("kubectl", parents=[which], help="kubectl with the cluster's kubeconfig")
+    report.add_argument("--namespace", action="append", default=[], help="limits the logs; default: all")
+    kubectl = commands.add_parser("kubectl", parents=[common], help="kubectl with the cluster's kubeconfig")
     kubectl.add_argument("arguments", nargs=argparse.REMAINDER, metavar="...", help="from the first verb on")
-    return parser.parse_args(argv)
+    return parser.parse_args()
 
 
-def carry_out(options: argparse.Namespace, cluster: Cluster) -> int:
-    """One command on a cluster; its exit code."""
+def execute(options: argparse.Namespace) -> None:
+    cluster = choose_provider(options.cluster, confirmed=options.confirmed, report=say)
     match options.command:
         case "up":
             cluster.start()
@@ -85,16 +54,11 @@ def carry_out(options: argparse.Namespace, cluster: Cluster) -> int:
         case "kubectl":
             command = [*cluster.kubectl.prefix, *options.arguments]
             os.execvp(command[0], command)
-    return 0
 
 
-def _stop(number: int, frame: object) -> None:
-    signal.signal(signal.SIGTERM, signal.SIG_IGN)
-    raise Stopped
-
-
-def _say(line: str) -> None:
-    print(line, file=sys.stderr, flush=True)
+def _interrupt(number: int, frame: object) -> None:
+    signal.signal(signal.SIGTERM, signal.SIG_IGN)  # let the cleanup finish
+    raise KeyboardInterrupt
 
 
 if __name__ == "__main__":

@@ -1,17 +1,15 @@
-"""Everything that helps to find a fault, written into a folder: works on any cluster that kubectl reaches."""
+"""Writes a cluster's objects, events and logs into a folder."""
 
-from __future__ import annotations
-
-from collections.abc import Iterable
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from .errors import ClusterError
+from noctaya_parts import ToolError
+
 from .kubectl import Kubectl
 
 SYSTEM: Final = ("kube-system", "keda", "noctaya-system")
-SECONDS: Final = 60.0
-QUESTIONS: Final = {
+COMMANDS: Final = {
     "overview.txt": "get nodes,pods,services,jobs,hpa,pvc -A -o wide",
     "events.txt": "get events -A --sort-by=.lastTimestamp",
     "pods.txt": "describe nodes,pods -A",
@@ -20,46 +18,27 @@ QUESTIONS: Final = {
     "workloads.yaml": "get jobs,endpointslices,pdb,networkpolicies,pvc,configmaps,leases -A -o yaml",
     "cluster.yaml": "get nodes,pv,storageclasses,apiservices,validatingwebhookconfigurations -o yaml",
 }
-"""Files and what kubectl is asked for them; Secrets stay out."""
+"""None of them reads Secrets."""
 
 
-def collect(kubectl: Kubectl, folder: Path, *, namespaces: Iterable[str] = ()) -> None:
-    """Write the state of the cluster; what can't be had is named in the file where it would be.
+def collect(kubectl: Kubectl, folder: Path, namespaces: tuple[str, ...]) -> None:
+    """`namespaces` limits the logs to these and the system's. A failed command leaves its error instead."""
 
-    Args:
-        kubectl: for the cluster.
-        folder: made when it is not there.
-        namespaces: whose logs are wanted besides the system's; none for all.
-    """
+    def save(name: str, *arguments: str) -> None:
+        try:
+            (folder / name).write_text(kubectl.run(*arguments, timeout=60))
+        except ToolError as error:
+            (folder / name).write_text(f"{error.output}{error}\n")
+
     folder.mkdir(parents=True, exist_ok=True)
-    for name, question in QUESTIONS.items():
-        _save(kubectl, folder / name, question.split())
-    wanted = ",".join((*SYSTEM, *namespaces)) if namespaces else ""
-    where = f"--namespaces={wanted}" if wanted else "--all-namespaces"
-    dump = ["cluster-info", "dump", where, "--output=yaml", f"--output-directory={folder}"]
-    _save(kubectl, folder / "dump.txt", dump)
-    for namespace, pod, container in _restarted(kubectl):
-        logs = ["logs", f"--namespace={namespace}", pod, f"--container={container}", "--previous"]
-        _save(kubectl, folder / f"{namespace}.{pod}.{container}.previous.log", logs)
-
-
-def _restarted(kubectl: Kubectl) -> list[tuple[str, str, str]]:
-    """Namespace, pod and name of each container that has run before."""
-    try:
-        pods = kubectl.items("pods", "-A")
-    except ClusterError:
-        return []
-    return [
-        (pod["metadata"]["namespace"], pod["metadata"]["name"], container["name"])
-        for pod in pods
-        for container in pod["status"].get("containerStatuses", [])
-        if container["restartCount"]
-    ]
-
-
-def _save(kubectl: Kubectl, file: Path, arguments: list[str]) -> None:
-    try:
-        done = kubectl.attempt(*arguments, timeout=SECONDS)
-        file.write_text(done.stdout + done.stderr)
-    except ClusterError as error:
-        file.write_text(f"{error}\n")
+    for name, command in COMMANDS.items():
+        save(name, *command.split())
+    scope = f"--namespaces={','.join(SYSTEM + namespaces)}" if namespaces else "--all-namespaces"
+    save("dump.txt", "cluster-info", "dump", scope, "--output=yaml", f"--output-directory={folder}")
+    with suppress(ToolError):  # overview.txt has the same error
+        for pod in kubectl.items("/api/v1/pods"):
+            namespace, name = pod["metadata"]["namespace"], pod["metadata"]["name"]
+            statuses = pod["status"].get("containerStatuses", [])
+            for container in (status["name"] for status in statuses if status["restartCount"]):
+                logs = ["logs", f"--namespace={namespace}", name, f"--container={container}", "--previous"]
+                save(f"{namespace}.{name}.{container}.previous.log", *logs)

@@ -1,106 +1,81 @@
-"""What a cluster is to those who use one, whichever way it comes to be."""
-
-from __future__ import annotations
+"""What all providers have in common."""
 
 import hashlib
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager
 from functools import cached_property
 from pathlib import Path
 
 from noctaya_kit import Object
-from noctaya_parts import ensure
+from noctaya_parts import Report, ToolError, ensure
 
 from .diagnostics import collect
-from .errors import Unsupported
+from .health import find_faults
 from .kubectl import Kubectl
+from .loading import image_loader
 
-Report = Callable[[str], None]
+FAKE_GPUS = {"status": {"capacity": {"noctaya.io/fake-gpu": "8"}}}
+"""A merge patch for nodes."""
 
 
 class Cluster(ABC):
-    """A Kubernetes cluster with KEDA in namespace `keda` and a default StorageClass.
+    """A cluster with KEDA and a default StorageClass. Each state `folder` is a separate cluster."""
 
-    Args:
-        folder: for what has to be remembered of it.
-        report: gets a line of progress now and then.
-    """
-
-    name: str
-    """Of the provider: `host`, `kind` or `existing`."""
+    name: str  # of the provider
 
     def __init__(self, folder: Path, *, report: Report = print) -> None:
         self._folder, self._report = folder.absolute(), report
+        self.kubeconfig = self._folder / "kubeconfig"
         self.key = f"noctaya-{hashlib.sha256(str(folder.resolve()).encode()).hexdigest()[:6]}"
-        """What carries its name on this machine: another folder is another cluster."""
-
-    @property
-    def kubeconfig(self) -> Path:
-        """The administrator's kubeconfig; there once it is started."""
-        return self._folder / "kubeconfig"
 
     @cached_property
     def kubectl(self) -> Kubectl:
-        """kubectl for this cluster."""
         return Kubectl(ensure("kubectl", report=self._report)["kubectl"], self.kubeconfig)
 
     @property
     def nodes(self) -> list[str]:
-        """Names of the nodes that take pods, sorted."""
-        return sorted(node["metadata"]["name"] for node in self.kubectl.items("nodes") if takes_pods(node))
+        """The nodes that accept ordinary Pods."""
+        nodes = self.kubectl.items("/api/v1/nodes")
+        return sorted(node["metadata"]["name"] for node in nodes if _is_schedulable(node))
 
     @abstractmethod
     def start(self) -> None:
-        """Bring it up, or see that it is well when it is up. Raises ClusterError."""
-
-    @abstractmethod
-    def load_image(self, *archives: Path) -> None:
-        """Bring images (`docker save` archives) to every node, under their own names. Raises ClusterError."""
+        """Create the cluster, or check the one that is running."""
 
     @abstractmethod
     def stop(self) -> None:
-        """Remove it and everything of it; nothing to do when there is none. Raises ClusterError."""
+        """Remove everything that `start` created."""
 
-    @abstractmethod
+    def load_image(self, *archives: Path) -> None:
+        """Load `docker save` archives into every node."""
+        load = image_loader(self.kubectl.run("config", "current-context").strip())
+        for archive in archives:
+            load(archive)
+
     def faults(self) -> list[str]:
-        """What is wrong with it. Raises ClusterError when there is none."""
+        """Raises ToolError if there is no cluster."""
+        if not self.kubeconfig.exists():
+            raise ToolError(f"no cluster is in use: `./dev cluster up --cluster {self.name}`")
+        return list(find_faults(self.kubectl))
 
     def status(self) -> str:
-        """How it is, for people. Raises ClusterError when there is none."""
-        found = self.faults()
-        lines = [f"KUBECONFIG  {self.kubeconfig}", f"health      {'; '.join(found) or 'well'}"]
-        if not found:
+        faults = self.faults()
+        lines = [f"KUBECONFIG  {self.kubeconfig}", f"health      {'; '.join(faults) or 'well'}"]
+        if not faults:
             lines.append(self.kubectl.run("get", "nodes", "-o", "wide").rstrip())
         return "\n".join(lines)
 
     def diagnostics(self, folder: Path, *, namespaces: tuple[str, ...] = ()) -> None:
-        """Write everything that helps to find a fault: objects, events, logs of all containers.
+        collect(self.kubectl, folder, namespaces)
 
-        Args:
-            folder: made when it is not there.
-            namespaces: besides KEDA's and the system's; none for all.
-        """
-        collect(self.kubectl, folder, namespaces=namespaces)
+    def pause_component(self, name: str) -> AbstractContextManager[None]:
+        """Suspend a process such as `node-1/kubelet`: its connections stay open and requests hang."""
+        raise ToolError(f"provider {self.name} can't pause {name}: use provider host")
 
-    @contextmanager
-    def pause_component(self, name: str) -> Iterator[None]:
-        """Within the block a process of the cluster, as `node-1/kubelet`, answers nobody: requests hang.
-
-        Raises Unsupported where it is not ours.
-        """
-        raise Unsupported(f"provider {self.name} can't pause {name}: use provider host")
-        yield
-
-    @contextmanager
-    def pause_api_server(self) -> Iterator[None]:
-        """Within the block the API server answers nobody: connections stay open, requests hang."""
-        raise Unsupported(f"provider {self.name} can't pause its API server: use provider host or kind")
-        yield
+    def pause_api_server(self) -> AbstractContextManager[None]:
+        raise ToolError(f"provider {self.name} can't pause its API server: use provider host or kind")
 
 
-def takes_pods(node: Object) -> bool:
-    """Whether an ordinary pod can be placed there."""
-    taints = node["spec"].get("taints") or []
-    repels = any(taint["effect"] in {"NoSchedule", "NoExecute"} for taint in taints)
-    return not repels and not node["spec"].get("unschedulable")
+def _is_schedulable(node: Object) -> bool:
+    effects = {taint["effect"] for taint in node["spec"].get("taints") or []}
+    return not effects & {"NoSchedule", "NoExecute"} and not node["spec"].get("unschedulable")

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import noctaya_parts
 from noctaya_cluster import Cluster, ClusterError, Kubectl, choose_provider
-from noctaya_engine import EngineError, images
+from noctaya_engine import images
 from noctaya_kit import Child, until
 
 from noctaya_demo.story import SERVICE, say, stay, step, wake_and_sleep
@@ -19,7 +19,7 @@ SYSTEM = "noctaya-system"
 MODEL_IMAGE = "llamacpp-server"
 IMAGES = ("operator", "gateway", "aggregate-scaler", MODEL_IMAGE)
 HERE = f"--namespace={NAMESPACE}"
-FAILURES = (ClusterError, EngineError, noctaya_parts.BuildError, subprocess.CalledProcessError)
+FAILURES = (ClusterError, subprocess.CalledProcessError)
 FOLDER = folder_of(MODEL)
 RECEIVE = f"""
 import os, shutil, sys

@@ -1,51 +1,35 @@
 """The images of this repository: what each is called and made from."""
 
-from __future__ import annotations
-
-import os
 import re
-import subprocess
+import time
 import tomllib
-from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from noctaya_engine.errors import UnknownImage
+from noctaya_parts.commands import probe
 
 ROOT: Final = Path(__file__).resolve().parents[4]
-"""The repository: every build gets its files from here."""
-VERSION: Final = str(
-    tomllib.loads((ROOT / "services/gateway/pyproject.toml").read_text())["project"]["version"]
-)
+GIT: Final = ("git", "-c", f"safe.directory={ROOT}", "-C", str(ROOT))
+VERSION: str = tomllib.loads((ROOT / "services/gateway/pyproject.toml").read_text())["project"]["version"]
 REGISTRY: Final = "ghcr.io/noctaya"
 COPIED: Final = re.compile(r"^COPY (?!--)(.+) \S+$", re.MULTILINE)
 
 
 @dataclass(frozen=True)
 class Image:
-    """One image.
-
-    Attributes:
-        name: what people call it.
-        reference: its full name with tag.
-        folder: where its Dockerfile is.
-        part: a program of `noctaya_parts` that the Dockerfile takes from the build context `parts`.
-    """
-
     name: str
     reference: str
-    folder: str
-    part: str = ""
+    folder: str  # of the Dockerfile
+    part: str = ""  # a program of noctaya_parts, which the Dockerfile copies from the context `parts`
 
     @property
     def full_reference(self) -> str:
-        """With its registry, which podman would else take for its own."""
+        """Without a registry in the name, podman would add `localhost`."""
         return self.reference if self.reference.startswith("ghcr.io/") else f"docker.io/{self.reference}"
 
     @property
     def dockerfile(self) -> Path:
-        """Its path."""
         return ROOT / self.folder / "Dockerfile"
 
     @property
@@ -66,12 +50,11 @@ class Image:
 
     def revision(self) -> tuple[str, str]:
         """The last commit that touched the inputs, `-dirty` when they differ from it, and its time."""
-        where = ["--", *self.inputs]
-        said = _git("log", "-1", "--format=%H %cd", "--date=format-local:%Y-%m-%dT%H:%M:%SZ", *where)
-        if not said:
-            return "unknown", "1970-01-01T00:00:00Z"
-        commit, created = said.split()
-        return (f"{commit}-dirty" if _git("status", "--porcelain", *where) else commit), created
+        last = probe(*GIT, "log", "-1", "--format=%H %ct", "--", *self.inputs)
+        commit, seconds = last.split() or ("unknown", "0")
+        if last and probe(*GIT, "status", "--porcelain", "--", *self.inputs):
+            commit += "-dirty"
+        return commit, time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(int(seconds)))
 
 
 IMAGES: Final = {
@@ -89,28 +72,3 @@ IMAGES: Final = {
         Image("oras", "ghcr.io/oras-project/oras:v1.3.0", "e2e/images/oras", part="oras"),
     )
 }
-
-
-def find(names: Iterable[str]) -> list[Image]:
-    """The images of these names, all when there are none.
-
-    Raises:
-        UnknownImage: the message lists the names there are.
-    """
-    wanted = list(dict.fromkeys(names)) or list(IMAGES)
-    for name in wanted:
-        if name not in IMAGES:
-            raise UnknownImage(f"there is no image {name!r}; there are {', '.join(IMAGES)}")
-    return [IMAGES[name] for name in wanted]
-
-
-def _git(*arguments: str) -> str:
-    """What git says of this repository; nothing outside of one."""
-    command = ["git", "-c", f"safe.directory={ROOT}", "-C", str(ROOT), *arguments]
-    try:
-        done = subprocess.run(
-            command, env={**os.environ, "TZ": "UTC"}, capture_output=True, text=True, check=False
-        )
-    except FileNotFoundError:
-        return ""
-    return done.stdout.strip() if done.returncode == 0 else ""

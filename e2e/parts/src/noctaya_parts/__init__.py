@@ -1,8 +1,6 @@
 """Programs of other projects: `ensure("etcd", "helm")`, `python -m noctaya_parts`."""
 
-from __future__ import annotations
+from .catalogue import ensure, keda_source
+from .commands import Report, ToolError, ToolMissing
 
-from .catalogue import PARTS, UnknownPart, ensure, keda_source
-from .program import BuildError, Report
-
-__all__ = ["PARTS", "BuildError", "Report", "UnknownPart", "ensure", "keda_source"]
+__all__ = ["Report", "ToolError", "ToolMissing", "ensure", "keda_source"]

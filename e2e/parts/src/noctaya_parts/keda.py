@@ -3,8 +3,6 @@
 The code that scales is untouched. What calls a part left out gets an error from `keda_replacements`.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 from collections.abc import Callable

@@ -1,101 +1,54 @@
-"""Programs out of packages: conda-forge's for Linux and macOS, Debian's where those are missing."""
+"""Sources that unpack packages into the cache. None of them needs root."""
 
-from __future__ import annotations
-
-import os
 import re
 import shutil
-import subprocess
 import sys
-from dataclasses import dataclass
 from pathlib import Path
-from typing import Final
 
-from .program import BuildError, Report
+from .commands import Report, ToolError, run
+from .program import Source
 
-INSTALLERS: Final = ("micromamba", "mamba", "conda")
-"""Used when one is there: its settings may name a mirror."""
-RATTLER: Final = "py-rattler==0.28.0"
-RATTLER_SCRIPT: Final = Path(__file__).with_name("conda_environment.py")
+UV = (sys.executable, "-m", "uv", "--quiet")
+RATTLER = "py-rattler==0.28.0"
 
 
-class CondaForge:
-    """Packages of conda-forge with what they need: one small environment a purpose."""
-
-    def __init__(self, *specs: str) -> None:
-        self._specs = specs
-
-    @property
-    def key(self) -> str:
-        """The packages and versions asked for."""
-        return "-".join(self._specs).replace("=", "-")
-
-    def fill(self, folder: Path, report: Report) -> None:
-        """Solve, download and link; without conda by a library that uv fetches."""
-        installer = next(filter(None, map(shutil.which, INSTALLERS)), None)
-        if installer:
+def conda_forge(*specs: str) -> Source:
+    def fill(folder: Path, report: Report) -> None:
+        # An installed client comes first, because its settings may name a mirror.
+        if client := shutil.which("micromamba") or shutil.which("mamba") or shutil.which("conda"):
             options = ["--yes", "--quiet", "--override-channels", "--channel=conda-forge"]
-            argv = [installer, "create", *options, f"--prefix={folder}", *self._specs]
+            run(client, "create", *options, f"--prefix={folder}", *specs, cwd=folder.parent)
         else:
-            uv = [sys.executable, "-m", "uv", "run", "--quiet", "--no-project", f"--with={RATTLER}"]
-            argv = [*uv, str(RATTLER_SCRIPT), str(folder), *self._specs]
-        _run(argv, cwd=folder.parent)
+            script = Path(__file__).with_name("conda_environment.py")
+            run(*UV, "run", "--no-project", f"--with={RATTLER}", script, folder, *specs, cwd=folder.parent)
+
+    return Source("-".join(specs).replace("=", "-"), fill)
 
 
-@dataclass(frozen=True)
-class PythonPackage:
-    """A package of the Python package index, in an environment of its own."""
+def python_package(spec: str) -> Source:
+    def fill(folder: Path, report: Report) -> None:
+        run(*UV, "venv", f"--python={sys.executable}", folder, cwd=folder.parent)
+        run(*UV, "pip", "install", "--compile-bytecode", f"--python={folder}/bin/python", spec, cwd=folder)
 
-    spec: str
-
-    @property
-    def key(self) -> str:
-        """The package and the version asked for."""
-        return "python-" + re.sub(r"\W+", "-", self.spec)
-
-    def fill(self, folder: Path, report: Report) -> None:
-        """Make the environment with uv."""
-        uv = [sys.executable, "-m", "uv"]
-        _run([*uv, "venv", "--quiet", f"--python={sys.executable}", str(folder)], cwd=folder.parent)
-        install = [*uv, "pip", "install", "--quiet", "--compile-bytecode", f"--python={folder}/bin/python"]
-        _run([*install, self.spec], cwd=folder.parent)
+    return Source("python-" + re.sub(r"\W+", "-", spec), fill)
 
 
-@dataclass(frozen=True)
-class DebianPackage:
-    """A package of this machine's Debian or Ubuntu, unpacked, not installed: no root, no service starts."""
-
-    name: str
-
-    @property
-    def key(self) -> str:
-        """The package's name; its version is up to the distribution."""
-        return f"debian-{self.name}"
-
-    def fill(self, folder: Path, report: Report) -> None:
-        """Download with apt-get, unpack with dpkg-deb."""
+def debian_package(name: str) -> Source:
+    def fill(folder: Path, report: Report) -> None:
         if not shutil.which("apt-get"):
-            raise BuildError(f"it comes from Debian's package {self.name}, and there is no apt-get here")
-        download = ["apt-get", "download", "-qq", self.name]
+            raise ToolError(f"it comes from Debian's package {name}, and there is no apt-get here")
         try:
-            _run(download, cwd=folder)
-        except BuildError:  # no lists of packages, or old ones, which only root may renew: use our own
+            run("apt-get", "download", "-qq", name, cwd=folder)
+        except ToolError:  # the package lists are missing or old, and only root may update them
             lists = folder / "apt"
-            own = [f"-oDir::State={lists}/state", f"-oDir::Cache={lists}/cache", "-oDebug::NoLocking=1"]
-            for name in ("state/lists/partial", "cache/archives/partial"):
-                (lists / name).mkdir(parents=True)
-            _run(["apt-get", "update", "-qq", *own], cwd=folder)
-            _run([*download, *own], cwd=folder)
+            private = [f"-oDir::State={lists}/state", f"-oDir::Cache={lists}/cache", "-oDebug::NoLocking=1"]
+            (lists / "state/lists/partial").mkdir(parents=True)
+            (lists / "cache/archives/partial").mkdir(parents=True)
+            run("apt-get", "update", "-qq", *private, cwd=folder)
+            run("apt-get", "download", "-qq", name, *private, cwd=folder)
             shutil.rmtree(lists)
         for archive in folder.glob("*.deb"):
-            _run(["dpkg-deb", "--extract", str(archive), str(folder)], cwd=folder)
+            run("dpkg-deb", "--extract", archive, folder)
             archive.unlink()
 
-
-def _run(argv: list[str], *, cwd: Path) -> None:
-    env = {**os.environ, "LC_ALL": "C"}
-    done = subprocess.run(
-        argv, check=False, cwd=cwd, env=env, stdin=subprocess.DEVNULL, capture_output=True, text=True
-    )
-    if done.returncode != 0:
-        raise BuildError(f"{' '.join(argv[:2])}: {' / '.join(done.stderr.strip().splitlines()[-2:])}")
+    return Source(f"debian-{name}", fill)

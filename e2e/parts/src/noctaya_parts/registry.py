@@ -1,6 +1,4 @@
-"""A container registry as a process, for tests and trials: distribution's own, with its files in a folder."""
-
-from __future__ import annotations
+"""A real container registry as a process, with its files in a folder."""
 
 import json
 import re
@@ -21,13 +19,7 @@ _LISTENING: Final = re.compile(r"listening on (\d+\.\d+\.\d+\.\d+:\d+)")
 
 @contextmanager
 def running_registry(folder: Path, *, private: bool = False, address: str = "127.0.0.1") -> Iterator[str]:
-    """A registry on a free port until the block ends; its host and port.
-
-    Args:
-        folder: exists, and gets what is pushed.
-        private: whether it wants `USER` and `PASSWORD`.
-        address: of this machine.
-    """
+    """Yields its host and port. A `private` registry asks for `USER` and `PASSWORD`."""
     settings: dict[str, object] = {
         "version": 0.1,
         "log": {"level": "info"},

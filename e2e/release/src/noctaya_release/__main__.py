@@ -1,20 +1,18 @@
 """`./dev release`: everything that a release consists of, as files in a folder; `--upload` publishes them."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from noctaya_engine.catalogue import ROOT
+from noctaya_engine.catalogue import GIT, ROOT
+from noctaya_parts.commands import exit_code, probe
 
 from noctaya_release.destination import EXAMPLE, Destination
-from noctaya_release.errors import exit_code
 from noctaya_release.registry import Registry
 from noctaya_release.release import make_files, make_images, upload
-from noctaya_release.repository import Repository, check_tag, clone_address
+from noctaya_release.repository import Repository, check_tag
 
 
 def parse(arguments: Sequence[str] | None = None) -> argparse.Namespace:
@@ -34,7 +32,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 def release(options: argparse.Namespace) -> None:
     folder: Path = options.folder.resolve()
     check_tag(os.environ)
-    repository = Repository.of(os.environ, remote=clone_address())
+    repository = Repository.of(os.environ, remote=probe(*GIT, "config", "--get", "remote.origin.url"))
     if options.registry:
         repository = Repository(repository.url, Destination.parse(options.registry))
     if options.upload:

@@ -7,8 +7,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from noctaya_engine.catalogue import IMAGES, REGISTRY, VERSION
-
-from noctaya_release.errors import ReleaseError
+from noctaya_parts.commands import ToolError
 
 OURS: Final = ("operator", "gateway", "aggregate-scaler", "prewarm-agent")
 """The images that an installation runs."""
@@ -24,14 +23,14 @@ class Destination:
 
     @classmethod
     def parse(cls, text: str) -> Destination:
-        """Read `registry.example.com:5000/team`. Raises ReleaseError with what is wrong."""
+        """Read `registry.example.com:5000/team`. Raises ToolError with what is wrong."""
         if "://" in text:
-            raise ReleaseError(f"{text!r}: leave out {text.partition('://')[0]}://, as in {EXAMPLE}")
+            raise ToolError(f"{text!r}: leave out {text.partition('://')[0]}://, as in {EXAMPLE}")
         host, _, path = text.rstrip("/").partition("/")
         if not _HOST.fullmatch(host) or not (set(".:[") & set(host) or host == "localhost"):
-            raise ReleaseError(f"{text!r} does not begin with a registry's host, as {EXAMPLE} does")
+            raise ToolError(f"{text!r} does not begin with a registry's host, as {EXAMPLE} does")
         if path and not all(_PATH.fullmatch(part) for part in path.split("/")):
-            raise ReleaseError(
+            raise ToolError(
                 f"{text!r}: {path!r} is no path of a registry: small letters, digits, '-', '_' and '.'"
             )
         return cls(host, path)

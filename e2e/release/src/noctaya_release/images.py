@@ -1,20 +1,20 @@
 """`./dev images push` and `./dev images load`: the images of this checkout for a cluster of yours."""
 
-from __future__ import annotations
-
 import argparse
+import shutil
 import sys
 import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
-from noctaya_cluster import ClusterError
+from noctaya_cluster import choose_provider
+from noctaya_cluster.loading import CONTEXTS, image_loader
 from noctaya_engine import images
+from noctaya_parts import ensure
+from noctaya_parts.commands import ToolError, exit_code, probe, say
 
 from noctaya_release.destination import EXAMPLE, OURS, Destination
-from noctaya_release.errors import ReleaseError, exit_code
 from noctaya_release.layout import Layout
-from noctaya_release.local_cluster import KINDS, current_context, loader
 from noctaya_release.registry import Registry
 
 
@@ -26,7 +26,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     pushing.add_argument("--plain-http", action="store_true", help="the registry speaks HTTP without TLS")
     loading = commands.add_parser("load", help="build the images and load them into kind, k3d or minikube")
     loading.add_argument(
-        "cluster", metavar="CLUSTER", nargs="?", help=f"{KINDS}; default: what the kubeconfig names"
+        "cluster", metavar="CLUSTER", nargs="?", help=f"{CONTEXTS}; default: what the kubeconfig names"
     )
     options = parser.parse_args(arguments)
     if options.command == "load":
@@ -37,7 +37,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 def push(destination: Destination, *, plain_http: bool = False) -> None:
-    built = images.ensure(*OURS, report=_report)
+    built = images.ensure(*OURS, report=say)
     registry = Registry(destination, plain_http=plain_http)
     with tempfile.TemporaryDirectory(prefix="push-", dir=built[OURS[0]].tar.parent) as folder:
         layout = Layout(Path(folder))
@@ -52,18 +52,19 @@ def push(destination: Destination, *, plain_http: bool = False) -> None:
 
 
 def load(context: str) -> None:
-    load_archive = loader(context)  # refuses an unknown cluster before anything is built
-    built = images.ensure(*OURS, report=_report).values()
+    # Before the build, so that an unknown cluster is refused at once.
+    load_archive = choose_provider("host").load_image if context == "noctaya" else image_loader(context)
+    built = images.ensure(*OURS, report=say).values()
     for image in built:
-        try:
-            load_archive(image.tar)
-        except ClusterError as error:
-            raise ReleaseError(f"{context} does not take {image.tar.name}: {error}") from error
+        load_archive(image.tar)
     print(f"{context} has {', '.join(image.reference for image in built)}")
 
 
-def _report(line: str) -> None:
-    print(line, file=sys.stderr, flush=True)
+def current_context() -> str:
+    context = probe(shutil.which("kubectl") or ensure("kubectl")["kubectl"], "config", "current-context")
+    if not context:
+        raise ToolError(f"the kubeconfig names no cluster: set KUBECONFIG, or name one: {CONTEXTS}")
+    return context
 
 
 if __name__ == "__main__":

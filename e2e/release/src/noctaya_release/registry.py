@@ -1,21 +1,18 @@
-"""Bringing images and charts to a registry, with the login that docker, podman or helm has there."""
-
-from __future__ import annotations
+"""Pushes images and charts to a registry, with the login that docker, podman or helm has there."""
 
 import json
 import os
-import subprocess
+import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Final
 
 import noctaya_parts
+from noctaya_parts.commands import ToolError, run, tail
 
 from noctaya_release.destination import Destination
-from noctaya_release.errors import ReleaseError
 from noctaya_release.layout import Layout
 
-LAST_LINES: Final = 5
 DOCKER_HUB: Final = ("docker.io", "https://index.docker.io/v1/")
 """Its host, and what `docker login` calls it."""
 
@@ -26,7 +23,7 @@ class Registry:
         # Like docker, expect no TLS from a registry on this machine.
         local = host.partition(":")[0] in {"localhost", "127.0.0.1"} or host.startswith("[::1]")
         self._options = ["plain-http"] if plain_http or local else []
-        if login := next((file for file in login_files(os.environ) if knows(file, host)), None):
+        if login := next((file for file in login_files(os.environ) if has_login(file, host)), None):
             self._options.append(f"registry-config={login}")
 
     def push_image(self, layout: Layout, name: str) -> str:
@@ -40,23 +37,24 @@ class Registry:
         self._run("helm", "push", *flags, str(archive), self.destination.charts)
 
     def _run(self, program: str, *arguments: str) -> None:
-        command = [str(noctaya_parts.ensure(program)[program]), *arguments]
-        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
-        if done.returncode:
-            output = "\n".join((done.stderr or done.stdout).strip().splitlines()[-LAST_LINES:])
-            raise ReleaseError(f"{remedy(self.destination.host, output)}\n{output}")
+        path = noctaya_parts.ensure(program)[program]
+        try:
+            run(path, *arguments, label=program)
+        except ToolError as error:
+            output = tail(str(error), 5)
+            raise ToolError(f"{remedy(self.destination.host, output)}\n{output}") from error
 
 
-def remedy(host: str, said: str) -> str:
-    """What to do about a registry's refusal, by what a client said of it."""
-    text = said.lower()
+def remedy(host: str, message: str) -> str:
+    """What to do about a registry's refusal, from the client's error message."""
+    text = message.lower()
     if "gave http response to https" in text:
         return f"{host} speaks HTTP without TLS: add --plain-http if that is meant"
-    if any(sign in text for sign in ("401", "403", "unauthorized", "denied", "credential", "forbidden")):
+    if re.search(r"\b40[13]\b|unauthorized|denied|credential|forbidden", text):
         return f"{host} refuses: `docker login {host}` (or podman) as somebody who may push there"
-    if any(sign in text for sign in ("x509", "certificate")):
+    if re.search("x509|certificate", text):
         return f"this machine does not trust the certificate of {host}"
-    if any(sign in text for sign in ("no such host", "refused", "timeout", "unreachable", "no route")):
+    if re.search("no such host|refused|timeout|unreachable|no route", text):
         return f"{host} can't be reached"
     return f"{host} did not take it"
 
@@ -74,7 +72,7 @@ def login_files(env: Mapping[str, str]) -> Iterator[Path]:
     yield Path(env.get("HELM_CONFIG_HOME") or home / ".config/helm") / "registry/config.json"
 
 
-def knows(file: Path, host: str) -> bool:
+def has_login(file: Path, host: str) -> bool:
     """Whether a file of logins has one for a registry, or a helper that keeps them."""
     try:
         content = json.loads(file.read_text())

@@ -1,14 +1,11 @@
 """The parts of a release, as files in one folder, and their upload.
 
 At the top of the folder is what people download: charts, wheels, bills of materials, `SHA256SUMS`. Below
-`images` are the images, by kind of processor.
+`images` are the images, by architecture.
 """
-
-from __future__ import annotations
 
 import hashlib
 import shutil
-import subprocess
 import sys
 import tarfile
 import tempfile
@@ -18,10 +15,11 @@ from typing import Final
 
 import noctaya_parts
 from noctaya_engine import images
+from noctaya_engine.archive import read_image
+from noctaya_parts.commands import ToolError, run
 
 from noctaya_release.destination import OURS, short_name
-from noctaya_release.errors import ReleaseError
-from noctaya_release.layout import Layout, read_image
+from noctaya_release.layout import Layout
 from noctaya_release.registry import Registry
 from noctaya_release.repository import Repository, copy_sources
 
@@ -33,7 +31,7 @@ SOURCE: Final = "org.opencontainers.image.source"
 
 
 def make_images(folder: Path) -> None:
-    """Build the images for this machine's kind of processor. Raises EngineError."""
+    """Build the images for this machine's architecture."""
     for name, built in images.ensure(*OURS).items():
         with tarfile.open(built.tar) as tar:
             architecture = read_image(tar)[0]["architecture"]
@@ -51,8 +49,8 @@ def make_files(folder: Path, repository: Repository) -> None:
         copy_sources(sources, registry=repository.registry)
         helm = noctaya_parts.ensure("helm")["helm"]
         for chart in OURS:
-            _run([helm, "package", sources / "charts" / chart, f"--destination={folder}"])
-        _run([sys.executable, sources / "e2e/packages/wheels.py", folder])
+            run(helm, "package", sources / "charts" / chart, f"--destination={folder}")
+        run(sys.executable, sources / "e2e/packages/wheels.py", folder)
     write_checksums(folder)
 
 
@@ -66,29 +64,22 @@ def write_checksums(folder: Path) -> None:
 
 
 def upload(folder: Path, repository: Repository, registry: Registry) -> None:
-    """Push images, each under one name for all kinds of processors, and charts."""
+    """Push images, each under one name for all architectures, and charts."""
     layout, lines = Layout(folder / "images" / "layout"), []
     for name in OURS:
-        archives = _there(folder.glob(f"images/*/{name}.tar"), f"image {name}", folder)
+        archives = _required(folder.glob(f"images/*/{name}.tar"), f"image {name}", folder)
         digest = layout.add(name, archives, labels={SOURCE: repository.url})
         reference = registry.push_image(layout, name)
         print(f"{reference}@{digest}", flush=True)
         lines.append(f"{digest.removeprefix('sha256:')}  {reference.rpartition(':')[0]}\n")
     (folder / IMAGES).write_text("".join(lines))
-    for archive in _there(folder.glob("noctaya*.tgz"), "chart", folder):
+    for archive in _required(folder.glob("noctaya*.tgz"), "chart", folder):
         registry.push_chart(archive)
         print(f"{registry.destination.charts}/{archive.stem}", flush=True)
 
 
-def _there(found: Iterable[Path], what: str, folder: Path) -> list[Path]:
+def _required(found: Iterable[Path], what: str, folder: Path) -> list[Path]:
     files = sorted(found)
     if not files:
-        raise ReleaseError(f"there is no {what} in {folder}: `./dev release {folder}` makes everything")
+        raise ToolError(f"there is no {what} in {folder}: `./dev release {folder}` makes everything")
     return files
-
-
-def _run(command: list[str | Path]) -> None:
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
-    if done.returncode:
-        said = (done.stderr or done.stdout).strip()
-        raise ReleaseError(f"{Path(command[0]).name} {command[1]}: {said[-2000:]}")

@@ -4,21 +4,19 @@ from __future__ import annotations
 
 import re
 import shutil
-import subprocess
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from noctaya_engine.catalogue import REGISTRY, ROOT, VERSION
+from noctaya_engine.catalogue import GIT, REGISTRY, ROOT, VERSION
+from noctaya_parts.commands import ToolError, run
 
 from noctaya_release.destination import Destination
-from noctaya_release.errors import ReleaseError
 
 HOME: Final = "https://github.com/noctaya/noctaya"
 """Where the sources are when neither the environment nor git tells."""
 GITHUB: Final = re.compile(r"github\.com[:/]([\w.-]+)/([\w.-]+?)(?:\.git)?/?$")
-GIT: Final = ("git", "-c", f"safe.directory={ROOT}", "-C", str(ROOT))
 NAMED: Final = ("values.yaml", "values.schema.json", "README.md")
 """Files of a chart that say where images are."""
 
@@ -41,16 +39,10 @@ class Repository:
 
 
 def check_tag(env: Mapping[str, str]) -> None:
-    """Raises ReleaseError when a workflow runs for a tag that names another version than the packages."""
+    """Raises ToolError when a workflow runs for a tag that names another version than the packages."""
     tag = env.get("GITHUB_REF_NAME", "") if env.get("GITHUB_REF_TYPE") == "tag" else ""
     if tag and tag != f"v{VERSION}":
-        raise ReleaseError(f"the tag is {tag}, the packages are {VERSION}: give them the same version first")
-
-
-def clone_address() -> str:
-    """Where this checkout came from; empty when git does not know."""
-    command = [*GIT, "config", "--get", "remote.origin.url"]
-    return subprocess.run(command, capture_output=True, text=True, check=False).stdout.strip()
+        raise ToolError(f"the tag is {tag}, the packages are {VERSION}: give them the same version first")
 
 
 def copy_sources(target: Path, *, registry: Destination) -> None:
@@ -58,8 +50,7 @@ def copy_sources(target: Path, *, registry: Destination) -> None:
 
     The wheel of the command has the operator's chart in it, so both are made from this copy.
     """
-    command = [*GIT, "ls-files", "-z", "--cached", "--others", "--exclude-standard"]
-    listing = subprocess.run(command, capture_output=True, text=True, check=True).stdout
+    listing = run(*GIT, "ls-files", "-z", "--cached", "--others", "--exclude-standard")
     for name in filter(None, listing.split("\0")):
         source, place = ROOT / name, target / name
         if source.is_symlink() or source.is_file():

@@ -7,9 +7,9 @@ from typing import Final
 
 import noctaya_parts
 from noctaya_cluster import Cluster
-from noctaya_cluster.commands import must
 from noctaya_engine import images
 from noctaya_kit import ApiClient, path_of
+from noctaya_parts.commands import run
 
 from noctaya_scenarios.traces import ENDPOINT
 
@@ -35,7 +35,7 @@ class Release:
     def helm(self, *arguments: str, program: str = "helm") -> str:
         """Helm's output. Raises ClusterError."""
         path = noctaya_parts.ensure(program)[program]
-        return must([str(path), f"--kubeconfig={self.cluster.kubeconfig}", *arguments])
+        return run(path, f"--kubeconfig={self.cluster.kubeconfig}", *arguments, timeout=300)
 
     def install(self, *, gateways: int) -> str:
         values = [

@@ -1,7 +1,5 @@
 """Certificates, tokens and kubeconfigs, new for each cluster."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Mapping
 from pathlib import Path
@@ -10,24 +8,23 @@ from typing import Final
 
 import trustme
 
+from .configuration import FILES
 from .network import NODES
-from .processes import API_SERVER, FILES
 
 MASTERS: Final = "system:masters"
 
 
-def write_credentials(state: Path, values: Mapping[str, str]) -> None:
+def write_credentials(state: Path, values: Mapping[str, object]) -> None:
     """One certificate serves the API server in all its roles; users log in with tokens.
 
-    The administrator's kubeconfig is that of the control plane as well. Kubelets have a user each, since what
-    they may read is up to the pods that they run.
+    The control plane logs in as the administrator. Each kubelet has its own user, for the Node authorizer.
     """
     pki = state / "pki"
     pki.mkdir(mode=0o700)
     authority = trustme.CA()
     service = "kubernetes.default.svc"
     names = ("127.0.0.1", values["control"], values["api_service"], service, f"{service}.cluster.local")
-    server = authority.issue_cert(*names, common_name=API_SERVER, organization_name=MASTERS)
+    server = authority.issue_cert(*map(str, names), common_name="kube-apiserver", organization_name=MASTERS)
     authority.cert_pem.write_to_path(pki / "ca.crt")
     server.cert_chain_pems[0].write_to_path(pki / "server.crt")
     server.private_key_pem.write_to_path(pki / "server.key")

@@ -1,7 +1,5 @@
 """Images of static programs, written without Docker, as `docker save` would."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import json
@@ -18,14 +16,7 @@ ARCHITECTURES: Final = {"x86_64": "amd64", "aarch64": "arm64"}
 def write_image(
     files: Mapping[str, Path], target: Path, *, names: Sequence[str], entry: Sequence[str]
 ) -> None:
-    """Write an archive.
-
-    Args:
-        files: programs by their path in the image.
-        target: the archive.
-        names: all that the image has.
-        entry: what runs by default.
-    """
+    """`files` maps paths in the image to programs."""
     layer = io.BytesIO()
     with tarfile.open(fileobj=layer, mode="w") as tar:
         for path, file in files.items():

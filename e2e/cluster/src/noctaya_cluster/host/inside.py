@@ -1,158 +1,131 @@
-"""The inside of a cluster: brings everything up, then keeps it and does what commands outside ask for.
+"""Starts the cluster's processes. boot.sh runs `inside STATE LINK PROGRAMS_AS_JSON` in the new namespaces.
 
-    python -m noctaya_cluster.host.inside STATE LINK PROGRAMS
-
-Run by boot.sh in the cluster's own namespaces. PROGRAMS is a JSON object of names and paths. Progress goes to
-standard output, `ready` last. Until standard input has said `stay`, its end is the end of the cluster: who is
-bringing it up may be killed.
+It prints its progress and finally `ready`. The caller answers `stay`; if it dies first, the cluster ends.
 """
-
-from __future__ import annotations
 
 import json
 import os
+import signal
+import subprocess
 import sys
 import threading
 import time
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Final
 
-import yaml
-from noctaya_kit import ApiClient, Object, Refused, until
+import httpx
+from noctaya_kit import ApiClient, Refused, load_objects, until
+from noctaya_parts.commands import ToolError, run, tail
 
-from .. import keda
-from ..commands import run_command
-from ..errors import ClusterError
-from ..status import CAPACITY
-from .components import READY, STAY, Components, last_words
+from ..health import METRICS_PATH, find_faults
+from ..kubectl import Kubectl
+from ..provider import FAKE_GPUS
+from . import keda, network
+from .configuration import arguments, ctr, write_files
 from .credentials import write_credentials
-from .health import api_is_ready, faults
-from .network import CONTROL, NODES, connect
-from .processes import API_SERVER, arguments, import_image, write_files
-
-SECONDS: Final = 300.0
-"""Far more than a busy machine takes."""
+from .network import CONTROL, MACHINES, NODES
 
 
-def main(state: Path, link: str, programs: Mapping[str, str]) -> None:
-    """All of it."""
-    threading.Thread(target=_end_with_whoever_starts_us, daemon=True).start()
-    components = Components(state / "logs")
-    try:
-        Bringup(state, link, programs, components).run()
-    except (ClusterError, Refused, AssertionError) as error:
-        sys.exit(f"{error}")
-    print(READY, flush=True)
-    os.dup2(os.open(os.devnull, os.O_WRONLY), 1)  # nobody reads it any longer
-    components.serve()
+class Startup:
+    def __init__(self, state: Path, link: str, programs: Mapping[str, str]) -> None:
+        self._started = time.monotonic()
+        self._state, self._programs = state, {**programs, "volumes": sys.executable}
+        self._processes: dict[str, subprocess.Popen[bytes]] = {}
+        block = network.connect(link)
+        paths = {"state": state, "pki": state / "pki", "plugins": Path(programs["cni-bridge"]).parent}
+        self._values: dict[str, dict[str, str | Path]] = {
+            machine: {
+                "node": machine,
+                "folder": state / machine,
+                **paths,
+                **network.addresses(block, machine),
+            }
+            for machine in MACHINES
+        }
+        write_credentials(state, self._values[CONTROL])
+        self._api = ApiClient.of_kubeconfig(state / "kubeconfig")
+
+    def run(self) -> None:
+        """Start each process after those that it needs, so that none has to retry."""
+        for machine in MACHINES:
+            write_files("node" if machine in NODES else CONTROL, self._state / machine, self._values[machine])
+            network.configure(machine, self._state / machine)
+        self._start(CONTROL, "etcd", "kube-apiserver")
+        for node in NODES:
+            self._start(node, "containerd")
+        with ThreadPoolExecutor() as pool:
+            imports = pool.map(self._import_image, NODES)
+            self._wait("API server", self._api.get, "/readyz")
+            self._start(CONTROL, "kube-controller-manager", "kube-scheduler", "coredns", "volumes")
+            list(imports)
+        for node in NODES:
+            self._start(node, "kubelet", "kube-proxy")
+        addons = load_objects(self._state / CONTROL / "addons.yaml")
+        for obj in (*addons, *keda.installation(Path(self._programs["keda.json"]))):
+            self._api.create(obj)
+        for node in NODES:
+            path, pods = f"/api/v1/nodes/{node}", self._values[node]["node_pods"]
+            self._wait(node, self._api.get, path)
+            self._api.merge(path, {"spec": {"podCIDR": pods, "podCIDRs": [pods]}})
+            self._api.merge(f"{path}/status", FAKE_GPUS)
+            self._start(node, "kube-router")  # it exits if its Node does not exist
+        self._wait("KEDA's metrics API", self._api.get, METRICS_PATH)
+        self._wait("all ready", self._check_health)
+        pids = {name: process.pid for name, process in self._processes.items()}
+        (self._state / "processes.json").write_text(json.dumps(pids))
+
+    def _start(self, machine: str, *programs: str) -> None:
+        for program in programs:
+            name = program if machine == CONTROL else f"{machine}/{program}"
+            argv = [
+                *network.enter(machine),
+                self._programs[program],
+                *arguments(program, self._values[machine]),
+            ]
+            with self._log(name).open("ab") as log:
+                self._processes[name] = subprocess.Popen(
+                    argv, stdin=subprocess.DEVNULL, stdout=log, stderr=log
+                )
+
+    def _log(self, name: str) -> Path:
+        return self._state / "logs" / f"{name.replace('/', '.')}.log"
+
+    def _import_image(self, node: str) -> None:
+        self._wait(f"images on {node}", run, *ctr(node), "images", "import", self._programs["image"])
+
+    def _check_health(self) -> None:
+        faults = list(find_faults(Kubectl(self._programs["kubectl"], self._state / "kubeconfig"), NODES))
+        assert not faults, "; ".join(faults)
+
+    def _wait(self, step: str, attempt: Callable[..., object], *args: str) -> None:
+        """Repeat `attempt(*args)` until it succeeds. Fails at once if a process has exited."""
+
+        def succeeds() -> bool:
+            for name, process in self._processes.copy().items():  # another thread may add one
+                if process.poll() is not None:
+                    raise ToolError(f"{name} exited: {tail(self._log(name).read_text(errors='replace'), 8)}")
+            try:
+                attempt(*args)
+            except (ToolError, Refused, httpx.TransportError) as error:
+                raise AssertionError(error) from error  # `until` retries, and reports the last one
+            return True
+
+        until(succeeds, within=300, what=step)
+        os.write(1, f"{time.monotonic() - self._started:5.1f} s  {step}\n".encode())
 
 
-def _end_with_whoever_starts_us() -> None:
-    if sys.stdin.readline().strip() != STAY:
+def _exit_with_caller() -> None:
+    if not os.read(0, 1):
         os._exit(1)
 
 
-class Bringup:
-    """Starts everything in an order in which nothing has to be tried twice.
-
-    Args:
-        state: folder of the cluster.
-        link: name of this machine's link to it.
-        programs: where each program is.
-        components: gets all processes.
-    """
-
-    def __init__(self, state: Path, link: str, programs: Mapping[str, str], components: Components) -> None:
-        self._began = time.monotonic()
-        self._state, self._programs, self._components = state, programs, components
-        addresses = connect(link)
-        names = ("control", "pods", "services", "api_service", "dns")
-        self._values = {name: getattr(addresses, name) for name in names}
-        self._values |= {"state": str(state), "pki": str(state / "pki")}
-        self._values["plugins"] = str(Path(programs["cni-bridge"]).parent)
-        self._of_nodes = {
-            node: {
-                "node": node,
-                "folder": str(state / node),
-                "node_address": addresses.nodes[node],
-                "node_pods": addresses.pods_of[node],
-                **self._values,
-            }
-            for node in NODES
-        }
-
-    def run(self) -> None:
-        """Return when nodes, DNS and KEDA are ready. Raises ClusterError."""
-        write_credentials(self._state, self._values)
-        write_files(CONTROL, self._state / CONTROL, self._values)
-        with ThreadPoolExecutor() as pool:
-            self._start("etcd", API_SERVER)
-            runtimes = [pool.submit(self._start_runtime, node) for node in NODES]
-            api = ApiClient.of_kubeconfig(self._state / "kubeconfig")
-            self._await(lambda: api_is_ready(api), lambda: "the API server is not ready")
-            self._say("API server")
-            self._start("kube-controller-manager", "kube-scheduler", "coredns")
-            module = [sys.executable, "-m", "noctaya_cluster.host.volumes"]
-            self._components.start("volumes", [*module, self._state / "kubeconfig", self._state / "volumes"])
-            for runtime in runtimes:
-                runtime.result()
-            self._say("container runtimes and images")
-            for node in NODES:
-                self._start("kubelet", "kube-proxy", node=node)
-            self._install(api)
-            self._say("DNS and KEDA installed")
-            for node in NODES:
-                self._complete_node(api, node)
-                self._start("kube-router", node=node)  # it ends at once without its node
-            self._say("nodes")
-        self._await(lambda: not faults(api), lambda: "; ".join(faults(api)))
-        self._say("all ready")
-
-    def _start(self, *programs: str, node: str = "") -> None:
-        for program in programs:
-            argv = [self._programs[program], *arguments(program, self._of_nodes.get(node, self._values))]
-            self._components.start(f"{node}/{program}" if node else program, argv)
-
-    def _start_runtime(self, node: str) -> None:
-        write_files("node", self._state / node, self._of_nodes[node])
-        self._start("containerd", node=node)
-        load = import_image(node, self._programs["image"])
-        self._await(lambda: run_command(load).returncode == 0, lambda: f"{node}/containerd takes no image")
-
-    def _install(self, api: ApiClient) -> None:
-        objects: list[Object] = json.loads(Path(self._programs["keda.json"]).read_text())
-        objects.insert(0, keda.certificates())
-        # Names and kinds before whatever has them.
-        objects.sort(key=lambda each: each["kind"] not in {"Namespace", "CustomResourceDefinition"})
-        addons = yaml.safe_load_all((self._state / CONTROL / "addons.yaml").read_text())
-        for each in (*addons, *objects):
-            api.create(each)
-
-    def _complete_node(self, api: ApiClient, node: str) -> None:
-        """Its network, and accelerators that are only numbers: an extended resource."""
-        path = f"/api/v1/nodes/{node}"
-        self._await(lambda: api.find(path), lambda: f"{node} does not register")
-        pods = self._of_nodes[node]["node_pods"]
-        api.merge(path, {"spec": {"podCIDR": pods, "podCIDRs": [pods]}})
-        api.merge(f"{path}/status", CAPACITY)
-
-    def _await(self, look: Callable[[], object], what: Callable[[], str]) -> None:
-        """Raises ClusterError as soon as a component is dead."""
-
-        def look_at_all() -> object:
-            dead = [name for name, running in self._components.running().items() if not running]
-            if dead:
-                words = (f"{name} has ended: {last_words(self._components.log_of(name))}" for name in dead)
-                raise ClusterError("; ".join(words))
-            return look()
-
-        until(look_at_all, within=SECONDS, seen=what)
-
-    def _say(self, what: str) -> None:
-        print(f"{time.monotonic() - self._began:5.1f} s  {what}", flush=True)
-
-
 if __name__ == "__main__":
-    main(Path(sys.argv[1]), sys.argv[2], json.loads(sys.argv[3]))
+    threading.Thread(target=_exit_with_caller, daemon=True).start()
+    try:
+        startup = Startup(Path(sys.argv[1]), sys.argv[2], json.loads(sys.argv[3]))
+        startup.run()
+    except (ToolError, Refused, AssertionError) as failure:
+        sys.exit(str(failure))
+    print("ready", flush=True)
+    signal.pause()  # children that exit stay zombies, so the pids in processes.json are never reused

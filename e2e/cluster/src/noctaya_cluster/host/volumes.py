@@ -4,8 +4,6 @@ A claim of one of our storage classes gets a volume once a pod that uses it has 
 class `standard`, for both in `noctaya-shared`. A volume whose claim is gone goes with its folder.
 """
 
-from __future__ import annotations
-
 import shutil
 import sys
 import time

@@ -1,0 +1,28 @@
+"""Fills in the templates in `files/`."""
+
+from collections.abc import Mapping
+from pathlib import Path
+from string import Template
+from typing import Final
+
+import yaml
+
+FILES: Final = Path(__file__).with_name("files")
+
+
+def arguments(program: str, values: Mapping[str, object]) -> list[str]:
+    words = yaml.safe_load((FILES / "arguments.yaml").read_text())[program].split()
+    return [Template(word).substitute(values) for word in words]
+
+
+def write_files(machine: str, target: Path, values: Mapping[str, object]) -> None:
+    """Write the configuration files for `control` or a `node`."""
+    for source in (path for path in (FILES / machine).rglob("*") if path.is_file()):
+        file = target / source.relative_to(FILES / machine)
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(Template(source.read_text()).substitute(values))
+
+
+def ctr(node: str) -> list[str]:
+    """The client of a node's containerd; it works in the cluster's namespaces."""
+    return ["ctr", f"--address=/run/{node}/containerd.sock", "--namespace=k8s.io"]
