@@ -143,6 +143,14 @@ async def test_a_dead_connection_is_noticed_by_its_silence() -> None:
         assert rig.names == {"a"}
 
 
+async def test_a_server_without_bookmarks_causes_no_warning(caplog) -> None:
+    rig = Rig(bookmark_interval=math.inf)
+    async with rig.running():
+        await asyncio.sleep(600)
+    assert rig.asked("watch") > 3
+    assert [record.message for record in caplog.records if record.levelname == "WARNING"] == []
+
+
 @pytest.mark.parametrize("status", [429, 500, 503, 403])
 async def test_a_storm_of_failures_is_met_with_few_requests_and_survived(status: int) -> None:
     rig = Rig()

@@ -35,7 +35,7 @@ class Timing(NamedTuple):
     watch: tuple[float, float] = (300.0, 600.0)
     """How long the server is asked to keep a watch open (client-go's numbers)."""
     idle: float = 100.0
-    """Silence that means a dead connection; bookmarks come about every 60 s."""
+    """Silence after which the connection is replaced; bookmarks usually come every 60 s."""
     backoff: tuple[float, float] = (0.25, 30.0)
     """First and longest delay after failures."""
     unreachable: float = 5.0
@@ -144,13 +144,16 @@ class ListWatch:
                 raise
             except ApiError as failure:
                 error = failure
-            if version != start or clock() - began >= self._timing.steady:
+            lasted = clock() - began
+            if version != start or lasted >= self._timing.steady:
                 self._backoff.reset()
                 attempts = 0
                 if error is None:
                     continue
             attempts += 1
-            await self._pause(error)
+            # Some servers send no bookmarks for a kind that doesn't change. A dead one fails the list below.
+            silent = error is not None and error.reason == "Timeout" and lasted > self._timing.idle / 2
+            await self._pause(None if silent else error)
             if isinstance(error, Gone) or attempts >= self._timing.watch_attempts:
                 return
             if error is not None and await self._server_is_behind(version):
