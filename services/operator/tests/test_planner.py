@@ -35,3 +35,13 @@ async def test_a_changed_service_or_runtime_is_planned_again(plan_service):
         assert container["image"] == "example.com/engine:2"
         assert container["resources"]["requests"]["memory"] == "3Gi"
         assert plan_service.call_count == 3
+
+
+async def test_the_oldest_plan_makes_room(plan_service, monkeypatch):
+    monkeypatch.setattr(planner, "MAX_PLANS", 1)
+    async with Cluster() as cluster:
+        await cluster.idle_service()
+        await cluster.service(name="other")
+        await cluster.scale(1)
+
+        assert [call.args[0].name for call in plan_service.call_args_list] == ["chat", "other", "chat"]

@@ -91,7 +91,6 @@ class ServiceReconciler:
     def _forget(self, key: Key) -> Result:
         del self._failures[key]
         observer = self._observer
-        for part in (observer.planner, observer.progress, observer.activations, observer.placements):
+        for part in (observer.progress, observer.activations, observer.placements, self._executor.reporter):
             part.forget(key)
-        self._executor.reporter.forget(key)
         return DONE

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import datetime
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from noctaya_api.conditions import StepReason
 from noctaya_api.v1alpha1 import LLMService
@@ -20,6 +20,9 @@ from noctaya_operator.plan.service import ServicePlan, plan_service
 from noctaya_operator.snapshot import pods_of
 from noctaya_operator.weights.plan import Precedent, find_precedent
 
+MAX_PLANS: Final = 256
+"""Most services rest, so keeping more would cost memory and save little."""
+
 
 class _Planned(NamedTuple):
     manifest: Object
@@ -28,7 +31,7 @@ class _Planned(NamedTuple):
 
 
 class Planner:
-    """Keeps each service's plan until an argument of `plan_service` changes."""
+    """Keeps the newest plans until an argument of `plan_service` changes."""
 
     def __init__(self, runtimes: RuntimeCatalog, defaults: Defaults) -> None:
         self._runtimes = runtimes
@@ -57,11 +60,9 @@ class Planner:
             parsed, runtimes=runtimes, defaults=defaults, precedent=precedent, override=override
         )
         self._planned[key_of(service)] = _Planned(manifest, precedent, plan)
+        if len(self._planned) > MAX_PLANS:
+            del self._planned[next(iter(self._planned))]
         return plan
-
-    def forget(self, service: Key) -> None:
-        """Drop the plan of a deleted service."""
-        self._planned.pop(service, None)
 
     def _parse(self, manifest: Object) -> LLMService:
         try:
