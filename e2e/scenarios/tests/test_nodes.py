@@ -17,6 +17,12 @@ from noctaya_scenarios.turns import Turns
 pytestmark = [pytest.mark.alone, pytest.mark.fault]
 
 
+def await_recovery(lab: Lab, scene: Scene, node: str) -> None:
+    """The node's taint outlasts the fault, and the next scenario would find one node less."""
+    scene.until(lambda: node in lab.cluster.nodes, within=120, what=f"{node} accepts Pods again")
+    lab.await_operators()
+
+
 def test_a_node_drain_fails_no_request_and_cuts_no_stream(lab: Lab, scene: Scene, turns: Turns) -> None:
     if len(lab.cluster.nodes) < 2:
         pytest.skip("a cluster with one node has none to drain to: use one with two")
@@ -45,7 +51,7 @@ def test_a_node_drain_fails_no_request_and_cuts_no_stream(lab: Lab, scene: Scene
                 places = {pod["spec"]["nodeName"] for pod in scene.pods("backend", leaving=False)}
                 assert node not in places
             traffic.stop_and_check(at_least=10)
-        lab.await_operators()
+        await_recovery(lab, scene, node)
     assert all(seen.whole and seen.tokens == LONG for seen in ended), ended
 
 
@@ -69,5 +75,5 @@ def test_when_the_scalers_node_dies_the_next_cold_request_wakes_the_model(
             seen = client.stream(tokens=5).result(2 * WAKE_SECONDS)
         assert seen.whole, seen
         print(f"the first token came {seen.first_token_at - seen.sent_at:.0f} s after the node died")
-        lab.await_operators()
+        await_recovery(lab, scene, node)
     scene.await_zero()
