@@ -60,9 +60,9 @@ def test_when_the_scalers_node_dies_the_next_cold_request_wakes_the_model(
 ) -> None:
     if len(lab.cluster.nodes) < 2:
         pytest.skip("a cluster with one node has none to go on with: use one with two")
-    scene.deploy(scaling={"activationTimeout": "5m"})
     with turns.alone():
-        scene.await_idle()
+        # A drain between deployment and turn would move both gateways to one node.
+        scene.deploy(scaling={"activationTimeout": "5m"})
         (scaler,) = scene.pods("scaler")
         node = scaler["spec"]["nodeName"]
         gateways = {pod["spec"]["nodeName"]: pod for pod in scene.pods("gateway")}
