@@ -124,6 +124,34 @@ async def test_a_service_moves_in_and_out_again() -> None:
         assert cluster.the_deployment()["spec"]["template"] == template
 
 
+async def test_a_service_that_returns_while_its_document_is_removed_waits_for_the_new_one() -> None:
+    async def label(team: str) -> None:
+        change = {"metadata": {"labels": {"team": team}}}
+        await cluster.user.patch_merge(LLM_SERVICES, NAMESPACE, "chat", change)
+
+    async with Cluster() as cluster:
+        await shared_gateway(cluster, serviceSelector={"matchLabels": {"team": "a"}})
+        await cluster.service()
+        await label("a")
+        await cluster.until(lambda: leads_to(cluster) == "models")
+        await label("b")
+        await cluster.settle()
+        status = running(ready=True, container="gateway") | {"phase": "Running", "podIP": "10.0.0.10"}
+        labels = {"app.kubernetes.io/managed-by": "noctaya", "serving.noctaya.io/gateway": "chat"}
+        await cluster.pod(status, name="chat-gateway-y", labels=labels)
+        await cluster.gateways_answer()
+        assert leads_to(cluster) == "chat"
+
+        cluster.server.faults.delay(5, resource=CONFIGMAPS, verb="update")
+        await cluster.until(lambda: scalers(cluster) == ["chat-scaler"])
+        await cluster.settle(1)
+        await label("a")
+        await cluster.until(lambda: document(cluster) is None)
+        assert leads_to(cluster) == "chat"
+        await cluster.until(lambda: leads_to(cluster) == "models")
+        assert document(cluster) is not None
+
+
 async def test_labels_decide_who_is_served_where() -> None:
     async with Cluster() as cluster:
         await shared_gateway(cluster, serviceSelector={"matchLabels": {"team": "a"}})

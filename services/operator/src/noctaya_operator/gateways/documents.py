@@ -61,6 +61,11 @@ class Documents:
         data = self._data(shard_of(service))
         return {ending: data[name] for ending in ENDINGS if (name := f"{service}.{ending}") in data}
 
+    def is_written(self, service: str) -> bool:
+        """Whether a service has a document in its ConfigMap that no pending change replaces or removes."""
+        document = self.written(service).get(DOCUMENT)
+        return document is not None and document == self.files(service).get(DOCUMENT)
+
     def services(self) -> Iterator[str]:
         """The services whose documents are written."""
         return (service for shard in range(SHARDS) for service in services_of(self._data(shard)))

@@ -157,7 +157,7 @@ class Placements:
         ready = [uid_of(pod) for pod in self.pods(key) if is_ready(pod)]
         known = (
             bool(ready)
-            and shards.DOCUMENT in self.documents(key).written(service)
+            and self.documents(key).is_written(service)
             and delivery.known(service, ready, now=loop_time())
             and self._mounted(gateway, keys(plan.service, gateway).values())
             and any(map(is_ready, self.pods(key, label=names.LABEL_SCALER)))
