@@ -14,7 +14,7 @@ from noctaya_api import names
 from noctaya_apiserver.world import runtime
 from noctaya_kit import until
 from noctaya_wake import Fleet
-from noctaya_wake.fleet import HEALTH, IMAGE
+from noctaya_wake.fleet import DRAINS, HEALTH, IMAGE
 
 MODELS = ("first", "second", "third")
 QUESTION = {"model": "stub", "messages": [{"role": "user", "content": "Good morning"}]}
@@ -26,8 +26,6 @@ STREAM = {**QUESTION, "stream": True, "max_tokens": 100}
 def scarce(one_gateway: Fleet) -> Fleet:
     """One accelerator, and a runtime whose engines take it and finish their answers as vLLM does."""
     one_gateway.node.accelerators = 1
-    for name in MODELS:
-        one_gateway.node.extra[name]["STUB_ENGINE"] = "vllm"
     one_gateway.plane.client().apply(
         runtime(
             "gpu",
@@ -36,7 +34,7 @@ def scarce(one_gateway: Fleet) -> Fleet:
             health={"readiness": HEALTH},
             vendor="nvidia",
             accelerator={"resourceName": "nvidia.com/gpu"},
-            lifecycle={"preStopDrain": True, "engineDrains": True},
+            lifecycle=DRAINS,
         )
     )
     return one_gateway

@@ -38,6 +38,30 @@ def test_a_request_wakes_a_sleeping_service_and_silence_puts_it_back_to_sleep(fl
     assert not fleet.engines("chat")
 
 
+@pytest.mark.slow
+@pytest.mark.timeout(900)
+def test_a_request_that_meets_the_scale_to_zero_is_answered(one_gateway: Fleet) -> None:
+    fleet = one_gateway
+    fleet.create("chat", scaling={"drainTimeout": "2m"})
+    (url,) = fleet.gateways("chat")
+    outlasts_the_hook = {**ENDLESS, "max_tokens": 100}
+
+    with httpx.stream(
+        "POST", f"{url}/v1/chat/completions", json=outlasts_the_hook, trust_env=False, timeout=120
+    ) as stream:
+        lines = stream.iter_lines()
+        assert any("token0" in line for line in lines)
+        (engine,) = fleet.engines("chat")
+        # KEDA writes this when it has polled just before the request came.
+        scale = "/apis/apps/v1/namespaces/models/deployments/chat/scale"
+        fleet.plane.client().merge(scale, {"spec": {"replicas": 0}})
+        events = list(filter(None, lines))
+
+    assert events[-1] == "data: [DONE]"
+    assert any("token99" in event for event in events)
+    until(lambda: not engine.child.running, what="the engine's process gone")
+
+
 @pytest.mark.timeout(900)
 def test_a_pinned_service_starts_while_its_scaler_can_not_be_reached(fleet: Fleet) -> None:
     fleet.create("chat")

@@ -3,8 +3,10 @@
 import base64
 import json
 import re
+import signal
 import sys
 from collections.abc import Mapping, Sequence
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Final
 
@@ -22,6 +24,8 @@ PROGRAMS: Final = {
 """What runs instead of the image, by the name of the container."""
 QUICK: Final = {names.ENV_READY_GRACE: "1s", names.ENV_LAME_DUCK: "0s"}
 """Shorter grace periods. No manifest sets these."""
+DRAINING_STUB: Final = {"STUB_ENGINE": "vllm", "STUB_SHUTDOWN_TIMEOUT": "3600"}
+"""The stub finishes its requests after SIGTERM, until a flag or the Pod's grace period ends it."""
 NOTHING: Final = "http://127.0.0.1:1"
 """A Service without endpoints: connections are refused."""
 
@@ -40,6 +44,7 @@ class Container:
         mounts = self._spec.get("volumeMounts", [])
         self._volumes = {mount["mountPath"]: volumes[mount["name"]] for mount in mounts}
         self._annotations: Object | None = None
+        self._terminating_since: datetime | None = None
         for path, volume in self._volumes.items():
             if "secret" in volume:
                 self._mount_secret(volume["secret"], self._local_path(path))
@@ -60,10 +65,21 @@ class Container:
         command = [*launcher, program_path(PROGRAMS[self._spec["name"]])]
         if self._spec["name"] == names.CONTAINER_SERVING:
             # The stub uses the last --port, and vLLM's shutdown timeout from the rendered arguments.
+            env |= DRAINING_STUB
             port = next(iter(self.ports.values()))
             command += [*self._spec.get("args", ()), "--host=127.0.0.1", f"--port={port}"]
         log = self._folder / f"{self.pod}.log"
         self.child = Child(self.pod, command, log=log, env={**env, **QUICK, **extra})
+
+    def terminate(self, deadline: datetime) -> None:
+        """Like a kubelet, send SIGTERM after the preStop sleep, and SIGKILL at the deadline."""
+        now = datetime.now(UTC)
+        self._terminating_since = self._terminating_since or now
+        pause = self._spec.get("lifecycle", {}).get("preStop", {}).get("sleep", {}).get("seconds", 0)
+        if now >= deadline:
+            self.child.signal(signal.SIGKILL)
+        elif now >= self._terminating_since + timedelta(seconds=pause):
+            self.child.signal(signal.SIGTERM)
 
     def address(self, port: int) -> str:
         return f"127.0.0.1:{self.ports[port]}"

@@ -28,6 +28,8 @@ CONTROLLERS: Final = (*RUNNING_CONTROLLERS, "endpoints-controller")
 START_SECONDS: Final = 240.0
 """For the gateways of a service, while a busy machine starts a dozen others."""
 HEALTH: Final = {"httpGet": {"path": "/health", "port": 8000}}
+DRAINS: Final = {"preStopDrain": True, "engineDrains": True}
+"""KEDA may stop an idle engine just as a request reaches it. An engine that does not drain would cut it."""
 
 
 def have_programs(*others: str) -> None:
@@ -67,7 +69,7 @@ class Fleet:
         self._stack.callback(self.keda.close)
         self.keda.start()
         api = self.plane.client()
-        api.apply(runtime(image=IMAGE, health={"readiness": HEALTH}))
+        api.apply(runtime(image=IMAGE, health={"readiness": HEALTH}, lifecycle=DRAINS))
         api.apply(runtime("missing", image="example.com/missing:1"))
         for namespace, gateways in self._gateways.items():
             api.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}})

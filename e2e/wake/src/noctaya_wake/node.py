@@ -1,10 +1,9 @@
 """Scheduler, kubelet and DNS for Pods that run as processes on loopback."""
 
-import signal
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from datetime import UTC, datetime
+from datetime import datetime
 from pathlib import Path
 
 import httpx
@@ -94,8 +93,7 @@ class Node(FakeNode):
         metadata, container = pod["metadata"], self._containers.get(uid)
         if "deletionTimestamp" in metadata:
             if container is not None and container.child.running:
-                late = datetime.now(UTC) >= datetime.fromisoformat(metadata["deletionTimestamp"])
-                container.child.signal(signal.SIGKILL if late else signal.SIGTERM)
+                container.terminate(datetime.fromisoformat(metadata["deletionTimestamp"]))
             else:
                 self.seen(pod)
         elif not pod["spec"].get("nodeName") and (lacking := self._lacking(pod)):
