@@ -1,8 +1,8 @@
 """Draws ``cold-start.svg`` from ``cold-start.json``, a cold start as it was measured.
 
 The picture is generated so that it can't drift from its figures: ``python docs/pictures/draw.py`` writes it,
-``--check`` fails when the committed file is not what the data gives. The figures
-are those of ``noctaya run --events`` and of the client, on two cores.
+``--check`` fails when the committed file is not what the data gives.
+``./dev demo --picture docs/pictures/cold-start.json`` measures them again.
 """
 
 import argparse

@@ -21,7 +21,9 @@ def main() -> int:
     parser.add_argument("--keep", action="store_true", help="stay up afterwards and print a curl line to try")
     parser.add_argument("--port", type=int, default=0, help="port of the endpoint; default: any free one")
     parser.add_argument("--manifests", type=Path, nargs="+", metavar="PATH", help="instead of the examples")
-    parser.add_argument(
+    place = parser.add_mutually_exclusive_group()
+    place.add_argument("--picture", type=Path, metavar="FILE", help="write the cold start for docs/pictures")
+    place.add_argument(
         "--cluster",
         nargs="?",
         const="",
@@ -31,13 +33,17 @@ def main() -> int:
     )
     parser.add_argument("--yes-use-this-cluster", action="store_true", help="confirms --cluster existing")
     options = parser.parse_args()
+    if options.picture and not options.picture.parent.is_dir():
+        parser.error(f"--picture: there is no folder {options.picture.parent}")
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     began = time.monotonic()
     print("\n  Noctaya: language models asleep, woken by a request, gone when idle\n", flush=True)
     failures: tuple[type[Exception], ...] = (AssertionError, ChildFailed, WeightsUnavailable)
     try:
         if options.cluster is None:
-            local.show(options.manifests or LOCAL, port=options.port, keep=options.keep)
+            local.show(
+                options.manifests or LOCAL, port=options.port, keep=options.keep, picture=options.picture
+            )
         else:
             from noctaya_demo import cluster  # noqa: PLC0415 - 1 s of imports
 

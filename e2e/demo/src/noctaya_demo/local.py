@@ -15,10 +15,11 @@ from noctaya_api.manifests import load_manifests
 from noctaya_kit import Child, until
 
 from noctaya_demo import weights
+from noctaya_demo.picture import picture_data
 from noctaya_demo.story import say, stay, step, wake_and_sleep
 
 
-def show(manifests: Sequence[Path], *, port: int, keep: bool) -> None:
+def show(manifests: Sequence[Path], *, port: int, keep: bool, picture: Path | None = None) -> None:
     with tempfile.TemporaryDirectory(prefix="noctaya-demo-") as folder:
         models = prepare_weights(manifests, Path(folder))
         events = Path(folder, "events")
@@ -30,10 +31,12 @@ def show(manifests: Sequence[Path], *, port: int, keep: bool) -> None:
         path = {"PATH": os.pathsep.join([folder, str(Path(sys.executable).parent), *os.get_exec_path()])}
         service = Child("noctaya run", [*program, *command, *options], log=Path(folder, "log"), env=path)
 
-        def started() -> list[dict[str, Any]]:
+        def records() -> list[dict[str, Any]]:
             service.check_running()
-            records = [json.loads(line) for line in events.read_text().splitlines()]
-            return [record for record in records if record["event"] == "service_started"]
+            return [json.loads(line) for line in events.read_text().splitlines()]
+
+        def started() -> list[dict[str, Any]]:
+            return [record for record in records() if record["event"] == "service_started"]
 
         try:
             with step("run"):
@@ -41,7 +44,9 @@ def show(manifests: Sequence[Path], *, port: int, keep: bool) -> None:
                 services = until(started, what="noctaya run serves")
             address = services[0]["url"]  # all services share it
             names = [record["service"] for record in services]
-            wake_and_sleep(address, lambda: running(service.pid), names=names)
+            timing = wake_and_sleep(address, lambda: running(service.pid), names=names)
+            if picture is not None:
+                picture.write_text(json.dumps(picture_data(timing, records()), indent=2) + "\n")
             if keep:
                 stay(address, service)
         finally:

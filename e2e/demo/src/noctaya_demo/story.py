@@ -6,6 +6,7 @@ import json
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -21,6 +22,16 @@ HELLO = f'{{"model":"{SERVICE}","stream":true,"messages":[{{"role":"user","conte
 say = partial(print, end="", flush=True)
 
 
+@dataclass
+class Timing:
+    """When a request was sent and when its events arrived, on the monotonic clock."""
+
+    model: str
+    sent: float = field(default_factory=time.monotonic)
+    heartbeats: list[float] = field(default_factory=list)
+    tokens: list[float] = field(default_factory=list)
+
+
 @contextmanager
 def step(name: str) -> Iterator[None]:
     """Begin a line of output, and end it with the time that the block took."""
@@ -30,11 +41,12 @@ def step(name: str) -> Iterator[None]:
     say(f"  ({time.monotonic() - began:.1f} s)\n")
 
 
-def wake_and_sleep(url: str, running: Callable[[], set[str]], *, names: Sequence[str]) -> None:
-    """`running` returns the services that have a model server."""
+def wake_and_sleep(url: str, running: Callable[[], set[str]], *, names: Sequence[str]) -> Timing:
+    """Returns the first cold request's timing. `running` returns the services that have a model server."""
     import openai  # noqa: PLC0415 - the downloads start first
 
     client = openai.OpenAI(base_url=url, api_key="none", max_retries=0, timeout=TIMEOUT)
+    cold_starts = []
     try:
         with step("asleep"):
             assert sorted(model.id for model in client.models.list()) == sorted(names)
@@ -43,7 +55,7 @@ def wake_and_sleep(url: str, running: Callable[[], set[str]], *, names: Sequence
         for name in names:
             with step("cold"):
                 assert name not in running(), f"{name} ran before it was asked"
-                ask(client, name, "Write one sentence about the moon.")
+                cold_starts.append(ask(client, name, "Write one sentence about the moon."))
                 assert name in running(), "an answer without a model server"
             with step("warm"):
                 ask(client, name, "Write one sentence about the sea.")
@@ -53,12 +65,13 @@ def wake_and_sleep(url: str, running: Callable[[], set[str]], *, names: Sequence
     with step("idle"):
         until(lambda: not running(), within=TIMEOUT, what="the model servers are gone")
         say("nobody asked for a while: no model server runs, its memory is free")
+    return cold_starts[0]
 
 
-def ask(client: openai.OpenAI, model: str, question: str) -> None:
+def ask(client: openai.OpenAI, model: str, question: str) -> Timing:
     """Stream an answer and show what arrives: heartbeats too, which the SDK itself passes over."""
     say(f"{model}: “{question}” ")
-    answer = ""
+    answer, timing = "", Timing(model)
     with client.chat.completions.with_streaming_response.create(
         model=model,
         messages=[{"role": "user", "content": question}],
@@ -68,13 +81,16 @@ def ask(client: openai.OpenAI, model: str, question: str) -> None:
     ) as response:
         for line in response.iter_lines():
             if line.startswith(": heartbeat"):
+                timing.heartbeats.append(time.monotonic())
                 say("♥")
             elif line.startswith("data: {"):
+                timing.tokens.append(time.monotonic())
                 for choice in json.loads(line.removeprefix("data: ")).get("choices", ()):
                     text = choice["delta"].get("content") or ""
                     say(" → " * (not answer and bool(text)) + text.replace("\n", " "))
                     answer += text
     assert answer.strip(), "the answer is empty"
+    return timing
 
 
 def stay(url: str, service: Child) -> None:
