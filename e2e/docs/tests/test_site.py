@@ -11,9 +11,8 @@ from noctaya_docs.commands import REPOSITORY
 
 def test_the_site_is_whole_and_loads_nothing_from_elsewhere() -> None:
     site = REPOSITORY / "build" / "docs"
-    command = [sys.executable, "-m", "sphinx", "-b", "html", "-E", "-W", "--keep-going", "-q"]
-    places = ["-d", site.with_name("doctrees"), "-c", "e2e/docs", ".", site]
-    done = subprocess.run([*command, *places], cwd=REPOSITORY, capture_output=True, text=True, check=False)
+    command = [sys.executable, "-m", "noctaya_docs", "site"]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert (done.stderr, done.returncode) == ("", 0)
     pages = list(site.rglob("*.html"))
     assert len(pages) > 60

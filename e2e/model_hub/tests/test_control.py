@@ -13,7 +13,11 @@ from noctaya_model_hub import Pattern, sha256
 def control(tmp_path_factory: pytest.TempPathFactory) -> Iterator[httpx.Client]:
     """A client of a process, which ends well when it is told to."""
     command = [sys.executable, "-m", "noctaya_model_hub", "--host=127.0.0.1"]
-    log = tmp_path_factory.mktemp("hub") / "log"
+    folder = tmp_path_factory.mktemp("hub")
+    (folder / "from/disk/onnx").mkdir(parents=True)
+    (folder / "from/disk/onnx/model.onnx").write_text("weights")
+    command += [f"--folder={folder}", "--cdn-host=localhost"]
+    log = folder / "log"
     child = Child("hub", [*command, "--port=0", "--cdn-port=0", "--s3-port=0"], log=log)
     try:
         url = until(lambda: child.output().endswith("\n") and child.output().split()[1], seen=child.output)
@@ -38,6 +42,11 @@ def test_a_repository_is_made_and_moved(control: httpx.Client) -> None:
         for revision in (made["sha"], moved["sha"], "main")
     }
     assert list(found.values()) == ["text", "2", "2"]
+
+
+def test_a_folder_is_served_and_its_weights_come_from_the_named_cdn(control: httpx.Client) -> None:
+    response = control.get("/from/disk/resolve/main/onnx/model.onnx")
+    assert (response.text, response.url.host) == ("weights", "localhost")
 
 
 def test_faults_and_the_log(control: httpx.Client) -> None:

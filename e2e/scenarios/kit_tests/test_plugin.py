@@ -1,4 +1,4 @@
-"""A machine that can have no cluster: scenarios are left out with the reason, in CI they fail with it."""
+"""Which scenarios run, and what happens on a machine that can have no cluster."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from noctaya_scenarios.selection import FAULTS
 
 TESTS = Path(__file__).parents[1] / "tests"
 
@@ -25,3 +26,22 @@ def test_without_a_cluster(ci: str, code: int, word: str, tmp_path: Path) -> Non
     assert done.returncode == code, done.stdout
     assert word in done.stdout
     assert "there is no provider 'cloud'" in done.stdout
+
+
+def collected(*options: str) -> list[str]:
+    command = [sys.executable, "-m", "pytest", str(TESTS), "--collect-only", "-q", "-p", "no:cacheprovider"]
+    output = subprocess.run([*command, *options], capture_output=True, text=True, check=True).stdout
+    return [line for line in output.splitlines() if "::" in line]
+
+
+def test_each_fault_has_a_scenario_in_the_chaos_run() -> None:
+    scenarios = collected("-m", "fault")
+    assert [fault for fault, part in FAULTS.items() if not any(part in test for test in scenarios)] == []
+
+
+def test_faults_and_phases_select_scenarios() -> None:
+    faults = ("--only=keda-killed", "--only=dns-slow", "--only=gateway-killed")
+    scenarios = collected(*faults, "--phase=last", "--phase=one-gateway", "--workers=1")
+    files = {Path(test.partition("::")[0]).stem for test in scenarios}
+    assert files == {"test_keda", "test_one_gateway", "test_partitions"}
+    assert collected(*faults, "--only=cache-full", "--phase=together") == collected("-k", "a_full_disk")

@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from noctaya_api import names
+from noctaya_kit import Unavailable
 from noctaya_scenarios import faults
 from noctaya_scenarios.chat import Client
 from noctaya_scenarios.lab import Lab
@@ -25,7 +26,7 @@ def await_recovery(lab: Lab, scene: Scene, node: str) -> None:
 
 def test_a_node_drain_fails_no_request_and_cuts_no_stream(lab: Lab, scene: Scene, turns: Turns) -> None:
     if len(lab.cluster.nodes) < 2:
-        pytest.skip("a cluster with one node has none to drain to: use one with two")
+        raise Unavailable("a cluster with one node has none to drain to: use one with two")
     client = scene.deploy(
         runtime=scene.runtime(**SLOW), scaling={"drainTimeout": "30s", "activationTimeout": "5m"}
     )
@@ -59,7 +60,7 @@ def test_when_the_scalers_node_dies_the_next_cold_request_wakes_the_model(
     lab: Lab, scene: Scene, turns: Turns
 ) -> None:
     if len(lab.cluster.nodes) < 2:
-        pytest.skip("a cluster with one node has none to go on with: use one with two")
+        raise Unavailable("a cluster with one node has none to go on with: use one with two")
     with turns.alone():
         # A drain between deployment and turn would move both gateways to one node.
         scene.deploy(scaling={"activationTimeout": "5m"})

@@ -1,14 +1,18 @@
 """`python -m noctaya_engine build`: the images of this repository as files."""
 
 import argparse
+import json
+import os
 import shutil
 import sys
+from dataclasses import asdict
 from pathlib import Path
 
 from noctaya_parts.commands import exit_code, say
 
 from noctaya_engine import images
 from noctaya_engine.catalogue import IMAGES
+from noctaya_engine.engine import ALIASES, PROGRAMS, VARIABLE
 
 
 def main() -> int:
@@ -18,17 +22,24 @@ def main() -> int:
     build.add_argument("names", nargs="*", metavar="NAME", help=f"default: all of {', '.join(IMAGES)}")
     build.add_argument("--save", type=Path, metavar="DIR", help="put NAME.tar and NAME.cdx.json there")
     build.add_argument("--fresh", action="store_true", help="again, on today's base and packages")
+    build.add_argument("--engine", choices=(*PROGRAMS, *ALIASES), help=f"default: {VARIABLE}, or what works")
+    build.add_argument("--json", action="store_true", help="print the images as JSON")
     return exit_code("noctaya_engine", lambda: build_images(parser.parse_args()))
 
 
 def build_images(options: argparse.Namespace) -> None:
+    if options.engine:
+        os.environ[VARIABLE] = options.engine
+    rows = []
     for name, image in images.ensure(*options.names, report=say, fresh=options.fresh).items():
         tar = image.tar
         if options.save:
             options.save.mkdir(parents=True, exist_ok=True)
             shutil.copyfile(image.sbom, options.save / f"{name}.cdx.json")
             tar = shutil.copyfile(image.tar, options.save / f"{name}.tar")
-        print(f"{name:<17} {image.reference:<48} {tar}")
+        rows.append(asdict(image) | {"tar": tar})
+    lines = (f"{row['name']:<17} {row['reference']:<48} {row['tar']}" for row in rows)
+    print(json.dumps(rows, indent=1, default=str) if options.json else "\n".join(lines))
 
 
 if __name__ == "__main__":

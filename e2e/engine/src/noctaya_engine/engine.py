@@ -18,6 +18,8 @@ from noctaya_parts.debian import ensure_packages
 
 VARIABLE = "NOCTAYA_ENGINE"
 PROGRAMS = ("docker", "podman", "buildah")
+ALIASES = {"private": "podman", "system": "docker"}
+"""The names that release 0.5.0 offered."""
 SCRATCH = Path("/run/noctaya")
 """A private tmpfs in podman's namespace. Podman refuses a `runroot` longer than 50 characters."""
 
@@ -76,6 +78,7 @@ def _choose(report: Report) -> str:
         if probe("docker", "version"):
             return "docker"
         program = "buildah" if shutil.which("buildah") and not shutil.which("podman") else "podman"
+    program = ALIASES.get(program, program)
     if program not in PROGRAMS:
         raise ToolMissing(f"{VARIABLE} must be one of {', '.join(PROGRAMS)}, not {program!r}")
     try:

@@ -3,6 +3,7 @@
 import os
 import time
 from collections.abc import Generator, Iterator
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -15,6 +16,7 @@ from noctaya_kit.waiting import WAITED
 from noctaya_scenarios.lab import Lab, is_up, open_lab
 from noctaya_scenarios.release import NAMESPACE
 from noctaya_scenarios.scene import Scene
+from noctaya_scenarios.selection import FAULTS, PHASES, is_selected
 from noctaya_scenarios.turns import Turns
 
 TIMEOUT: Final = 1500
@@ -33,6 +35,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption("--keep", action="store_true", help="leave the cluster up")
     group.addoption("--as-installed", action="store_true", help="use cluster, images and release as they are")
     group.addoption("--reports", type=Path, default=Path("scenario-reports"), help="folder for failures")
+    group.addoption("--only", action="append", default=[], choices=FAULTS, help="scenarios with this fault")
+    group.addoption("--phase", action="append", default=[], choices=PHASES, help="scenarios of this phase")
+    group.addoption("--workers", type=int, dest="maxprocesses", help="at most so many scenarios at once")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -41,7 +46,9 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "long: takes a minute or more, so it starts first")
 
 
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    wanted = partial(is_selected, faults=config.option.only, phases=config.option.phase)
+    items[:] = [item for item in items if wanted(item.nodeid, alone="alone" in item.keywords)]
     for item in items:
         if item.get_closest_marker("timeout") is None:
             item.add_marker(pytest.mark.timeout(TIMEOUT))

@@ -28,6 +28,7 @@ def main() -> int:
     parser.add_argument("--minutes", type=float, default=30.0)
     parser.add_argument("--kill", action="store_true", help="mixed clients; kill each component and KEDA")
     parser.add_argument("--keep", action="store_true", help="leave the cluster up")
+    parser.add_argument("--as-installed", action="store_true", help="use images and release as they are")
     options = parser.parse_args()
     if options.minutes < 2:
         parser.error("--minutes must be at least 2: a shorter run shows nothing")
@@ -37,7 +38,7 @@ def main() -> int:
         parser.error(str(error))
     keep = options.keep or is_up(cluster)
     try:
-        with open_lab(cluster) as lab, lab.scene("soak") as scene:
+        with open_lab(cluster, as_installed=options.as_installed) as lab, lab.scene("soak") as scene:
             return (soak_with_kills if options.kill else soak)(lab, scene, options.minutes * 60)
     finally:
         if not keep:
