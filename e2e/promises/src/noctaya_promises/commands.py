@@ -52,12 +52,16 @@ def words(annotation: Any) -> Iterator[str]:
 def options() -> Iterator[str]:
     yield from _of_typer("noctaya", typer.main.get_command(app))
     for program, (module, _) in PROGRAMS.items():
-        main = importlib.import_module(module).main
-        # Stop `main` when it is about to parse, and take its parser.
-        stop = patch.object(argparse.ArgumentParser, "parse_args", autospec=True, side_effect=SystemExit)
-        with stop as parse_args, suppress(SystemExit):
-            main()
-        yield from _of_argparse(program, parse_args.call_args.args[0])
+        yield from options_of_main(program, module)
+
+
+def options_of_main(program: str, module: str) -> Iterator[str]:
+    """Stop the module's `main` when it is about to parse, and list what its parser takes."""
+    main = importlib.import_module(module).main
+    stop = patch.object(argparse.ArgumentParser, "parse_args", autospec=True, side_effect=SystemExit)
+    with stop as parse_args, patch("signal.signal"), suppress(SystemExit):
+        main()
+    yield from _of_argparse(program, parse_args.call_args.args[0])
 
 
 def _of_typer(path: str, command: Any) -> Iterator[str]:
@@ -80,6 +84,8 @@ def _of_argparse(path: str, parser: argparse.ArgumentParser) -> Iterator[str]:
             for name, below in action.choices.items():
                 yield from _of_argparse(f"{path} {name}", below)
             continue
+        if not action.option_strings:
+            yield from (f"{path} {choice}" for choice in action.choices or ())
         for option in action.option_strings:
             yield f"{path} {option}"
             yield from (f"{path} {option} {choice}" for choice in action.choices or ())

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from . import commands, python_api, resources, services
+from . import commands, python_api, resources, services, tools
 
 FOLDER = Path(__file__).parents[2] / "offered"
 GONE = "  # gone: "
@@ -14,6 +14,7 @@ SURFACES = {
     "charts": resources.chart_values,
     "routes": services.routes,
     "metrics": services.metrics,
+    "tools": tools.offered,
 }
 """The functions that yield today's entries."""
 
