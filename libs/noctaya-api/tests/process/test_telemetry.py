@@ -1,6 +1,5 @@
 """Traces over a real collector's socket: who they are of, what is refused, what one that is away costs."""
 
-import gc
 import logging
 import ssl
 import threading
@@ -16,10 +15,10 @@ from noctaya_api.process.telemetry import (
     flush_tracing,
 )
 from noctaya_api.process.trace_exporter import SHORTEST, CollectorExporter
-from noctaya_kit import closed_port, until
+from noctaya_kit import closed_port
 from noctaya_kit.collector import Collector
 from opentelemetry.sdk.trace import ReadableSpan, SpanProcessor, TracerProvider
-from opentelemetry.sdk.trace.export import SimpleSpanProcessor
+from opentelemetry.sdk.trace.export import SimpleSpanProcessor, SpanExportResult
 
 ENDPOINT = "OTEL_EXPORTER_OTLP_ENDPOINT"
 SECRET = "hunter2secret"
@@ -208,15 +207,23 @@ def test_a_collector_that_is_away_costs_a_bounded_queue_no_time_and_one_line(
     caplog.set_level(logging.DEBUG)
     monkeypatch.setenv(ENDPOINT, f"http://127.0.0.1:{closed}")
     monkeypatch.setenv("OTEL_EXPORTER_OTLP_TIMEOUT", "0.1")
+    export, all_ended, batches = CollectorExporter.export, threading.Event(), list[int]()
+
+    def delayed_export(exporter: CollectorExporter, spans: list[ReadableSpan]) -> SpanExportResult:
+        all_ended.wait(60)
+        batches.append(len(spans))
+        return export(exporter, spans)
+
+    monkeypatch.setattr(CollectorExporter, "export", delayed_export)
     provider = configure_tracing("noctaya-test")
     assert provider is not None
     tracer = provider.get_tracer("test")
-    for _ in range(5_000):  # did each wait for its export, this would outlast the time that a test has
+    for _ in range(5_000):
         tracer.start_span("request").end()
-    until(lambda: caplog.records, every=0.02)
-    gc.collect()
-    kept = sum(type(each) is ReadableSpan for each in gc.get_objects())
-    assert kept <= 2048 + 512, "the queue, and the batch that is being sent"
+        assert not batches, "a span waited for its export"
+    all_ended.set()
+    provider.force_flush()
+    assert 2048 <= sum(batches) <= 2048 + 512, "the queue, and the batch that was being sent"
     lines = [line for line in caplog.records if line.levelno >= logging.INFO]
     assert [line.getMessage() for line in lines] == [
         "traces can't be exported and are dropped until they can be"
