@@ -1,8 +1,8 @@
 from typing import Any
 
 import pytest
-from noctaya_api.preflight import preflight_runtime, preflight_service
-from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
+from noctaya_api.preflight import preflight_keys, preflight_runtime, preflight_service
+from noctaya_api.v1alpha1 import InferenceRuntime, LLMGateway, LLMService
 
 
 def service(**spec: Any) -> LLMService:
@@ -87,3 +87,32 @@ def test_a_variable_that_can_not_be_rendered_is_told_without_its_value() -> None
     assert path == ("spec", "container", "env", 0, "value")
     assert message.startswith("character 11: unknown field .Nope")
     assert "s3cret" not in message
+
+
+@pytest.mark.parametrize(
+    ("name", "key", "field"),
+    [
+        ("team.keys-1", ".api_keys-1.TXT", None),
+        ("keys", "api key", "key"),
+        ("keys", "a/b", "key"),
+        ("keys", ".", "key"),
+        ("keys", "..data", "key"),
+        ("keys", "keys\n", "key"),
+        ("keys", "k" * 254, "key"),
+        ("Keys", "keys", "name"),
+        ("team/keys", "keys", "name"),
+        ("k" * 254, "keys", "name"),
+    ],
+)
+def test_a_reference_to_keys_must_be_one_that_a_pod_can_mount(name: str, key: str, field: str | None) -> None:
+    reference = {"name": name, "key": key}
+    own = service(endpoint={"authentication": {"secretRef": reference}, "engineKeyRef": reference})
+    spec = {"authentication": {"secretRef": reference}}
+    shared = LLMGateway.model_validate({"metadata": {"name": "models"}, "spec": spec})
+    places = (
+        "spec.endpoint.engineKeyRef",
+        "spec.endpoint.authentication.secretRef",
+        "spec.authentication.secretRef",
+    )
+    found = [".".join(map(str, path)) for path, _ in (*preflight_service(own), *preflight_keys(shared))]
+    assert found == [f"{place}.{field}" for place in places if field]

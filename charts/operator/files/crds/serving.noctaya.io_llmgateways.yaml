@@ -70,8 +70,8 @@ spec:
                 maxProperties: 1000
                 type: object
               authentication:
-                description: API keys for services without their own. If absent, those services need no
-                  key.
+                description: API keys for services without their own. A service keeps them when it leaves
+                  or this field is removed, until it gets others or sets endpoint.public.
                 properties:
                   limits:
                     description: Default limits per key; requests over them get 429.

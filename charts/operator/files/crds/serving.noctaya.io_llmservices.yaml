@@ -136,8 +136,8 @@ spec:
                     - none
                     type: string
                   authentication:
-                    description: API keys that clients must send. If absent, the LLMGateway's keys apply,
-                      or none.
+                    description: API keys that clients must send. If absent, the keys last inherited from
+                      an LLMGateway apply, or none.
                     properties:
                       limits:
                         description: Default limits per key; requests over them get 429.
@@ -168,7 +168,7 @@ spec:
                             description: Name of the Secret.
                             minLength: 1
                             type: string
-                        required:
+                        required: &id005
                         - name
                         - key
                         type: object
@@ -234,6 +234,10 @@ spec:
                     - name
                     - key
                     type: object
+                  isolateEngine:
+                    description: If true, a NetworkPolicy admits only the service's gateways to the engine's
+                      Pods.
+                    type: boolean
                   maxQueue:
                     default: 100
                     description: Requests, waiting and in flight, that one gateway replica admits.
@@ -244,6 +248,10 @@ spec:
                   openAICompatible:
                     default: true
                     description: Whether the backend speaks the OpenAI API. For information only.
+                    type: boolean
+                  public:
+                    description: If true, clients need no API key, and keys inherited from an LLMGateway
+                      are dropped.
                     type: boolean
                   resources:
                     description: Resources of each gateway container.
@@ -297,6 +305,9 @@ spec:
                       rule: '!has(self.requests) || !has(self.limits) || !has(self.requests.memory) ||
                         !has(self.limits.memory) || !quantity(string(self.requests.memory)).isGreaterThan(quantity(string(self.limits.memory)))'
                 type: object
+                x-kubernetes-validations:
+                - message: 'public: true means that no API key is needed; remove either it or authentication'
+                  rule: '!has(self.authentication) || !has(self.public) || !self.public'
               imagePullSecrets:
                 description: Secrets for pulling the images of every Pod of the service.
                 items:
@@ -681,9 +692,49 @@ spec:
               observedGeneration: 0
             description: Observed state.
             properties:
+              authentication:
+                description: The API keys in force; absent if clients need none.
+                properties:
+                  inheritedFrom:
+                    description: LLMGateway that the keys came from; absent for the service's own.
+                    type: string
+                  limits:
+                    description: Default limits per key; requests over them get 429.
+                    properties:
+                      concurrentRequests:
+                        description: Maximum open requests per gateway; unlimited if absent.
+                        format: int32
+                        maximum: 1000000
+                        minimum: 1
+                        type: integer
+                      requestsPerMinute:
+                        description: Rate limit and burst size per gateway; unlimited if absent.
+                        format: int32
+                        maximum: 1000000
+                        minimum: 1
+                        type: integer
+                    type: object
+                  secretRef:
+                    description: Secret with the accepted API keys. A changed Secret takes effect without
+                      a restart.
+                    properties:
+                      key:
+                        description: Secret key with one API key per line, each optionally followed by
+                          name=, rpm= and concurrent=.
+                        minLength: 1
+                        type: string
+                      name:
+                        description: Name of the Secret.
+                        minLength: 1
+                        type: string
+                    required: *id005
+                    type: object
+                required:
+                - secretRef
+                type: object
               conditions:
-                description: Ready, Degraded and AutoscalingReady; also Kept while the keep annotation
-                  is set.
+                description: Ready, Degraded, AutoscalingReady and Protected; also Kept while the keep
+                  annotation is set.
                 items:
                   description: One aspect of an object's state, in the form all Kubernetes APIs share.
                   properties:
@@ -746,7 +797,7 @@ spec:
                     type: integer
                   state:
                     description: The requested state.
-                    enum: &id007
+                    enum: &id008
                     - Awake
                     - Asleep
                     type: string
@@ -818,7 +869,7 @@ spec:
                     type: string
                   outcome:
                     description: Result so far.
-                    enum: &id005
+                    enum: &id006
                     - InProgress
                     - Succeeded
                     - Failed
@@ -850,7 +901,7 @@ spec:
                     description: When the weights were available.
                     format: date-time
                     type: string
-                required: &id006
+                required: &id007
                 - outcome
                 - requested
                 type: object
@@ -1021,7 +1072,7 @@ spec:
                       type: string
                     outcome:
                       description: Result so far.
-                      enum: *id005
+                      enum: *id006
                       type: string
                     pod:
                       description: Pod that was timed.
@@ -1050,7 +1101,7 @@ spec:
                       description: When the weights were available.
                       format: date-time
                       type: string
-                  required: *id006
+                  required: *id007
                   type: object
                 maxItems: 4
                 type: array
@@ -1081,9 +1132,9 @@ spec:
                         type: integer
                       state:
                         description: 'Awake: replicas run without demand. Asleep: none runs.'
-                        enum: *id007
+                        enum: *id008
                         type: string
-                    required: &id008
+                    required: &id009
                     - name
                     - state
                     - replicas
@@ -1102,9 +1153,9 @@ spec:
                         type: integer
                       state:
                         description: 'Awake: replicas run without demand. Asleep: none runs.'
-                        enum: *id007
+                        enum: *id008
                         type: string
-                    required: *id008
+                    required: *id009
                     type: object
                   nextStart:
                     description: When the next window takes effect.

@@ -18,13 +18,25 @@ class Phase(StrEnum):
 
 
 class ConditionType(StrEnum):
-    """The three conditions every reconciled service carries, and one of services that are kept."""
+    """The conditions of a service. `Kept` is present only with the annotation `keep`."""
 
     READY = "Ready"
     DEGRADED = "Degraded"
     AUTOSCALING_READY = "AutoscalingReady"
     # Not in the v0.4 alpha: whether the service is as its annotation `keep` asks; absent without it
     KEPT = "Kept"
+    PROTECTED = "Protected"
+
+
+class ProtectionReason(StrEnum):
+    """Reasons of `Protected`, which says whether clients need an API key."""
+
+    OWN_KEYS = "OwnKeys"
+    GATEWAY_KEYS = "GatewayKeys"
+    RETAINED_KEYS = "RetainedKeys"
+    KEYS_PENDING = "KeysPending"
+    NO_KEYS = "NoKeys"
+    PUBLIC = "Public"
 
 
 class RuntimeConditionType(StrEnum):
@@ -166,6 +178,8 @@ class StepReason(StrEnum):
     APPLY_SERVICE_DOCUMENTS = "ApplyServiceDocuments"
     # Not in the v0.4 alpha, which left the Job of a service that no longer prewarms
     DELETE_PREWARM_JOB = "DeletePrewarmJob"
+    APPLY_NETWORK_POLICY = "ApplyNetworkPolicy"
+    DELETE_NETWORK_POLICY = "DeleteNetworkPolicy"
     # Observing
     OBSERVE_PREWARM_JOB = "ObservePrewarmJob"
     PREWARM_FAILED = "PrewarmFailed"

@@ -25,7 +25,7 @@ from noctaya_api.names import (
     LLMSERVICE_KIND,
 )
 from noctaya_api.pod_template.spelling import unknown_pod_fields
-from noctaya_api.preflight import Finding, preflight_runtime, preflight_service
+from noctaya_api.preflight import Finding, preflight_keys, preflight_runtime, preflight_service
 from noctaya_api.structural import Path, Schema, format_path, schema_at, structural_schema, unknown_fields
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMGateway, LLMService
 from noctaya_api.yaml_documents import Document, YamlError, read_documents
@@ -291,7 +291,7 @@ def _text(file: FilePath) -> str:
 def _preflight(parsed: _Model) -> Iterable[Finding]:
     if isinstance(parsed, LLMService):
         return preflight_service(parsed)
-    return preflight_runtime(parsed) if isinstance(parsed, InferenceRuntime) else ()
+    return preflight_runtime(parsed) if isinstance(parsed, InferenceRuntime) else preflight_keys(parsed)
 
 
 def _unknown(schema: Schema, path: Path) -> str:

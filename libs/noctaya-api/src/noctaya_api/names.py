@@ -54,6 +54,8 @@ ANNOTATION_LOST_SCALER: Final = f"{GROUP}/lost-scaler"
 # On Pods of an LLMGateway: which documents of services they are to have, and which Secrets they mount
 ANNOTATION_SERVICE_DOCUMENTS: Final = f"{GROUP}/service-documents"
 ANNOTATION_KEY_FILES: Final = f"{GROUP}/key-files"
+# The keys that a service inherited from an LLMGateway, on the Deployment of its own gateway
+ANNOTATION_INHERITED_KEYS: Final = f"{GROUP}/inherited-keys"
 # Addresses of the backend's Pods that are going away, on Pods of gateways
 ANNOTATION_LEAVING_REPLICAS: Final = f"{GROUP}/leaving-replicas"
 ANNOTATION_RUNNING_REPLICAS: Final = f"{GROUP}/running-replicas"

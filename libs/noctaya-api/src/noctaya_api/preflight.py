@@ -5,6 +5,7 @@ The schemas leave these to the operator, which reports them on the service. Whoe
 before they reach a cluster wants to know at once, with the field.
 """
 
+import re
 from collections.abc import Iterable, Iterator, Sequence
 
 from noctaya_api.model_source import ModelSource, ModelSourceError, Scheme
@@ -13,13 +14,17 @@ from noctaya_api.pod_template.refusals import template_problems
 from noctaya_api.schedules import ScheduleError, parse_schedule
 from noctaya_api.structural import Path
 from noctaya_api.template import TemplateContext, TemplateError, render
-from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
+from noctaya_api.v1alpha1 import InferenceRuntime, LLMGateway, LLMService
 from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
-from noctaya_api.v1alpha1.llmservice_scaling import ScalingMetric
+from noctaya_api.v1alpha1.llmservice_scaling import EngineKeyRef, ScalingMetric, SecretKeyRef
 
 Finding = tuple[Path, str]
 
 _ANY = TemplateContext(model_path="", service_name="", service_namespace="")
+_LABEL = "[a-z0-9]([-a-z0-9]*[a-z0-9])?"
+_SECRET_NAME = re.compile(rf"{_LABEL}(\.{_LABEL})*")
+_SECRET_KEY = re.compile(r"(?!\.$|\.\.)[-._a-zA-Z0-9]+")
+_MAX_NAME_LENGTH = 253
 
 
 def preflight_service(service: LLMService) -> Iterator[Finding]:
@@ -43,6 +48,31 @@ def preflight_service(service: LLMService) -> Iterator[Finding]:
         yield ("spec", "cache", "strategy"), "BakedImage is reserved for a later version"
     yield from _templates(spec.runtime.args_override, ("spec", "runtime", "argsOverride"))
     yield from _in_pod_template(template_problems(spec.pod_template or {}))
+    yield from preflight_keys(service)
+
+
+def preflight_keys(owner: LLMService | LLMGateway) -> Iterator[Finding]:
+    """References to API keys that no Pod could mount, with the reason."""
+    references: dict[Path, SecretKeyRef | EngineKeyRef | None] = {}
+    if isinstance(owner, LLMService):
+        path: Path = ("spec", "endpoint")
+        authentication = owner.spec.endpoint.authentication
+        references[*path, "engineKeyRef"] = owner.spec.endpoint.engine_key_ref
+    else:
+        path, authentication = ("spec",), owner.spec.authentication
+    references[*path, "authentication", "secretRef"] = authentication.secret_ref if authentication else None
+    for place, reference in references.items():
+        if reference is not None and (problem := secret_reference_problem(reference.name, reference.key)):
+            yield (*place, problem[0]), problem[1]
+
+
+def secret_reference_problem(name: str, key: str) -> tuple[str, str] | None:
+    """The field of a reference to a Secret's key that no Secret can match, and why; None if it is valid."""
+    if len(name) > _MAX_NAME_LENGTH or not _SECRET_NAME.fullmatch(name):
+        return "name", "is not the name of a Secret; use up to 253 lower-case letters, digits, '-' and '.'"
+    if len(key) > _MAX_NAME_LENGTH or not _SECRET_KEY.fullmatch(key):
+        return "key", "is not the name of a key in a Secret; use up to 253 letters, digits, '-', '_' and '.'"
+    return None
 
 
 def _schedules(service: LLMService) -> Iterator[Finding]:

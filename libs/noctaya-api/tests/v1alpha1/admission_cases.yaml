@@ -155,6 +155,9 @@ LLMService:
   - {name: a gateway cpu request above the limit, set: {spec.endpoint: {resources: {requests: {cpu: 2}, limits: {cpu: 500m}}}}, accepted: false, at: spec.endpoint.resources}
   - {name: a gateway memory request above the limit, set: {spec.endpoint: {resources: {requests: {memory: 1Gi}, limits: {memory: 1G}}}}, accepted: false, at: spec.endpoint.resources}
   - {name: authentication, set: {spec.endpoint: {authentication: {secretRef: {name: s, key: k}}}}, accepted: true}
+  - {name: a public service with an isolated engine, set: {spec.endpoint: {public: true, isolateEngine: true}}, accepted: true}
+  - {name: authentication and not public, set: {spec.endpoint: {public: false, authentication: {secretRef: {name: s, key: k}}}}, accepted: true}
+  - {name: authentication and public, set: {spec.endpoint: {public: true, authentication: {secretRef: {name: s, key: k}}}}, accepted: false, at: spec.endpoint}
   - {name: authentication without secretRef, set: {spec.endpoint: {authentication: {}}}, accepted: false, at: spec.endpoint.authentication.secretRef}
   - {name: authentication without a key, set: {spec.endpoint: {authentication: {secretRef: {name: s}}}}, accepted: false, at: spec.endpoint.authentication.secretRef.key}
   - {name: authentication with an empty key, set: {spec.endpoint: {authentication: {secretRef: {name: s, key: ""}}}}, accepted: false, at: spec.endpoint.authentication.secretRef.key}

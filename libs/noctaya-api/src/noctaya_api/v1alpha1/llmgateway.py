@@ -45,7 +45,8 @@ class LLMGatewaySpec(KubeModel):
     )
     authentication: Authentication | None = Field(
         default=None,
-        description="API keys for services without their own. If absent, those services need no key.",
+        description="API keys for services without their own. A service keeps them when it leaves or this "
+        "field is removed, until it gets others or sets endpoint.public.",
     )
     aliases: BoundedStringMap = Field(
         default_factory=dict,

@@ -313,6 +313,14 @@ class ColdStart(KubeModel):
 class Endpoint(KubeModel):
     """The gateway that clients talk to."""
 
+    rules: ClassVar = (
+        Rule(
+            cel="!has(self.authentication) || !has(self.public) || !self.public",
+            holds=lambda endpoint: endpoint.authentication is None or not endpoint.public,
+            message="public: true means that no API key is needed; remove either it or authentication",
+        ),
+    )
+
     openai_compatible: Bool = Field(
         default=True,
         alias="openAICompatible",
@@ -326,7 +334,16 @@ class Endpoint(KubeModel):
     )
     authentication: Authentication | None = Field(
         default=None,
-        description="API keys that clients must send. If absent, the LLMGateway's keys apply, or none.",
+        description="API keys that clients must send. If absent, the keys last inherited from an LLMGateway "
+        "apply, or none.",
+    )
+    public: Bool | None = Field(
+        default=None,
+        description="If true, clients need no API key, and keys inherited from an LLMGateway are dropped.",
+    )
+    isolate_engine: Bool | None = Field(
+        default=None,
+        description="If true, a NetworkPolicy admits only the service's gateways to the engine's Pods.",
     )
     engine_key_ref: EngineKeyRef | None = Field(
         default=None,

@@ -11,6 +11,7 @@ from noctaya_api.conditions import Phase
 from noctaya_api.keep import KeepState
 from noctaya_api.names import ACTIVATION_ID
 from noctaya_api.v1alpha1.base import LIST_MAP_KEYS, LIST_TYPE, Condition, KubeModel
+from noctaya_api.v1alpha1.llmservice_scaling import Authentication
 from noctaya_api.v1alpha1.llmservice_schedule import ScheduleStatus
 from noctaya_api.v1alpha1.scalars import GoDuration, Int32, Int64, Timestamp
 
@@ -166,6 +167,14 @@ class TurnStatus(KubeModel):
     message: str = Field(description="Why.")
 
 
+class AuthenticationStatus(Authentication):
+    """The API keys that a service asks for."""
+
+    inherited_from: str | None = Field(
+        default=None, description="LLMGateway that the keys came from; absent for the service's own."
+    )
+
+
 class LLMServiceStatus(KubeModel):
     """What is true of the service now."""
 
@@ -187,10 +196,14 @@ class LLMServiceStatus(KubeModel):
         description="Name of the LLMGateway that serves the clients; absent while the service has a gateway "
         "of its own.",
     )
+    authentication: AuthenticationStatus | None = Field(
+        default=None, description="The API keys in force; absent if clients need none."
+    )
     conditions: list[Condition] = Field(
         default_factory=list,
         exclude_if=lambda value: not value,
-        description="Ready, Degraded and AutoscalingReady; also Kept while the keep annotation is set.",
+        description="Ready, Degraded, AutoscalingReady and Protected; also Kept while the keep annotation "
+        "is set.",
         json_schema_extra={LIST_TYPE: "map", LIST_MAP_KEYS: ["type"]},
     )
     model: ModelStatus | None = Field(default=None, description="The resolved version of the weights.")

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-from noctaya_api.conditions import KeepReason, ObservationReason, Reason, StepReason
+from noctaya_api.conditions import KeepReason, ObservationReason, ProtectionReason, Reason, StepReason
 
 
 class CommandReason(StrEnum):
@@ -74,6 +74,16 @@ REMEDIES: Final[dict[str, Remedy]] = {
     Reason.FALLBACK_METRIC: Remedy(
         "The autoscaler uses a metric other than the service's demand.",
         "Check for a fallback in the ScaledObject or a second HorizontalPodAutoscaler.",
+    ),
+    ProtectionReason.KEYS_PENDING: Remedy(
+        "The service has API keys, but a gateway Pod still answers without them.",
+        "Wait a minute. If it stays, check that the Secret and its key exist, and why the new gateway Pod is "
+        "not ready.",
+    ),
+    ProtectionReason.RETAINED_KEYS: Remedy(
+        "The service keeps the API keys of an LLMGateway that no longer gives it any.",
+        "Keep that Secret, set `spec.endpoint.authentication`, or open the service with "
+        "`spec.endpoint.public: true`.",
     ),
     KeepReason.ASLEEP: Remedy(
         "The service was put to sleep and rejects requests.",

@@ -7,7 +7,7 @@ import sys
 from collections.abc import Iterable
 from pathlib import Path
 
-from noctaya_api.conditions import KeepReason, ObservationReason, Reason, StepReason
+from noctaya_api.conditions import KeepReason, ObservationReason, ProtectionReason, Reason, StepReason
 
 from noctaya_cli.cluster.remedies import CommandReason, remedy
 
@@ -33,6 +33,7 @@ SECTIONS = (
     ("Autoscaling and weights", Reason),
     ("Problems that only `noctaya` reports", CommandReason),
     ("Kept awake or asleep", KeepReason),
+    ("API keys", ProtectionReason),
     ("Reconcile errors", StepReason),
 )
 
