@@ -25,8 +25,8 @@ global:
 
 # Images are `registry/name:tag`. A name that has a tag or a digest keeps it; one that begins with a registry's host stands for itself.
 image:
-  # Registry and path of our images.
-  registry: ghcr.io/noctaya
+  # Registry and path of our images. No registry serves a name under `.invalid`: such images must be loaded into the nodes.
+  registry: noctaya.invalid/noctaya
   # Image of the aggregate scaler.
   # @schema {minLength: 1}
   aggregateScaler: noctaya-aggregate-scaler

@@ -50,7 +50,7 @@ seccompProfile:
 
 {{/* Image and pull policy of a container. Takes root and name. */}}
 {{- define "noctaya.containerImage" -}}
-image: {{ include "noctaya.image" . | quote }}
+image: {{ include "noctaya.startableImage" . | quote }}
 {{- with .root.Values.image.pullPolicy }}
 imagePullPolicy: {{ . }}
 {{- end }}

@@ -19,7 +19,7 @@ PROGRAMS = re.compile(r"(?:usr/(?:local/)?|opt/noctaya/)?s?bin/[^/]+")
 BUILD_FILES = re.compile(r"(var/cache|var/lib/apt|root/\.cache|etc/pip\.conf|run/secrets|src|wheels|tools)\b")
 USER = 65532
 OCI = "org.opencontainers.image."
-LABELS = "base.name created description licenses revision source title vendor version"
+LABELS = "base.name created description licenses revision title vendor version"
 
 
 def programs(contents: Contents) -> set[str]:
@@ -81,11 +81,10 @@ def test_its_labels_say_what_it_is(contents: Contents, trial: Trial) -> None:
     assert " ".join(sorted(labels)) == LABELS
     assert labels["version"] == VERSION
     assert labels["licenses"] == "Apache-2.0"
-    assert labels["source"].startswith("https://")
     assert re.fullmatch(r"[0-9a-f]{40}(-dirty)?|unknown", labels["revision"])
     assert re.fullmatch(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ", labels["created"])
     (reference,) = contents.references
-    assert reference.removeprefix("docker.io/") == IMAGES[trial.image].reference
+    assert reference == IMAGES[trial.image].reference
 
 
 @pytest.mark.parametrize("names", [("operator", "gateway", "aggregate-scaler", "prewarm-agent")])

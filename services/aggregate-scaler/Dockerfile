@@ -64,7 +64,6 @@ LABEL org.opencontainers.image.title="noctaya-aggregate-scaler" \
       org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.revision="${REVISION}" \
       org.opencontainers.image.created="${CREATED}" \
-      org.opencontainers.image.source="https://github.com/noctaya/noctaya" \
       org.opencontainers.image.vendor="Noctaya" \
       org.opencontainers.image.licenses="Apache-2.0" \
       org.opencontainers.image.base.name="${PYTHON_IMAGE}"

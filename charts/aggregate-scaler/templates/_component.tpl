@@ -50,7 +50,7 @@ seccompProfile:
 
 {{/* Image and pull policy of a container. Takes root and name. */}}
 {{- define "noctaya-aggregate-scaler.containerImage" -}}
-image: {{ include "noctaya-aggregate-scaler.image" . | quote }}
+image: {{ include "noctaya-aggregate-scaler.startableImage" . | quote }}
 {{- with .root.Values.image.pullPolicy }}
 imagePullPolicy: {{ . }}
 {{- end }}

@@ -50,7 +50,7 @@ seccompProfile:
 
 {{/* Image and pull policy of a container. Takes root and name. */}}
 {{- define "noctaya-gateway.containerImage" -}}
-image: {{ include "noctaya-gateway.image" . | quote }}
+image: {{ include "noctaya-gateway.startableImage" . | quote }}
 {{- with .root.Values.image.pullPolicy }}
 imagePullPolicy: {{ . }}
 {{- end }}

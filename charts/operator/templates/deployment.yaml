@@ -58,7 +58,7 @@ spec:
       terminationGracePeriodSeconds: 10
       containers:
         - name: manager
-          image: {{ include "noctaya.image" (dict "root" . "name" .Values.image.operator) | quote }}
+          image: {{ include "noctaya.startableImage" (dict "root" . "name" .Values.image.operator) | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args:
             - --leader-elect={{ $operator.leaderElect }}

@@ -50,7 +50,7 @@ seccompProfile:
 
 {{/* Image and pull policy of a container. Takes root and name. */}}
 {{- define "noctaya-prewarm-agent.containerImage" -}}
-image: {{ include "noctaya-prewarm-agent.image" . | quote }}
+image: {{ include "noctaya-prewarm-agent.startableImage" . | quote }}
 {{- with .root.Values.image.pullPolicy }}
 imagePullPolicy: {{ . }}
 {{- end }}

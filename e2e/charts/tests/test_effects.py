@@ -24,6 +24,10 @@ BASE: Final[dict[str, Values]] = {
     "prewarm-agent": SHAPES["prewarm-agent"]["everything"],
 }
 SPECIAL: Final[dict[str, Values]] = {
+    **{
+        f"{chart}/image.pullPolicy": {**BASE[chart], "image": {"registry": "r.example.com"}}
+        for chart in NAMES
+    },
     "gateway/backend.url": SHAPES["gateway"]["in front of a Service"],
     "gateway/backend.endpoints": SHAPES["gateway"]["in front of a Service"],
     "gateway/gateway.heartbeatInterval": SHAPES["gateway"]["one"],

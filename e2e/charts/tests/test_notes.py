@@ -60,6 +60,8 @@ def test_notes_say_what_is_there_and_what_comes_next(
     said = cluster.run("install", "trial", CHARTS / chart, "--dry-run=server", values=values)
     notes = said.partition("NOTES:")[2]
     assert "If Pods say ImagePullBackOff" in notes
+    has_registry = values.get("image", {}).get("registry") or values.get("global", {}).get("imageRegistry")
+    assert ("Images come from" if has_registry else "`./dev images load`") in notes
     assert "\n  image.registry=REGISTRY, and global.imagePullSecrets={NAME}" in notes
     for words in told:
         assert words in notes

@@ -106,10 +106,10 @@ def test_the_operator_takes_every_flag_it_is_given(
         (
             {},
             {
-                "operator": "ghcr.io/noctaya/noctaya:0.5.0",
-                "gateway": "ghcr.io/noctaya/noctaya-gateway:0.5.0",
-                "aggregate-scaler": "ghcr.io/noctaya/noctaya-aggregate-scaler:0.5.0",
-                "prewarm": "ghcr.io/noctaya/noctaya-prewarm-agent:0.5.0",
+                "operator": "noctaya.invalid/noctaya/noctaya:0.5.0",
+                "gateway": "noctaya.invalid/noctaya/noctaya-gateway:0.5.0",
+                "aggregate-scaler": "noctaya.invalid/noctaya/noctaya-aggregate-scaler:0.5.0",
+                "prewarm": "noctaya.invalid/noctaya/noctaya-prewarm-agent:0.5.0",
                 "oras": "ghcr.io/oras-project/oras:v1.3.0",
             },
         ),

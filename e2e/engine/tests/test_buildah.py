@@ -13,7 +13,7 @@ from noctaya_kit import Unavailable
 from noctaya_parts import ensure
 
 DOCKERFILE = "FROM scratch\nCOPY bill /opt/noctaya/bill.cdx.json\n"
-REFERENCE = "docker.io/noctaya/trial:1"
+REFERENCE = "noctaya.invalid/noctaya/trial:1"
 
 
 def test_buildah_builds_and_saves_what_docker_would(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -28,7 +28,7 @@ def image(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Image:
     monkeypatch.setattr(catalogue, "ROOT", repository)
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     monkeypatch.setenv(engine.VARIABLE, "none")
-    image = Image("trial", "noctaya/trial:1", ".")
+    image = Image("trial", "noctaya.invalid/noctaya/trial:1", ".")
     monkeypatch.setitem(IMAGES, "trial", image)
     return image
 

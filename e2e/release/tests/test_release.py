@@ -82,6 +82,8 @@ def test_a_release_installs_from_the_registry_it_was_pushed_to(
     with zipfile.ZipFile(next(dist.glob("noctaya-*.whl"))) as wheel:
         values = next(name for name in wheel.namelist() if name.endswith("charts/operator/values.yaml"))
         assert f"registry: {registry}/somebody\n" in wheel.read(values).decode()
+    with zipfile.ZipFile(next(dist.glob("noctaya_operator-*.whl"))) as wheel:
+        assert f'"{registry}/somebody/noctaya-gateway:' in wheel.read("noctaya_operator/defaults.py").decode()
 
     assert main([str(dist), "--upload", *where]) == 0, capsys.readouterr().err
     pushed = dict(reversed(line.split("  ")) for line in (dist / "IMAGES.sha256").read_text().splitlines())
@@ -102,7 +104,17 @@ def test_names_are_those_of_the_repository_that_it_runs_in() -> None:
     assert str(Repository.of(workflow).registry) == "ghcr.io/some-body"
     for remote in ("https://github.com/team/fork", "git@github.com:team/fork.git"):
         assert Repository.of({}, remote=remote) == Repository.of({"GITHUB_REPOSITORY": "team/fork"})
-    assert str(Repository.of({}, remote="/srv/git/noctaya").registry) == "ghcr.io/noctaya"
+    elsewhere = Repository.of({}, remote="/srv/git/noctaya")
+    assert (elsewhere.url, elsewhere.registry.host) == ("", "noctaya.invalid")
+
+
+def test_a_clone_from_elsewhere_uploads_only_to_a_registry_that_is_named(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.delenv("GITHUB_REPOSITORY", raising=False)
+    monkeypatch.setattr("noctaya_release.__main__.probe", lambda *_: "/srv/git/noctaya")
+    assert main([str(tmp_path), "--upload"]) == 1
+    assert "it has no registry: add --registry=" in capsys.readouterr().err
 
 
 def test_a_tag_of_another_version_ends_before_anything_is_made(

@@ -8,6 +8,7 @@ import pytest
 from cluster import Cluster, waiting
 from noctaya_api.pull_failure import pull_failure
 from noctaya_operator.decide.adoption import keep_running_template
+from noctaya_operator.defaults import GATEWAY_IMAGE
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.resources import DEPLOYMENTS, JOBS
 from samples import IMAGES, backend, objects, plan, pod_of, service
@@ -72,6 +73,23 @@ async def test_a_gateway_whose_image_is_missing_says_on_the_service_what_to_set(
             said = cluster.message(condition)
             assert "container gateway in Pod chat-gateway-x can't be pulled: it does not exist" in said
             assert said.endswith(ADVICE)
+
+
+@pytest.mark.looptime
+@pytest.mark.parametrize(
+    ("reason", "message"),
+    [
+        ("ErrImagePull", f'failed to resolve reference "{GATEWAY_IMAGE}": 403 Forbidden'),
+        ("ImagePullBackOff", f'Back-off pulling image "{GATEWAY_IMAGE}"'),
+    ],
+)
+async def test_a_default_image_that_was_not_loaded_is_named_as_the_cause(reason: str, message: str) -> None:
+    async with Cluster() as cluster:
+        await cluster.service()
+        missing = waiting(reason, message=message, container="gateway")
+        await cluster.pod(missing, name="chat-gateway-x", labels=GATEWAY)
+        cause = "no registry has this name, and it was not loaded into the node"
+        assert cluster.message("Ready").endswith(f"{cause}; {ADVICE}")
 
 
 @pytest.mark.looptime

@@ -73,7 +73,7 @@ gateway:
   everything:
     <<: [*everywhere, *traced]
     name: qwen
-    image: {pullPolicy: Always}
+    image: {registry: registry.example.com/team, pullPolicy: Always}
     backend: {<<: *backend, healthPath: /ready}
     gateway:
       <<: *placed

@@ -10,7 +10,6 @@ REPOSITORY: Final = Path(__file__).parents[4]
 PATTERNS: Final = ("README.md", "SECURITY.md", "docs/*.md", "examples/**/*.md")
 PAGES = [str(page.relative_to(REPOSITORY)) for glob in PATTERNS for page in sorted(REPOSITORY.glob(glob))]
 NOT_RUN: Final = {
-    "git clone ": "the checkout is there",
     "./dev demo": "`./dev test --all` has it as a step",
     "./dev test": "it runs this",
     "./dev images ": "needs a registry or a cluster; e2e/release and e2e/scenarios run it",

@@ -12,7 +12,8 @@ from noctaya_parts.commands import probe
 ROOT: Final = Path(__file__).resolve().parents[4]
 GIT: Final = ("git", "-c", f"safe.directory={ROOT}", "-C", str(ROOT))
 VERSION: str = tomllib.loads((ROOT / "services/gateway/pyproject.toml").read_text())["project"]["version"]
-REGISTRY: Final = "ghcr.io/noctaya"
+REGISTRY: Final = "noctaya.invalid/noctaya"
+"""Where images are until they are pushed. Nobody can own a name under `.invalid` (RFC 6761)."""
 COPIED: Final = re.compile(r"^COPY (?!--)(.+) \S+$", re.MULTILINE)
 
 
@@ -26,7 +27,8 @@ class Image:
     @property
     def full_reference(self) -> str:
         """Without a registry in the name, podman would add `localhost`."""
-        return self.reference if self.reference.startswith("ghcr.io/") else f"docker.io/{self.reference}"
+        has_host = "." in self.reference.rpartition("/")[0].partition("/")[0]
+        return self.reference if has_host else f"docker.io/{self.reference}"
 
     @property
     def dockerfile(self) -> Path:
@@ -66,9 +68,9 @@ IMAGES: Final = {
             "aggregate-scaler", f"{REGISTRY}/noctaya-aggregate-scaler:{VERSION}", "services/aggregate-scaler"
         ),
         Image("prewarm-agent", f"{REGISTRY}/noctaya-prewarm-agent:{VERSION}", "services/prewarm-agent"),
-        Image("model-stub", f"noctaya/model-stub:{VERSION}", "e2e/model_servers/stub"),
-        Image("model-hub", f"noctaya/model-hub:{VERSION}", "e2e/model_hub"),
-        Image("llamacpp-server", f"noctaya/llamacpp-server:{VERSION}", "e2e/model_servers/llamacpp"),
+        Image("model-stub", f"{REGISTRY}/model-stub:{VERSION}", "e2e/model_servers/stub"),
+        Image("model-hub", f"{REGISTRY}/model-hub:{VERSION}", "e2e/model_hub"),
+        Image("llamacpp-server", f"{REGISTRY}/llamacpp-server:{VERSION}", "e2e/model_servers/llamacpp"),
         Image("oras", "ghcr.io/oras-project/oras:v1.3.0", "e2e/images/oras", part="oras"),
     )
 }

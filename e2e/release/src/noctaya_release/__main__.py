@@ -6,8 +6,8 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from noctaya_engine.catalogue import GIT, ROOT
-from noctaya_parts.commands import exit_code, probe
+from noctaya_engine.catalogue import GIT, REGISTRY, ROOT
+from noctaya_parts.commands import ToolError, exit_code, probe
 
 from noctaya_release.destination import EXAMPLE, Destination
 from noctaya_release.registry import Registry
@@ -35,6 +35,9 @@ def release(options: argparse.Namespace) -> None:
     repository = Repository.of(os.environ, remote=probe(*GIT, "config", "--get", "remote.origin.url"))
     if options.registry:
         repository = Repository(repository.url, Destination.parse(options.registry))
+    unpublished = str(repository.registry) == REGISTRY
+    if options.upload and unpublished:
+        raise ToolError(f"this clone is not from GitHub, so it has no registry: add --registry={EXAMPLE}")
     if options.upload:
         upload(folder, repository, Registry(repository.registry, plain_http=options.plain_http))
         return
@@ -42,7 +45,10 @@ def release(options: argparse.Namespace) -> None:
         make_images(folder)
     if options.only != "images":
         make_files(folder, repository)
-    print(f"{folder} has the release for {repository.registry}; `./dev release --upload` publishes it")
+    if unpublished:
+        print(f"{folder} has the release for no registry; to publish it, make it with --registry={EXAMPLE}")
+    else:
+        print(f"{folder} has the release for {repository.registry}; `./dev release --upload` publishes it")
 
 
 if __name__ == "__main__":

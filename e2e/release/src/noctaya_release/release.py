@@ -68,7 +68,7 @@ def upload(folder: Path, repository: Repository, registry: Registry) -> None:
     layout, lines = Layout(folder / "images" / "layout"), []
     for name in OURS:
         archives = _required(folder.glob(f"images/*/{name}.tar"), f"image {name}", folder)
-        digest = layout.add(name, archives, labels={SOURCE: repository.url})
+        digest = layout.add(name, archives, labels={SOURCE: repository.url} if repository.url else {})
         reference = registry.push_image(layout, name)
         print(f"{reference}@{digest}", flush=True)
         lines.append(f"{digest.removeprefix('sha256:')}  {reference.rpartition(':')[0]}\n")

@@ -14,26 +14,35 @@ from noctaya_parts.commands import ToolError, run
 
 from noctaya_release.destination import Destination
 
-HOME: Final = "https://github.com/noctaya/noctaya"
-"""Where the sources are when neither the environment nor git tells."""
 GITHUB: Final = re.compile(r"github\.com[:/]([\w.-]+)/([\w.-]+?)(?:\.git)?/?$")
-NAMED: Final = ("values.yaml", "values.schema.json", "README.md")
-"""Files of a chart that say where images are."""
+NAMED: Final = (
+    "charts/*/values.yaml",
+    "charts/*/values.schema.json",
+    "charts/*/README.md",
+    "charts/*/templates/_shared.tpl",
+    "services/operator/src/noctaya_operator/defaults.py",
+)
+"""Files that say where images are."""
 
 
 @dataclass(frozen=True)
 class Repository:
     url: str
+    """Empty if it is not known."""
     registry: Destination
 
     @classmethod
     def of(cls, env: Mapping[str, str], *, remote: str = "") -> Repository:
-        """The one whose workflow this is, else the one that a clone came from."""
-        url = HOME
+        """The one whose workflow this is, else the one that a clone came from.
+
+        Elsewhere than on GitHub no registry belongs to it, and images keep the name that nobody can own.
+        """
         if env.get("GITHUB_REPOSITORY"):
             url = f"{env.get('GITHUB_SERVER_URL', 'https://github.com')}/{env['GITHUB_REPOSITORY']}"
         elif match := GITHUB.search(remote):
             url = f"https://github.com/{match[1]}/{match[2]}"
+        else:
+            return cls("", Destination.parse(REGISTRY))
         owner = url.split("/")[-2].lower()
         return cls(url, Destination("ghcr.io", owner))
 
@@ -56,6 +65,6 @@ def copy_sources(target: Path, *, registry: Destination) -> None:
         if source.is_symlink() or source.is_file():
             place.parent.mkdir(parents=True, exist_ok=True)
             shutil.copy2(source, place, follow_symlinks=False)
-    for chart in (target / "charts").iterdir():
-        for file in (chart / name for name in NAMED if (chart / name).is_file()):
+    for pattern in NAMED:
+        for file in target.glob(pattern):
             file.write_text(file.read_text().replace(REGISTRY, str(registry)))

@@ -28,6 +28,8 @@ WHERE_FROM: Final = (
 )
 _DENIED: Final = "access is denied"
 _CAUSES: Final = (
+    # The kubelet's message has the image's name; a proxy may answer anything for such a host.
+    ((".invalid/",), "no registry has this name, and it was not loaded into the node"),
     # What containerd says of a registry that asks for a login, and of one that hides what is not there.
     (("may require authorization",), f"it does not exist, or {_DENIED}"),
     (("no match for platform", "no matching manifest"), "it was built for another kind of processor"),

@@ -104,7 +104,7 @@ def foreign_metrics(api: FakeApi) -> None:
 
 def two_images(api: FakeApi) -> None:
     other = objects.gateway_pod(number=2)
-    other["spec"]["containers"][0]["image"] = "ghcr.io/noctaya/noctaya-gateway:0.4.0"
+    other["spec"]["containers"][0]["image"] = "noctaya.invalid/noctaya/noctaya-gateway:0.4.0"
     api.collections["/api/v1/pods"].append(other)
     api.texts[objects.metrics_path(other)] = objects.metrics()
 
@@ -171,7 +171,7 @@ def test_an_image_of_ours_that_is_missing_is_named_with_the_values_to_set(
             "has not renewed its Lease for 120 s",
         ),
         (
-            deployments(objects.operator(image="ghcr.io/noctaya/noctaya:0.4.0"), objects.keda()),
+            deployments(objects.operator(image="noctaya.invalid/noctaya/noctaya:0.4.0"), objects.keda()),
             "warning",
             "versions",
             "the operator is 0.4.0",

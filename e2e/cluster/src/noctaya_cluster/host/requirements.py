@@ -3,6 +3,7 @@
 import os
 import shutil
 import sys
+import zlib
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
@@ -10,7 +11,6 @@ from typing import Final
 from noctaya_parts import Report, ToolError, ensure
 from noctaya_parts.cache import user_cache
 from noctaya_parts.debian import ensure_packages
-from noctaya_parts.versions import KEDA
 
 from . import keda
 from .image import write_image
@@ -57,10 +57,11 @@ def find_programs(report: Report) -> dict[str, Path]:
 
 
 def _image(programs: Mapping[str, Path], folder: Path) -> Path:
-    """One image under all names that pods use; written anew when a program has changed."""
+    """One image under all names that pods use; written anew when a program or a name has changed."""
+    names = ["noctaya.invalid/noctaya/pause:1", *keda.IMAGES.values()]
     changed = max(programs[name].stat().st_mtime for name in IN_IMAGE)
-    image = folder / f"system-{KEDA}.tar"
+    image = folder / f"system-{zlib.crc32(' '.join(names).encode()):08x}.tar"
     if not image.exists() or image.stat().st_mtime < changed:
         files = {path: programs[name] for name, path in IN_IMAGE.items()}
-        write_image(files, image, names=["noctaya/pause:1", *keda.IMAGES.values()], entry=["/pause", "-P"])
+        write_image(files, image, names=names, entry=["/pause", "-P"])
     return image

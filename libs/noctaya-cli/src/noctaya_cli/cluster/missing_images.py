@@ -15,7 +15,8 @@ def other_registry() -> str:
     return (
         "Push the images to your registry (`./dev images push REGISTRY` in a checkout), then run "
         f"`{operator_install()} --reset-then-reuse-values --set image.registry=REGISTRY`. For a private "
-        f"registry, add `--set 'global.imagePullSecrets={{NAME}}'`."
+        f"registry, add `--set 'global.imagePullSecrets={{NAME}}'`. Without a registry, `./dev images load` "
+        "loads them into kind, k3d or minikube."
     )
 
 
