@@ -1,20 +1,23 @@
-"""Objects as release 0.5.0 left them in a cluster are taken over as they run."""
+"""Objects as earlier releases left them in a cluster are taken over as they run."""
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 import yaml
+from noctaya_apiserver.follower import Follower
 from noctaya_apiserver.keda_stand_in import scale
 from noctaya_apiserver.operator_process import OperatorProcess
 from noctaya_apiserver.world import World, condition_of
-from noctaya_kit import Object, until
+from noctaya_kit import Object, path_of, until
 
 pytestmark = pytest.mark.slow
 
 STORED = Path(__file__).parents[2] / "promises/stored/objects.yaml"
+STORED_GATEWAY = STORED.with_name("gateway.yaml")
 APPLIED = {"Service", "PodDisruptionBudget", "ScaledObject"}
 """What the operator keeps by server-side apply; the rest it creates."""
 SINCE = "2026-01-01T00:00:00Z"
@@ -62,3 +65,87 @@ def test_a_running_service_is_taken_over_without_a_restart_or_a_download(
     for name in ("deployments/chat", "persistentvolumeclaims/chat-cache", "jobs/chat-prewarm"):
         assert after[name]["spec"] == before[name]["spec"]
     assert after["secrets/chat-demand-auth"]["data"] == before["secrets/chat-demand-auth"]["data"]
+
+
+def restore_gateway(world: World) -> list[Object]:
+    """Create the stored LLMGateway, its members and their objects. Returns them as the server has them."""
+    text = STORED_GATEWAY.read_text().replace("NAMESPACE", world.namespace)
+    runtime, *stored = yaml.safe_load_all(text)
+    world.api.apply(runtime)
+    uids: dict[str, str] = {}
+    addresses: dict[str, str] = {}
+    made = []
+    # The documents come last, because they name the addresses that the Services get here.
+    for obj in sorted(stored, key=lambda obj: obj["kind"] == "ConfigMap"):
+        kind, metadata, status = obj["kind"], obj["metadata"], obj.pop("status", None)
+        metadata["namespace"] = world.namespace
+        for owner in metadata.get("ownerReferences", ()):
+            owner["uid"] = uids[owner["name"]]
+        if kind == "Service" and obj["spec"]["clusterIP"] != "None":
+            former = obj["spec"].pop("clusterIP")
+            addresses[former] = world.api.apply(obj, manager="noctaya-operator")["spec"]["clusterIP"]
+        elif kind == "ConfigMap":
+            for former, address in addresses.items():
+                obj["data"] = {name: data.replace(former, address) for name, data in obj["data"].items()}
+        elif kind == "Deployment" and metadata["ownerReferences"][0]["kind"] == "LLMService":
+            world.api.create(obj, fieldManager="noctaya-operator-create")
+            del obj["spec"]["replicas"]  # KEDA owns them
+        if kind in APPLIED | {"Deployment"}:
+            made.append(world.api.apply(obj, manager="noctaya-operator"))
+        else:
+            made.append(world.api.create(obj, fieldManager="noctaya-operator"))
+        if status:
+            uids[metadata["name"]] = made[-1]["metadata"]["uid"]
+            world.api.merge(f"{path_of(obj)}/status", {"status": status}, manager="noctaya-operator")
+    for name in ("chat", "models-llmgateway", "models-llmgateway-scaler"):
+        until(lambda name=name: _status(world, "apps/v1/deployments", name).get("readyReplicas"), what=name)
+    return made
+
+
+def documents_in(config_map: Object) -> dict[str, Object]:
+    data = config_map.get("data", {})
+    return {name: json.loads(text) for name, text in data.items() if name.endswith(".json")}
+
+
+def test_an_llmgateway_is_taken_over_without_a_restart_and_its_members_keep_their_keys(
+    bench: World, start_operator: Callable[..., OperatorProcess]
+) -> None:
+    before = restore_gateway(bench)
+    stored = {obj["metadata"]["name"]: documents_in(obj) for obj in before if obj["kind"] == "ConfigMap"}
+    versions: list[Object] = []
+    follower = Follower(bench.api, f"/api/v1/namespaces/{bench.namespace}/configmaps", versions.append)
+    follower.start()
+    try:
+        start_operator()
+        for name in ("chat", "code"):
+            bench.change(name, endpoint={"maxQueue": 7})
+
+        def rewritten() -> set[str]:
+            found = (document for obj in versions for document in documents_in(obj).values())
+            return {document["name"] for document in found if int(document["maxQueue"]) == 7}
+
+        until(lambda: rewritten() == {"chat", "code"}, what="both documents written by today's operator")
+        for name, phase in (("chat", "Ready"), ("code", "ScaledToZero")):
+            assert bench.await_phase(phase, name)["gateway"] == "models"
+    finally:
+        follower.stop()
+
+    for version in versions:  # no document was missing or without keys in between
+        for name, document in stored.get(version["metadata"]["name"], {}).items():
+            found, kept = documents_in(version)[name], document.keys() - {"maxQueue", "created"}
+            assert {key: found.get(key) for key in kept} == {key: document[key] for key in kept}
+    for old in before:
+        new = bench.api.get(path_of(old))
+        assert new["metadata"]["uid"] == old["metadata"]["uid"]
+        if old["kind"] == "Service":
+            assert new["spec"]["selector"] == old["spec"]["selector"]
+        elif old["kind"] == "Secret":
+            assert new["data"] == old["data"]
+        elif (old["kind"], old["metadata"]["name"]) == ("Deployment", "chat"):
+            assert new["spec"] == old["spec"]
+    pod = bench.await_object("apps/v1/deployments", "models-llmgateway")["spec"]["template"]["spec"]
+    sources = (
+        source for volume in pod["volumes"] for source in volume.get("projected", {}).get("sources", ())
+    )
+    mounted = {item["path"] for source in sources for item in source.get("secret", {}).get("items", ())}
+    assert {"shared-keys/keys", "own-keys/keys"} <= mounted
