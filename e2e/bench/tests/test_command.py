@@ -5,8 +5,10 @@ from unittest.mock import Mock
 
 import pytest
 from noctaya_bench.__main__ import MEASURES, exit_code, main, parse_arguments
-from noctaya_bench.finding import Finding, find_section
-from noctaya_bench.measures import event_streams, json_requests
+from noctaya_bench.finding import Finding, Headline
+from noctaya_bench.lab import Lab
+from noctaya_bench.measures import cold_starts, event_streams, json_requests, turns
+from noctaya_bench.page import SUMMARY, find_section
 
 
 def found(value: float) -> Finding:
@@ -18,6 +20,7 @@ def found(value: float) -> Finding:
 def test_everything_but_the_cluster_is_measured_unless_something_is_named() -> None:
     assert parse_arguments([]).only[-3:] == ["O1", "O2", "D1"]
     assert parse_arguments(["cluster", "--quick"]).only == ["C1", "C2"]
+    assert parse_arguments(["all"]).only == list(MEASURES)
     assert parse_arguments(["cold"]).only == ["C1"]
     assert parse_arguments(["--only", "p1, P10"]).only == ["P1", "P10"]
 
@@ -26,9 +29,10 @@ def test_everything_but_the_cluster_is_measured_unless_something_is_named() -> N
     ("arguments", "reason"),
     [
         (["cluster", "--only", "P1"], "either a subject or --only"),
-        (["--only", "P1,P99"], "there is no P99; there are P1,"),
+        (["--only", "P1,P99"], "there is no P99; there are C1,"),
         (["--only", "P3", "--write", __file__], "the document has no <!-- P3"),
         (["--python", "/no/python"], "No such file or directory: '/no/python'"),
+        (["--baseline", "no-such-commit"], "this repository has no such commit"),
     ],
 )
 def test_a_choice_that_can_not_be_is_refused(
@@ -59,9 +63,62 @@ def test_only_a_measure_that_ran_is_rewritten(
     assert main(["--only=P1,P2", "--quick", f"--write={document}"]) == 1
     table = "| proxy | CPU us |\n| --- | --- |\n| nginx | 24.0 |\n\n" if form else ""
     text = document.read_text()
-    assert text.startswith(f"{before}{table}- CPU a chunk <= 1.4 x nginx: 1.5 x, **missed**\n\n*")
+    assert text.startswith(f"{before}{table}- CPU a chunk <= 1.4 x nginx: 1.5 x, **missed**\n\n<!-- run: ")
     assert f", quick run, {os.cpu_count()} cores " in text
-    assert text.endswith(f"*\n{after}")
+    assert text.endswith(f" -->\n{after}")
+
+
+def test_the_summary_has_the_newest_result_of_each_measure_and_says_when_it_was_made(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def measure(lab: Lab) -> None:
+        lab.versions |= {"nginx": "1.31", f"peer{len(results)}": "2"}
+        lab.at_most("fast", results.pop(0), 2, "x", "a note", headline=Headline("CPU", "default"))
+
+    def summary_after(*arguments: str) -> list[str]:
+        main([*arguments, f"--write={document}"])
+        return find_section(document.read_text(), SUMMARY)[2].splitlines()[2:]
+
+    results, document = [1.5, 2.5, 1.0], tmp_path / "performance.md"
+    document.write_text("".join(f"<!-- {name} -->\n<!-- /{name} -->\n" for name in (SUMMARY, "P1", "P2")))
+    monkeypatch.setattr(event_streams, "cost", measure)
+    monkeypatch.setattr(json_requests, "cost", measure)
+    second = "| CPU (P2) | default | 1.50 x | 2 x |"
+
+    *rows, _, run = summary_after("--only=P2,P1")
+    assert rows == ["| CPU (P1) | default | 2.50 x, **missed** | 2 x |", second]
+    assert run.startswith("*20")
+    assert run.endswith(", nginx 1.31, peer2 2, peer3 2*")
+
+    *rows, _, newer, _, older = summary_after("--only=P1", "--quick")
+    assert rows == ["| CPU (P1) | default | 1.00 x | 2 x |", second]
+    assert newer.startswith("*P1: ")
+    assert "quick run" in newer
+    assert older.startswith("*P2: ")
+    assert older.endswith(", nginx 1.31, peer3 2*")
+
+
+def test_a_cluster_ends_before_the_next_subject_and_a_failure_of_that_loses_nothing(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def fail(what: str) -> None:
+        events.append(what)
+        raise OSError(what)
+
+    def on_a_cluster(lab: Lab) -> None:
+        lab.shared.callback(fail, "cluster stopped")
+        lab.stack.callback(fail, "C1 stopped")
+        lab.at_most("fast", 1, 2, "s")
+
+    events: list[str] = []
+    document = tmp_path / "performance.md"
+    document.write_text("".join(f"<!-- {name} -->\n<!-- /{name} -->\n" for name in ("C1", "C2", "P1")))
+    monkeypatch.setattr(cold_starts, "measure", on_a_cluster)
+    monkeypatch.setattr(turns, "measure", lambda lab: fail("C2"))
+    monkeypatch.setattr(json_requests, "cost", lambda lab: events.append("P1"))
+    main(["--only=C1,C2,P1", f"--write={document}"])
+    assert events == ["C1 stopped", "C2", "cluster stopped", "P1"]
+    assert "- fast: 1 s" in document.read_text()
 
 
 def test_every_measure_has_a_function() -> None:
@@ -71,3 +128,4 @@ def test_every_measure_has_a_function() -> None:
 def test_the_page_has_a_place_for_every_measure() -> None:
     text = (Path(__file__).parents[3] / "docs/performance.md").read_text()
     assert all(find_section(text, measure)[2] for measure in MEASURES)
+    assert find_section(text, SUMMARY).end() < text.index("\n## ")

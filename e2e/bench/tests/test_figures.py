@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import sys
+import time
 from collections import Counter
 from pathlib import Path
 from typing import Any
 
+import psutil
 import pytest
 from noctaya_apiserver import Request
 from noctaya_bench.figures import paired_ratio, percentile, written
+from noctaya_bench.lab import Peer
 from noctaya_bench.measures.aggregate_scaler import push_delays
 from noctaya_bench.measures.cold_starts import History
 from noctaya_bench.measures.downloads import timed
@@ -96,6 +99,11 @@ def test_requests_of_the_operator_are_told_apart() -> None:
         most(Counter({"patch services": 400, "create x": 1, "get y": 0}), 100)
         == "patch services 4.00, create x 0.01"
     )
+
+
+def test_cpu_time_is_as_exact_as_the_process_s_own_clock() -> None:
+    peer = Peer("this test", 0, psutil.Process())
+    assert time.process_time() <= peer.cpu_seconds() <= time.process_time()
 
 
 def test_a_process_is_measured_from_its_start_to_its_end(tmp_path: Path) -> None:

@@ -10,19 +10,25 @@ import resource
 import subprocess
 import sys
 import tempfile
+import time
 import traceback
 from collections.abc import Sequence
 from contextlib import ExitStack
+from itertools import groupby
 from pathlib import Path
 from typing import Final
 
 import uvloop
 
+from . import page
 from .another import Another
-from .finding import Finding, find_section
+from .finding import Finding
 from .lab import Lab, describe_python, say
+from .peers import REPOSITORY
 
 MEASURES: Final = {
+    "C1": "cold_starts:measure",
+    "C2": "turns:measure",
     "P1": "json_requests:cost",
     "P2": "event_streams:cost",
     "P3": "json_requests:latency",
@@ -36,15 +42,22 @@ MEASURES: Final = {
     "P11": "json_requests:routed_cost",
     "P12": "many_services:picture",
     "P13": "many_services:sleeping",
+    "P14": "json_requests:wrong_key",
     "K1": "sleepers:measure",
     "K2": "keda_writes:measure",
     "O1": "operator_scale:measure",
     "O2": "operator_scale:measure_burst",
     "D1": "downloads:measure",
-    "C1": "cold_starts:measure",
-    "C2": "turns:measure",
 }
-SUBJECTS: Final = {"gateway": "P", "keda": "K", "operator": "O", "prewarm": "D", "cluster": "C", "cold": "C1"}
+SUBJECTS: Final = {
+    "gateway": "P",
+    "keda": "K",
+    "operator": "O",
+    "prewarm": "D",
+    "cluster": "C",
+    "cold": "C1",
+    "all": "",
+}
 """How the names of a subject's measures begin."""
 
 
@@ -52,7 +65,16 @@ def main(argv: Sequence[str] | None = None) -> int:
     options = parse_arguments(argv)
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
-    return exit_code([run(name, options) for name in options.only])
+    findings: dict[str, Finding | None] = {}
+    for _, names in groupby(options.only, lambda name: name[0]):
+        try:
+            with ExitStack() as shared:
+                findings |= {name: run(name, options, shared) for name in names}
+        except Exception:  # noqa: BLE001  the other measures still run
+            say(f"Could not clean up:\n{traceback.format_exc()}")
+    if failed := [name for name, finding in findings.items() if finding is None]:
+        say(f"Repeat what failed with --only {','.join(failed)}")
+    return exit_code(list(findings.values()))
 
 
 def parse_arguments(argv: Sequence[str] | None) -> argparse.Namespace:
@@ -63,7 +85,7 @@ def parse_arguments(argv: Sequence[str] | None) -> argparse.Namespace:
     parser.add_argument("--only", type=measure_names, metavar="P1,P2", help="instead of a subject")
     parser.add_argument("--write", type=Path, metavar="FILE", help="replace these measures' results there")
     parser.add_argument("--python", default=sys.executable, metavar="PATH", help="runs gateway and operator")
-    parser.add_argument("--baseline", default="", metavar="COMMIT", help="P11 compares with its gateway")
+    parser.add_argument("--baseline", default="", metavar="COMMIT", help="P1, P2, P11 compare with it")
     other = parser.add_argument_group("another system on the cluster, for `cold`")
     other.add_argument("--url", help="where it takes chat completions")
     other.add_argument("--deployment", metavar="NAMESPACE/NAME", help="what it scales to zero")
@@ -81,7 +103,10 @@ def parse_arguments(argv: Sequence[str] | None) -> argparse.Namespace:
     try:
         options.another = Another(options.url, options.deployment, options.host) if compares else None
         for name in options.only if options.write else ():
-            find_section(options.write.read_text(), name)
+            page.find_section(options.write.read_text(), name)
+        commit = ["git", "rev-parse", "--quiet", "--verify", f"{options.baseline}^{{commit}}"]
+        if options.baseline and subprocess.call(commit, cwd=REPOSITORY, stdout=subprocess.DEVNULL):
+            parser.error(f"--baseline {options.baseline}: this repository has no such commit")
         minor = platform.python_version().rpartition(".")[0]
         if not describe_python(options.python).startswith(f"{minor}."):
             parser.error(f"--python must be a Python {minor}, like the one that has the packages")
@@ -97,20 +122,24 @@ def measure_names(text: str) -> list[str]:
     return names
 
 
-def run(name: str, options: argparse.Namespace) -> Finding | None:
+def run(name: str, options: argparse.Namespace, shared: ExitStack) -> Finding | None:
     """Run a measure and report its results. Returns None if it fails."""
     say(f"{name} ...")
+    begun = time.monotonic()
     try:
         with tempfile.TemporaryDirectory(prefix="noctaya-bench-") as folder, ExitStack() as stack:
-            lab = Lab(Path(folder), stack, options.quick, options.another, options.python, options.baseline)
+            chosen = options.quick, options.another, options.python, options.baseline
+            lab = Lab(Path(folder), stack, shared, *chosen)
             if coroutine := pkgutil.resolve_name(f"noctaya_bench.measures.{MEASURES[name]}")(lab):
                 uvloop.run(coroutine)
+            # Before the processes are stopped: a failure of that must not lose the results.
+            print(f"### {name}\n\n{lab.finding.markdown()}\n*{lab.conditions()}*\n", flush=True)
+            if options.write:
+                page.write(options.write, name, lab.finding, lab.conditions(), MEASURES)
     except Exception:  # noqa: BLE001  the other measures still run
-        say(f"{name} was not measured:\n{traceback.format_exc()}")
+        say(f"{name} failed:\n{traceback.format_exc()}")
         return None
-    print(f"### {name}\n\n{lab.finding.markdown(lab.conditions())}", flush=True)
-    if options.write:
-        lab.finding.write(options.write, name, lab.conditions())
+    say(f"{name} took {time.monotonic() - begun:.0f} s")
     return lab.finding
 
 

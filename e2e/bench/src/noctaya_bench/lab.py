@@ -8,6 +8,7 @@ import re
 import socket
 import subprocess
 import sys
+import time
 from collections.abc import Awaitable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
@@ -22,7 +23,7 @@ from noctaya_parts import ensure
 
 from .another import Another
 from .figures import written
-from .finding import Finding
+from .finding import MISSED, Finding, Headline
 from .request import API_KEY
 
 
@@ -38,8 +39,8 @@ class Peer:
 
     def cpu_seconds(self) -> float:
         """User and system time: comparable also when other programs share the cores."""
-        times = self.process.cpu_times()
-        return float(times.user + times.system)
+        # Linux's clock id of a process's CPU time. /proc counts in steps of 10 ms, too coarse for streams.
+        return time.clock_gettime(~self.process.pid << 3 | 2)
 
     def megabytes(self) -> float:
         """Resident memory."""
@@ -60,10 +61,14 @@ class Peer:
 
 @dataclass
 class Lab:
-    """`stack` ends the processes. The fields after it are the command's options."""
+    """`stack` ends the measure's processes, `shared` those that the next measure of its subject can use too.
+
+    The fields after these are the command's options.
+    """
 
     folder: Path
     stack: ExitStack
+    shared: ExitStack
     quick: bool
     another: Another | None
     python: str
@@ -76,13 +81,28 @@ class Lab:
         self.key_file = self.folder / "key"
         self.key_file.write_text(API_KEY)
 
-    def at_most(self, target: str, value: float, limit: float, unit: str) -> None:
-        self.finding.at_most(target, value, limit, f"{written(value)} {unit}")
+    def at_most(
+        self,
+        target: str,
+        value: float,
+        limit: float,
+        unit: str,
+        note: str = "",
+        *,
+        headline: Headline | None = None,
+    ) -> None:
+        """Record a result. With a `headline` it also goes into the summary, without the note."""
+        result = f"{written(value)} {unit}"
+        self.finding.at_most(target, value, limit, f"{result} ({note})" if note else result)
+        if headline:
+            verdict = MISSED if value > limit else ""
+            self.finding.summary.append((*headline, result + verdict, f"{limit:g} {unit}"))
 
     def conditions(self) -> str:
+        """Date and machine, then the versions, separated by semicolons."""
         model = re.search(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())
         machine = f"{os.cpu_count()} cores {model[1] if model else platform.machine()}"
-        versions = "".join(f", {name} {version}" for name, version in self.versions.items())
+        versions = "".join(f"; {name} {version}" for name, version in self.versions.items())
         return f"{datetime.now(UTC):%Y-%m-%d}, {'quick run, ' if self.quick else ''}{machine}{versions}"
 
     def pick(self, *, quick: int, full: int) -> int:

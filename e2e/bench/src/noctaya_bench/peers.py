@@ -7,6 +7,7 @@ import os
 import subprocess
 import sys
 import sysconfig
+import tempfile
 from pathlib import Path
 from string import Template
 from typing import Final
@@ -16,6 +17,10 @@ from noctaya_kit import free_ports, until
 from .lab import Lab, Peer, command, describe_python
 from .request import API_KEY, MODEL
 
+REPOSITORY: Final = Path(__file__).parents[4]
+SOURCES: Final = ("services/gateway/src", "libs/noctaya-api/src")
+NO_SLOWER: Final = 1.05
+"""The highest ratio of CPU times that counts as equal, to allow for noise."""
 PACKAGE_PATH: Final = os.pathsep.join(sys.path[sys.path.index(sysconfig.get_path("purelib")) :])
 """Lets another Python import the packages of this environment."""
 CHOICE: Final = {"index": 0, "message": {"role": "assistant", "content": "y" * 900}, "finish_reason": "stop"}
@@ -70,26 +75,45 @@ def start_gateway(lab: Lab, backend: Peer, name: str = "gateway", /, **environme
     return lab.start(name, [lab.python, command("noctaya-gateway")], port, **env)
 
 
-def start_baseline(lab: Lab, backend: Peer) -> Peer:
-    """The gateway of the commit `lab.baseline` with one service, on today's libraries."""
-    sources, archive = ("services/gateway/src", "libs/noctaya-api/src"), lab.folder / "baseline.zip"
-    repository = Path(__file__).parents[4]
-    subprocess.run(["git", "archive", "-o", archive, lab.baseline, *sources], cwd=repository, check=True)
+def start_baseline(lab: Lab, backend: Peer, *, routed: bool = False) -> Peer:
+    """The gateway of the commit `lab.baseline`, on today's libraries."""
+    archive = lab.folder / "baseline.zip"
+    subprocess.run(["git", "archive", "-o", archive, lab.baseline, *SOURCES], cwd=REPOSITORY, check=True)
     lab.versions["baseline"] = lab.baseline
-    path = os.pathsep.join([*(str(archive / source) for source in sources), PACKAGE_PATH])
-    return start_gateway(lab, backend, "gateway, baseline", PYTHONPATH=path)
+    path = os.pathsep.join([*(str(archive / source) for source in SOURCES), PACKAGE_PATH])
+    if routed:
+        return start_routed(lab, backend, "baseline, by model", PYTHONPATH=path)
+    return start_gateway(lab, backend, "baseline", PYTHONPATH=path)
 
 
-def start_routed(lab: Lab, backend: Peer, *, sleeping: int = 0, **environment: str) -> Peer:
-    """The gateway that finds the service by the request's `model`: one that is awake, and `sleeping` ones."""
-    folder = lab.folder / f"services-{sleeping}"
-    folder.mkdir(exist_ok=True)
+def baseline_routes(lab: Lab) -> bool:
+    """Whether there is a baseline whose gateway can serve several services."""
+    grep = ["git", "grep", "--quiet", "SERVICES_DIR", lab.baseline, "--", *SOURCES]
+    return bool(lab.baseline) and subprocess.call(grep, cwd=REPOSITORY) == 0
+
+
+def start_routed(
+    lab: Lab,
+    backend: Peer,
+    name: str = "gateway, by model",
+    /,
+    *,
+    sleeping: int = 0,
+    key_file: Path | None = None,
+    **environment: str,
+) -> Peer:
+    """The gateway that finds the service by the request's `model`: one that is awake, and `sleeping` ones.
+
+    With `key_file` each document names that file, as those of an LLMGateway with keys do.
+    """
+    folder = Path(tempfile.mkdtemp(prefix="services-", dir=lab.folder))
+    keys = f"clientApiKeyFile: {key_file}\n" if key_file else ""
     awake = f"name: awake\nmodels: [{MODEL}]\nbackendEndpoints: 127.0.0.1:{backend.port}\n"
-    (folder / "awake.yaml").write_text(awake)
+    (folder / "awake.yaml").write_text(awake + keys)
     for number in range(sleeping):
         document = f"name: model-{number}\nmodels: [org/model-{number}]\nbackendEndpoints: []\n"
-        (folder / f"{number}.yaml").write_text(document)
-    return start_gateway(lab, backend, "gateway, by model", NOCTAYA_SERVICES_DIR=str(folder), **environment)
+        (folder / f"{number}.yaml").write_text(document + keys)
+    return start_gateway(lab, backend, name, NOCTAYA_SERVICES_DIR=str(folder), **environment)
 
 
 def start_litellm(lab: Lab, backend: Peer, *, further: int = 0) -> Peer:

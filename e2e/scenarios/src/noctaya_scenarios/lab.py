@@ -7,7 +7,7 @@ import re
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from typing import Any, Final
@@ -69,9 +69,14 @@ class Lab:
 
 @contextmanager
 def open_lab(
-    cluster: Cluster, *, gateways: int = 2, as_installed: bool = False, report: Callable[[str], None] = print
+    cluster: Cluster,
+    *,
+    gateways: int = 2,
+    values: Sequence[str] = (),
+    as_installed: bool = False,
+    report: Callable[[str], None] = print,
 ) -> Iterator[Lab]:
-    """Start the cluster, load the images and install the chart, unless `as_installed`."""
+    """Start the cluster, load the images and install the chart with these `values`, unless `as_installed`."""
     if not as_installed:
         cluster.start()
     with _proxied_api(cluster) as api:
@@ -79,7 +84,7 @@ def open_lab(
             release = Release(cluster, api)
             release.load_images(report)
             install_collector(api)
-            release.install(gateways=gateways)
+            release.install(*values, gateways=gateways)
         yield Lab(cluster, api, gateways=gateways)
 
 

@@ -37,13 +37,14 @@ class Release:
         path = noctaya_parts.ensure(program)[program]
         return run(path, f"--kubeconfig={self.cluster.kubeconfig}", *arguments, timeout=300)
 
-    def install(self, *, gateways: int) -> str:
+    def install(self, *more_values: str, gateways: int) -> str:
         values = [
             f"--set=gateway.replicas={gateways}",
             f"--set=tracing.endpoint={ENDPOINT}",
             "--set=tracing.samplingRatio=0",  # trace only the requests that ask for it
             # A new build of the image must replace the Pods, although its tag is the same.
             f"--set-string=operator.podAnnotations.image={self._loaded().get('operator', '')}",
+            *more_values,
         ]
         return self.helm("upgrade", "--install", RELEASE, str(CHART), "--create-namespace", *OPTIONS, *values)
 

@@ -1,12 +1,16 @@
 """KEDA's own operator as a process. It wakes a service and puts it to sleep without its metrics server."""
 
 from pathlib import Path
+from typing import Final
 
 import trustme
 from noctaya_kit import Child
 from noctaya_parts import ensure
 
 from .service_proxy import Resolve, ServiceProxy
+
+API_QPS: Final = 200
+"""Requests a second that KEDA may make: ten times its default."""
 
 
 class Keda:
@@ -36,7 +40,7 @@ class Keda:
             f"--metrics-service-bind-address={any_port}",
             f"--health-probe-bind-address={any_port}",
             "--enable-prometheus-metrics=false",
-            "--kube-api-qps=200",
+            f"--kube-api-qps={API_QPS}",
             "--kube-api-burst=400",
         ]
         env = {

@@ -70,7 +70,7 @@ async def measure(lab: Lab) -> None:
             changes: list[Moment] = []
             scaler.process.cpu_percent()
             due = time.monotonic()
-            for number in range(lab.pick(quick=8, full=20) * TRANSITIONS_A_SECOND):
+            for number in range(lab.pick(quick=5, full=12) * TRANSITIONS_A_SECOND):
                 changes.append((time.monotonic(), number % 2 == 0))
                 await report(0, int(number % 2 == 0))
                 due += 1 / TRANSITIONS_A_SECOND

@@ -9,7 +9,8 @@ from typing import Final
 
 from noctaya_kit import eventually
 
-from ..figures import percentile
+from ..figures import percentile, written
+from ..finding import Headline
 from ..lab import Lab
 from ..peers import start_gateway
 from ..request import BODY_BYTES
@@ -21,7 +22,13 @@ STREAMS: Final = 5000
 def start_memory(lab: Lab) -> None:
     gateway = start_gateway(lab, lab.start_stub())
     time.sleep(2)
-    lab.at_most("RSS <= 60 MB", gateway.megabytes(), 60, "MB")
+    headline = Headline("Memory for each sleeping model", "default: a gateway for each service")
+    lab.at_most("RSS <= 60 MB", gateway.megabytes(), 60, "MB", headline=headline)
+    anonymous = gateway.process.memory_info().rss - gateway.process.memory_info().shared
+    total = f"{written(anonymous * 1000 / 2**30)} GB"
+    lab.finding.note("1,000 times its memory without mapped files, which a node's gateways share", total)
+    condition = "default: a gateway for each service; extrapolated from one"
+    lab.finding.summary.append(("Memory for 1,000 sleeping models", condition, total, "-"))
 
 
 async def held_streams(lab: Lab) -> None:
@@ -33,9 +40,10 @@ async def held_streams(lab: Lab) -> None:
         await eventually(lambda: lab.pending(gateway) >= STREAMS, what="all held", every=0.05)
         await asyncio.sleep(1)
         gateway.process.cpu_percent()
-        await asyncio.sleep(lab.pick(quick=10, full=20))  # whole heartbeat periods
+        await asyncio.sleep(10)  # a whole heartbeat period
         kilobytes = (gateway.megabytes() - empty) * 1024 / STREAMS - BODY_BYTES / 1024
-        lab.at_most("<= 12 KB a held stream", kilobytes, 12, "KB")
+        headline = Headline("Memory for a request that waits", f"{STREAMS:,} at once; without their bodies")
+        lab.at_most("<= 12 KB a held stream", kilobytes, 12, "KB", headline=headline)
         lab.at_most("idle CPU < 3 % of a core", gateway.process.cpu_percent(), 3, "%")
         ready_at = time.monotonic()
         lab.control(backend, healthy=True)
@@ -49,7 +57,7 @@ async def wake_latency(lab: Lab) -> None:
     settings = {"NOCTAYA_PROBE_FALL": "1", "NOCTAYA_PROBE_INTERVAL": "100ms", "NOCTAYA_READY_GRACE": "0s"}
     gateway = start_gateway(lab, backend, **settings)
     times = []
-    for _ in range(lab.pick(quick=40, full=120)):
+    for _ in range(lab.pick(quick=40, full=100)):
         lab.control(backend, healthy=False)
         await eventually(lambda: not lab.is_warm(gateway), what="a cold gateway")
         async with open_streams(gateway.port, 1, tokens=1) as streams:

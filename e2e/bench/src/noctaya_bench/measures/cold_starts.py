@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import time
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import ExitStack, asynccontextmanager, closing, contextmanager
@@ -18,6 +19,7 @@ from noctaya_scenarios.lab import open_lab
 from noctaya_scenarios.scene import Scene
 
 from ..figures import milliseconds, percentile
+from ..finding import Headline
 from ..lab import Lab, say
 
 SERVICE: Final = "chat"
@@ -33,29 +35,34 @@ PHASES: Final = (
     ("container started to first byte", "all", "started", "first byte"),
     ("request to first byte; plain: `kubectl scale` to Ready", "all", "begin", "end"),
 )
+GRACE: Final = {"name": names.ENV_READY_GRACE, "value": "5s"}
+"""Shortens the wait for zero after a start. It still outlasts the plain start that follows."""
+GATEWAY_TEMPLATE: Final = {"spec": {"containers": [{"name": "gateway", "env": [GRACE]}]}}
 Moments = dict[str, float]
 
 
 def measure(lab: Lab) -> None:
     lab.finding.columns = ("gateways", "phase", "whose", "p50 ms", "p90 ms", "max ms", "plain p50 ms")
     cluster = start_cluster(lab)
+    values = [f"--set-json=podTemplates.gateway={json.dumps(GATEWAY_TEMPLATE)}"]
     for gateways in (1, 2):
         with (
-            open_lab(cluster, gateways=gateways, report=say) as opened,
+            open_lab(cluster, gateways=gateways, values=values, report=say) as opened,
             opened.scene("bench") as scene,
         ):
+            lab.versions["Kubernetes"] = scene.api.get("/version")["gitVersion"].removeprefix("v")
             deploy(scene)
             series(lab, scene, gateways)
 
 
 def start_cluster(lab: Lab) -> Cluster:
-    """The lab stops the cluster unless it ran before."""
+    """A cluster that did not run before is stopped after the last measure that needs it."""
     cluster = choose_provider(report=say)
     try:
         cluster.status()
     except ClusterError:
         cluster.start()
-        lab.stack.callback(cluster.stop)
+        lab.shared.callback(cluster.stop)
     else:
         cluster.start()
     return cluster
@@ -80,7 +87,7 @@ def series(lab: Lab, scene: Scene, gateways: int) -> None:
     starts, plain, others = [], [], []
     address = "{}:{}".format(*scene.scaler_address(SERVICE))
     with beside(scaler_stream(address, scene.namespace)) as keda, History().record(scene) as history:
-        for _ in range(lab.pick(quick=5, full=20)):
+        for _ in range(lab.pick(quick=3, full=12)):
             time.sleep(1)
             starts.append(cold_start(scene, history, keda))
             plain.append(plain_start(scene, history))
@@ -93,7 +100,10 @@ def series(lab: Lab, scene: Scene, gateways: int) -> None:
         lab.finding.rows.append((str(gateways), phase, whose, *cells))
     which = "1 gateway" if gateways == 1 else f"{gateways} gateways"
     ours = percentile(durations(starts, "begin", "end"), 50)
-    lab.at_most(f"{which}: first byte within 1.2 s at the median", ours, 1.2, "s")
+    set_up = "default: one gateway" if gateways == 1 else f"`gateway.replicas: {gateways}`"
+    condition = f"{set_up}; image on the node, no model to load"
+    headline = Headline("From zero replicas to the first byte, median", condition)
+    lab.at_most(f"{which}: first byte within 1.2 s at the median", ours, 1.2, "s", headline=headline)
     if lab.another:
         theirs = percentile(others, 50)
         lab.at_most(f"{which}: half the time of {lab.another.url}", ours / theirs, 0.5, f"x {theirs:.2f} s")

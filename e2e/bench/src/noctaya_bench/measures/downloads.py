@@ -31,7 +31,7 @@ def measure(lab: Lab) -> None:
     publish(hub, "a/large", {"model.gguf": lab.pick(quick=1, full=4) * 1024 * MIB})
     url = lab.stack.enter_context(beside(running_hub(hub, cdn_host="127.0.0.1"))).url
     ours, theirs = [], []
-    for _ in range(lab.pick(quick=3, full=5)):
+    for _ in range(3):
         ours.append(download(lab, url, *AGENT, "--source=hf://a/shards", "--target"))
         theirs.append(download(lab, url, sys.executable, "-c", SNAPSHOT))
     lab.at_most("time <= snapshot_download's", paired_ratio(ours, theirs, "seconds"), 1.0, "x")

@@ -7,19 +7,26 @@ import asyncio
 from noctaya_kit import eventually
 
 from ..figures import Round, paired_ratio
+from ..finding import Headline
 from ..lab import Lab, Peer
-from ..peers import start_gateway, start_nginx
+from ..peers import NO_SLOWER, start_baseline, start_gateway, start_nginx
 from ..streams import count_cut, open_streams
 
 
 async def cost(lab: Lab) -> None:
     backend = lab.start_stub()
-    nginx, gateway = start_nginx(lab, backend), start_gateway(lab, backend)
-    theirs, ours = [], []
-    for _ in range(lab.pick(quick=2, full=4)):
-        theirs.append(await load(lab, nginx, backend, count=64, interval=0.02))
-        ours.append(await load(lab, gateway, backend, count=64, interval=0.02))
-    lab.at_most("CPU a chunk <= 1.4 x nginx", paired_ratio(ours, theirs, "cpu"), 1.4, "x")
+    gateway, nginx = start_gateway(lab, backend), start_nginx(lab, backend)
+    baseline = [start_baseline(lab, backend)] if lab.baseline else []
+    results: dict[Peer, list[Round]] = {peer: [] for peer in (nginx, gateway, *baseline)}
+    for peer in list(results) * lab.pick(quick=2, full=4):
+        results[peer].append(await load(lab, peer, backend, count=64, interval=0.02))
+    ours = results[gateway]
+    headline = Headline("CPU for a chunk of a stream, against nginx", "default: a gateway for one service")
+    ratio = paired_ratio(ours, results[nginx], "cpu")
+    lab.at_most("CPU a chunk <= 1.35 x nginx", ratio, 1.35, "x", headline=headline)
+    for peer in baseline:
+        ratio = paired_ratio(ours, results[peer], "cpu")
+        lab.at_most(f"CPU a chunk <= {NO_SLOWER} x {peer.name}", ratio, NO_SLOWER, "x")
     lab.at_most("no stream cut", sum(result["cut"] for result in ours), 0, "cut")
 
 

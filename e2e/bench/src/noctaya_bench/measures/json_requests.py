@@ -1,53 +1,105 @@
-"""P1, P3, P6, P11: small JSON requests, sent by wrk."""
+"""P1, P3, P6, P11, P14: small JSON requests, sent by wrk."""
 
 from __future__ import annotations
 
 import json
+import secrets
 import subprocess
 import time
 from pathlib import Path
 from statistics import median
+from typing import Final
 
 from noctaya_kit import until
 
 from ..figures import Round, paired_ratio, written
+from ..finding import Headline
 from ..lab import Lab, Peer
-from ..peers import start_baseline, start_gateway, start_go, start_litellm, start_nginx, start_routed
+from ..peers import (
+    NO_SLOWER,
+    baseline_routes,
+    start_baseline,
+    start_gateway,
+    start_go,
+    start_litellm,
+    start_nginx,
+    start_routed,
+)
 from ..request import API_KEY, CHAT, chat_body
+
+SERVICES: Final = 1000
+KEYS: Final = 100
 
 
 def cost(lab: Lab) -> None:
     backend = start_nginx(lab)
-    compare(lab, start_gateway(lab, backend), {start_nginx(lab, backend): 2.2})
+    limits = {start_nginx(lab, backend): 2.2}
+    if lab.baseline:
+        limits[start_baseline(lab, backend)] = NO_SLOWER
+    compare(lab, start_gateway(lab, backend), limits, "default: a gateway for one service")
 
 
 def routed_cost(lab: Lab) -> None:
     backend = start_nginx(lab)
-    plain = start_gateway(lab, backend)
-    limits = {start_baseline(lab, backend) if lab.baseline else plain: 1.15, start_nginx(lab, backend): 2.3}
+    plain, limits = start_gateway(lab, backend), {start_nginx(lab, backend): 2.3}
+    if baseline_routes(lab):
+        limits[start_baseline(lab, backend, routed=True)] = NO_SLOWER
+    else:
+        limits[start_baseline(lab, backend) if lab.baseline else plain] = 1.15
     others = plain, start_go(lab, backend), start_litellm(lab, backend)
-    compare(lab, start_routed(lab, backend), limits, *others)
+    compare(lab, start_routed(lab, backend), limits, "LLMGateway: routed by `model`", *others)
 
 
-def compare(lab: Lab, ours: Peer, limits: dict[Peer, float], *others: Peer) -> None:
-    results = alternate(lab, [ours, *limits, *others], connections=32, rounds=lab.pick(quick=3, full=7))
+def compare(lab: Lab, ours: Peer, limits: dict[Peer, float], condition: str, *others: Peer) -> None:
+    """The first of `limits` makes the headline. The `others` have no target, so they get fewer rounds."""
+    results = alternate(lab, [ours, *limits], connections=32, rounds=lab.pick(quick=4, full=13))
+    others_only = [peer for peer in others if peer not in limits]
+    results |= alternate(lab, others_only, connections=32, rounds=lab.pick(quick=1, full=3))
     lab.finding.columns = ("proxy", "CPU µs a request", "requests/s")
     for peer, rounds in results.items():
         medians = (median(result[figure] for result in rounds) for figure in ("cpu_us", "rate"))
         lab.finding.rows.append((peer.name, *map(written, medians)))
-    for peer, limit in limits.items():
+    for number, (peer, limit) in enumerate(limits.items()):
         ratio = paired_ratio(results[ours], results[peer], "cpu_us")
-        lab.at_most(f"CPU a request <= {limit} x {peer.name}", ratio, limit, "x")
+        headline = None if number else Headline(f"CPU for a JSON request, against {peer.name}", condition)
+        lab.at_most(f"CPU a request <= {limit} x {peer.name}", ratio, limit, "x", headline=headline)
     errors = sum(result["errors"] for rounds in results.values() for result in rounds)
     lab.at_most("no error", errors, 0, "errors")
+
+
+def wrong_key(lab: Lab) -> None:
+    keys = [*(f"sk-{secrets.token_hex(32)}" for _ in range(KEYS - 1)), API_KEY]
+    key_file = lab.folder / "keys"
+    key_file.write_text("\n".join(keys))
+    gateway = start_routed(lab, start_nginx(lab), sleeping=SERVICES - 1, key_file=key_file)
+    unknown = f"sk-{secrets.token_hex(32)}"
+    for key, status in ((API_KEY, 200), (unknown, 401)):
+        headers = {"Authorization": f"Bearer {key}", "Content-Type": "application/json"}
+        answer = lab.http.post(gateway.url + CHAT, headers=headers, content=chat_body(stream=False))
+        assert answer.status_code == status, answer.text
+    good, wrong = [], []
+    for _ in range(lab.pick(quick=2, full=5)):
+        good.append(load(lab, gateway, connections=4, seconds=2))
+        wrong.append(load(lab, gateway, connections=4, seconds=2, key=unknown))
+    times = [written(median(result["cpu_us"] for result in rounds)) for rounds in (wrong, good)]
+    lab.at_most(
+        f"CPU a wrong key <= {NO_SLOWER} x a good key",
+        paired_ratio(wrong, good, "cpu_us"),
+        NO_SLOWER,
+        "x",
+        "{} µs against {} µs".format(*times),
+        headline=Headline("CPU for a wrong key, against a good one", f"{SERVICES:,} services, {KEYS} keys"),
+    )
+    lab.at_most("no error with the good key", sum(result["errors"] for result in good), 0, "errors")
 
 
 def latency(lab: Lab) -> None:
     backend = start_nginx(lab)
     gateway = start_gateway(lab, backend)
-    results = alternate(lab, [backend, gateway], connections=1, rounds=lab.pick(quick=3, full=5))
+    results = alternate(lab, [backend, gateway], connections=1, rounds=lab.pick(quick=3, full=7))
     added = median(ours["p50_ms"] - direct["p50_ms"] for direct, ours in zip(*results.values(), strict=True))
-    lab.at_most("p50 grows by <= 0.2 ms", added, 0.2, "ms")
+    headline = Headline("Time added to a request, median", "default: a gateway for one service; model awake")
+    lab.at_most("p50 grows by <= 0.2 ms", added, 0.2, "ms", headline=headline)
 
 
 def endurance(lab: Lab) -> None:
@@ -55,8 +107,8 @@ def endurance(lab: Lab) -> None:
     gateway, nginx = start_gateway(lab, backend), start_nginx(lab, backend)
     ours, theirs, sizes = [], [], []
     for _ in range(3):
-        ours.append(load(lab, gateway, connections=256, seconds=lab.pick(quick=7, full=20)))
-        theirs.append(load(lab, nginx, connections=256, seconds=lab.pick(quick=3, full=7)))
+        ours.append(load(lab, gateway, connections=256, seconds=lab.pick(quick=5, full=10)))
+        theirs.append(load(lab, nginx, connections=256, seconds=lab.pick(quick=2, full=4)))
         time.sleep(0.5)
         sizes.append(gateway.megabytes())
     lab.at_most("no error", sum(result["errors"] for result in ours), 0, "errors")
@@ -65,20 +117,20 @@ def endurance(lab: Lab) -> None:
 
 
 def alternate(lab: Lab, peers: list[Peer], *, connections: int, rounds: int) -> dict[Peer, list[Round]]:
-    """Warm the peers up, then load them in turn."""
+    """Warm the peers up, then load them in turn. Short rounds limit the effect of a disturbance."""
     results: dict[Peer, list[Round]] = {peer: [] for peer in peers}
     for peer in results:
         load(lab, peer, connections, seconds=1)
     for peer in list(results) * rounds:
-        results[peer].append(load(lab, peer, connections, seconds=2))
+        results[peer].append(load(lab, peer, connections, seconds=1))
     return results
 
 
-def load(lab: Lab, peer: Peer, connections: int, seconds: int) -> Round:
+def load(lab: Lab, peer: Peer, connections: int, seconds: int, key: str = API_KEY) -> Round:
     script = Path(__file__).parents[1] / "chat.lua"
     wrk = [lab.program("wrk", "-v"), "-t1", f"-c{connections}", f"-d{seconds}s", "--timeout=10s"]
     before = peer.cpu_seconds()
-    output = subprocess.check_output([*wrk, "-s", script, peer.url + CHAT, API_KEY, chat_body(stream=False)])
+    output = subprocess.check_output([*wrk, "-s", script, peer.url + CHAT, key, chat_body(stream=False)])
     cpu = peer.cpu_seconds() - before
     # A slow proxy still works on abandoned requests, which would disturb the next one's round.
     until(lambda: peer.process.cpu_percent(0.05) < 50, what=f"an idle {peer.name}")

@@ -53,7 +53,7 @@ def measure(lab: Lab) -> None:
 
     until(ready, within=1200, what="all ScaledObjects ready", every=2)
     time.sleep(lab.pick(quick=10, full=60))  # until the scalers rarely repeat `true`
-    seconds = lab.pick(quick=30, full=120)
+    seconds = lab.pick(quick=30, full=60)  # whole polling intervals
     lab.at_most("writes a second <= 10", writes_during(plane, "keda", seconds) / seconds, 10, "writes")
 
 

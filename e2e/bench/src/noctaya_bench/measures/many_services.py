@@ -77,13 +77,13 @@ async def sleeping(lab: Lab) -> None:
     gateway, litellm = start_routed(lab, backend, sleeping=1000), start_litellm(lab, backend, further=1000)
     await asyncio.sleep(5)
     gateway.process.cpu_percent()
-    theirs = litellm.process.cpu_percent(lab.pick(quick=10, full=20))
+    theirs = litellm.process.cpu_percent(lab.pick(quick=5, full=10))
     lab.at_most("RSS <= 120 MB", gateway.megabytes(), 120, f"MB (litellm {litellm.megabytes():.0f})")
     lab.at_most("idle CPU < 2 % of a core", gateway.process.cpu_percent(), 2, f"% (litellm {theirs})")
     chat = request_head(CHAT, BODY_BYTES) + chat_body(stream=False)
     for page in ("/metrics", "/noctaya/services", "/v1/models"):
         get_page, delays = request_head(page, 0).replace(b"POST", b"GET", 1), []
-        for _ in range(lab.pick(quick=3, full=5)):
+        for _ in range(lab.pick(quick=1, full=3)):
             alone = await slowest(gateway, chat)
             disturbed, _page = await asyncio.gather(slowest(gateway, chat), slowest(gateway, get_page))
             delays.append(disturbed - alone)

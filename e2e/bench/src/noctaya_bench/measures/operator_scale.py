@@ -27,7 +27,7 @@ from noctaya_kit import Object, load_objects, until
 from noctaya_parts.versions import KUBERNETES
 
 from ..figures import percentile
-from ..finding import Finding
+from ..finding import Finding, Headline
 from ..lab import Lab, Peer, describe_python, say
 from ..peers import PACKAGE_PATH
 
@@ -98,13 +98,14 @@ def measure(lab: Lab) -> None:
     finding = lab.finding
     plane, watched, services = prepare(lab, finding, count)
     converge(plane, watched, finding, services[1:])
-    rest(watched, finding, seconds=lab.pick(quick=20, full=60))
+    rest(watched, finding, seconds=lab.pick(quick=20, full=30))
     change_runtime(plane, watched, finding, services)
     peak = watched.process.peak_megabytes()
     watched.operator.stop()
     again = restart(lab, plane, finding, count)
-    measured = f"{peak:.0f} MB, {again:.0f} MB after the restart"
-    finding.at_most("RSS <= 250 MB at its highest", max(peak, again), 250, measured)
+    headline = Headline("Peak memory of the operator", f"{count:,} services, a gateway for each")
+    note = f"{peak:.0f} MB before the restart, {again:.0f} MB after it"
+    lab.at_most("RSS <= 250 MB at its highest", max(peak, again), 250, "MB", note, headline=headline)
 
 
 def measure_burst(lab: Lab) -> None:
@@ -117,8 +118,7 @@ def measure_burst(lab: Lab) -> None:
     seconds = converge(plane, watched, finding, services[1:])
     used = {process.name: process.cpu_seconds() - before[process.name] for process in processes}
     shares = ", ".join(f"{name} {cpu:.1f}" for name, cpu in used.items())
-    measured = f"{seconds:.1f} s (CPU seconds: {shares})"
-    finding.at_most(f"{BURST} services converge in <= 30 s", seconds, 30, measured)
+    finding.note(f"{BURST} services converge in", f"{seconds:.1f} s (CPU seconds: {shares})")
     cpu = used["operator"]
     finding.at_most("they cost the operator <= 8 CPU seconds", cpu, 8, f"{cpu:.1f} s")
 

@@ -17,8 +17,10 @@ from noctaya_kit import eventually, load_objects, until
 from noctaya_operator.gateways.slow_polling import SLOW_POLLING_SECONDS
 from noctaya_parts.versions import KEDA, KUBERNETES
 from noctaya_wake.fleet import MODELS, Fleet
+from noctaya_wake.keda import API_QPS
 
 from ..another import MESSAGES
+from ..finding import Headline
 from ..lab import Lab, describe_python
 from ..peers import PACKAGE_PATH
 from ..request import CHAT
@@ -28,6 +30,7 @@ from .operator_scale import converged
 GATEWAYS: Final = {names.LABEL_LLMGATEWAY: "all", names.LABEL_GATEWAY: ""}
 SCALERS: Final = {names.LABEL_LLMGATEWAY: "all", names.LABEL_SCALER: ""}
 KEDA_DEFAULT_QPS: Final = 20
+SET_UP: Final = "one LLMGateway with two replicas; with its scaler and one operator"
 
 
 def measure(lab: Lab) -> None:
@@ -49,12 +52,12 @@ def measure(lab: Lab) -> None:
         return {obj["spec"]["pollingInterval"] for obj in api.items(SCALED_OBJECTS)} == {SLOW_POLLING_SECONDS}
 
     until(settled, within=3000, what="all services asleep and polled slowly", every=5)
-    time.sleep(lab.pick(quick=5, full=30))
-    rest(lab, fleet)
+    time.sleep(lab.pick(quick=5, full=15))
+    rest(lab, fleet, len(models))
     asyncio.run(wake(lab, fleet, models[:200]))
 
 
-def rest(lab: Lab, fleet: Fleet) -> None:
+def rest(lab: Lab, fleet: Fleet, count: int) -> None:
     """A full run lasts one of KEDA's polling intervals, so that it includes all polls."""
     processes = {"operator": psutil.Process(fleet.operators[MODELS].child.pid)}
     for part, labels in (("gateway", GATEWAYS), ("scaler", SCALERS)):
@@ -66,9 +69,11 @@ def rest(lab: Lab, fleet: Fleet) -> None:
     writes = writes_during(fleet.plane, OPERATOR, lab.pick(quick=10, full=SLOW_POLLING_SECONDS))
     cpu = {name: process.cpu_percent() for name, process in processes.items()}
     memory = sum(process.memory_info().rss for process in processes.values()) / 2**20
-    lab.at_most("operator, gateways and scaler use < 1 GB", memory, 1000, "MB")
+    headline = Headline(f"Memory for {count:,} sleeping models", SET_UP)
+    lab.at_most("operator, gateways and scaler use <= 408 MB", memory, 408, "MB", headline=headline)
     shares = ", ".join(f"{name}: {percent}" for name, percent in cpu.items())
-    lab.at_most("they use < 5 % of a core", sum(cpu.values()), 5, f"% ({shares})")
+    headline = Headline(f"CPU for {count:,} sleeping models", SET_UP)
+    lab.at_most("their CPU <= 3 %", sum(cpu.values()), 3, "% of a core", shares, headline=headline)
     lab.at_most("the operator writes nothing but the Lease", writes, 0, "writes")
 
 
@@ -96,4 +101,7 @@ async def wake(lab: Lab, fleet: Fleet, models: list[str]) -> None:
     )
     note = f"KEDA made {made} requests, which take {made / KEDA_DEFAULT_QPS:.0f} s at its default limit"
     seconds = datetime.fromisoformat(ended).timestamp() - began
-    lab.at_most(f"{len(models)} services have a replica within 10 s", seconds, 10, f"s. {note}")
+    condition = f"LLMGateway; KEDA's limit raised from {KEDA_DEFAULT_QPS} to {API_QPS} requests a second"
+    headline = Headline(f"Scaling {len(models)} models from zero at once", condition)
+    target = f"with KEDA's limit raised, {len(models)} services are scaled within 10 s"
+    lab.at_most(target, seconds, 10, "s", note, headline=headline)

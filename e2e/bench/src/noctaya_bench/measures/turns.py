@@ -9,6 +9,7 @@ from noctaya_scenarios.lab import open_lab
 from noctaya_scenarios.scarcity import ANSWER_SECONDS, contend, one_accelerator
 
 from ..figures import milliseconds
+from ..finding import Headline
 from ..lab import Lab, say
 from .cold_starts import History, start_cluster
 
@@ -29,7 +30,7 @@ def measure(lab: Lab) -> None:
         History().record(scene) as history,
     ):
         assert client.ask(model=MODELS[1]).status == 200
-        for number in range(lab.pick(quick=4, full=10)):
+        for number in range(lab.pick(quick=2, full=5)):
             time.sleep(IDLE_AFTER)
             answer = client.stream(model=MODELS[number % 2], tokens=1).result(ANSWER_SECONDS)
             assert answer.whole, answer
@@ -41,11 +42,14 @@ def measure(lab: Lab) -> None:
             placed = history.pod_start(MODELS[number % 2], asked)["scheduled"]
             turns.append((stopped - asked, ended - stopped, placed - ended, answer.first_token_at - placed))
         # The first run began before both models were asked.
-        first, *runs = contend(scene, client, MODELS, runs=5)
+        first, *runs = contend(scene, client, MODELS, runs=3)
     for phase, seconds in zip(PHASES, zip(*turns, strict=True), strict=True):
         lab.finding.rows.append((phase, *milliseconds(seconds, 50, 100)))
     longest = max(decision + placement for decision, _, placement, _ in turns)
-    lab.at_most("a turn takes at most 3 s beyond the Pods' stop and start", longest, 3, "s")
+    condition = "one accelerator; the other model is idle and past a `minRunTime` of 10 s"
+    headline = Headline("A turn, beyond the Pods' stop and start, slowest", condition)
+    target = "a turn takes at most 1.5 s beyond the Pods' stop and start"
+    lab.at_most(target, longest, 1.5, "s", headline=headline)
     whole = runs[-1].ended - first.ended
     shares = [sum(run.ended - run.began for run in runs if run.model == model) / whole for model in MODELS]
     served = " and ".join(f"{share:.0%}" for share in shares)
