@@ -87,7 +87,9 @@ def test_reliability_s_rows_name_tests_of_scenarios() -> None:
 def test_every_decision_is_in_the_index() -> None:
     folder = REPOSITORY / "docs" / "decisions"
     index = (folder / "README.md").read_text(encoding="utf-8")
-    assert [file.name for file in sorted(folder.glob("0*.md")) if f"({file.name})" not in index] == []
+    records = [file for file in folder.glob("0*.md") if not file.read_text("utf-8").startswith("Moved to ")]
+    assert [file.name for file in sorted(records) if f"({file.name})" not in index] == []
+    assert len({file.name[:4] for file in records}) == len(records), "two decisions have one number"
 
 
 def test_every_rule_has_a_test_and_every_test_of_a_rule_its_rule() -> None:

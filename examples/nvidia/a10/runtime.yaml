@@ -8,7 +8,7 @@ spec:
   vendor: nvidia
   priority: 100
   container:
-    image: vllm/vllm-openai:v0.25.1
+    image: vllm/vllm-openai:v0.35.0
     args:                          # the image's entrypoint is "vllm serve"
       - "{{ .Model.Path }}"
       - --served-model-name

@@ -625,7 +625,8 @@ spec:
                   engineDrains:
                     description: Whether the engine finishes its requests after SIGTERM; vllm then gets
                       --shutdown-timeout. If false, SIGTERM waits until the last connection closes. Defaults
-                      to true for sglang, tei and official vLLM images from 0.18.
+                      to true for tei and official vLLM images from 0.18, and for sglang only if shell
+                      is false.
                     type: boolean
                   preStopDrain:
                     description: Let a terminating replica finish its requests, for up to the service's

@@ -39,8 +39,8 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: 'One address for many LLMServices: the model that a request names answers, awake
-          or asleep.'
+        description: 'One address for many LLMServices: the model that a request names answers, also from
+          zero replicas.'
         properties:
           apiVersion:
             description: Version of the API that the object is written for.

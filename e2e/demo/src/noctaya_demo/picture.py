@@ -29,7 +29,7 @@ def picture_data(timing: Timing, events: Sequence[Mapping[str, Any]]) -> dict[st
     ]
     return {
         "title": "A cold start as the client sees it",
-        "source": f"{timing.model}, started by demand alone; measured by ./dev demo",
+        "source": f"An illustration, not a benchmark: {timing.model} in ./dev demo",
         "lanes": [CLIENT, DEMAND, PROCESS],
         "spans": [dict(zip(("lane", "start", "end", "kind", "label"), bar, strict=True)) for bar in bars],
         "heartbeats": list(map(elapsed, timing.heartbeats)),

@@ -84,7 +84,7 @@ def components(lab: Lab, scene: Scene) -> dict[str, str]:
 
 
 def report_growth(series: Mapping[tuple[str, str], Sequence[float]]) -> list[str]:
-    """Print the table for docs/reliability.md. Returns what grew."""
+    """Print a table of the series. Returns what grew."""
     print("| What | Second quarter | Last quarter | |\n|---|---|---|---|")
     grown = []
     for (what, unit), values in series.items():

@@ -37,7 +37,7 @@ def nvidia(device: str, service: str, nodes: dict[str, str]) -> Profile:
     return Profile(
         runtime=f"vllm-nvidia-{device}",
         service=service,
-        image="vllm/vllm-openai:v0.25.1",
+        image="vllm/vllm-openai:v0.35.0",
         resource="nvidia.com/gpu",
         nodes=nodes,
         failures=1200,

@@ -133,7 +133,7 @@ class Lifecycle(KubeModel):
         default=None,
         description="Whether the engine finishes its requests after SIGTERM; vllm then gets "
         "--shutdown-timeout. If false, SIGTERM waits until the last connection closes. Defaults to true for "
-        "sglang, tei and official vLLM images from 0.18.",
+        "tei and official vLLM images from 0.18, and for sglang only if shell is false.",
     )
     shell: Bool | None = Field(
         default=None,

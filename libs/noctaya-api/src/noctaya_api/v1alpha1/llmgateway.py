@@ -103,7 +103,7 @@ class LLMGatewayStatus(KubeModel):
 
 
 class LLMGateway(KubeModel):
-    """One address for many LLMServices: the model that a request names answers, awake or asleep."""
+    """One address for many LLMServices: the model that a request names answers, also from zero replicas."""
 
     rules: ClassVar = name_rules(MAX_LLMGATEWAY_NAME_LENGTH)
 
