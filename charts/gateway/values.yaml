@@ -105,6 +105,9 @@ gateway:
   # Requests that get a line on standard output: all, those that waited or failed, those that failed, none.
   # @schema {enum: [all, cold, errors, none]}
   accessLog: cold
+  # Pod port for /metrics and /noctaya/*, which no Service exposes. With 0, every client can read them.
+  # @schema {minimum: 0, maximum: 65535}
+  operationsPort: 0
   # Extra environment of the container: any variable in docs/settings.md.
   # @schema env
   extraEnv: []
@@ -254,6 +257,9 @@ networkPolicy:
   # Who may use port 8080, as peers of a NetworkPolicy; everyone in the cluster if empty.
   # @schema objects
   clientsFrom: []
+  # Who may use `gateway.operationsPort`, as peers of a NetworkPolicy; everyone in the cluster if empty.
+  # @schema objects
+  metricsFrom: []
   # Namespace that KEDA's operator runs in.
   kedaNamespace: keda
   # Labels of its Pods, as KEDA's chart and its manifests both have them.

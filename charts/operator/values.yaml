@@ -125,6 +125,9 @@ gateway:
   # Gateways of each service; above one, an aggregate scaler sums their demand.
   # @schema {minimum: 1, maximum: 2147483647}
   replicas: 1
+  # Pod port for /metrics and /noctaya/*, which no Service exposes; an LLMGateway may name another. With 0, every client can read them.
+  # @schema {minimum: 0, maximum: 65535}
+  operationsPort: 0
 
 podTemplates:
   # Who may use `spec.podTemplate`: nobody, InferenceRuntimes, or LLMServices too. With `all`, whoever writes an LLMService can run any Pod in its namespace.
@@ -197,7 +200,7 @@ networkPolicy:
   # Who may scrape, as peers of a NetworkPolicy; everyone in the cluster if empty.
   # @schema objects
   metricsFrom: []
-  # Egress rules; unrestricted if empty. Allow the API server, DNS, gateways (8080), download Pods (8080, 8081) and the trace collector.
+  # Egress rules; unrestricted if empty. Allow the API server, DNS, gateways (8080, or their operations port), download Pods (8080, 8081) and the trace collector.
   # @schema objects
   egress: []
 

@@ -20,6 +20,11 @@ spec:
       relabelings:
         - sourceLabels: [__meta_kubernetes_service_label_serving_noctaya_io_llmservice]
           targetLabel: llmservice
+        # A gateway with an operations port is scraped there.
+        - sourceLabels: [__address__, __meta_kubernetes_pod_annotation_serving_noctaya_io_operations_port]
+          regex: (.+):\d+;(\d+)
+          replacement: $1:$2
+          targetLabel: __address__
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
@@ -41,6 +46,11 @@ spec:
       relabelings:
         - sourceLabels: [__meta_kubernetes_service_label_serving_noctaya_io_llmgateway]
           targetLabel: llmgateway
+        # A gateway with an operations port is scraped there.
+        - sourceLabels: [__address__, __meta_kubernetes_pod_annotation_serving_noctaya_io_operations_port]
+          regex: (.+):\d+;(\d+)
+          replacement: $1:$2
+          targetLabel: __address__
       metricRelabelings: # a shared gateway says itself which service a series is about
         - sourceLabels: [exported_service]
           regex: (.+)

@@ -6,6 +6,10 @@
 {{/* What the schema can't say about values: combinations. */}}
 {{- define "noctaya-gateway.checks" -}}
 {{- include "noctaya-gateway.demandChecks" . -}}
+{{- $operations := int64 .Values.gateway.operationsPort -}}
+{{- if and $operations (or (lt $operations 1024) (eq $operations 8080) (eq $operations 9090)) -}}
+{{- fail "gateway.operationsPort must be 0, or a port from 1024 other than 8080 and 9090, which gateways use for clients and KEDA." -}}
+{{- end -}}
 {{- $backend := .Values.backend -}}
 {{- if and $backend.url $backend.selector -}}
 {{- fail "backend.url and backend.selector exclude each other: either a Service is there already, or the chart makes it for the Pods with those labels." -}}

@@ -18,7 +18,11 @@ spec:
     {{- include "noctaya-gateway.neverWithout" . | nindent 4 }}
   template:
     metadata:
-      {{- include "noctaya-gateway.podMetadata" (dict "root" . "labels" $selector "values" $gateway) | nindent 6 }}
+      {{- $pod := deepCopy $gateway }}
+      {{- with $gateway.operationsPort }}
+      {{- $_ := set $pod "podAnnotations" (merge (dict "serving.noctaya.io/operations-port" (int64 . | toString)) ($gateway.podAnnotations | default dict)) }}
+      {{- end }}
+      {{- include "noctaya-gateway.podMetadata" (dict "root" . "labels" $selector "values" $pod) | nindent 6 }}
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -129,6 +133,10 @@ spec:
             - name: NOCTAYA_CORS_ORIGINS
               value: {{ join "," . | quote }}
             {{- end }}
+            {{- with $gateway.operationsPort }}
+            - name: NOCTAYA_OPERATIONS_LISTEN_ADDR
+              value: ":{{ int64 . }}"
+            {{- end }}
             {{- with include "noctaya-gateway.moreEnv" (dict "root" . "values" $gateway) | trim }}
             {{- . | nindent 12 }}
             {{- end }}
@@ -139,6 +147,11 @@ spec:
             {{- if not $reporting }}
             - name: grpc
               containerPort: 9090
+              protocol: TCP
+            {{- end }}
+            {{- with $gateway.operationsPort }}
+            - name: operations
+              containerPort: {{ int64 . }}
               protocol: TCP
             {{- end }}
           {{- with $gateway.resources | default (dict "requests" (dict "cpu" "10m" "memory" "80Mi") "limits" (dict "cpu" "1" "memory" "1Gi")) }}

@@ -21,6 +21,15 @@ spec:
       from:
         {{- toYaml . | nindent 8 }}
       {{- end }}
+    {{- if $.Values.gateway.operationsPort }}
+    - ports:
+        - port: operations
+          protocol: TCP
+      {{- with .metricsFrom }}
+      from:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+    {{- end }}
     {{- if not (or $aggregated $.Values.aggregateScaler.url) }}
     {{- include "noctaya-gateway.fromKeda" . | nindent 4 }}
     {{- end }}

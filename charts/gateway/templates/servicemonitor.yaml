@@ -20,4 +20,10 @@ spec:
       relabelings:
         - sourceLabels: [__meta_kubernetes_service_label_serving_noctaya_io_llmservice]
           targetLabel: llmservice
+        {{- if .Values.gateway.operationsPort }}
+        - sourceLabels: [__address__, __meta_kubernetes_pod_annotation_serving_noctaya_io_operations_port]
+          regex: (.+):\d+;(\d+)
+          replacement: $1:$2
+          targetLabel: __address__
+        {{- end }}
 {{- end }}

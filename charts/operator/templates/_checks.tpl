@@ -1,5 +1,9 @@
 {{/* What the schema can't say about values: combinations. */}}
 {{- define "noctaya.checks" -}}
+{{- $operations := int64 .Values.gateway.operationsPort -}}
+{{- if and $operations (or (lt $operations 1024) (eq $operations 8080) (eq $operations 9090)) -}}
+{{- fail "gateway.operationsPort must be 0, or a port from 1024 other than 8080 and 9090, which gateways use for clients and KEDA." -}}
+{{- end -}}
 {{- $operator := .Values.operator -}}
 {{- if and (gt (int64 $operator.replicas) 1) (not $operator.leaderElect) -}}
 {{- fail "operator.leaderElect must be true when operator.replicas is above 1: otherwise several operators write at once. Set operator.replicas=1 or operator.leaderElect=true." -}}

@@ -72,6 +72,9 @@ spec:
             - --image-pull-secrets={{ . }}
             {{- end }}
             - --gateway-replicas={{ int64 .Values.gateway.replicas }}
+            {{- with .Values.gateway.operationsPort }}
+            - --gateway-operations-port={{ int64 . }}
+            {{- end }}
             - --workers={{ int64 $operator.workers }}
             - --turns={{ $operator.turns }}
             {{- if include "noctaya.platformUsers" . }}

@@ -114,6 +114,12 @@ def test_the_gateway_chart_renders_what_the_operator_does(helm: Helm, name: str,
     assert by_chart(helm, "gateway", gateway(values, gateways)) == wanted
 
 
+@pytest.mark.parametrize("gateways", [1, 2])
+def test_an_operations_port_is_as_the_operator_has_it(helm: Helm, gateways: int) -> None:
+    wanted = gateway_objects({}, gateway_replicas=gateways, gateway_operations_port=8081)
+    assert by_chart(helm, "gateway", gateway({"gateway": {"operationsPort": 8081}}, gateways)) == wanted
+
+
 @pytest.mark.parametrize("name", SAME)
 def test_the_aggregate_scaler_chart_renders_what_the_operator_does(helm: Helm, name: str) -> None:
     spec, values = SAME[name]

@@ -18,6 +18,8 @@ REFUSED: list[tuple[str, dict[str, Any], str]] = [
         {"operator": {"leaderElect": False}},
         "operator.leaderElect must be true when operator.replicas",
     ),
+    ("operator", {"gateway": {"operationsPort": 8080}}, "gateway.operationsPort must be 0, or a port"),
+    ("gateway", {"backend": BACKEND, "gateway": {"operationsPort": 80}}, "gateway.operationsPort must be 0"),
     ("operator", {"operator": {"replicas": 0}}, "minimum: got 0, want 1"),
     ("operator", {"operator": {"replicas": 2**31}}, "maximum"),
     ("operator", {"gateway": {"replicas": 0}}, "minimum: got 0, want 1"),

@@ -55,6 +55,11 @@ def test_three_models_wake_at_one_url_and_a_move_in_and_out_loses_no_request(sce
             assert answer.choices[0].message.content
             assert answer.model == name
 
+    # The moves below need the operator to find the new Pods' operations port.
+    scene.api.merge(gateway_path(scene), {"spec": {"operationsPort": 8081}})
+    scene.until(lambda: only_new_pods(scene), within=MOVE_SECONDS, what="gateways with an operations port")
+    assert scene.await_reach("models").get(names.PATH_SERVICES).status == 404
+
     warm, cold = scene.client("red"), scene.client("blue")
     with Traffic(warm, clients=2, streams=2) as traffic:
         engine = scene.replica("red")
@@ -86,8 +91,20 @@ def labelled(manifest: dict[str, Any], shared: str) -> dict[str, Any]:
     return {**manifest, "metadata": {**manifest["metadata"], "labels": {"shared": shared}}}
 
 
+def only_new_pods(scene: Scene) -> bool:
+    """Whether every Pod of the LLMGateway has an operations port."""
+    selector = f"{names.LABEL_LLMGATEWAY}=models,{names.LABEL_GATEWAY}"
+    pods = scene.api.items(f"/api/v1/namespaces/{scene.namespace}/pods", labelSelector=selector)
+    return bool(pods) and all(
+        names.ANNOTATION_OPERATIONS_PORT in pod["metadata"]["annotations"] for pod in pods
+    )
+
+
+def gateway_path(scene: Scene) -> str:
+    return f"/apis/{names.API_VERSION}/namespaces/{scene.namespace}/llmgateways/models"
+
+
 def gateway_status(scene: Scene) -> dict[str, Any]:
     """The LLMGateway's status, empty when there is none."""
-    path = f"/apis/{names.API_VERSION}/namespaces/{scene.namespace}/llmgateways/models"
-    status: dict[str, Any] = scene.api.get(path).get("status") or {}
+    status: dict[str, Any] = scene.api.get(gateway_path(scene)).get("status") or {}
     return status

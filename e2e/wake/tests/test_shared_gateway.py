@@ -43,6 +43,8 @@ def test_three_models_wake_at_one_url_and_one_leaves_it_and_comes_back(fleet: Fl
             answer = client.chat.completions.create(model=name, messages=[{"role": "user", "content": "Hi"}])
             assert (answer.model, bool(answer.choices[0].message.content)) == (name, True)
 
+    move_the_operations_pages(fleet)
+
     for alone, gateway, scaler in (("yes", None, "red-scaler"), (None, "all", "all-llmgateway-scaler")):
         api.merge(world.path("red"), {"metadata": {"labels": {"alone": alone}}})
         until(
@@ -57,6 +59,25 @@ def test_three_models_wake_at_one_url_and_one_leaves_it_and_comes_back(fleet: Fl
         with official_client(fleet, "red") as client:
             answer = client.chat.completions.create(model="red", messages=[{"role": "user", "content": "Hi"}])
             assert answer.choices[0].message.content
+
+
+def move_the_operations_pages(fleet: Fleet) -> None:
+    """Give the running LLMGateway an operations port. After the rollout, only that port lists services."""
+    namespace = fleet.world().namespace
+    path = f"/apis/{names.API_VERSION}/namespaces/{namespace}/llmgateways/all"
+    fleet.plane.client().merge(path, {"spec": {"operationsPort": 8081}})
+
+    def rolled_out() -> container.Container | None:
+        pods = list(
+            fleet.node.containers(namespace, {names.LABEL_LLMGATEWAY: "all", names.LABEL_GATEWAY: ""})
+        )
+        return pods[0] if len(pods) == 1 and 8081 in pods[0].ports else None
+
+    pod = until(rolled_out, within=MOVE_SECONDS, what="a gateway with an operations port")
+    with httpx.Client(trust_env=False, timeout=60) as http:
+        assert http.get(f"http://{pod.address(names.GATEWAY_PORT)}{names.PATH_SERVICES}").status_code == 404
+        listed = http.get(f"http://{pod.address(8081)}{names.PATH_SERVICES}").json()["services"]
+    assert {service["name"] for service in listed} == set(MODELS)
 
 
 @pytest.mark.slow

@@ -15,6 +15,7 @@ spec:
               serving.noctaya.io/monitoring-access: "true"
       ports:
         - {protocol: TCP, port: 8080}
+        - {protocol: TCP, port: operations} # if the gateway has one
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

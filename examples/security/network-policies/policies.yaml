@@ -143,3 +143,4 @@ spec:
               app.kubernetes.io/component: controller-manager
       ports:
         - {protocol: TCP, port: 8080}
+        - {protocol: TCP, port: operations} # if the gateway has one

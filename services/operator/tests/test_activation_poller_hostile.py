@@ -41,7 +41,7 @@ async def test_it_is_asked_again_after_times_that_can_not_be(hostile: bytes) -> 
     poller.subscribe(lambda service: heard.set())
     record = ActivationRecord(outcome=ActivationOutcome.IN_PROGRESS, requested="2026-11-30T08:00:00Z")
     try:
-        poller.follow(SERVICE, record, ["10.0.0.9"])
+        poller.follow(SERVICE, record, [("10.0.0.9", 8080)])
         async with asyncio.timeout(600):
             await heard.wait()
         assert [each.id for each in poller.listed(SERVICE)] == [ID]

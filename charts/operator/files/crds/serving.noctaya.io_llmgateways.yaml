@@ -171,6 +171,13 @@ spec:
                   type: object
                   x-kubernetes-map-type: atomic
                 type: array
+              operationsPort:
+                description: Pod port for /metrics and /noctaya/*, which no Service exposes. Defaults
+                  to the operator's gateway.operationsPort; without either, every client can read them.
+                format: int32
+                maximum: 65535
+                minimum: 1024
+                type: integer
               replicas:
                 default: 1
                 description: Gateway Pods.
@@ -274,6 +281,8 @@ spec:
             x-kubernetes-validations:
             - message: drainTimeout must be a duration that is not negative, such as 2m
               rule: '!has(self.drainTimeout) || duration(self.drainTimeout) >= duration(''0s'')'
+            - message: operationsPort must not be 8080 or 9090, which gateways use for clients and KEDA
+              rule: '!has(self.operationsPort) || !(self.operationsPort in [8080, 9090])'
           status:
             default:
               observedGeneration: 0

@@ -42,6 +42,7 @@ operator:
     <<: [*everywhere, *traced]
     operator: {<<: *placed, labels: {kind: operator}, extraArgs: [--retry-period=1s]}
     crds: {annotations: {note: crd}}
+    gateway: {operationsPort: 8081}
     serviceAccount: {annotations: {role: operator}}
     metrics:
       service: {labels: {scraped: "yes"}, annotations: {note: service}}
@@ -78,6 +79,7 @@ gateway:
     gateway:
       <<: *placed
       replicas: 2
+      operationsPort: 8081
       maxQueue: 8
       activationTimeout: 90s
       heartbeats: false
@@ -92,7 +94,7 @@ gateway:
     scaling: {annotations: {autoscaling.keda.sh/paused: "true"}}
     aggregateScaler: {<<: *placed, logLevel: debug}
     serviceMonitor: {enabled: true, labels: {release: prometheus}, interval: 15s}
-    networkPolicy: {enabled: true, clientsFrom: [{podSelector: {}}], kedaNamespace: autoscaling}
+    networkPolicy: {enabled: true, clientsFrom: [{podSelector: {}}], metricsFrom: [{podSelector: {}}], kedaNamespace: autoscaling}
 
 aggregate-scaler:
   usual: {backend: {name: vllm}}

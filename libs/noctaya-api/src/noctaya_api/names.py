@@ -56,6 +56,8 @@ ANNOTATION_SERVICE_DOCUMENTS: Final = f"{GROUP}/service-documents"
 ANNOTATION_KEY_FILES: Final = f"{GROUP}/key-files"
 # The keys that a service inherited from an LLMGateway, on the Deployment of its own gateway
 ANNOTATION_INHERITED_KEYS: Final = f"{GROUP}/inherited-keys"
+# On Pods of gateways with an operations port: its number, for Prometheus
+ANNOTATION_OPERATIONS_PORT: Final = f"{GROUP}/operations-port"
 # Addresses of the backend's Pods that are going away, on Pods of gateways
 ANNOTATION_LEAVING_REPLICAS: Final = f"{GROUP}/leaving-replicas"
 ANNOTATION_RUNNING_REPLICAS: Final = f"{GROUP}/running-replicas"
@@ -77,6 +79,7 @@ AGGREGATOR_PORT: Final = 9091
 SERVICE_PORT: Final = 80
 HTTP_PORT_NAME: Final = "http"
 GRPC_PORT_NAME: Final = "grpc"
+OPERATIONS_PORT_NAME: Final = "operations"
 
 # HTTP paths
 PATH_HEALTHZ: Final = "/healthz"
@@ -157,6 +160,7 @@ SCALER_METADATA_LINGER: Final = "lingerSeconds"
 # Environment of the gateway
 ENV_BACKEND_URL: Final = "NOCTAYA_BACKEND_URL"
 ENV_LISTEN_ADDR: Final = "NOCTAYA_LISTEN_ADDR"
+ENV_OPERATIONS_LISTEN_ADDR: Final = "NOCTAYA_OPERATIONS_LISTEN_ADDR"
 ENV_MAX_QUEUE: Final = "NOCTAYA_MAX_QUEUE"
 ENV_ACTIVATION_TIMEOUT: Final = "NOCTAYA_ACTIVATION_TIMEOUT"
 ENV_COLDSTART_MODE: Final = "NOCTAYA_COLDSTART_MODE"

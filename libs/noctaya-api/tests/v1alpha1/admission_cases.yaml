@@ -282,6 +282,9 @@ LLMGateway:
   - {name: an expression with values too many, set: {spec.serviceSelector: {matchExpressions: [{key: team, operator: Exists, values: [a]}]}}, accepted: false, at: "spec.serviceSelector.matchExpressions[0]"}
   - {name: an unknown operator, set: {spec.serviceSelector: {matchExpressions: [{key: team, operator: Equals, values: [a]}]}}, accepted: false, at: "spec.serviceSelector.matchExpressions[0].operator"}
   - {name: an expression without a label, set: {spec.serviceSelector: {matchExpressions: [{key: "", operator: Exists}]}}, accepted: false, at: "spec.serviceSelector.matchExpressions[0].key"}
+  - {name: an operations port, set: {spec.operationsPort: 8081}, accepted: true}
+  - {name: the client port for operations, set: {spec.operationsPort: 8080}, accepted: false, at: spec}
+  - {name: an operations port that needs root, set: {spec.operationsPort: 80}, accepted: false, at: spec.operationsPort}
   - {name: no gateway Pod, set: {spec.replicas: 0}, accepted: false, at: spec.replicas}
   - {name: more requested than the limit, set: {spec.resources: {requests: {memory: 2Gi}, limits: {memory: 1Gi}}}, accepted: false, at: spec.resources}
   - {name: an alias of something that is not text, set: {spec.aliases: {gpt-4o: 4}}, accepted: false, at: spec.aliases.gpt-4o}

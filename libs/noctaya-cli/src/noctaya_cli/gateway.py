@@ -12,8 +12,11 @@ from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
+from noctaya_api import names
+
 from noctaya_cli.events import EventKind, EventLog
 from noctaya_cli.gateway_plan import (
+    address,
     endpoints_file,
     failure_file,
     plan_gateway,
@@ -51,6 +54,7 @@ class Gateway:
     Args:
         plan: the process.
         address: where it listens, as a URL without a path.
+        operations: the same for its operations port; empty if it has none.
         scaler_port: where KEDA's part asks it.
         only: its service, None for several.
         documents: the file of each of several services, by the service's name.
@@ -61,6 +65,7 @@ class Gateway:
         plan: ContainerPlan,
         *,
         address: str,
+        operations: str = "",
         scaler_port: int,
         only: str | None,
         documents: Mapping[str, Path],
@@ -74,7 +79,8 @@ class Gateway:
         self._fresh = FRESH if only is None else 0.0
         self._documents = documents
         self._events = events
-        self._probe = GatewayProbe(address, only=only)
+        self._probe = GatewayProbe(operations or address, only=only)
+        self._operations = operations
         self._reading: asyncio.Task[Mapping[str, GatewayStats] | None] | None = None
         self._read_at = -math.inf
         self._serving = False
@@ -118,6 +124,9 @@ class Gateway:
                     f"{last_line(self._process.log) or 'it printed nothing'}"
                 )
         self._serving = True
+        if self._operations:
+            text = f"/metrics and /noctaya/* are served only at {self._operations}"
+            self._events.emit(EventKind.NOTE, {"text": text}, service=self._owner)
         if self._documents:
             await self._check_documents()
             self._events.emit(EventKind.ADDRESS, {"url": self.url}, service=self._owner)
@@ -172,14 +181,24 @@ class Gateway:
 
 
 def make_gateway(
-    services: Sequence[ServicePlan], *, host: str, ports: Sequence[int], machine: Machine, events: EventLog
+    services: Sequence[ServicePlan],
+    *,
+    host: str,
+    ports: Sequence[int],
+    machine: Machine,
+    events: EventLog,
+    operations: tuple[str, int] | None = None,
 ) -> Gateway:
     """The gateway of these services, not yet started.
 
     It listens on the first port. With several services each of the others has its own port there as well.
+    `operations` is the address for `/metrics` and `/noctaya/*`, if they have their own.
     Raises OSError when their documents can't be written.
     """
     scaler_port = machine.ports.take()
+    overrides = dict(machine.gateway_overrides)
+    if operations is not None:
+        overrides[names.ENV_OPERATIONS_LISTEN_ADDR] = address(*operations)
     # A gateway with one service from its environment doesn't look at names.
     only = services[0] if len(services) == 1 and not services[0].aliases else None
     documents: dict[str, Path] = {}
@@ -191,7 +210,7 @@ def make_gateway(
             scaler_port=scaler_port,
             endpoints_file=endpoints_file(machine.directory, only.name),
             failure_file=failure_file(machine.directory, only.name),
-            overrides=machine.gateway_overrides,
+            overrides=overrides,
         )
     else:
         documents = write_documents(services, host=host, ports=ports, machine=machine)
@@ -201,11 +220,12 @@ def make_gateway(
             listen=(host, ports[0]),
             scaler_port=scaler_port,
             folder=machine.directory / SERVICES,
-            overrides=machine.gateway_overrides,
+            overrides=overrides,
         )
     return Gateway(
         plan,
         address=f"http://{display_host(host)}:{ports[0]}",
+        operations=f"http://{display_host(operations[0])}:{operations[1]}" if operations else "",
         scaler_port=scaler_port,
         only=only.name if only is not None else None,
         documents=documents,

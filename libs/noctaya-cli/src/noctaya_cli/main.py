@@ -63,6 +63,12 @@ def run(  # noqa: PLR0917 - typer turns parameters into options
         typer.Option(min=1, help="Number of accelerators that services take turns on; unlimited if unset."),
     ] = None,
     host: Annotated[str, typer.Option(help="Address the gateway listens on.")] = "127.0.0.1",
+    operations_port: Annotated[
+        int | None,
+        typer.Option(
+            min=0, max=65535, help="Serve /metrics and /noctaya/* only on this loopback port; 0 picks one."
+        ),
+    ] = None,
     logs: Annotated[bool, typer.Option("--logs", help="Show what the processes print.")] = False,
     events: Annotated[
         Path | None, typer.Option(metavar="FILE", help="Append every state change as a JSON line.")
@@ -87,6 +93,7 @@ def run(  # noqa: PLR0917 - typer turns parameters into options
             gateway_settings=parse_settings(gateway_env or []),
             aliases=parse_aliases(alias or []),
             accelerators=accelerators,
+            operations_port=operations_port,
         )
         run_session(options)
     except OptionError as error:

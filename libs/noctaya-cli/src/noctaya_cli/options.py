@@ -30,6 +30,8 @@ class RunOptions:
     """Further model names, each with the name of its service."""
     accelerators: int | None = None
     """How many this machine has, on which services take turns; None: they are not counted."""
+    operations_port: int | None = None
+    """Loopback port for `/metrics` and `/noctaya/*`, 0 for a free one; None leaves them on `port`."""
 
 
 def parse_mapping(values: list[str], *, option: str) -> dict[str, Path]:

@@ -117,4 +117,6 @@ class ServicePlan:
     aliases: tuple[str, ...] = ()
     """Further names by which clients may ask for its model."""
     turns: TurnPolicy = TurnPolicy()
+    operations_apart: bool = False
+    """Whether an LLMGateway in the files asks for an operations port."""
     schedules: tuple[Window, ...] = ()

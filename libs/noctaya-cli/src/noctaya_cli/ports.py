@@ -63,6 +63,14 @@ class PortPool:
             return port
         raise PortUnavailable(f"no free port found on {LOOPBACK} in {self._low}..{self._high}")
 
+    def reserve(self, port: int) -> None:
+        """Never hand out this port."""
+        self._taken.add(port)
+
+    def __contains__(self, port: int) -> bool:
+        """Whether the port was handed out or reserved."""
+        return port in self._taken
+
     def give_back(self, port: int) -> None:
         """The port may be handed out again."""
         self._taken.discard(port)
@@ -83,6 +91,8 @@ def service_ports(host: str, *, first: int, count: int, pool: PortPool) -> list[
         candidate += 1
         if candidate > 65535:
             raise PortUnavailable(f"no {count} free ports from {first} upwards")
+        if candidate in pool:
+            continue
         try:
             check_free(host, candidate)
         except PortUnavailable:

@@ -20,6 +20,7 @@ from noctaya_cli.gateway import Gateway, GatewayFailed, make_gateway
 from noctaya_cli.gateway_plan import GatewayMissing, find_gateway
 from noctaya_cli.log_tail import LogFollower
 from noctaya_cli.machine import Machine, make_run_directory, state_directory
+from noctaya_cli.operations_address import operations_address
 from noctaya_cli.options import OptionError, RunOptions
 from noctaya_cli.plan import ServicePlan
 from noctaya_cli.planning import Surroundings, plan_services
@@ -74,8 +75,13 @@ def make_plans(options: RunOptions, *, path: str) -> list[ServicePlan]:
         plans = plan_services(services, list(manifests.runtimes), surroundings)
     except PlanError as error:
         raise OptionError(error.located(manifests.places)) from error
+    apart = any(gateway.spec.operations_port for gateway in manifests.gateways)
     return [
-        replace(plan, aliases=tuple(alias for alias, name in aliases.items() if name == plan.name))
+        replace(
+            plan,
+            aliases=tuple(alias for alias, name in aliases.items() if name == plan.name),
+            operations_apart=apart,
+        )
         for plan in plans
     ]
 
@@ -85,6 +91,7 @@ async def run_plans(
 ) -> None:
     """Run the plans and show them until a signal."""
     pool = PortPool()
+    operations = operations_address(options, plans, pool)
     ports = service_ports(options.host, first=options.port, count=len(plans), pool=pool)
     stamp = time.strftime("%Y%m%d-%H%M%S") + f"-{os.getpid()}"
     directory = make_run_directory(state_directory(), stamp=stamp)
@@ -110,7 +117,9 @@ async def run_plans(
         if options.accelerators is not None:
             accelerators = Accelerators(options.accelerators, environment=environment)
             rotation = Rotation(accelerators, events=events)
-        gateway = make_gateway(plans, host=options.host, ports=ports, machine=machine, events=events)
+        gateway = make_gateway(
+            plans, host=options.host, ports=ports, machine=machine, events=events, operations=operations
+        )
         services = [
             LocalService(
                 plan,

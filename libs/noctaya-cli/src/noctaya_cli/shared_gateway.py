@@ -36,8 +36,13 @@ def aliases_of(services: Sequence[LLMService], gateways: Sequence[LLMGateway]) -
     return found
 
 
+def gateway_of(service: LLMService, gateways: Sequence[LLMGateway]) -> LLMGateway | None:
+    """The first gateway that selects a service."""
+    return next((gateway for gateway in gateways if served_by(gateway, [service])), None)
+
+
 def _behind(service: LLMService, gateways: Sequence[LLMGateway]) -> LLMService:
-    gateway = next((gateway for gateway in gateways if served_by(gateway, [service])), None)
+    gateway = gateway_of(service, gateways)
     if gateway is None:
         return service
     endpoint = service.spec.endpoint

@@ -189,3 +189,17 @@ def test_doctor_does_not_miss_streams_of_a_gateway_without_services(shared: Fake
     shared.collections[objects.ALL_SERVICES] = []
     unheard(shared, 0)
     assert [level for level, _ in doctor(shared, say)] == ["good"]
+
+
+@pytest.mark.parametrize("words", [("status",), ("explain", "chat"), ("explain", "own"), ("doctor",)])
+def test_gateways_are_asked_at_their_operations_port(
+    shared: FakeApi, say: Command, words: tuple[str, ...]
+) -> None:
+    before = say(*words)
+    for pod in shared.collections["/api/v1/pods"][:2]:
+        pod["spec"]["containers"][0]["ports"] = [{"name": "operations", "containerPort": 8081}]
+    shared.texts = {path.replace(":8080/", ":8081/"): text for path, text in shared.texts.items()}
+    shared.seen.clear()
+    assert say(*words) == before
+    assert any(":8081/proxy/" in path for _, path in shared.seen)
+    assert not any(":8080/proxy/" in path for _, path in shared.seen)

@@ -26,6 +26,7 @@ ones again and again."""
 
 _PLACES = {
     "listen_addr": "backend_url",
+    "operations_listen_addr": "listen_addr",
     "services_dir": "wake_paths",
     "model_ids": "wake_paths",
     "service_name": "wake_paths",

@@ -9,7 +9,6 @@ from typing import Any
 
 from fastapi import FastAPI
 from noctaya_api.process.http_server import HttpServer
-from noctaya_api.process.listen import parse_listen
 
 from noctaya_gateway.client.conversation import Door
 from noctaya_gateway.client.protocol import model_protocol
@@ -17,6 +16,7 @@ from noctaya_gateway.client.tunnel import tunnel_protocol
 from noctaya_gateway.exchange.exchange import Entrance
 from noctaya_gateway.exchange.front import Front
 from noctaya_gateway.services.service import Service
+from noctaya_gateway.settings import addresses_overlap
 
 log = logging.getLogger(__name__)
 
@@ -54,7 +54,7 @@ class Doors:
         self._lame_duck = lame_duck
         self._own: dict[Service, tuple[str, HttpServer]] = {}
         self._tasks: set[asyncio.Task[Any]] = set()
-        self._shared = parse_listen(listen)
+        self._shared = listen
         self.main = self._server(main, listen)
 
     async def start(self) -> None:
@@ -64,7 +64,7 @@ class Doors:
 
     def give(self, service: Service, address: str) -> None:
         """Let `service` have `address` for itself; an empty one takes away what it had."""
-        if address and self._is_shared(address):
+        if address and addresses_overlap(address, self._shared):
             details = {"llmservice": service.key, "address": address}
             log.error("a service can't have the address of all for itself", extra=details)
             address = ""
@@ -127,11 +127,6 @@ class Doors:
     def _has(self, service: Service, server: HttpServer) -> bool:
         """Whether `server` is still the one for the service's own address."""
         return self._own.get(service, ("", None))[1] is server
-
-    def _is_shared(self, address: str) -> bool:
-        host, port = parse_listen(address)
-        shared_host, shared_port = self._shared
-        return port == shared_port != 0 and (host == shared_host or not host or not shared_host)
 
     def _server(self, door: Door, address: str) -> HttpServer:
         return HttpServer(

@@ -107,6 +107,12 @@ class UnknownModel(ModelNotFound):
     param = "model"
 
 
+class PageNotFound(GatewayError):
+    """An operational endpoint that this port does not serve, or one about an unknown service (404)."""
+
+    status, code, type = 404, "not_found", INVALID_REQUEST
+
+
 class MethodNotAllowed(GatewayError):
     """An operational endpoint was asked with a method it does not have (405)."""
 

@@ -137,6 +137,9 @@ async def _start(gateway: Gateway) -> None:
         await _start_scaler(gateway.scaler)
     if gateway.reporter is not None:
         gateway.reporter.start()
+    if gateway.operations_server is not None:
+        await gateway.operations_server.start()
+        log.info("listening", extra={"listener": "operations", "port": gateway.operations_server.port})
     await gateway.doors.start()
 
 
@@ -156,6 +159,8 @@ async def _close(gateway: Gateway) -> None:
         await gateway.scaler.stop(SCALER_GRACE)
     if gateway.reporter is not None and not await gateway.reporter.withdraw():
         log.warning("the demand report could not be withdrawn; it expires by itself")
+    if gateway.operations_server is not None:  # only now, so that metrics cover the drain
+        await gateway.operations_server.drain(FAREWELL)
     await gateway.services.stop()
     if front.tracing is not None:
         await asyncio.to_thread(front.tracing.close)

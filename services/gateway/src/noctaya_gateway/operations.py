@@ -5,6 +5,9 @@ is not unready: holding requests for it is the gateway's work), `/metrics` and `
 by monitoring and by people, `/noctaya/activations` by the operator, which puts the gateways' moments on one
 line with those of the Pod. No authentication; GET and HEAD only. The OpenAPI document has a path of
 its own so that it hides nothing of the backend's.
+
+With an operations port, clients get `probes_only` instead: the other pages name every tenant's models and
+keys.
 """
 
 from __future__ import annotations
@@ -30,7 +33,7 @@ from starlette.exceptions import HTTPException as StarletteHTTPException
 
 from noctaya_gateway import __version__
 from noctaya_gateway.client.responses import error_document
-from noctaya_gateway.errors import GatewayError, MethodNotAllowed
+from noctaya_gateway.errors import GatewayError, MethodNotAllowed, PageNotFound
 from noctaya_gateway.exchange.front import Front
 from noctaya_gateway.reports.activation_list import list_activations
 from noctaya_gateway.reports.metrics import GatewayMetrics
@@ -47,19 +50,7 @@ _SERVICE = "NAMESPACE/NAME; without it, all services"
 
 def operations(front: Front, services: Services, metrics: GatewayMetrics, supervisor: Supervisor) -> FastAPI:
     """The ASGI application for `PATHS`."""
-    app = FastAPI(
-        title="Noctaya gateway: operations",
-        version=__version__,
-        openapi_url=PATH_OPENAPI,
-        docs_url=None,
-        redoc_url=None,
-    )
-
-    @app.head(PATH_HEALTHZ, include_in_schema=False)
-    @app.get(PATH_HEALTHZ, operation_id="healthz", response_class=PlainTextResponse)
-    async def healthz() -> Response:
-        """The process lives."""
-        return Response(status_code=200)
+    app = _base_app(openapi_url=PATH_OPENAPI)
 
     @app.head(PATH_READYZ, include_in_schema=False)
     @app.get(
@@ -101,6 +92,45 @@ def operations(front: Front, services: Services, metrics: GatewayMetrics, superv
         found = await list_services(services, _chosen(services, service))
         return Response(found, media_type="application/json")
 
+    return app
+
+
+def probes_only(front: Front) -> FastAPI:
+    """The ASGI application for `PATHS` on client ports, when the gateway has an operations port.
+
+    Kubelets and load balancers keep their probes. The other paths get 404 and never reach an engine.
+    """
+    app = _base_app(openapi_url=None)
+
+    @app.api_route(PATH_READYZ, methods=["GET", "HEAD"])
+    async def readyz() -> Response:
+        draining = front.draining
+        return JSONResponse({"ready": not draining, "draining": draining}, 503 if draining else 200)
+
+    async def moved() -> Response:
+        raise HTTPException(404, "This page is served only on the gateway's operations port.")
+
+    for path in PATHS - {PATH_HEALTHZ, PATH_READYZ}:
+        app.add_api_route(path, moved, methods=["GET", "HEAD"])
+    return app
+
+
+def _base_app(*, openapi_url: str | None) -> FastAPI:
+    """An application with `/healthz` and the gateway's error format."""
+    app = FastAPI(
+        title="Noctaya gateway: operations",
+        version=__version__,
+        openapi_url=openapi_url,
+        docs_url=None,
+        redoc_url=None,
+    )
+
+    @app.head(PATH_HEALTHZ, include_in_schema=False)
+    @app.get(PATH_HEALTHZ, operation_id="healthz", response_class=PlainTextResponse)
+    async def healthz() -> Response:
+        """The process lives."""
+        return Response(status_code=200)
+
     @app.exception_handler(StarletteHTTPException)
     async def refuse(_request: Request, error: HTTPException) -> Response:
         refusal = MethodNotAllowed() if error.status_code == 405 else _other(error)
@@ -121,4 +151,4 @@ def _chosen(services: Services, key: str | None) -> list[Service]:
 
 
 def _other(error: HTTPException) -> GatewayError:
-    return GatewayError(str(error.detail))
+    return (PageNotFound if error.status_code == 404 else GatewayError)(str(error.detail))

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Annotated, Any, Literal
 
 from noctaya_api import names
+from noctaya_api.process.listen import parse_listen
 from noctaya_api.process.settings import SETTINGS_CONFIG, ListenAddress, load_settings
 from noctaya_api.process.token_file import TokenFile
 from pydantic import AfterValidator, Field, field_validator, model_validator
@@ -70,6 +71,9 @@ class GatewaySettings(BaseSettings, ServiceSettings):
     model_config = SETTINGS_CONFIG
 
     listen_addr: ListenAddress = Field(":8080", description="client and operational HTTP")
+    operations_listen_addr: ListenAddress | None = Field(
+        None, description="serve /metrics and /noctaya/* here, and not to clients"
+    )
     service_name: str = Field("", description="model id listed while cold; default from the backend's host")
     model_ids: Listed = Field((), description="further model ids, comma separated")
     services_dir: Annotated[Path, AfterValidator(_folder)] | None = Field(
@@ -160,6 +164,16 @@ class GatewaySettings(BaseSettings, ServiceSettings):
             )
         return self
 
+    @model_validator(mode="after")
+    def _operations_apart(self) -> GatewaySettings:
+        others = {names.ENV_LISTEN_ADDR: self.listen_addr}
+        if not self.demand_aggregator_url:
+            others[names.ENV_SCALER_LISTEN_ADDR] = self.scaler_listen_addr
+        for name, address in others.items():
+            if self.operations_listen_addr and addresses_overlap(self.operations_listen_addr, address):
+                raise ValueError(f"{names.ENV_OPERATIONS_LISTEN_ADDR}: needs another port than {name}")
+        return self
+
     @property
     def listed_models(self) -> tuple[str, ...]:
         """Ids listed while cold; the service's name first, by default the backend's first label without
@@ -190,6 +204,12 @@ class GatewaySettings(BaseSettings, ServiceSettings):
 def load() -> GatewaySettings:
     """Settings from the environment; on a bad one prints which and exits with code 1."""
     return load_settings(GatewaySettings)
+
+
+def addresses_overlap(one: str, other: str) -> bool:
+    """Whether two listen addresses ask for the same port of the same interface."""
+    (host, port), (other_host, other_port) = parse_listen(one), parse_listen(other)
+    return port == other_port != 0 and (host == other_host or not host or not other_host)
 
 
 def _is_address(host: str) -> bool:

@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from noctaya_api.process.http_server import HttpServer
 from noctaya_api.process.supervisor import Supervisor
 from noctaya_api.process.token_file import TokenFile
 from prometheus_client.core import GaugeMetricFamily
@@ -24,7 +25,7 @@ from noctaya_gateway.doors import Doors
 from noctaya_gateway.exchange.exchange import Entrance
 from noctaya_gateway.exchange.front import Front
 from noctaya_gateway.exchange.memory import body_budget, memory_limit
-from noctaya_gateway.operations import operations
+from noctaya_gateway.operations import operations, probes_only
 from noctaya_gateway.reports.access_log import NONE, AccessLog
 from noctaya_gateway.reports.line_writer import LineWriter
 from noctaya_gateway.reports.metrics import PREFIX, GatewayMetrics
@@ -53,6 +54,8 @@ class Gateway:
     pools: Pools
     metrics: GatewayMetrics
     doors: Doors
+    operations_server: HttpServer | None
+    """None when the client ports serve the operational endpoints."""
     scaler: ScalerServer | None
     reporter: Reporter | None
     supervisor: Supervisor
@@ -76,9 +79,10 @@ def build_gateway(settings: GatewaySettings, *, tracing: Tracing | None = None) 
     if settings.services_dir is not None:
         documentation = "Faults in the documents of services; what these said before stays in force."
         metrics.gauge("document_faults", documentation, lambda: len(services.problems))
+    pages, apart = operations(front, services, metrics, supervisor), settings.operations_listen_addr
     doors = Doors(
         front,
-        operations(front, services, metrics, supervisor),
+        probes_only(front) if apart else pages,
         door,
         listen=settings.listen_addr,
         idle_timeout=settings.idle_timeout,
@@ -92,6 +96,7 @@ def build_gateway(settings: GatewaySettings, *, tracing: Tracing | None = None) 
         pools=pools,
         metrics=metrics,
         doors=doors,
+        operations_server=HttpServer(pages, listen=apart) if apart else None,
         scaler=scaler,
         reporter=reporter,
         supervisor=supervisor,

@@ -38,6 +38,8 @@ class Defaults:
     images: Images = Images()
     gateway_replicas: int = 1
     """Gateways of each service; 0 counts as 1."""
+    gateway_operations_port: int = 0
+    """Port of all gateways for `/metrics` and `/noctaya/*`; 0 leaves them on the client port."""
     tracing: tuple[tuple[str, str], ...] = ()
     """Environment by which gateways and scalers send traces, as names and values; empty for no traces."""
     traces_headers_secret: str = ""

@@ -16,6 +16,7 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import Annotated, Any, Final, Literal
 
+from noctaya_api._operations_port import HIGHEST, LOWEST, RESERVED, RESERVED_MESSAGE
 from noctaya_api.pod_template.engine import Allow
 from noctaya_api.process.listen import parse_listen
 from noctaya_api.process.settings import SETTINGS_CONFIG, GoDuration, explain
@@ -54,6 +55,14 @@ def _address(value: str) -> str:
     if value in {"", OFF}:
         return OFF
     parse_listen(value)
+    return value
+
+
+def _operations_port(value: int) -> int:
+    if value and not LOWEST <= value <= HIGHEST:
+        raise ValueError(f"must be 0, or between {LOWEST} and {HIGHEST}")
+    if value in RESERVED:
+        raise ValueError(RESERVED_MESSAGE)
     return value
 
 
@@ -128,6 +137,9 @@ class OperatorSettings(BaseSettings):
         le=MAX_INT32,
         description="gateways of each service; above 1 with an aggregate scaler",
     )
+    gateway_operations_port: Annotated[int, AfterValidator(_operations_port)] = Field(
+        default=0, description="port of gateways for /metrics and /noctaya/*; 0 for the client port"
+    )
     workers: int = Field(default=4, ge=1, le=64, description="services worked on at once")
     turns: bool = Field(
         default=True,
@@ -184,6 +196,7 @@ class OperatorSettings(BaseSettings):
                 oras=self.oras_image,
             ),
             gateway_replicas=self.gateway_replicas,
+            gateway_operations_port=self.gateway_operations_port,
             tracing=tuple(
                 (name, value) for name in TRACING_VARIABLES if traced and (value := environ.get(name))
             ),

@@ -7,6 +7,7 @@ from typing import Annotated, ClassVar, Literal
 
 from pydantic import Field
 
+from noctaya_api._operations_port import HIGHEST, LOWEST, RESERVED, RESERVED_MESSAGE
 from noctaya_api.names import MAX_LLMGATEWAY_NAME_LENGTH
 from noctaya_api.v1alpha1.base import LIST_MAP_KEYS, LIST_TYPE, Condition, KubeModel, ObjectMeta, Rule
 from noctaya_api.v1alpha1.core import LocalObjectReference
@@ -32,6 +33,11 @@ class LLMGatewaySpec(KubeModel):
             cel="!has(self.drainTimeout) || duration(self.drainTimeout) >= duration('0s')",
             holds=lambda spec: spec.drain_timeout.nanoseconds >= 0,
             message="drainTimeout must be a duration that is not negative, such as 2m",
+        ),
+        Rule(
+            cel=f"!has(self.operationsPort) || !(self.operationsPort in {list(RESERVED)})",
+            holds=lambda spec: spec.operations_port not in RESERVED,
+            message=f"operationsPort {RESERVED_MESSAGE}",
         ),
     )
 
@@ -60,6 +66,11 @@ class LLMGatewaySpec(KubeModel):
     access_log: AccessLog = Field(
         default=AccessLog.COLD,
         description="Requests to log to stdout; cold means those that waited or failed.",
+    )
+    operations_port: Annotated[Int32, Field(ge=LOWEST, le=HIGHEST)] | None = Field(
+        default=None,
+        description="Pod port for /metrics and /noctaya/*, which no Service exposes. Defaults to the "
+        "operator's gateway.operationsPort; without either, every client can read them.",
     )
     drain_timeout: GoDuration = Field(
         default=GoDuration("2m"),

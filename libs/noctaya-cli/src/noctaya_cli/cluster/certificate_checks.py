@@ -12,6 +12,7 @@ from datetime import UTC, datetime
 from typing import Final
 
 from noctaya_api import names
+from noctaya_api._operations_port import operations_port
 
 from noctaya_cli.cluster.access import ClusterError, NotAllowed, NotThere, Object, Reader, core_path
 from noctaya_cli.cluster.finding import Finding, Level, good, problem, warning
@@ -47,7 +48,7 @@ def check_certificates(
         where = f"{key[0]}/{secret}, the certificate of {key[1]}'s scaler"
         # With an aggregate scaler KEDA talks to that one, and gateways have no certificate.
         pods = [(pod, names.AGGREGATOR_PORT) for pod in aggregates.get(key, ())]
-        pods = pods or [(pod, names.GATEWAY_PORT) for pod in gateways.get(key, ())]
+        pods = pods or [(pod, operations_port(pod)) for pod in gateways.get(key, ())]
         ends, why = _shown(cluster, pods)
         if ends is not None:
             yield _judged(where, ends, now)

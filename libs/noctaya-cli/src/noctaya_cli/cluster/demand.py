@@ -14,6 +14,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from noctaya_api import names
+from noctaya_api._operations_port import operations_port
 from noctaya_api.gateway_services import ListedService, NotAServiceList, parse_service_list
 
 from noctaya_cli.cluster.access import ClusterError, NotAllowed, Object, Reader, core_path
@@ -93,7 +94,7 @@ def _numbers_of(cluster: Reader, pod: Object) -> dict[Key, GatewayNumbers] | Non
     """What a gateway says of each of its services; None when it doesn't answer."""
     if llmgateway_of(pod):
         return _listed(cluster, pod)
-    if (told := _ask(cluster, pod)) is None:
+    if (told := _ask(cluster, pod, operations_port(pod))) is None:
         return None
     pending = told.get("pending", 0)
     numbers = GatewayNumbers(
@@ -111,7 +112,7 @@ def _numbers_of(cluster: Reader, pod: Object) -> dict[Key, GatewayNumbers] | Non
 def list_services(cluster: Reader, pod: Object) -> tuple[ListedService, ...]:
     """What a Pod of an LLMGateway says of its services. Raises ClusterError."""
     try:
-        answer = cluster.text(_path(pod, names.GATEWAY_PORT, names.PATH_SERVICES))
+        answer = cluster.text(_path(pod, operations_port(pod), names.PATH_SERVICES))
         return parse_service_list(answer.encode()).services
     except NotAServiceList as error:
         raise ClusterError(f"its list of services can't be read: {error}") from error
@@ -197,7 +198,7 @@ def parse_metrics(text: str) -> dict[str, int]:
     return found
 
 
-def _ask(cluster: Reader, pod: Object, port: int = names.GATEWAY_PORT) -> dict[str, int] | None:
+def _ask(cluster: Reader, pod: Object, port: int) -> dict[str, int] | None:
     try:
         return parse_metrics(cluster.text(_path(pod, port, names.PATH_METRICS)))
     except NotAllowed as error:

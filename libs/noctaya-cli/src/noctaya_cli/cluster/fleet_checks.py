@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from noctaya_api import names
+from noctaya_api._operations_port import operations_port
 
 from noctaya_cli.cluster.access import ClusterError, NotAllowed, Object, Reader, core_path
 from noctaya_cli.cluster.demand import gateway_pods, service_of
@@ -57,7 +58,7 @@ def check_streams(cluster: Reader, services: list[Object]) -> Iterator[Finding]:
     for service in services:
         meta = service.get("metadata") or {}
         key = (str(meta.get("namespace")), str(meta.get("name")))
-        fronts = [(pod, names.GATEWAY_PORT) for pod in gateways.get(key, ())]
+        fronts = [(pod, operations_port(pod)) for pod in gateways.get(key, ())]
         scalers = [(pod, names.AGGREGATOR_PORT) for pod in aggregates.get(key, ())]
         streams, unread = 0, False
         for pod, port in (*fronts, *scalers):
@@ -73,7 +74,7 @@ def check_streams(cluster: Reader, services: list[Object]) -> Iterator[Finding]:
             streams += int(numbers.get("noctaya_gateway_scaler_streams", 0))
             waiting = numbers.get("noctaya_gateway_undelivered_demand_seconds", 0.0)
             slots = view_of(service).slots
-            if port == names.GATEWAY_PORT and numbers.get("noctaya_gateway_pending", 0.0) >= slots:
+            if (pod, port) in fronts and numbers.get("noctaya_gateway_pending", 0.0) >= slots:
                 advice = remedy(QUEUE_FULL)
                 yield problem(
                     "demand",

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from noctaya_api import names
+from noctaya_api._operations_port import operations_port
 
 from noctaya_cli.cluster.access import ClusterError, NotAllowed, Object, Reader, core_path
 from noctaya_cli.cluster.demand import list_services
@@ -79,7 +80,9 @@ def _delivery(
         where = f"{gateway.namespace}/{gateway.name}: Pod {name_of(pod)}"
         try:
             known = {(service.namespace, service.name) for service in list_services(cluster, pod)}
-            faults = read_metrics(cluster, pod, names.GATEWAY_PORT).get("noctaya_gateway_document_faults", 0)
+            faults = read_metrics(cluster, pod, operations_port(pod)).get(
+                "noctaya_gateway_document_faults", 0
+            )
         except NotAllowed:
             raise
         except ClusterError as error:

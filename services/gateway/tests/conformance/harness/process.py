@@ -65,6 +65,7 @@ class GatewayProcess:
         self._stdout = stdout
         self.port = 0
         self.scaler_port = 0
+        self.operations_port = 0
         self.own_ports: dict[str, int] = {}
         """Of services with an address of their own, by `namespace/name`."""
         self.lines: list[str] = []
@@ -202,6 +203,8 @@ class GatewayProcess:
         record = json.loads(text)
         if record.get("listener") == "scaler":
             self.scaler_port = int(record["port"])
+        elif record.get("listener") == "operations":
+            self.operations_port = int(record["port"])
         elif record.get("listener") == "http":
             self.port = int(record["port"])
             self._news.set()

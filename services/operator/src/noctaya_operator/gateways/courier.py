@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from noctaya_api import names
+from noctaya_api._operations_port import operations_port
 from noctaya_api.conditions import StepReason
 from noctaya_api.gateway_services import NotAServiceList, parse_service_list
 
@@ -131,7 +132,7 @@ class Courier:
         async def ask(pod: Object) -> None:
             try:
                 async with asyncio.timeout(ANSWER):
-                    body = await self.fetch(pod_url(address_of(pod), names.GATEWAY_PORT, path))
+                    body = await self.fetch(pod_url(address_of(pod), operations_port(pod), path))
                 delivery.heard(uid_of(pod), parse_service_list(body).revisions)
             except (Unanswered, NotAServiceList, TimeoutError) as error:
                 log.debug("gateway Pod %s does not say which services it has: %s", key_of(pod), error)

@@ -39,6 +39,7 @@ def render_gateway(gateway: LLMGateway, defaults: Defaults, keys: Iterable[str])
         scaler_selector={**labels, names.LABEL_NAME: refs.scaler.key.name, names.LABEL_SCALER: ""},
         replicas=gateway.spec.replicas,
         aggregated=True,
+        operations_port=gateway.spec.operations_port or defaults.gateway_operations_port,
     )
     scaler = frontend.scaler(gateway.spec.external_scaler, max_demand=MOST_DEMAND)
     objects = [
@@ -95,7 +96,7 @@ def _pods(gateway: LLMGateway, frontend: Frontend, keys: list[str]) -> Object:
     }
     deployment = frontend.gateway(env, mounted, spec.resources, spec.drain_timeout)
     metadata = deployment["spec"]["template"]["metadata"]
-    metadata["annotations"] = {names.ANNOTATION_KEY_FILES: keys_digest(keys)}
+    metadata.setdefault("annotations", {})[names.ANNOTATION_KEY_FILES] = keys_digest(keys)
     return deployment
 
 

@@ -20,10 +20,11 @@ from noctaya_operator.gateways.move import Facts, Placement, Way, next_step
 from noctaya_operator.gateways.names import GatewayNames
 from noctaya_operator.gateways.objects import keys_digest, mounted_keys
 from noctaya_operator.kube.objects import Key, Object, annotations_of, deleting, key_of, labels_of, uid_of
-from noctaya_operator.kube.pods import active, addresses_of, finished, is_ready
+from noctaya_operator.kube.pods import active, finished, is_ready
 from noctaya_operator.kube.resources import PODS
 from noctaya_operator.observe.caches import Caches
 from noctaya_operator.observe.live_objects import LiveObjects
+from noctaya_operator.operations_addresses import operations_addresses
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render.autoscaling import asked_gateway
 from noctaya_operator.render.frontend import LAME_DUCK
@@ -56,10 +57,10 @@ class Placements:
         """Active Pods of a gateway, or with the other label of its scaler."""
         return list(filter(active, self.caches.of_gateway(PODS, gateway, label=label)))
 
-    def addresses(self, plan: ServicePlan) -> list[str]:
+    def addresses(self, plan: ServicePlan) -> list[tuple[str, int]]:
         """Where the shared gateway Pods that serve a service can be asked."""
         gateway = plan.placement.gateway
-        return [] if gateway is None else addresses_of(self.pods(Key(plan.names.namespace, gateway.name)))
+        return operations_addresses(self.pods(Key(plan.names.namespace, gateway.name)) if gateway else ())
 
     def place(self, plan: ServicePlan, service: Object, *, own_scaler_answers: bool) -> ServicePlan:
         """The plan with the next step of the service's way."""

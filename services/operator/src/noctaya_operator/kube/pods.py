@@ -64,11 +64,6 @@ def address_of(pod: Object) -> str:
     return ip_of(pod) if (pod.get("status") or {}).get("phase") == "Running" else ""
 
 
-def addresses_of(pods: Iterable[Object]) -> list[str]:
-    """The IP addresses of those that run."""
-    return [address for address in map(address_of, pods) if address]
-
-
 def devices_of(spec: Mapping[str, Any]) -> dict[str, str]:
     """Extended resources that a Pod takes; their names have a domain, unlike those of CPU and memory."""
     limits = (

@@ -7,6 +7,7 @@ import logging
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
+from itertools import starmap
 from typing import Final
 
 from noctaya_api import names
@@ -65,19 +66,19 @@ class ActivationPoller(Poller[_Target]):
         )
         return next(named, None) or ""
 
-    def in_progress(self, service: Key, address: str) -> str | None:
+    def in_progress(self, service: Key, address: str, port: int) -> str | None:
         """The id of the activation that goes on at the gateway of an address, as it said last."""
         target = self._targets.get(service)
-        answer = target.listed.get(activations_url(address), ()) if target is not None else ()
+        answer = target.listed.get(activations_url(address, port), ()) if target is not None else ()
         return next((activation.id for activation in answer if activation.ended is None), None)
 
     def follow(
         self,
         service: Key,
         record: ActivationRecord | None,
-        addresses: Sequence[str],
+        addresses: Sequence[tuple[str, int]],
         *,
-        shared: Sequence[str] = (),
+        shared: Sequence[tuple[str, int]] = (),
         watchful: bool = False,
     ) -> None:
         """Ask the gateways at `addresses`, and at `shared` those of many services, as long as there is
@@ -86,8 +87,8 @@ class ActivationPoller(Poller[_Target]):
         if record is None or not (addresses or shared) or not self._wanted(record):
             self.forget(service)
             return
-        about = [f"{activations_url(address)}?service={service}" for address in shared]
-        urls = tuple(sorted([*map(activations_url, addresses), *about]))
+        about = [f"{activations_url(*address)}?service={service}" for address in shared]
+        urls = tuple(sorted([*starmap(activations_url, addresses), *about]))
         in_progress = record.outcome is ActivationOutcome.IN_PROGRESS
         target = self._targets.get(service)
         longest = WATCHFUL if watchful else LONGEST
@@ -138,6 +139,6 @@ class ActivationPoller(Poller[_Target]):
             return None
 
 
-def activations_url(address: str) -> str:
+def activations_url(address: str, port: int = names.GATEWAY_PORT) -> str:
     """Where the gateway at an address of IPv4 or IPv6 tells of its activations."""
-    return pod_url(address, names.GATEWAY_PORT, names.PATH_ACTIVATIONS)
+    return pod_url(address, port, names.PATH_ACTIVATIONS)

@@ -19,7 +19,7 @@ from noctaya_operator.gateways.placements import Placements
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.errors import Forbidden
 from noctaya_operator.kube.objects import Key, Object, key_of, labels_of
-from noctaya_operator.kube.pods import active, address_of, addresses_of, container_runs, ip_of
+from noctaya_operator.kube.pods import active, address_of, container_runs, ip_of
 from noctaya_operator.kube.resources import ENDPOINT_SLICES, HPAS, PODS
 from noctaya_operator.object_names import ObjectNames, ObjectRef
 from noctaya_operator.observe.activation_poller import ActivationPoller
@@ -29,6 +29,7 @@ from noctaya_operator.observe.lookups import Lookups
 from noctaya_operator.observe.name_survey import NameSurvey
 from noctaya_operator.observe.planner import Planner
 from noctaya_operator.observe.progress_poller import ProgressPoller
+from noctaya_operator.operations_addresses import operations_addresses
 from noctaya_operator.ownership import service_of_weights
 from noctaya_operator.plan.error import StepFailed
 from noctaya_operator.render.demand_auth import new_demand_token
@@ -74,7 +75,7 @@ class Observer:
         job = cached.job if job_state(cached.job) is JobState.RUNNING else None
         downloaders = list(filter(active, pods_of(job, cached.pods)))
         refusal, ask_again = await self.lookups.job_refusal(None if downloaders else job, now=cached.now)
-        gateways = addresses_of(cached.gateway_pods)
+        gateways = operations_addresses(cached.gateway_pods)
         return replace(
             cached,
             objects=objects,
@@ -84,7 +85,7 @@ class Observer:
             job_refusal=refusal,
             download=self._download(key, downloaders),
             activations=self.activations.listed(key),
-            open_activations={address: self.activations.in_progress(key, address) for address in gateways},
+            open_activations={ip: self.activations.in_progress(key, ip, port) for ip, port in gateways},
             expires=soonest(ask_again, self.placements.look_again(plan)),
         )
 

@@ -59,7 +59,7 @@ def keep_pod(obj: Object) -> Object:
         kept["metadata"]["annotations"] = notices
     spec = obj.get("spec") if isinstance(obj.get("spec"), dict) else {}
     containers = [
-        {"name": entry.get("name"), "image": entry.get("image")}
+        _container(entry)
         for group in ("initContainers", "containers")
         for entry in (spec or {}).get(group) or ()
         if isinstance(entry, dict)
@@ -87,6 +87,17 @@ def keep_pod(obj: Object) -> Object:
     )
     kept["status"] = _picked(obj.get("status"), fields)
     return kept
+
+
+def _container(entry: Object) -> Object:
+    """Name, image, and the operations port if there is one."""
+    kept = {"name": entry.get("name"), "image": entry.get("image")}
+    ports = [
+        _picked(port, ("name", "containerPort"))
+        for port in entry.get("ports") or ()
+        if isinstance(port, dict) and port.get("name") == names.OPERATIONS_PORT_NAME
+    ]
+    return kept | {"ports": ports} if ports else kept
 
 
 def _claims_of(spec: Mapping[str, Any]) -> list[str]:

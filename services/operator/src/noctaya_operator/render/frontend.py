@@ -67,6 +67,8 @@ class Frontend:
     replicas: int
     aggregated: bool
     """Whether KEDA asks an aggregate scaler instead of the gateway."""
+    operations_port: int
+    """Port of the gateways for `/metrics` and `/noctaya/*`; 0 leaves them on the client port."""
 
     @property
     def report_url(self) -> str:
@@ -87,17 +89,26 @@ class Frontend:
         self, env: Object, mounted: Sequence[Mounted], resources: GatewayResources | None, drain: GoDuration
     ) -> Object:
         """The Deployment of the gateways."""
-        http = container_port(names.HTTP_PORT_NAME, names.GATEWAY_PORT)
+        ports = [container_port(names.HTTP_PORT_NAME, names.GATEWAY_PORT)]
+        if not self.aggregated:
+            ports.append(_GRPC_PORT)
+        if self.operations_port:
+            ports.append(container_port(names.OPERATIONS_PORT_NAME, self.operations_port))
+            env = env | {names.ENV_OPERATIONS_LISTEN_ADDR: f":{self.operations_port}"}
         container = {
             "name": names.CONTAINER_GATEWAY,
             "image": self.defaults.images.gateway,
             "env": env_list(env),
-            "ports": [http] if self.aggregated else [http, _GRPC_PORT],
+            "ports": ports,
             "resources": _asked_resources(resources) or own_resources("gateway"),
             **_probes(names.GATEWAY_PORT),
         }
         grace = max(MIN_GRACE, LAME_DUCK + math.ceil(drain.seconds) + EXIT_MARGIN)
         spec = self._deployment(self.gateway_selector, container, mounted, grace, self.replicas)
+        if self.operations_port:
+            # Prometheus' relabeling sees a Pod's annotations, but only one of its ports at a time.
+            annotations = {names.ANNOTATION_OPERATIONS_PORT: str(self.operations_port)}
+            spec["template"]["metadata"]["annotations"] = annotations
         return manifest(self.refs.gateway, labels=self.gateway_selector, spec=spec)
 
     def scaler(self, settings: ExternalScaler | None, *, max_demand: int) -> Object:

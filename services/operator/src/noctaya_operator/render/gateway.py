@@ -33,6 +33,7 @@ def frontend_of(plan: ServicePlan) -> Frontend:
         scaler_selector=workload_labels(plan.names.scaler, names.LABEL_SCALER, plan.names.service),
         replicas=plan.defaults.gateways,
         aggregated=plan.aggregated,
+        operations_port=plan.defaults.gateway_operations_port,
     )
 
 

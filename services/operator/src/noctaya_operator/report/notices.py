@@ -22,7 +22,8 @@ from noctaya_api.keep import time_text
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 
 from noctaya_operator.kube.objects import Key, Object, annotations_of, key_of
-from noctaya_operator.kube.pods import address_of, addresses_of, ip_of
+from noctaya_operator.kube.pods import address_of, ip_of
+from noctaya_operator.operations_addresses import operations_addresses
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.report.conditions import failure_of
 from noctaya_operator.report.state import ServiceState
@@ -44,8 +45,8 @@ class Notices:
     """What gateways are told of a service."""
 
     plan: ServicePlan
-    gateways: Sequence[str]
-    """Addresses of its own gateway Pods."""
+    gateways: Sequence[tuple[str, int]]
+    """Addresses and operations ports of its own gateway Pods."""
     activations: Sequence[ListedActivation]
     """Those that a failure is about."""
     failure: str | None
@@ -83,7 +84,7 @@ def notices_of(
         prewarming = _notice(failure, retry_at, state=names.NOTICE_FAILED)
     notices = Notices(
         plan=plan,
-        gateways=addresses_of(snapshot.gateway_pods),
+        gateways=operations_addresses(snapshot.gateway_pods),
         activations=snapshot.activations,
         failure=failure,
         prewarming=prewarming,
