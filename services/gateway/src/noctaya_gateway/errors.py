@@ -68,9 +68,9 @@ class HeadTooLarge(GatewayError):
 
     status, code, type = 431, "request_head_too_large", INVALID_REQUEST
 
-    def __init__(self, limit: int) -> None:
+    def __init__(self, limit: int, unit: str = "bytes") -> None:
         super().__init__(
-            f"The request head is larger than the {limit} bytes this gateway accepts.",
+            f"The request head is larger than the {limit} {unit} this gateway accepts.",
             headers=((b"connection", b"close"),),
         )
 

@@ -35,7 +35,9 @@ async def test_thousands_of_requests_in_one_read_let_others_have_their_turn(stag
         await asyncio.sleep(0)
         answered.append(len(wire.written))
         assert answered[-1] > answered[-2], "it goes on by itself"
-    assert max(after - before for before, after in pairwise(answered)) < 50
+    *turns, last_kilobyte = (after - before for before, after in pairwise(answered))
+    assert max(turns) <= 2
+    assert last_kilobyte < 50
     assert all(answer.startswith(b"HTTP/1.1 200 ") for answer in wire.written)
     client.connection_lost(None)
 

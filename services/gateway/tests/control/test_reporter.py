@@ -114,6 +114,20 @@ async def test_reports_carry_token_identity_and_a_growing_sequence(rig: Rig) -> 
     assert rig.aggregator.accepted == 1, "healthy reports share one connection"
 
 
+async def test_the_body_of_a_refusal_is_not_read(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
+    """It never ends here, so a reporter that reads it does not report again."""
+
+    async def refuse(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await reader.readuntil(b"\r\n\r\n")
+        writer.write(b"HTTP/1.1 500 X\r\nContent-Length: 9999999999\r\n\r\n")
+        await reader.read()
+
+    monkeypatch.setattr(reporter_module, "TIMEOUT", 3600.0)
+    rig.aggregator.handler, rig.aggregator.status = refuse, -1
+    accepted = rig.aggregator.accepted
+    await eventually(lambda: rig.aggregator.accepted > accepted + 2)
+
+
 async def test_two_reporters_of_one_gateway_are_two_members(rig: Rig) -> None:
     assert Rig(rig.aggregator, rig.token).reporter.member_id != rig.reporter.member_id
 

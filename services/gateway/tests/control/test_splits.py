@@ -61,6 +61,12 @@ class Wire:
 
     abort = close
 
+    def get_write_buffer_size(self) -> int:
+        return 0
+
+    def set_write_buffer_limits(self, high: int | None = None) -> None:
+        """Nothing is ever buffered."""
+
     def get_extra_info(self, name: str, default: Any = None) -> Any:
         return ("127.0.0.1", 1) if name == "peername" else default
 

@@ -35,9 +35,12 @@ class HeadTimeout:
         super().data_received(data)  # type: ignore[misc]
         self.head_bytes += len(data)
         if self.head_bytes > MAX_HEAD_BYTES and not self.transport.is_closing():
-            if not _is_answering(self):
-                self.transport.write(_TOO_LARGE)
-            self.transport.close()
+            self._refuse_head()
+
+    def _refuse_head(self) -> None:
+        if not _is_answering(self):
+            self.transport.write(_TOO_LARGE)
+        self.transport.close()
 
     def on_message_begin(self) -> None:
         """A head has begun."""

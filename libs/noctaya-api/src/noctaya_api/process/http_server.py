@@ -16,6 +16,7 @@ from typing import Any
 import uvicorn
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
+from noctaya_api.process._bounded_protocol import BoundedProtocol
 from noctaya_api.process.head_timeout import HeadTimeout, HeadWatch
 from noctaya_api.process.listen import bind_sockets, parse_listen
 
@@ -23,10 +24,6 @@ _POLL = 0.02
 _TICK = 1.0
 
 logger = logging.getLogger(__name__)
-
-
-class _TimedHttpTools(HeadTimeout, HttpToolsProtocol):
-    """uvicorn's httptools protocol with a deadline for request heads."""
 
 
 class _EmbeddedServer(uvicorn.Server):
@@ -61,7 +58,7 @@ class HttpServer:
         app: the ASGI application.
         listen: `host:port` or `:port`; "" as host is every interface, port 0 a free port.
         http: uvicorn's name of a protocol, or a protocol class (uvicorn's interface). A subclass of uvicorn's
-            HttpToolsProtocol gets the head deadline added.
+            HttpToolsProtocol gets the head deadline and the limits on clients added.
         ws: the class that takes over upgraded connections, or "none". One that wants to be part of the drain
             adds itself to `server_state.connections` and has `shutdown()` and `transport`.
         header_timeout: seconds a connection may take to send a complete request head.
@@ -90,7 +87,7 @@ class HttpServer:
             "backlog": 2048,
         }
         options.update(uvicorn_options)
-        self._config = uvicorn.Config(app, http=_timed(http), ws=ws, **options)
+        self._config = uvicorn.Config(app, http=_bounded(http), ws=ws, **options)
         self._server = _EmbeddedServer(self._config)
         self._serving: asyncio.Task[None] | None = None
         self._watch: HeadWatch | None = None
@@ -196,9 +193,9 @@ class HttpServer:
         return len(left)
 
 
-def _timed(http: type[asyncio.Protocol] | str) -> type[asyncio.Protocol] | str:
+def _bounded(http: type[asyncio.Protocol] | str) -> type[asyncio.Protocol] | str:
     if isinstance(http, str):
-        return _TimedHttpTools if http == "httptools" else http
+        return BoundedProtocol if http == "httptools" else http
     if issubclass(http, HttpToolsProtocol) and not issubclass(http, HeadTimeout):
-        return type(f"Timed{http.__name__}", (HeadTimeout, http), {})
+        return type(f"Bounded{http.__name__}", (BoundedProtocol, http), {})
     return http

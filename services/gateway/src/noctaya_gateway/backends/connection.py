@@ -14,6 +14,7 @@ import contextlib
 from collections.abc import Callable
 
 import httptools
+from noctaya_api.process._client_limits import MAX_HEADERS
 
 from noctaya_gateway.backends.arrival import confirmed_bytes
 from noctaya_gateway.backends.balancer import Address
@@ -24,7 +25,7 @@ from noctaya_gateway.client.outbox import Outbox
 
 Header = tuple[bytes, bytes]
 
-_HEAD_LIMIT = 1024 * 1024
+_HEAD_LIMIT = 64 * 1024
 """Bytes of a response that are neither whole head nor body, after which the backend is taken to be talking
 nonsense."""
 
@@ -298,6 +299,10 @@ class UpstreamConnection(asyncio.Protocol):
                 self._fail(f"The model server's response is not valid HTTP: {error}.")
                 return
             self._extra = True
+        if len(self._headers) > MAX_HEADERS or (awaiting_head and len(self._final_head or ()) > MAX_HEADERS):
+            self._headers, self._final_head, self._interims = [], None, []
+            self._fail(f"The model server's response has more than {MAX_HEADERS} headers.")
+            return
         if awaiting_head and not self._deliver_head(receiver, len(data)):
             return
         body = self._body

@@ -12,6 +12,7 @@ from noctaya_gateway.client.conversation import BODILESS, UNKNOWN, Header
 from noctaya_gateway.client.head_pattern import HeadPattern, UnfitHead
 from noctaya_gateway.client.request import HOP_BY_HOP, KEEP_ALIVE, NEVER_NAMED
 from noctaya_gateway.client.wire import without
+from noctaya_gateway.errors import BackendUnavailable
 
 FilteredHead = tuple[list[bytes], int, bool, bool]
 """Header lines for the client; the body's length as in `Client.send_head`; whether the body is an event
@@ -26,6 +27,10 @@ _STREAM_LINES = (b"cache-control: no-cache, no-transform", b"x-accel-buffering: 
 
 class MalformedResponseError(Exception):
     """The backend's head promises a framing that can't be passed on."""
+
+    def for_client(self) -> BackendUnavailable:
+        """The error that the client gets."""
+        return BackendUnavailable(f"The model server's response is not usable: {self}.")
 
 
 def filter_response_head(  # noqa: PLR0912  one pass over the headers

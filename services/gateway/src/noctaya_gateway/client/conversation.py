@@ -58,6 +58,12 @@ class Client(Protocol):
     def finish(self, trailers: Sequence[Header] = (), close: bool = False) -> None:
         """The response is complete; with `close` the connection ends after it."""
 
+    def send_own(self, status: int, lines: list[bytes], body: bytes, *, close: bool) -> None:
+        """Send a whole response that the gateway made itself; the arguments are those of `send_head`."""
+
+    def yield_turn(self) -> None:
+        """Let other connections work: the conversation hears `client_blocked` now, `client_drained` soon."""
+
     def abort(self) -> None:
         """Cut the connection so that the client sees a truncated response."""
 

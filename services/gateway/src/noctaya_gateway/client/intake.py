@@ -15,6 +15,7 @@ from collections.abc import Collection
 from typing import Any, Final
 
 import httptools
+from noctaya_api.process._client_limits import MAX_HEADERS
 
 from noctaya_gateway.client.departure import PausableReading
 from noctaya_gateway.client.head_pattern import FIRST_PATTERN, NEXT_PATTERN, UnfitHead
@@ -23,11 +24,13 @@ from noctaya_gateway.client.request import Header, Request, RequestPattern
 BACKLOG_LIMIT: Final = 64 * 1024
 """Bytes of further pipelined requests that are kept before the client is read no more."""
 PORTION: Final = 1024
-"""Bytes that the parser gets at once where requests may begin: 46 of the shortest."""
+"""Bytes that the parser gets at once where requests may begin, unless a head ends before."""
 LINES: Final = 40
 """Lines that it gets at once, of any length: one ordinary request, or 20 of the shortest."""
 REQUESTS: Final = 2
 """So many that begin in one read give others their turn. One is an ordinary request, whatever its size."""
+
+_HEAD_END: Final = b"\r\n\r\n"
 
 
 class Intake(ABC):
@@ -69,6 +72,10 @@ class Intake(ABC):
     @abstractmethod
     def _feed(self, data: bytes) -> None:
         """Parse bytes, and begin to answer what they complete."""
+
+    @abstractmethod
+    def _count_input(self) -> None:
+        """Report the input that this connection holds; it may be closed for it."""
 
     def pause_reading(self) -> None:
         """Read no more for now, but notice when the client leaves."""
@@ -122,12 +129,19 @@ class Intake(ABC):
         self._begun = parsed = 0
         view = memoryview(data)
         while parsed < size and (self._begun < REQUESTS or self._body_left > 0):
-            portion = view[parsed : parsed + (self._body_left if self._body_left > 0 else PORTION)]
+            if self._body_left > 0:
+                end = parsed + self._body_left
+            else:
+                blank = data.find(_HEAD_END, parsed, parsed + PORTION)
+                end = parsed + PORTION if blank < 0 else blank + len(_HEAD_END)
+            portion = view[parsed:end]
             try:
                 self.parser.feed_data(portion)
             except httptools.HttpParserUpgrade as upgrade:
                 raise httptools.HttpParserUpgrade(parsed + upgrade.args[0]) from None
             parsed += len(portion)
+            if len(self.headers) > MAX_HEADERS:
+                break
         return parsed
 
     def _go_on_later(self, data: bytes) -> None:
@@ -140,6 +154,7 @@ class Intake(ABC):
         self._backlog += data
         if len(self._backlog) > BACKLOG_LIMIT:
             self.pause_reading()
+        self._count_input()
 
     def _take_backlog(self) -> None:
         """Go on with what was kept back, unless it has to wait."""

@@ -12,6 +12,7 @@ import logging
 import urllib.parse
 from typing import Any, Protocol
 
+from noctaya_api.process._bounded_protocol import abandon
 from uvicorn.protocols.http.flow_control import FlowControl
 from uvicorn.protocols.http.httptools_impl import RequestResponseCycle
 from uvicorn.server import ServerState
@@ -31,10 +32,6 @@ PATHS = frozenset(
     )
 )
 """Exact paths that are the gateway's own; anything else belongs to the backend."""
-
-
-_BODY_LIMIT = 64 * 1024
-"""Body bytes kept; operational endpoints take none, so the rest of a pointless body is dropped."""
 
 
 def is_operation(target: bytes) -> bool:
@@ -79,11 +76,10 @@ class Operation:
         self.request = request
         self._connection = connection
         path, _, query = request.target.partition(b"?")
-        self._flow = FlowControl(connection.transport)
         self._cycle = RequestResponseCycle(
             scope=self._scope(path, query),  # type: ignore[arg-type]
             transport=connection.transport,
-            flow=self._flow,
+            flow=FlowControl(connection.transport),
             logger=connection.logger,
             access_logger=connection.access_logger,
             access_log=False,
@@ -104,9 +100,7 @@ class Operation:
         self._connection.run_cycle(self._cycle)
 
     def body_arrived(self, data: bytes, whole: bool) -> None:
-        """Pass a body on."""
-        if len(self._cycle.body) < _BODY_LIMIT:
-            self._cycle.body += data
+        """Drop body bytes: no operational endpoint takes any."""
         self._cycle.more_body = not whole
         self._cycle.message_event.set()
 
@@ -118,17 +112,14 @@ class Operation:
 
     def client_gone(self) -> None:
         """The client left."""
-        self._cycle.disconnected = True
-        self._cycle.message_event.set()
-        self._flow.resume_writing()
+        abandon(self._cycle)
+        self.request = Request(b"GET", b"/", [], notable=())  # the task would keep a large head alive
 
     def client_blocked(self) -> None:
-        """The client reads slowly."""
-        self._flow.pause_writing()
+        """The client reads slowly. The answer is written all the same; the connection bounds it."""
 
     def client_drained(self) -> None:
         """The client caught up."""
-        self._flow.resume_writing()
 
     def _responded(self) -> None:
         self._connection.operation_done(self)

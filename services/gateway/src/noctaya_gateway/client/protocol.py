@@ -15,16 +15,16 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from collections import deque
 from typing import Any
 
 import httptools
+from noctaya_api.process._client_limits import MAX_HEADERS
 from noctaya_api.process.head_timeout import HeadTimeout
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol, RequestResponseCycle
 from uvicorn.protocols.utils import get_local_addr, get_remote_addr, is_ssl
 
+from noctaya_gateway.client.accounting import Accounting
 from noctaya_gateway.client.conversation import Conversation, Door
-from noctaya_gateway.client.intake import Intake
 from noctaya_gateway.client.operation import Operation, is_operation
 from noctaya_gateway.client.request import Request
 from noctaya_gateway.client.wire import request_bytes
@@ -48,14 +48,11 @@ _VERSIONS = frozenset(("1.1", "1.0"))
 _CLOSE = ((b"connection", b"close"),)
 
 
-class ModelProtocol(Intake, HeadTimeout, HttpToolsProtocol):
+class ModelProtocol(Accounting, HeadTimeout, HttpToolsProtocol):
     """One client connection; see the module."""
 
     # Attributes get slower in CPython when an object has more than 30 outside slots; uvicorn sets 24.
-    __slots__ = (
-        "_active", "_advancing", "_blocked", "_door", "_ending", "_head_bytes", "_incoming", "_peer",
-        "_queue", "_unparsed", "_writer",
-    )  # fmt: skip
+    __slots__ = ("_advancing", "_door", "_ending", "_head_bytes", "_peer", "_unparsed", "_writer")
 
     door: Door
     idle_age: int
@@ -64,13 +61,9 @@ class ModelProtocol(Intake, HeadTimeout, HttpToolsProtocol):
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        self._queue: deque[tuple[Conversation, list[bytes], bool]] = deque()
-        self._active: Conversation | None = None
-        self._incoming: Conversation | None = None
         self._advancing = False
         self._ending = False
         self._head_bytes = 0
-        self._blocked = False
         self._peer = b""
         self._door = self.door  # a slot is quicker to read than an attribute of the class
         self._unparsed = 0
@@ -90,12 +83,13 @@ class ModelProtocol(Intake, HeadTimeout, HttpToolsProtocol):
         self.scheme = "https" if is_ssl(self.transport) else "http"
         if self.client is not None:
             self._peer = self.client[0].encode("ascii")
+        self.limits.opened(self)
 
     def data_received(self, data: bytes) -> None:
         """Parse the bytes, or keep them until the request before them is answered."""
         if self._dropping:
             return
-        if self._backlog or (self._active is not None and self._answering):
+        if self._backlog or self._unread or (self._active is not None and self._answering):
             self._keep_back(data)
         elif self._unparsed:
             self._count_body(data)
@@ -120,25 +114,8 @@ class ModelProtocol(Intake, HeadTimeout, HttpToolsProtocol):
         self.connections.discard(self)
         if self._reading is not None:
             self._reading.end()
-        self._dropping = True
-        self._queue.clear()
-        active, self._active = self._active, None
-        if active is not None:
-            active.client_gone()
-        # Both point back here; without this every closed connection would wait for the collector.
-        del self.parser, self._writer
-
-    def pause_writing(self) -> None:
-        """The transport holds as much as it may."""
-        self._blocked = True
-        if self._active is not None:
-            self._active.client_blocked()
-
-    def resume_writing(self) -> None:
-        """The transport has room again."""
-        self._blocked = False
-        if self._active is not None:
-            self._active.client_drained()
+        self._let_go()
+        del self._writer  # it points back here
 
     def shutdown(self) -> None:
         """Called by the server when it drains: end now if idle, else after the response under way."""
@@ -158,14 +135,17 @@ class ModelProtocol(Intake, HeadTimeout, HttpToolsProtocol):
         request = Request(parser.get_method(), target, headers, door.notable, version == "1.1", self._peer)
         if version not in _VERSIONS:
             request.refuse("Only HTTP/1.1 and HTTP/1.0 are spoken here.")
+        elif len(headers) > MAX_HEADERS:
+            request.fault = HeadTooLarge(MAX_HEADERS, "headers")
         request.keep_alive = parser.should_keep_alive()
         if self._incoming is not None:
             self._queue.append((self._incoming, self._parts, True))
         self._begun += 1
+        self._in_parser = 0
         self._body_left = request.content_length
         self._parts = []
         self._whole = False
-        if is_operation(request.target):
+        if is_operation(request.target) and len(headers) <= MAX_HEADERS:
             self._incoming = Operation(self, request)
         else:
             self._learn(request, target, door.notable)
@@ -173,9 +153,14 @@ class ModelProtocol(Intake, HeadTimeout, HttpToolsProtocol):
 
     @property
     def _answering(self) -> bool:
-        return self._active is not None and self._incoming is not self._active
+        return self._unread or (self._active is not None and self._incoming is not self._active)
 
     def _feed(self, data: bytes) -> None:
+        self._dispatch(data)
+        if self._counted or self._incoming is not None or not self._between or self.cycle is not None:
+            self._count_input()
+
+    def _dispatch(self, data: bytes) -> None:
         try:
             parsed = self._parse(data)
         except httptools.HttpParserUpgrade as upgrade:
@@ -188,6 +173,11 @@ class ModelProtocol(Intake, HeadTimeout, HttpToolsProtocol):
         except httptools.HttpParserError as error:
             self._malformed(BadRequest(f"The request is not valid HTTP: {error}.", headers=_CLOSE))
             return
+        if not self._between:
+            self._count_unfinished(parsed)
+            if len(self.headers) > MAX_HEADERS:
+                self._malformed(HeadTooLarge(MAX_HEADERS, "headers"))
+                return
         if self._incoming is None and self._active is None:
             if self.head_age is None or self.head_age < 0:
                 self.head_age = 0
@@ -229,7 +219,7 @@ class ModelProtocol(Intake, HeadTimeout, HttpToolsProtocol):
         if self._advancing:
             return
         self._advancing = True
-        while not self._dropping:
+        while not (self._dropping or self._unread):
             queued = len(self._queue)
             if queued:
                 conversation, parts, whole = self._queue[0]
@@ -292,7 +282,7 @@ class ModelProtocol(Intake, HeadTimeout, HttpToolsProtocol):
 
     def _hand_over(self, request: Request, rest: bytes) -> None:
         self.connections.discard(self)
-        self._dropping = True
+        self._let_go()
         tunnel: Any = self.ws_protocol_class(  # type: ignore[misc, call-arg]
             config=self.config, server_state=self.server_state, app_state=self.app_state
         )
@@ -343,14 +333,18 @@ class ModelProtocol(Intake, HeadTimeout, HttpToolsProtocol):
     def run_cycle(self, cycle: RequestResponseCycle) -> None:
         """Start uvicorn's cycle of an operation."""
         self.cycle = cycle
+        self.own_answer_begins()
         self._start_asgi_task(cycle, self.app)
 
     def operation_done(self, operation: Operation) -> None:
         """The operation's response is sent."""
         if self._active is operation:
-            self._active = None
+            self.own_answer_written()
+            self._active = self.cycle = None  # type: ignore[assignment]
             if not operation.keep_alive:
                 self._dropping = True
+            elif self._incoming is operation:
+                self._linger()
             else:
                 self._settle()
 
@@ -361,6 +355,8 @@ class ModelProtocol(Intake, HeadTimeout, HttpToolsProtocol):
             self._close()
         elif not self._advancing and (self._queue or self._incoming is not None or self._backlog):
             self._advance()
+        if self._counted:
+            self._count_input()
 
     def _close(self) -> None:
         self._dropping = True

@@ -70,8 +70,10 @@ class Tunnel(asyncio.Protocol):
         if self._reading is not None:
             self._reading.end()
         self._finished = True
-        if self._exchange is not None:
-            self._exchange.client_gone()
+        exchange, self._exchange = self._exchange, None
+        if exchange is not None:
+            exchange.client_gone()
+        del self._parser  # it points back here, and would leave the head to the collector
 
     def pause_writing(self) -> None:
         """The transport holds as much as it may."""
@@ -161,6 +163,15 @@ class Tunnel(asyncio.Protocol):
         del trailers, close
         self._finished = True
         self.transport.close()
+
+    def send_own(self, status: int, lines: list[bytes], body: bytes, *, close: bool) -> None:
+        """See Client."""
+        self.send_head(status, b"", lines, len(body), close)
+        self.send_body(body)
+        self.finish()
+
+    def yield_turn(self) -> None:
+        """See Client; nothing is inflated for a tunnel."""
 
     def abort(self) -> None:
         """See Client."""

@@ -13,7 +13,7 @@ import struct
 from collections.abc import Sequence
 from typing import Protocol
 
-from noctaya_gateway.client.conversation import UNKNOWN, Header
+from noctaya_gateway.client.conversation import BODILESS, UNKNOWN, Header
 from noctaya_gateway.client.outbox import Outbox
 from noctaya_gateway.client.request import Request
 from noctaya_gateway.client.wire import CONTINUE, last_chunk, render_head
@@ -39,6 +39,15 @@ class Connection(Protocol):
 
     def answered(self, keep: bool) -> None:
         """The active response is complete; with `keep` the connection goes on."""
+
+    def own_answer_begins(self) -> None:
+        """The gateway itself answers the active request."""
+
+    def own_answer_written(self) -> None:
+        """That answer is with the transport."""
+
+    def yield_turn(self) -> None:
+        """See Client."""
 
     def abort(self) -> None:
         """Cut it."""
@@ -145,12 +154,26 @@ class ResponseWriter:
             self.flush()
         self._connection.answered(self._keep and not close)
 
+    def send_own(self, status: int, lines: list[bytes], body: bytes, *, close: bool) -> None:
+        """See Client."""
+        self._connection.own_answer_begins()
+        self.send_head(status, b"", lines, len(body) or BODILESS, close)
+        if body:
+            self.send_body(body)
+        self.flush()
+        self._connection.own_answer_written()
+        self._connection.answered(self._keep)
+
     def _send_whole(self) -> None:
         """The response stays the active one until it is written, so nothing overtakes or cuts it."""
         if not self._transport.is_closing():
             response, self._pending = self._pending, b""
             self._transport.write(response)
             self._connection.answered(True)
+
+    def yield_turn(self) -> None:
+        """See Client."""
+        self._connection.yield_turn()
 
     def abort(self) -> None:
         """See Client. Without chunks the end of the connection is the end of the answer: only a reset says

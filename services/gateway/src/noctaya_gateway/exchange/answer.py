@@ -12,13 +12,13 @@ import time
 from collections.abc import Collection, Sequence
 from email.utils import formatdate
 
-from noctaya_gateway.backends.response_head import FilteredHead, filter_response_head
+from noctaya_gateway.backends.response_head import FilteredHead, MalformedResponseError, filter_response_head
 from noctaya_gateway.client.conversation import BODILESS, UNKNOWN, Client
 from noctaya_gateway.client.dialects import EVENTS, OPENAI, Dialect, dialect_of
 from noctaya_gateway.client.responses import HEARTBEAT, STREAM_HEADERS, Reply, render_error
 from noctaya_gateway.client.wire import without
 from noctaya_gateway.errors import BackendInterrupted, BackendUnavailable, GatewayError
-from noctaya_gateway.exchange.coding import Decode, decoder_for
+from noctaya_gateway.exchange.coding import Inflater
 from noctaya_gateway.exchange.forward import lines_of
 from noctaya_gateway.exchange.renamed_answer import RenamedAnswer, renamed_answer
 from noctaya_gateway.exchange.sse import Reframing, closing_error
@@ -27,6 +27,9 @@ Header = tuple[bytes, bytes]
 
 TAIL = 64
 """Bytes of a stream that are kept at least, to see how it ended; its last event fits in."""
+
+PIECES_PER_TURN = 16
+"""Yield to the event loop after inflating this many pieces for a client that keeps up."""
 
 
 class Answer:
@@ -44,14 +47,15 @@ class Answer:
     __slots__ = (
         "_begun",
         "_client",
-        "_decode",
         "_head_only",
+        "_inflater",
         "_model",
         "_reframing",
         "_renamed",
         "_stream",
         "_tail",
         "_target",
+        "_trailers",
         "blocked",
         "promised",
         "sent",
@@ -67,7 +71,9 @@ class Answer:
         """Content type of the stream on which errors can be said, empty without one."""
         self._tail = b""
         self._reframing: Reframing | None = None
-        self._decode: Decode | None = None
+        self._inflater: Inflater | None = None
+        self._trailers: Sequence[Header] | None = None
+        """Set while the backend's response is complete and the rest of it waits for the client."""
         self._model = ""
         self._renamed: RenamedAnswer | None = None
         self.status = 0
@@ -91,15 +97,13 @@ class Answer:
         close = any(name == b"connection" for name, _ in reply.headers)
         headers = [header for header in reply.headers if header[0] != b"connection"]
         headers.append((b"date", formatdate(time.time(), usegmt=True).encode()))
-        bodiless = self._head_only or not reply.body
-        length = BODILESS if bodiless else len(reply.body)
-        self._client.send_head(reply.status, b"", [*lines_of(headers), *extra], length, close=close)
-        if not bodiless:
-            self._send(reply.body)
-        self._client.finish()
+        body = b"" if self._head_only else reply.body
+        self.sent += len(body)
+        self._client.send_own(reply.status, [*lines_of(headers), *extra], body, close=close)
 
     def fail(self, error: GatewayError, extra: list[bytes]) -> None:
         """Say `error` in the best way that is left."""
+        self.release()
         if self.status == 0:
             self.reply(render_error(error, dialect=self._dialect), extra)
         elif self.tellable:
@@ -172,7 +176,7 @@ class Answer:
         self._begun = True
         if self.promised:
             if coded:
-                self._decode = decoder_for(headers)
+                self._inflater = Inflater(headers)
             if not (200 <= status < 300 and stream):
                 self._reframing = Reframing(status, self._dialect)
             if self._model:
@@ -205,9 +209,11 @@ class Answer:
         self._client.send_head(101, reason, [*lines_of(headers), *extra], UNKNOWN)
         self._client.flush()
 
-    def data(self, data: bytes) -> None:
+    def data(self, data: bytes, inflated: bool = False) -> None:
         """Body bytes of the backend; MalformedResponseError when they can't be decoded."""
-        if self._decode is not None and not (data := self._decode(data)):
+        if self._inflater is not None and not inflated:
+            self._inflater.feed(data)
+            self._inflate()
             return
         if self._reframing is not None:
             self._reframing.add(data)
@@ -219,18 +225,62 @@ class Answer:
         self.sent += len(data)
         self._client.send_body(data)
 
+    def _inflate(self) -> None:
+        """Pass on what was fed, as far as the client takes it."""
+        pieces = 0
+        while (inflater := self._inflater) is not None and not (self.blocked and self._reframing is None):
+            if not (piece := inflater.read()):
+                return
+            self.data(piece, inflated=True)
+            pieces += 1
+            if self._reframing is not None:
+                if self._reframing.overflowed:
+                    self._inflater = None  # the rest is dropped, so it need not be inflated
+            elif pieces == PIECES_PER_TURN:
+                self._client.yield_turn()
+
     def flush(self) -> None:
         """The backend has nothing more just now."""
         self._client.flush()
 
     def end(self, trailers: Sequence[Header]) -> None:
         """The backend's response is complete."""
-        rest = b"" if self._reframing is None else self._reframing.events()
+        if self.blocked and self.promised:
+            self._trailers = trailers
+            return
+        reframing = self._reframing
+        rest = b"" if reframing is None else reframing.events()
         if self._renamed is not None:
             rest = self._renamed.feed(rest) + self._renamed.end()
         if rest:
             self._send(rest)
+        if reframing is not None:
+            if self.blocked:  # the document counts until the client has read it
+                self._trailers = trailers
+                return
+            reframing.release()
         self._client.finish(trailers)
+
+    def drained(self) -> None:
+        """The client caught up: go on with what waited for that. Raises MalformedResponseError as `data`,
+        unless the backend's response is complete already."""
+        self.blocked = False
+        trailers, self._trailers = self._trailers, None
+        try:
+            self._inflate()
+        except MalformedResponseError as fault:
+            if trailers is None:
+                raise
+            self.fail(fault.for_client(), [])
+            return
+        if trailers is not None:
+            self.end(trailers)
+
+    def release(self) -> None:
+        """Nothing more of the backend's response will be sent: free what is kept of it."""
+        self._inflater = self._trailers = None
+        if self._reframing is not None:
+            self._reframing.release()
 
     def _send(self, data: bytes) -> None:
         self.sent += len(data)

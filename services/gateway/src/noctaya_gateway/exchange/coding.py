@@ -3,28 +3,53 @@
 from __future__ import annotations
 
 import zlib
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
+from typing import Final
 
 from noctaya_gateway.backends.response_head import MalformedResponseError
 
-Decode = Callable[[bytes], bytes]
-"""Takes the next coded bytes and returns what they stand for."""
+PIECE: Final = 64 * 1024
+"""Bytes that are inflated at once; a kilobyte of gzip can stand for a megabyte."""
 
 _GZIP_OR_ZLIB = 32 + zlib.MAX_WBITS
+_GZIP_START = b"\x1f"
 
 
-def decoder_for(headers: Iterable[tuple[bytes, bytes]]) -> Decode:
-    """What undoes the `Content-Encoding`; raises MalformedResponseError for one that is not understood, and
-    later for bytes that don't have it."""
-    codings = [value.strip().lower() for name, value in headers if name.lower() == b"content-encoding"]
-    if codings not in ([b"gzip"], [b"deflate"]):
-        raise MalformedResponseError("its Content-Encoding is neither gzip nor deflate")
-    inflate = zlib.decompressobj(_GZIP_OR_ZLIB).decompress
+class Inflater:
+    """Inflates a body piece by piece, so that the caller can stop while its client is not reading.
 
-    def decode(data: bytes) -> bytes:
-        try:
-            return inflate(data)
-        except zlib.error:
-            raise MalformedResponseError("its body does not have its Content-Encoding") from None
+    Raises:
+        MalformedResponseError: the `Content-Encoding` in `headers` is neither gzip nor deflate.
+    """
 
-    return decode
+    __slots__ = ("_coded", "_ended", "_stream")
+
+    def __init__(self, headers: Iterable[tuple[bytes, bytes]]) -> None:
+        codings = [value.strip().lower() for name, value in headers if name.lower() == b"content-encoding"]
+        if codings not in ([b"gzip"], [b"deflate"]):
+            raise MalformedResponseError("its Content-Encoding is neither gzip nor deflate")
+        self._stream = zlib.decompressobj(_GZIP_OR_ZLIB)
+        self._coded = b""
+        self._ended = False
+
+    def feed(self, data: bytes) -> None:
+        """Take the next coded bytes; what follows the end of the coded body is dropped."""
+        if not self._ended:
+            self._coded += data
+
+    def read(self) -> bytes:
+        """The next piece, or nothing until more is fed. Raises MalformedResponseError for damaged input."""
+        while True:
+            if self._stream.eof:
+                if not self._coded.startswith(_GZIP_START):
+                    self._ended, self._coded = self._ended or bool(self._coded), b""
+                    return b""
+                self._stream = zlib.decompressobj(_GZIP_OR_ZLIB)  # gzip may have several members
+            stream = self._stream
+            try:
+                piece = stream.decompress(self._coded, PIECE)
+            except zlib.error:
+                raise MalformedResponseError("its body does not have its Content-Encoding") from None
+            self._coded = stream.unused_data if stream.eof else stream.unconsumed_tail
+            if piece or not stream.eof:
+                return piece

@@ -114,6 +114,7 @@ class Entry(Holdings, ABC):
 
     def client_gone(self) -> None:
         """The client left: whatever goes on for it ends now."""
+        self._answer.release()
         if self._phase == DONE:
             return
         phase = "response" if self._answer.status else _PHASES[self._phase]
@@ -128,12 +129,6 @@ class Entry(Holdings, ABC):
         self._answer.blocked = True
         if self._connection is not None:
             self._connection.pause_reading()
-
-    def client_drained(self) -> None:
-        """The client caught up."""
-        self._answer.blocked = False
-        if self._connection is not None:
-            self._connection.resume_reading()
 
     def tunnelled(self, data: bytes) -> None:
         """Bytes of the client after the backend switched protocols."""

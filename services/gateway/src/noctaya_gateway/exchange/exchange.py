@@ -232,7 +232,16 @@ class Exchange(Entry):
 
     def _malformed(self, fault: MalformedResponseError) -> None:
         self._service.counts.upstream_error("protocol")
-        self.failed(BackendUnavailable(f"The model server's response is not usable: {fault}."))
+        self.failed(fault.for_client())
+
+    def client_drained(self) -> None:
+        """The client caught up."""
+        try:
+            self._answer.drained()
+        except MalformedResponseError as fault:
+            self._malformed(fault)
+        if self._connection is not None and not self._answer.blocked:
+            self._connection.resume_reading()
 
     def upstream_flush(self) -> None:
         """No more for the moment."""

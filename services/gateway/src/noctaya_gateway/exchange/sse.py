@@ -9,7 +9,7 @@ backend's stream pass as they are.
 from __future__ import annotations
 
 import json
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, ClassVar
 
 from noctaya_gateway.client.dialects import (
     EVENTS,
@@ -32,6 +32,9 @@ if TYPE_CHECKING:
 
 DOCUMENT_LIMIT = 8 * 1024 * 1024
 """Bytes of a backend's non-stream answer that are collected to be put into one event."""
+
+ALL_DOCUMENTS_LIMIT = 32 * 1024 * 1024
+"""Bytes of all such answers together; one of up to UPSTREAM_BODY_LIMIT is collected in any case."""
 
 LINE_LIMIT = 10_000
 """Lines up to which such an answer keeps its own."""
@@ -68,33 +71,54 @@ def closing_error(error: GatewayError, *, tail: bytes, dialect: Dialect = OPENAI
 class Reframing:
     """Collects an answer that is no event stream, to be sent as one event on a stream already promised.
 
-    `status` is the status the backend gave it.
+    `status` is the status the backend gave it; `overflowed` says that the rest is dropped.
     """
 
-    __slots__ = ("_dialect", "_parts", "_size", "status")
+    __slots__ = ("_body", "_dialect", "_sent", "_size", "overflowed", "status")
+
+    collected: ClassVar[int] = 0
+    """Bytes that all instances have taken and not released."""
 
     def __init__(self, status: int, dialect: Dialect = OPENAI) -> None:
         self.status = status
         self._dialect = dialect
-        self._parts: list[bytes] = []
+        self._body = bytearray()
         self._size = 0
+        self._sent = self.overflowed = False
 
     def add(self, data: bytes) -> None:
-        """Keep answer bytes, as far as the limit allows."""
+        """Keep answer bytes, as far as the limits allow."""
+        if self.overflowed:
+            return
+        self._body += data
         self._size += len(data)
-        if self._size <= DOCUMENT_LIMIT:
-            self._parts.append(data)
+        Reframing.collected += len(data)
+        if self._size > UPSTREAM_BODY_LIMIT and (
+            not 200 <= self.status < 300
+            or self._size > DOCUMENT_LIMIT
+            or Reframing.collected > ALL_DOCUMENTS_LIMIT
+        ):
+            start = self._body[: UPSTREAM_BODY_LIMIT + 1]
+            self.release()
+            self._body, self.overflowed = start, True
+
+    def release(self) -> None:
+        """Give the collected bytes back to the shared limit; may be called twice."""
+        Reframing.collected -= self._size
+        self._body, self._size = bytearray(), 0
 
     def events(self) -> bytes:
         """What ends the stream: an error with its status inside, or the document as it is.
 
-        Where SDKs would skip a whole answer, an error says what happened.
+        Where SDKs would skip a whole answer, an error says what happened. A second call returns nothing.
         """
-        body = b"".join(self._parts)
+        if self._sent:
+            return b""
+        body, self._body, self._sent = bytes(self._body), bytearray(), True
         if not 200 <= self.status < 300:
             return render_upstream_error_event(self.status, body, self._dialect)
-        if self._size > DOCUMENT_LIMIT or not self._dialect.whole:
-            what = "a huge document" if self._size > DOCUMENT_LIMIT else "one document"
+        if self.overflowed or not self._dialect.whole:
+            what = "a huge document" if self.overflowed else "one document"
             error = BackendInterrupted(f"The model server answered a stream request with {what}.")
             return render_error_event(error, self._dialect)
         text = _as_chunk(body).strip().replace(b"\r\n", b"\n").replace(b"\r", b"\n")

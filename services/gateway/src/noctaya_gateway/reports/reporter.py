@@ -108,16 +108,16 @@ class Reporter:
             authorization = b"Bearer " + tokens[self._token_index % len(tokens)]
             if self._client is None:
                 self._client = self._make_client()
-            async with asyncio.timeout(TIMEOUT):
-                response = await self._client.post(
-                    self._url,
-                    content=message.content,
-                    headers={
-                        b"Authorization": authorization,
-                        b"Content-Type": b"application/json",
-                        **message.headers,
-                    },
-                )
+            headers = {b"Authorization": authorization, b"Content-Type": b"application/json"}
+            async with (
+                asyncio.timeout(TIMEOUT),
+                self._client.stream(
+                    "POST", self._url, content=message.content, headers={**headers, **message.headers}
+                ) as response,
+            ):
+                # Any other answer ends the connection, and its body could be of any size.
+                if response.status_code == httpx.codes.NO_CONTENT:
+                    await response.aread()
         except TokenUnavailable as error:
             return self._failed(str(error))
         except TimeoutError:
