@@ -1,11 +1,13 @@
 """Fails if a Python file is too long."""
 
+import argparse
 import subprocess
 import sys
 from pathlib import Path
 
 LIMIT = 400
 
+argparse.ArgumentParser(description=__doc__).parse_args()
 names = subprocess.check_output(["git", "ls-files", "*.py", ":!*_pb2.py", ":!*_pb2_grpc.py"], text=True)
 lengths = {path: len(path.read_text().splitlines()) for path in map(Path, names.split()) if path.exists()}
 if too_long := [f"{path}: {lines} lines" for path, lines in lengths.items() if lines > LIMIT]:

@@ -1,5 +1,6 @@
-"""Writes the names of a PodSpec's fields, from the pinned Kubernetes client. --check only compares."""
+"""Writes the names of a PodSpec's fields, from the pinned Kubernetes client."""
 
+import argparse
 import json
 import re
 import sys
@@ -26,7 +27,9 @@ def render() -> str:
 
 
 if __name__ == "__main__":
-    if "--check" not in sys.argv:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--check", action="store_true", help="only compare")
+    if not parser.parse_args().check:
         FILE.write_text(render())
     elif FILE.read_text() != render():
         sys.exit(f"{FILE.name} is out of date: run python e2e/checks/pod_fields.py")

@@ -12,7 +12,7 @@ from noctaya_model_hub import Pattern, sha256
 @pytest.fixture(scope="module")
 def control(tmp_path_factory: pytest.TempPathFactory) -> Iterator[httpx.Client]:
     """A client of a process, which ends well when it is told to."""
-    command = [sys.executable, "-m", "noctaya_model_hub", "--host=127.0.0.1"]
+    command = [sys.executable, "-m", "noctaya_model_hub"]
     folder = tmp_path_factory.mktemp("hub")
     (folder / "from/disk/onnx").mkdir(parents=True)
     (folder / "from/disk/onnx/model.onnx").write_text("weights")
@@ -26,6 +26,10 @@ def control(tmp_path_factory: pytest.TempPathFactory) -> Iterator[httpx.Client]:
         assert child.stop(grace=60) == 0, child.output()
     finally:
         child.kill()
+
+
+def test_it_listens_on_loopback_unless_told_otherwise(control: httpx.Client) -> None:
+    assert control.base_url.host == "127.0.0.1"
 
 
 def test_a_repository_is_made_and_moved(control: httpx.Client) -> None:

@@ -51,7 +51,8 @@ FROM scratch
 COPY --from=runtime /runtime /
 COPY --from=build /opt/noctaya /opt/noctaya
 COPY --from=build /app/opt/noctaya /opt/noctaya
-ENV PATH=/opt/noctaya/bin:/usr/local/bin:/usr/bin:/bin LANG=C.UTF-8 PYTHONDONTWRITEBYTECODE=1 PYTHONUNBUFFERED=1
+ENV PATH=/opt/noctaya/bin:/usr/local/bin:/usr/bin:/bin LANG=C.UTF-8 PYTHONDONTWRITEBYTECODE=1 PYTHONUNBUFFERED=1 \
+    STUB_HOST=0.0.0.0
 USER 65532:65532
 EXPOSE 8000
 ENTRYPOINT ["/opt/noctaya/bin/noctaya-model-stub"]

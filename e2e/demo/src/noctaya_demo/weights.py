@@ -1,5 +1,6 @@
 """The weights of the examples on a CPU: fetched from Hugging Face once, by noctaya-prewarm."""
 
+import argparse
 import json
 import os
 import signal
@@ -104,8 +105,11 @@ def stand_in(error: WeightsUnavailable, *, models: Path, programs: Path) -> str:
 
 
 if __name__ == "__main__":
+    parser = argparse.ArgumentParser(description="Download the weights of one model of the demo.")
+    parser.add_argument("model")
+    wanted = parser.parse_args().model
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
-        ensure_weights(models_directory(), model=sys.argv[1])
+        ensure_weights(models_directory(), model=wanted)
     except WeightsUnavailable as error:
         sys.exit(str(error))

@@ -2,6 +2,7 @@
 
 import argparse
 import asyncio
+import os
 import signal
 import sys
 from pathlib import Path
@@ -12,7 +13,11 @@ from .serving import running_hub
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="noctaya-model-hub")
-    parser.add_argument("--host", default="", help="interface to listen on; every one by default")
+    parser.add_argument(
+        "--host",
+        default=os.environ.get("HUB_HOST") or "127.0.0.1",
+        help="address to listen on; default: $HUB_HOST or 127.0.0.1",
+    )
     parser.add_argument("--port", type=int, default=8080, help="Hugging Face, ModelScope, registry, control")
     parser.add_argument("--cdn-port", type=int, default=8081, help="where large files come from")
     parser.add_argument("--s3-port", type=int, default=8082)

@@ -1,5 +1,6 @@
 """The stub as a container starts and stops it."""
 
+import argparse
 import contextlib
 import os
 import re
@@ -37,6 +38,35 @@ def test_arguments_of_an_engine_are_accepted_and_sigterm_ends_it_at_once() -> No
         assert models["data"][0]["id"] == "org/m"
         process.send_signal(signal.SIGTERM)
         assert process.wait(10) == 0
+
+
+def options_of(monkeypatch: pytest.MonkeyPatch, *arguments: str) -> argparse.Namespace:
+    monkeypatch.setattr(sys, "argv", ["noctaya-model-stub", *arguments])
+    return parse_options()
+
+
+def test_it_listens_on_loopback_unless_told_otherwise(monkeypatch: pytest.MonkeyPatch) -> None:
+    assert settings_of(options_of(monkeypatch)).host == "127.0.0.1"
+    assert options_of(monkeypatch, "--host", "0.0.0.0").host == "0.0.0.0"
+    monkeypatch.setenv("STUB_HOST", "0.0.0.0")
+    assert options_of(monkeypatch).host == "0.0.0.0"
+
+
+@pytest.mark.parametrize("flag", ["--help", "-h"])
+def test_help_lists_the_options(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], flag: str
+) -> None:
+    with pytest.raises(SystemExit, match=r"^0$"):
+        options_of(monkeypatch, flag)
+    assert "STUB_TOKEN_DELAY" in capsys.readouterr().out
+
+
+def test_a_mistyped_option_of_its_own_is_refused_and_an_engine_s_is_not(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    assert options_of(monkeypatch, "-hf", "org/model", "--port", "1").port == 1
+    with pytest.raises(BadInput, match="there is no option --stub-token-dealy"):
+        options_of(monkeypatch, "--stub-token-dealy", "1s")
 
 
 def test_a_crash_comes_when_and_how_it_was_ordered() -> None:

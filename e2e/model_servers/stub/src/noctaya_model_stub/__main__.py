@@ -1,4 +1,4 @@
-"""The stub as a process. It ignores unknown arguments, so an engine's manifest can start it."""
+"""A stand-in for a model server. It ignores the arguments of engines, so their manifests can start it."""
 
 import argparse
 import asyncio
@@ -21,27 +21,40 @@ SGLANG_SIGTERM_POLL = 5.0
 
 
 def parse_options() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
+    # Without -h, which would match llama.cpp's -hf.
+    parser = argparse.ArgumentParser(
+        prog="noctaya-model-stub", description=__doc__, add_help=False, allow_abbrev=False
+    )
+    parser.add_argument("--help", action="help", help="show this help and exit")
 
-    def add(name: str, default: str | None, *aliases: str, parse: Any = lambda _, text: text) -> None:
+    def add(name: str, default: str | None, text: str, *aliases: str, parse: Any = lambda _, it: it) -> None:
         """Add the flag --stub-NAME, which defaults to the variable STUB_NAME."""
         variable, flags = f"STUB_{name.upper()}", [*aliases, f"--stub-{name.replace('_', '-')}"]
-        checked = partial(parse, f"{flags[0]} ({variable})")
-        parser.add_argument(*flags, dest=name, type=checked, default=os.environ.get(variable) or default)
+        parser.add_argument(
+            *flags,
+            dest=name,
+            type=partial(parse, f"{flags[0]} ({variable})"),
+            default=os.environ.get(variable) or default,
+            help=f"{text} ({variable}; default: {default or 'none'})",
+        )
 
-    add("host", "0.0.0.0", "--host")
-    add("port", "8000", "--port", parse=partial(integer, highest=65535))
-    add("model", "stub", "--served-model-name", "--alias")
-    add("engine", "", parse=partial(one_of, ["", "sglang", "vllm"]))
-    add("shutdown_timeout", "0", "--shutdown-timeout", parse=integer)
-    add("startup_delay", "0s", parse=seconds)
-    add("token_delay", "50ms", parse=seconds)
-    add("token_count", "16", parse=partial(integer, lowest=1))
-    add("exit_after", None, parse=seconds)
-    add("exit_code", "1", parse=partial(integer, highest=255))
-    add("ignore_sigterm", "false", parse=partial(one_of, ["true", "false"]))
-    add("worker", None)
-    options, _ = parser.parse_known_args()
+    add("host", "127.0.0.1", "address to listen on", "--host")
+    add("port", "8000", "0 takes a free port", "--port", parse=partial(integer, highest=65535))
+    add("model", "stub", "name of the model", "--served-model-name", "--alias")
+    add("engine", "", "imitate sglang or vllm", parse=partial(one_of, ["", "sglang", "vllm"]))
+    add("shutdown_timeout", "0", "seconds to drain, as vllm", "--shutdown-timeout", parse=integer)
+    add("startup_delay", "0s", "time until /health is 200", parse=seconds)
+    add("token_delay", "50ms", "time before each token", parse=seconds)
+    add("token_count", "16", "tokens of an answer", parse=partial(integer, lowest=1))
+    add("exit_after", None, "crash after this time", parse=seconds)
+    add("exit_code", "1", "exit code of that crash", parse=partial(integer, highest=255))
+    add("ignore_sigterm", "false", "true or false", parse=partial(one_of, ["true", "false"]))
+    add("worker", None, "start a worker that ignores SIGTERM, and write its pid to this file")
+    options, others = parser.parse_known_args()
+    if "-h" in others:
+        parser.parse_args(["--help"])
+    if mistyped := [word for word in others if word.startswith("--stub-")]:
+        raise BadInput(f"there is no option {mistyped[0]}; --help lists them")
     if options.engine == "vllm":  # a Service named vllm sets this to a URL, and vLLM then fails to start
         integer("VLLM_PORT", os.environ.get("VLLM_PORT", "0"), highest=65535)
     return options
