@@ -160,6 +160,8 @@ authentication:
   secretName: ""
   # Key of the Secret. Each API key may be followed by name=, rpm= and concurrent=.
   secretKey: api-key
+  # Confirms that an upgrade without `secretName` is meant to remove the API keys of a release that has them.
+  removeKeys: false
   # What each key may do at one gateway, unless its line in the Secret says otherwise; 0 is no limit.
   limits:
     # Requests per minute, which is also the burst size.

@@ -29,4 +29,13 @@
 {{- if and .Values.authentication.secretName (not .Values.authentication.secretKey) -}}
 {{- fail "authentication.secretKey is required with authentication.secretName: the key of the Secret that holds the API keys." -}}
 {{- end -}}
+{{- if and .Release.IsUpgrade (not .Values.authentication.secretName) (not .Values.authentication.removeKeys) -}}
+{{- /* Helm forgets the values of the last upgrade as soon as it is given any. */ -}}
+{{- $live := lookup "apps/v1" "Deployment" .Release.Namespace (printf "%s-gateway" (include "noctaya-gateway.service" .)) -}}
+{{- range dig "spec" "template" "spec" "volumes" list $live -}}
+{{- if eq .name "client-auth" -}}
+{{- fail (printf "authentication.secretName is missing, but the running gateway asks for API keys. Keep them with authentication.secretName=%s, or open the service to everybody with authentication.removeKeys=true." (.secret).secretName) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
 {{- end -}}

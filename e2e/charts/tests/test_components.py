@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 from noctaya_apiserver.world import World
-from noctaya_charts.generated import CHARTS
+from noctaya_charts.generated import CHARTS, NAMES
 from noctaya_charts.helm import Helm, HelmFault, Object
+from noctaya_charts.released import released_charts
 from noctaya_charts.shapes import SHAPES
 from noctaya_kit import ApiClient, until
 
-RELEASED = Path(__file__).parents[1] / "released"
 BACKEND = {"name": "vllm", "selector": {"app": "vllm"}}
 MODEL = {"source": {"uri": "hf://org/name"}, "claim": {"name": "models"}}
 
@@ -38,12 +38,15 @@ def token(world: World) -> str:
     return str(found["data"]["token"])
 
 
-@pytest.mark.parametrize("chart", ["gateway", "aggregate-scaler", "prewarm-agent"])
+@pytest.mark.parametrize(
+    ("chart", "former"),
+    [(name, former) for name in NAMES if name != "operator" for former in released_charts(name)],
+    ids=lambda part: part.parent.name if isinstance(part, Path) else part,
+)
 def test_the_former_release_is_upgraded_with_its_values_and_keeps_its_objects(
-    cluster: Helm, world: World, chart: str
+    cluster: Helm, world: World, chart: str, former: Path
 ) -> None:
     arguments = ("upgrade", "--install", "qwen", "--namespace", world.namespace)
-    former = RELEASED / f"noctaya-{chart}-0.5.0.tgz"
     cluster.run(*arguments, former, values=SHAPES[chart]["everything"])
     before = world.objects()
     assert before

@@ -62,7 +62,11 @@ def leaves() -> Iterator[tuple[str, Value]]:
             yield from ((chart, leaf) for leaf in value.leaves())
 
 
-@pytest.mark.parametrize(("chart", "leaf"), list(leaves()), ids=lambda part: getattr(part, "name", part))
+RENDERED = [(chart, leaf) for chart, leaf in leaves() if leaf.name != "authentication.removeKeys"]
+"""All but the confirmation of an upgrade, which test_keys tries on an API server."""
+
+
+@pytest.mark.parametrize(("chart", "leaf"), RENDERED, ids=lambda part: getattr(part, "name", part))
 def test_every_value_changes_what_is_rendered(helm: Helm, chart: str, leaf: Value) -> None:
     base = SPECIAL.get(f"{chart}/{leaf.name}", BASE[chart])
     changed = copy.deepcopy(base)

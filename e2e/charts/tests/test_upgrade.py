@@ -12,11 +12,10 @@ import yaml
 from noctaya_apiserver.world import World, runtime
 from noctaya_charts.generated import CHARTS
 from noctaya_charts.helm import Helm, HelmFault
+from noctaya_charts.released import RELEASED
 from noctaya_kit import ApiClient, Object, until
 
 CHART = CHARTS / "operator"
-RELEASED = Path(__file__).parents[1] / "released"
-"""Charts as they were released."""
 BEFORE, ALPHA = RELEASED / "noctaya-0.5.0.tgz", RELEASED / "noctaya-0.4.0.tgz"
 NEW_FIELDS = (
     ("LLMService", ("spec", "cache", "retain")),
@@ -119,6 +118,23 @@ def test_the_former_release_is_upgraded_and_rolled_back_under_a_service_that_sta
     assert api.get(MANAGER)["spec"]["template"] == manager["spec"]["template"]
     assert api.get(MANAGER)["metadata"]["uid"] == manager["metadata"]["uid"]
     assert api.get(world.path())["metadata"]["uid"] == service["metadata"]["uid"]
+
+
+@pytest.mark.parametrize("flag", ["--reuse-values", "--reset-then-reuse-values"])
+@pytest.mark.parametrize("registry", ["", "r.example.com/team"], ids=["loaded", "pushed"])
+def test_an_upgraded_installation_runs_its_own_images(
+    release: Release, api: ApiClient, flag: str, registry: str
+) -> None:
+    values = {"image": {"registry": registry}} if registry else {}
+    release.install(RELEASED / "70e6642a/noctaya-0.5.0.tgz", values=values)
+    release.upgrade(CHART, flag)
+    (manager,) = api.get(MANAGER)["spec"]["template"]["spec"]["containers"]
+    flags = dict(argument.partition("=")[::2] for argument in manager["args"])
+    images = [
+        manager["image"],
+        *(flags[f"--{name}-image"] for name in ("gateway", "aggregate-scaler", "prewarm")),
+    ]
+    assert {image.rpartition("/")[0] for image in images} == {registry or "noctaya.invalid/noctaya"}
 
 
 def test_the_alpha_s_release_is_upgraded_in_place_once_its_crds_may_be_taken_over(
