@@ -34,7 +34,7 @@ def test_noctaya_requires_what_its_parts_require() -> None:
 
 
 def test_there_is_one_version() -> None:
-    versions = {folder: project(folder)["version"] for folder in (".", *ALONE)}
+    versions = {folder: str(project(folder)["version"]).partition("+")[0] for folder in (".", *ALONE)}
     versions |= {
         name: import_module(name).__version__ for name in ("noctaya_api", "noctaya_cli", "noctaya_gateway")
     }

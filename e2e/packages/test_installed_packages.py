@@ -55,7 +55,8 @@ def installed(
     subprocess.run([*UV, "venv", "--quiet", "--clear", "--python", sys.executable, str(venv)], check=True)
     pins = ("--constraint", str(ROOT / "constraints.txt"))
     install = (*UV, "pip", "install", "--quiet", "--python", str(venv / "bin/python"), *pins)
-    subprocess.run([*install, "--find-links", str(wheels), name], check=True)
+    (wheel,) = wheels.glob(f"{name.replace('-', '_')}-*.whl")  # by its name, the index would be asked for it
+    subprocess.run([*install, "--find-links", str(wheels), wheel], check=True)
     return name, venv
 
 

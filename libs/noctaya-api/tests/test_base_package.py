@@ -38,13 +38,13 @@ def test_the_base_modules_need_pydantic_only() -> None:
 def test_reading_manifests_without_yaml_names_the_extra() -> None:
     done = run("import noctaya_api.manifests\n")
     assert done.returncode == 1
-    assert "ImportError: reading YAML needs PyYAML: install noctaya-api[yaml]" in done.stderr
+    assert "ImportError: reading YAML needs PyYAML: install pyyaml" in done.stderr
 
 
 def test_generating_crds_without_yaml_names_the_extra() -> None:
     done = run("from noctaya_api.crd import main\nmain(['--output', '/nonexistent', '--check'])\n")
     assert done.returncode == 1
-    assert "ImportError: generating the CRDs needs PyYAML: install noctaya-api[yaml]" in done.stderr
+    assert "ImportError: generating the CRDs needs PyYAML: install pyyaml" in done.stderr
 
 
 def test_no_uvicorn_newer_than_the_tested_one_can_be_installed() -> None:

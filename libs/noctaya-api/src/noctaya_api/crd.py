@@ -189,7 +189,7 @@ def _yaml(document: dict[str, Any]) -> str:
     try:
         import yaml  # noqa: PLC0415  only this command needs it
     except ImportError as error:
-        raise ImportError("generating the CRDs needs PyYAML: install noctaya-api[yaml]") from error
+        raise ImportError("generating the CRDs needs PyYAML: install pyyaml") from error
     return "---\n" + yaml.safe_dump(document, sort_keys=True, width=100, allow_unicode=True)
 
 

@@ -17,7 +17,7 @@ from typing import Any, Final
 try:
     import yaml
 except ImportError as error:
-    raise ImportError("reading YAML needs PyYAML: install noctaya-api[yaml]") from error
+    raise ImportError("reading YAML needs PyYAML: install pyyaml") from error
 
 from noctaya_api._yaml_scalars import plain_value
 from noctaya_api.structural import Path

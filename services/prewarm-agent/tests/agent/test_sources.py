@@ -119,5 +119,5 @@ def test_an_extra_that_is_not_installed_is_named_with_the_remedy(monkeypatch: py
     import sys
 
     monkeypatch.setitem(sys.modules, "noctaya_prewarm.sources.modelscope", None)
-    with pytest.raises(BadSettings, match=r"pip install 'noctaya-prewarm\[modelscope\]'"):
+    with pytest.raises(BadSettings, match=r"pip install modelscope-hub$"):
         open_source(parse_source("modelscope://a/b", settings()), settings())

@@ -53,10 +53,12 @@ def open_source(source: ModelSource, settings: AgentSettings) -> Source:
     try:
         return _open(source, settings)
     except ImportError as error:
-        extra = {Scheme.HF: "huggingface", Scheme.MODELSCOPE: "modelscope"}.get(source.scheme, "")
+        library = {Scheme.HF: "huggingface_hub", Scheme.MODELSCOPE: "modelscope-hub"}.get(source.scheme)
+        if library is None:
+            raise
         raise BadSettings(
             f"{error.name} is not installed, which {source.scheme}:// needs: "
-            f"{shlex.quote(sys.executable)} -m pip install 'noctaya-prewarm[{extra}]'"
+            f"{shlex.quote(sys.executable)} -m pip install {library}"
         ) from error
 
 
