@@ -88,6 +88,22 @@ def test_four_images_are_pushed_with_the_login_of_docker_and_the_chart_is_told_w
 
 
 @pytest.mark.usefixtures("home", "built")
+def test_changed_images_of_the_same_version_get_another_tag_for_the_upgrade(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (tmp_path / "registry").mkdir()
+    found = {}
+    with running_registry(tmp_path / "registry") as registry:
+        for program in ("before", "after"):
+            (tmp_path / "program").write_text(program)
+            assert main(["push", f"{registry}/team"]) == 0
+            tag = capsys.readouterr().out.rpartition("--set image.tag=")[2].strip()
+            found[tag] = pushed(registry, f"team/noctaya-gateway/manifests/{tag}", login=False)
+            assert found[tag] == pushed(registry, f"team/noctaya-gateway/manifests/{VERSION}", login=False)
+    assert len(found) == 2
+
+
+@pytest.mark.usefixtures("home", "built")
 def test_a_registry_that_is_not_there_is_named(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["push", "127.0.0.1:1/team"]) == 1
     assert "127.0.0.1:1 can't be reached" in capsys.readouterr().err

@@ -39,9 +39,9 @@ class Destination:
         """As `image.registry` of the charts takes it."""
         return f"{self.host}/{self.path}" if self.path else self.host
 
-    def image(self, name: str) -> str:
+    def image(self, name: str, tag: str = VERSION) -> str:
         """Full name of an image, by its name in the catalogue."""
-        return f"{self}/{short_name(name)}:{VERSION}"
+        return f"{self}/{short_name(name)}:{tag}"
 
     @property
     def charts(self) -> str:

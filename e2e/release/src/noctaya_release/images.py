@@ -1,6 +1,7 @@
 """`./dev images push` and `./dev images load`: the images of this checkout for a cluster of yours."""
 
 import argparse
+import hashlib
 import shutil
 import sys
 import tempfile
@@ -10,6 +11,7 @@ from pathlib import Path
 from noctaya_cluster import choose_provider
 from noctaya_cluster.loading import CONTEXTS, image_loader
 from noctaya_engine import images
+from noctaya_engine.catalogue import VERSION
 from noctaya_parts import ensure
 from noctaya_parts.commands import ToolError, exit_code, probe, say
 
@@ -41,13 +43,17 @@ def push(destination: Destination, *, plain_http: bool = False) -> None:
     registry = Registry(destination, plain_http=plain_http)
     with tempfile.TemporaryDirectory(prefix="push-", dir=built[OURS[0]].tar.parent) as folder:
         layout = Layout(Path(folder))
+        digests = " ".join(layout.add(name, [built[name].tar]) for name in OURS)
+        # Nodes don't pull a tag again that they have, so an upgrade within a version needs another one.
+        tag = f"{VERSION}-{hashlib.sha256(digests.encode()).hexdigest()[:12]}"
         for name in OURS:
-            layout.add(name, [built[name].tar])
             print(registry.push_image(layout, name), flush=True)
+            registry.push_image(layout, name, tag)
     print(
         f"\nThe charts take them from there with\n  --set image.registry={destination}\n"
         "and, if the registry asks for a login, with the name of a pull Secret\n"
-        "  --set 'global.imagePullSecrets={NAME}'"
+        "  --set 'global.imagePullSecrets={NAME}'\n"
+        f"For an upgrade, add the tag of this build, so that nodes pull it\n  --set image.tag={tag}"
     )
 
 

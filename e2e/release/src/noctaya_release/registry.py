@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Final
 
 import noctaya_parts
+from noctaya_engine.catalogue import VERSION
 from noctaya_parts.commands import ToolError, run, tail
 
 from noctaya_release.destination import Destination
@@ -26,9 +27,9 @@ class Registry:
         if login := next((file for file in login_files(os.environ) if has_login(file, host)), None):
             self._options.append(f"registry-config={login}")
 
-    def push_image(self, layout: Layout, name: str) -> str:
+    def push_image(self, layout: Layout, name: str, tag: str = VERSION) -> str:
         """Returns the image's full name."""
-        reference, flags = self.destination.image(name), [f"--to-{option}" for option in self._options]
+        reference, flags = self.destination.image(name, tag), [f"--to-{option}" for option in self._options]
         self._run("oras", "cp", "--no-tty", "--from-oci-layout", *flags, f"{layout.folder}:{name}", reference)
         return reference
 

@@ -32,6 +32,12 @@ def test_a_healthy_cluster_has_nothing_wrong(cluster: Cluster) -> None:
     assert summary(found) == "nothing wrong was found"
 
 
+def test_a_build_of_the_same_version_is_no_version_skew(api: FakeApi, cluster: Cluster) -> None:
+    image = "r.example.com/team/noctaya:0.5.0-0123456789ab"
+    deployments(objects.operator(image=image), objects.keda())(api)
+    assert bad(cluster) == []
+
+
 Break = Callable[[FakeApi], None]
 
 

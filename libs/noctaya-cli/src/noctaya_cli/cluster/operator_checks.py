@@ -76,7 +76,7 @@ def check_operator(cluster: Reader, *, now: datetime) -> Iterator[Finding]:
         else:
             yield good("operator", f"{namespace}/{name}: {ready} ready, {image}")
         tag = image.rpartition(":")[2] if ":" in image.rpartition("/")[2] else ""
-        if tag and "@" not in image and tag.lstrip("v") != __version__:
+        if tag and "@" not in image and tag.lstrip("v").partition("-")[0] != __version__:
             yield warning(
                 "versions",
                 f"the operator is {tag}, this command is {__version__}",
