@@ -33,7 +33,9 @@ SHAPES: dict[str, dict[str, Any]] = {
         "model": {"source": {"uri": f"oci://registry/model@sha256:{DIGEST}", "secretRef": {"name": "oci"}}}
     },
     "scope": {"model": {"source": {"uri": "modelscope://org/model"}}, "cache": {"prewarm": True}},
-    "keys": {"endpoint": {"authentication": {"secretRef": {"name": "keys", "key": "keys"}}}},
+    "keys": {
+        "endpoint": {"authentication": {"secretRef": {"name": "keys", "key": "keys"}}, "isolateEngine": True}
+    },
 }
 """Every kind of cache and of source."""
 WITHOUT_FINALIZERS = "operator-without-finalizers"
@@ -130,6 +132,8 @@ def changed(world: World) -> None:
     world.await_phase("Ready", "claim")
     scale(world.api, namespace=world.namespace, deployment="claim", replicas=0)
     world.await_phase("ScaledToZero", "claim")
+    world.change("keys", endpoint={"isolateEngine": False})
+    world.await_gone("networking.k8s.io/v1/networkpolicies", "keys-backend")
     world.change("kept", cache={"retain": False})
     claims = "v1/persistentvolumeclaims"
     until(

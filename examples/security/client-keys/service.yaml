@@ -10,6 +10,7 @@ spec:
     selector:
       vendor: [nvidia]
   endpoint:
+    isolateEngine: true      # or any Pod could call the engine without a key
     authentication:
       secretRef:
         name: chat-client-keys

@@ -168,6 +168,11 @@ class Cluster:
 
     async def gateways_answer(self, name: str = "chat", *, ready: bool = True) -> None:
         """The EndpointSlice controller sees the Pods behind the scaler's Service."""
+        self.scaler_endpoints(name, ready=ready)
+        await self.settle()
+
+    def scaler_endpoints(self, name: str, *, ready: bool) -> None:
+        """Store the EndpointSlice of the scaler's Service."""
         self.server.put(
             {
                 "apiVersion": "discovery.k8s.io/v1",
@@ -186,7 +191,6 @@ class Cluster:
                 "endpoints": [{"addresses": ["10.0.0.9"], "conditions": {"ready": ready}}],
             }
         )
-        await self.settle()
 
     async def idle_service(self, **given: Any) -> Object:
         """A service that is scaled to zero, all its objects made."""

@@ -66,7 +66,8 @@ def writes(decision: Decision) -> list[str]:
 
 def status(decision: Decision) -> str:
     """The phase, and the reasons of Ready, Degraded and AutoscalingReady; `!` marks those that are False."""
-    reasons = (f"{'!' * (entry.status == 'False')}{entry.reason}" for entry in decision.status.conditions)
+    conditions = (entry for entry in decision.status.conditions if entry.type != "Protected")
+    reasons = (f"{'!' * (entry.status == 'False')}{entry.reason}" for entry in conditions)
     return f"{decision.status.phase}: {' '.join(reasons)}"
 
 
@@ -101,7 +102,7 @@ def test_a_converged_service_gives_no_write_and_the_same_status(spec: Object) ->
 
 @pytest.mark.parametrize("ref", CHAT.all(), ids=str)
 def test_o2_a_foreign_object_under_any_name_gives_no_write(ref: ObjectRef) -> None:
-    facts = new(gateways=2, **PREWARMED)
+    facts = new(gateways=2, endpoint={"isolateEngine": True}, **PREWARMED)
     decision = decide(changed(facts, ref, metadata={"name": ref.key.name}, spec={}))
     assert (writes(decision), decision.requeue_after) == ([], 60)
     assert status(decision) == "Degraded: !NameConflict NameConflict !NameConflict"

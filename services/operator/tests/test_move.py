@@ -68,7 +68,17 @@ def test_each_step_follows_from_what_is_there(facts: Facts, step: Step) -> None:
 
 def test_clients_are_never_led_to_a_gateway_that_can_not_serve_them() -> None:
     """Whatever the facts, also such as no way leads to."""
-    flags = ("selected", "exists", "own_made", "own_ready", "own_gone", "known", "asked", "drained")
+    flags = (
+        "selected",
+        "exists",
+        "own_made",
+        "own_ready",
+        "own_open",
+        "own_gone",
+        "known",
+        "asked",
+        "drained",
+    )
     for way, *values in product(Way, *([(False, True)] * len(flags))):
         facts = Facts(way=way, **dict(zip(flags, values, strict=True)))
         step = next_step(facts)
@@ -82,5 +92,7 @@ def test_clients_are_never_led_to_a_gateway_that_can_not_serve_them() -> None:
             assert step.own_scaler, facts
         if way is Way.SHARED and facts.exists and step.way is Way.OWN:
             assert facts.own_ready, facts
+        if step.way is Way.OWN and way is not Way.OWN:
+            assert not facts.own_open, facts
         if way is Way.SHARED and facts.exists:
             assert step.document, facts

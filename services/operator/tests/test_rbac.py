@@ -37,7 +37,8 @@ def used(cluster: Cluster) -> set[Right]:
 async def test_o10_the_operator_asks_for_what_it_is_granted_and_no_more() -> None:
     async with Cluster(gateways=2) as cluster:
         # Everything a user does goes past the record.
-        cluster.server.put(raw_service(cache={"prewarm": True, "retain": True}, scaling={"max": 2}))
+        cache, endpoint = {"prewarm": True, "retain": True}, {"isolateEngine": True}
+        cluster.server.put(raw_service(cache=cache, scaling={"max": 2}, endpoint=endpoint))
         await cluster.settle()
         await cluster.gateways_answer()
         await cluster.pod(

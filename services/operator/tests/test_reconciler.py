@@ -79,6 +79,13 @@ async def test_l1_the_status_of_a_service_at_zero() -> None:
                     "message": "ScaledObject chat is applied",
                     "observedGeneration": 1,
                 },
+                {
+                    "type": "Protected",
+                    "status": "False",
+                    "reason": "NoKeys",
+                    "message": "clients need no API key",
+                    "observedGeneration": 1,
+                },
             ],
         }
 
@@ -194,11 +201,12 @@ async def test_l8_an_own_secret_without_a_token_fails_closed() -> None:
         await cluster.user.patch_merge(
             SECRETS, NAMESPACE, "chat-demand-auth", {"data": {"token": "c2hvcnQ="}}
         )
-        await cluster.change(endpoint={"maxQueue": 7})
+        backend = cluster.the_deployment()
+        await cluster.change(resources={"cpu": "7"})
         assert cluster.condition("Ready") == ("False", "DemandAuthentication")
         assert cluster.condition("AutoscalingReady") == ("True", "ScaledObjectApplied")
-        env = env_of(pod_of(cluster.the(DEPLOYMENTS, "chat-gateway"))["containers"][0])
-        assert env["NOCTAYA_MAX_QUEUE"] == "100"
+        assert cluster.the_deployment() == backend
+        assert cluster.the(SECRETS, "chat-demand-auth")["data"] == {"token": "c2hvcnQ="}
 
 
 async def test_l9_the_size_of_a_cache_can_not_change() -> None:

@@ -130,7 +130,7 @@ async def test_clients_get_the_end_of_the_window_in_which_a_sleep_ends() -> None
 
 
 @pytest.mark.parametrize(("field", "value"), [("start", "0 8 * * 7"), ("timeZone", "Berlin")])
-async def test_an_invalid_schedule_is_named_and_changes_nothing(field: str, value: str) -> None:
+async def test_an_invalid_schedule_is_named_and_its_trigger_stays(field: str, value: str) -> None:
     async with Cluster() as cluster:
         await cluster.idle_service(scaling={"max": 2, "schedules": [OFFICE]})
         await cluster.change(scaling={"schedules": [REPAIRS, {**OFFICE, field: value}]})

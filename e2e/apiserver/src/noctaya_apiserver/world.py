@@ -20,6 +20,7 @@ COLLECTIONS: Final = (
     ("v1", "secrets"),
     ("batch/v1", "jobs"),
     ("policy/v1", "poddisruptionbudgets"),
+    ("networking.k8s.io/v1", "networkpolicies"),
     ("keda.sh/v1alpha1", "scaledobjects"),
 )
 """The kinds that the operator makes."""

@@ -14,7 +14,16 @@ from noctaya_api import names
 
 from noctaya_operator.kinds import SCALED_OBJECTS
 from noctaya_operator.kube.objects import Key
-from noctaya_operator.kube.resources import DEPLOYMENTS, JOBS, PDBS, PVCS, SECRETS, SERVICES, Resource
+from noctaya_operator.kube.resources import (
+    DEPLOYMENTS,
+    JOBS,
+    NETWORK_POLICIES,
+    PDBS,
+    PVCS,
+    SECRETS,
+    SERVICES,
+    Resource,
+)
 
 
 class ObjectRef(NamedTuple):
@@ -70,6 +79,11 @@ class ObjectNames:
         return self._ref(SERVICES, names.backend_pods_service_name(self.service))
 
     @cached_property
+    def engine_policy(self) -> ObjectRef:
+        """NetworkPolicy that admits only gateways to the engine."""
+        return self._ref(NETWORK_POLICIES, names.backend_service_name(self.service))
+
+    @cached_property
     def gateway(self) -> ObjectRef:
         """Deployment of the gateway."""
         return self._ref(DEPLOYMENTS, names.gateway_name(self.service))
@@ -109,6 +123,7 @@ class ObjectNames:
             self.backend,
             self.backend_service,
             self.backend_pods,
+            self.engine_policy,
             self.gateway,
             self.public_service,
             self.gateway_pdb,

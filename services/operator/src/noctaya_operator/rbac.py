@@ -60,6 +60,7 @@ NAMESPACED: Final = (
     Rule(group="", resources=("pods",), verbs=("list", "watch", "patch")),
     Rule(group="batch", resources=("jobs",), verbs=OWN),
     Rule(group="policy", resources=("poddisruptionbudgets",), verbs=OWN),
+    Rule(group="networking.k8s.io", resources=("networkpolicies",), verbs=OWN),
     Rule(group="keda.sh", resources=("scaledobjects",), verbs=WRITE),
     Rule(group="discovery.k8s.io", resources=("endpointslices",), verbs=("list", "watch")),
     Rule(group="autoscaling", resources=("horizontalpodautoscalers",), verbs=("list", "watch")),

@@ -1,17 +1,22 @@
 """One pass over one service: observe, decide, carry out.
 
 A pass that fails names its step in the status. After an error of the API server it is retried with backoff;
-after a refusal it runs again when the service, a runtime or the object in the way changes.
+after a refusal it runs again when the service, a runtime or the object in the way changes. In both cases a
+second, smaller pass keeps the frontend up to date in front of the engine as it is.
 """
 
 from __future__ import annotations
 
 import logging
 from collections import Counter
+from dataclasses import replace
 from typing import Final
+
+from noctaya_api.conditions import StepReason
 
 from noctaya_operator.apply.executor import Executor
 from noctaya_operator.decide.decision import Decision, decide, refuse
+from noctaya_operator.decide.frontend import decide_frontend
 from noctaya_operator.kinds import SCALED_OBJECTS
 from noctaya_operator.kube.controller import DONE, Result
 from noctaya_operator.kube.errors import AlreadyExists, ApiError
@@ -41,8 +46,6 @@ class ServiceReconciler:
             return self._forget(key)
         try:
             return await self._pass(service)
-        except StepFailed as failure:
-            return await self._step_failed(service, failure)
         except ApiError:
             raise
         except Exception as error:
@@ -50,29 +53,39 @@ class ServiceReconciler:
             raise
 
     async def _pass(self, service: Object) -> Result:
-        snapshot = None
+        held = None
         try:
-            snapshot = await self._observer.observe(service)
-            decision = decide(snapshot)
-            await self._executor.carry_out(decision)
+            decision = decide(await self._observer.observe(service))
+            held = decision.held
+            await (self._executor.write if decision.refused else self._executor.carry_out)(decision)
         except PlanError as error:
-            attached = snapshot is not None and snapshot.scaled_object is not None
-            decision = refuse(
-                service, error.reason, error.message, attached=attached, now=self._observer.now()
-            )
-            await self._executor.carry_out(decision)
+            decision = self._refusal(service, error.reason, error.message, held=held)
+        except StepFailed as failure:
+            return await self._step_failed(service, failure, held=held)
+        if decision.refused:
+            decision = await self._keep_frontend(decision)
         del self._failures[key_of(service)]
         return Result(requeue_after=decision.requeue_after)
 
-    async def _step_failed(self, service: Object, failure: StepFailed) -> Result:
-        error, now = failure.error, self._observer.now()
+    async def _step_failed(self, service: Object, failure: StepFailed, *, held: bool | None) -> Result:
+        error = failure.error
         if any(cause.get("reason") == "NamespaceTerminating" for cause in error.details.get("causes") or ()):
             return DONE
         if self._keeps_failing(service) or not (error.transient or isinstance(error, AlreadyExists)):
-            attached = self._observer.caches.get(SCALED_OBJECTS, key_of(service)) is not None
-            refusal = refuse(service, failure.reason, str(failure), attached=attached, now=now)
-            await self._executor.carry_out(refusal)
+            await self._keep_frontend(self._refusal(service, failure.reason, str(failure), held=held))
         raise error
+
+    def _refusal(self, service: Object, reason: StepReason, message: str, *, held: bool | None) -> Decision:
+        attached = self._observer.caches.get(SCALED_OBJECTS, key_of(service)) is not None
+        return replace(
+            refuse(service, reason, message, attached=attached, now=self._observer.now()), held=held
+        )
+
+    async def _keep_frontend(self, refusal: Decision) -> Decision:
+        """Report a refusal, and bring keys, moves, pauses and turns to the service all the same."""
+        decision = decide_frontend(await self._observer.observe_frontend(refusal.service), refusal)
+        await self._executor.carry_out_each(decision)
+        return decision
 
     async def _report_bug(self, service: Object, error: Exception) -> None:
         if not self._keeps_failing(service):

@@ -14,18 +14,19 @@ from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus, TurnStatus
 from noctaya_operator.kube.objects import Object, controlled_by, deleting, labels_of
 from noctaya_operator.kube.pods import active
 from noctaya_operator.object_names import ObjectRef
+from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.weights.report import Report
 
 
 @dataclass(frozen=True, kw_only=True)
-class Snapshot:
-    """One service at one moment. The defaults describe a new service in a cluster with KEDA."""
+class FrontendSnapshot:
+    """The frontend of a service at one moment. The defaults describe a new one in a cluster with KEDA."""
 
     now: datetime
     service: Object
     """The LLMService as stored."""
-    plan: ServicePlan
+    plan: FrontendPlan
     status: LLMServiceStatus = field(default_factory=LLMServiceStatus)
     """Its status before this pass."""
     demand_token: str
@@ -42,19 +43,6 @@ class Snapshot:
 
     storage_classes: Mapping[str, bool] | None = None
     """Their names, and whether each is the default; None when they can't be read."""
-    growing_classes: frozenset[str] = frozenset()
-    """Those that allow volume expansion."""
-    claim_owner: str = ""
-    """The existing LLMService that owns the claim of `cache.claimName`; empty for none."""
-    node_lost: bool = False
-    """Whether the node whose directory holds the weights has left the cluster."""
-    download: Report | None = None
-    """The prewarm agent's last answer."""
-    job_refusal: str | None = None
-    """Why the prewarm Job can't create its Pod."""
-
-    images_pulled: Mapping[str, str] = field(default_factory=dict)
-    """When the images of a Pod were on its node, by the Pod's name."""
     activations: Sequence[ListedActivation] = ()
     """As the gateways list them."""
     open_activations: Mapping[str, str | None] = field(default_factory=dict)
@@ -79,9 +67,16 @@ class Snapshot:
 
     @property
     def backend_pods(self) -> list[Object]:
-        """Active Pods of the backend that have the runtime of the plan."""
-        pods = self.active_pods(names.LABEL_LLMSERVICE)
-        return [pod for pod in pods if labels_of(pod).get(names.LABEL_RUNTIME) == self.plan.runtime.name]
+        """Active Pods of the backend."""
+        return [
+            pod for pod in self.active_pods(names.LABEL_LLMSERVICE) if names.LABEL_RUNTIME in labels_of(pod)
+        ]
+
+    @property
+    def job(self) -> Object | None:
+        """The prewarm Job, unless it is terminating."""
+        job = self.objects.get(self.plan.names.prewarm_job)
+        return None if job is None or deleting(job) else job
 
     @property
     def scaled_object(self) -> Object | None:
@@ -89,15 +84,40 @@ class Snapshot:
         return self.objects.get(self.plan.names.scaled_object)
 
     @property
-    def job(self) -> Object | None:
-        """The prewarm Job, unless it is terminating or the plan has none."""
-        job = self.objects.get(self.plan.names.prewarm_job)
-        return None if job is None or self.plan.prewarm is None or deleting(job) else job
-
-    @property
     def may_attach(self) -> bool:
         """Whether KEDA would reach a scaler, so that the ScaledObject may be created."""
         return self.scaler_answers or self.plan.placement.step.shared_scaler
+
+
+@dataclass(frozen=True, kw_only=True)
+class Snapshot(FrontendSnapshot):
+    """The whole service at one moment, with the facts about its engine and its weights."""
+
+    plan: ServicePlan
+    growing_classes: frozenset[str] = frozenset()
+    """Those that allow volume expansion."""
+    claim_owner: str = ""
+    """The existing LLMService that owns the claim of `cache.claimName`; empty for none."""
+    node_lost: bool = False
+    """Whether the node whose directory holds the weights has left the cluster."""
+    download: Report | None = None
+    """The prewarm agent's last answer."""
+    job_refusal: str | None = None
+    """Why the prewarm Job can't create its Pod."""
+
+    images_pulled: Mapping[str, str] = field(default_factory=dict)
+    """When the images of a Pod were on its node, by the Pod's name."""
+
+    @property
+    def backend_pods(self) -> list[Object]:
+        """Active Pods of the backend that have the runtime of the plan."""
+        runtime = self.plan.runtime.name
+        return [pod for pod in super().backend_pods if labels_of(pod)[names.LABEL_RUNTIME] == runtime]
+
+    @property
+    def job(self) -> Object | None:
+        """The prewarm Job, unless it is terminating or the plan has none."""
+        return None if self.plan.prewarm is None else super().job
 
 
 def pods_of(job: Object | None, pods: Sequence[Object]) -> list[Object]:

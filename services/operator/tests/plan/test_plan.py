@@ -127,12 +127,13 @@ def test_l4_what_several_gateways_needed_goes_with_them() -> None:
         ("PodDisruptionBudget team/chat-gateway", StepReason.DELETE_GATEWAY_PDB),
         ("Deployment team/chat-scaler", StepReason.DELETE_GATEWAY_SCALER),
         ("Secret team/chat-demand-auth", StepReason.DELETE_DEMAND_AUTHENTICATION),
+        ("NetworkPolicy team/chat-backend", StepReason.DELETE_NETWORK_POLICY),
     ]
-    assert left_over(2, cache={"prewarm": True}) == []
+    assert left_over(2, cache={"prewarm": True}, endpoint={"isolateEngine": True}) == []
 
 
 def test_a_job_goes_when_prewarming_is_switched_off_but_the_claim_stays() -> None:
-    assert left_over(2, cache={"strategy": "None"}) == [
+    assert left_over(2, cache={"strategy": "None"}, endpoint={"isolateEngine": True}) == [
         ("Job team/chat-prewarm", StepReason.DELETE_PREWARM_JOB)
     ]
 

@@ -189,8 +189,8 @@ REMEDIES: Final[dict[str, Remedy]] = {
         "`s3://BUCKET/PREFIX`, `oci://REPOSITORY@DIGEST` or `pvc://CLAIM/PATH`.",
     ),
     StepReason.INVALID_SCHEDULE: Remedy(
-        "A cron line or time zone in `spec.scaling.schedules` is invalid. The operator changes nothing for "
-        "this service until it is corrected, so asleep windows neither start nor end.",
+        "A cron line or time zone in `spec.scaling.schedules` is invalid. Until it is corrected, that "
+        "schedule keeps its former replicas and puts nothing to sleep, and the engine's Pod is not changed.",
         "Correct the field that the message names. `noctaya validate` checks it before you apply it.",
     ),
     StepReason.SCALED_OBJECT: Remedy(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from dataclasses import dataclass
 
 from noctaya_operator.apply.reporter import Reporter
@@ -10,6 +11,9 @@ from noctaya_operator.decide.decision import Decision
 from noctaya_operator.gateways.placements import Placements
 from noctaya_operator.kube.objects import key_of
 from noctaya_operator.observe.activation_poller import ActivationPoller
+from noctaya_operator.plan.error import PlanError, StepFailed
+
+log = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -29,8 +33,34 @@ class Executor:
             StepFailed: the write of an object failed; the status was not written.
             ApiError: the write of the status or of a notice failed.
         """
+        await self.write(decision)
+        await self._publish(decision)
+
+    async def write(self, decision: Decision) -> None:
+        """Write only the objects. Raises as `carry_out`."""
         await self.writer.dry_run.check(decision.dry_runs)
         await self.writer.write(decision.writes)
+
+    async def carry_out_each(self, decision: Decision) -> None:
+        """Like `carry_out`, for writes that are independent: one that fails holds up nothing else.
+
+        Raises:
+            ApiError: a write failed and may succeed when it is tried again.
+        """
+        transient = None
+        for write in decision.writes:
+            try:
+                await self.writer.dry_run.check(new for new in decision.dry_runs if new.ref == write.ref)
+                await self.writer.write([write])
+            except (PlanError, StepFailed) as failure:
+                log.warning("%s is not written: %s", write.ref, failure)
+                if isinstance(failure, StepFailed) and failure.error.transient:
+                    transient = failure.error
+        await self._publish(decision)
+        if transient is not None:
+            raise transient
+
+    async def _publish(self, decision: Decision) -> None:
         try:
             for pod, changes in decision.pod_annotations.items():
                 await self.writer.annotate_pod(pod, changes)

@@ -30,8 +30,9 @@ from noctaya_operator.render.autoscaling import plan_connection
 from noctaya_operator.report import status
 from noctaya_operator.report.diagnose import BackendState
 from noctaya_operator.report.notices import Notices, annotation_changes, notices_of
+from noctaya_operator.report.protection import open_pod_grace_left
 from noctaya_operator.report.state import backend_state, service_state
-from noctaya_operator.snapshot import Snapshot, pods_of, soonest
+from noctaya_operator.snapshot import FrontendSnapshot, Snapshot, pods_of, soonest
 from noctaya_operator.weights import machine
 from noctaya_operator.weights.cache import check_shared_claim
 
@@ -63,6 +64,10 @@ class Decision:
     pod_annotations: Mapping[Key, Mapping[str, str | None]] = field(default_factory=dict)
     """The changes that bring the notices to the service's own gateway Pods."""
     requeue_after: float | None = None
+    refused: bool = False
+    """Whether the service can't be as planned. `decide_frontend` then completes the pass and its status."""
+    held: bool | None = None
+    """Whether the backend is kept at zero for its weights; None if the pass ended before that was known."""
 
 
 def decide(snapshot: Snapshot) -> Decision:
@@ -70,24 +75,27 @@ def decide(snapshot: Snapshot) -> Decision:
     plan, now, backend = snapshot.plan, snapshot.now, backend_state(snapshot)
     if not snapshot.keda_installed:
         waiting = status.without_keda(snapshot, ready=backend.ready)
-        return Decision(service=snapshot.service, status=waiting, requeue_after=plan.override.wait(now))
+        return Decision(service=snapshot.service, status=waiting, refused=True)
+    held = None
     writes: list[Write] = []
     dry_runs: list[Rendered] = []
     try:
         _check_names(snapshot)
         weights = _weights(snapshot, backend)
-        objects, polling_due = slow_polling(_render(snapshot, backend, hold=weights.held), snapshot)
+        held = weights.held
+        prune = held and plan.cache is not None and not plan.cache.shared and plan.service.spec.cache.replace
+        objects, due = render_pass(snapshot, backend, hold=held, prune=prune)
         dry_runs = [new for new in objects if needs_dry_run(new, snapshot.objects.get(new.ref), plan)]
         for write in _writes(snapshot, objects, weights):
             writes.append(write)  # noqa: PERF402  those before a refusal still count
     except PlanError as error:
         attached = snapshot.scaled_object is not None
         refusal = refuse(snapshot.service, error.reason, error.message, attached=attached, now=now)
-        return replace(refusal, dry_runs=dry_runs, writes=writes)
+        return replace(refusal, dry_runs=dry_runs, writes=writes, held=held)
     state = service_state(
         snapshot,
         backend,
-        _scaled_object_after(writes, snapshot),
+        scaled_object_after(writes, snapshot),
         held=weights.held,
         replacements=[replacement.note for replacement in weights.replaced],
     )
@@ -104,11 +112,12 @@ def decide(snapshot: Snapshot) -> Decision:
             snapshot.expires,
             state.look_again,
             notice_due,
-            polling_due,
+            due,
             weights.retry,
             plan.override.wait(now),
             SECRET_RECHECK if plan.aggregated else None,
         ),
+        held=held,
     )
 
 
@@ -121,6 +130,7 @@ def refuse(
         service=service,
         status=status.failed(service, reason, message, attached=attached, now=now),
         requeue_after=FOREIGN_RETRY if reason in _NOT_WATCHED else None,
+        refused=True,
     )
 
 
@@ -149,23 +159,28 @@ def _weights(snapshot: Snapshot, backend: BackendState) -> machine.Decision:
     return machine.decide(snapshot.plan, facts, now=snapshot.now)
 
 
-def _render(snapshot: Snapshot, backend: BackendState, *, hold: bool) -> tuple[Rendered, ...]:
+def render_pass(
+    snapshot: FrontendSnapshot, backend: BackendState, *, hold: bool, prune: bool = False
+) -> tuple[Sequence[Rendered], float | None]:
+    """The objects of the snapshot's plan, and the seconds after which time alone changes one of them."""
     plan, scaled_object, now = snapshot.plan, snapshot.scaled_object, snapshot.now
-    own_cache = plan.cache is not None and not plan.cache.shared
+    grace_left = open_pod_grace_left(snapshot)
     label = names.LABEL_SCALER if plan.aggregated else names.LABEL_GATEWAY
     scalers = [pod for pod in snapshot.pods if labels_of(pod).get(label) == plan.names.service]
     objects = render_all(
         plan,
         demand_token=snapshot.demand_token,
         hold_at_zero=hold,
-        prune=hold and own_cache and plan.service.spec.cache.replace,
+        prune=prune,
+        stop_open_gateways=grace_left == 0,
         # KEDA does not start the minimum while the scaler does not answer.
         start=plan.min_replicas > 0 and backend.desired == 0,
         connection=plan_connection(scaled_object, [*scalers, *snapshot.shared_scalers]),
         turn=snapshot.turn,
-        giving_cooldown=giving_cooldown(scaled_object, now, drains=plan.serving.drain is not None),
+        giving_cooldown=giving_cooldown(scaled_object, now, drains=plan.engine.drains),
     )
-    return safe_change(objects, scaled_object, now)
+    polled, polling_due = slow_polling(safe_change(objects, scaled_object, now), snapshot)
+    return polled, soonest(polling_due, grace_left or None)
 
 
 def _writes(snapshot: Snapshot, objects: Sequence[Rendered], weights: machine.Decision) -> Iterator[Write]:
@@ -188,13 +203,19 @@ def _writes(snapshot: Snapshot, objects: Sequence[Rendered], weights: machine.De
             last += apply_if_drifted(rendered, service, None) if snapshot.may_attach else ()
         elif ref != plan.names.backend or weights.backend is not machine.Backend.KEPT:
             yield from apply_if_drifted(rendered, service, live, plan)
-    # The Secret is looked for only while its scaler exists, so the scaler goes after it.
-    obsolete = sorted(plan.obsolete(), key=lambda unused: unused.ref == plan.names.scaler)
-    yield from delete_if_ours(obsolete, service, existing)
+    yield from deletions(snapshot)
     yield from last
 
 
-def _scaled_object_after(writes: Sequence[Write], snapshot: Snapshot) -> Object | None:
+def deletions(snapshot: FrontendSnapshot) -> Iterator[Write]:
+    """The deletions of the objects that the plan has no use for."""
+    plan = snapshot.plan
+    # The Secret is looked for only while its scaler exists, so the scaler goes after it.
+    obsolete = sorted(plan.obsolete(), key=lambda unused: unused.ref == plan.names.scaler)
+    return delete_if_ours(obsolete, snapshot.service, snapshot.objects)
+
+
+def scaled_object_after(writes: Sequence[Write], snapshot: FrontendSnapshot) -> Object | None:
     """The ScaledObject as the status has to see it: created, paused or released by these writes."""
     write = next((write for write in writes if write.ref == snapshot.plan.names.scaled_object), None)
     if write is None:

@@ -16,7 +16,8 @@ from noctaya_operator.decide.pod_hash import pod_hash, stored_pod_hash, template
 from noctaya_operator.kube.objects import Object, annotations_of, controlled_by, deleting, owner_reference
 from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.plan.error import PlanError
-from noctaya_operator.plan.service import Obsolete, ServicePlan
+from noctaya_operator.plan.frontend import Obsolete
+from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import Rendered, WriteMode
 from noctaya_operator.report.autoscaling_state import paused_above_zero
 from noctaya_operator.snapshot import Snapshot

@@ -8,6 +8,8 @@ from dataclasses import dataclass, field
 from heapq import nsmallest
 from typing import Final
 
+from noctaya_api.preflight import secret_reference_problem
+
 from noctaya_operator.gateways.shards import DOCUMENT, KEYS, services_of
 
 Claimant = tuple[str, tuple[str, ...]]
@@ -37,8 +39,14 @@ def summarize(data: Mapping[str, str], former: ShardSummary = EMPTY) -> ShardSum
         text, before = data[f"{service}.{DOCUMENT}"], former.read.get(service)
         read[service] = before if before is not None and before[0] == text else (text, _claimant(text))
     services = {service: claimant for service, (_, claimant) in read.items() if claimant is not None}
-    keys = (key for name, text in data.items() if name.endswith(f".{KEYS}") for key in text.split())
-    return ShardSummary(services=services, keys=frozenset(keys), read=read)
+    keys = (key for name, text in data.items() if name.endswith(f".{KEYS}") for key in text.split("\n"))
+    return ShardSummary(services=services, keys=frozenset(filter(_mountable, keys)), read=read)
+
+
+def _mountable(path: str) -> bool:
+    """An earlier release wrote any reference, and an invalid one would make the shared Deployment invalid."""
+    secret, _, key = path.partition("/")
+    return secret_reference_problem(secret, key) is None
 
 
 class Claims:

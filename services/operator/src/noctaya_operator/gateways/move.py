@@ -7,7 +7,7 @@ round. The step follows from what is there, so that another operator goes on whe
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import Enum
 
 from noctaya_api.v1alpha1 import LLMGateway, LLMService
@@ -18,7 +18,7 @@ class Way(Enum):
     """Where the public Service of a service leads."""
 
     NOWHERE = "nowhere"
-    """There is none yet."""
+    """There is none yet. A step with this way leaves the Service as it is."""
     OWN = "own"
     SHARED = "shared"
 
@@ -36,6 +36,8 @@ class Facts:
     """Whether its own gateway's Deployment is there."""
     own_ready: bool
     """Whether a Pod of its own gateway takes requests, and its scaler answers."""
+    own_open: bool = False
+    """Whether its own gateway has, or may start, a Pod that lacks the keys which the service asks for."""
     own_gone: bool
     """Whether no Pod of its own gateway is left, not even one that drains."""
     known: bool
@@ -67,7 +69,14 @@ ALONE = Step()
 
 
 def next_step(facts: Facts) -> Step:
-    """What follows from the facts."""
+    """What follows from the facts. Clients are never led anew to a gateway that lacks the service's keys."""
+    step = _step(facts)
+    if facts.own_open and step.way is Way.OWN:
+        return replace(step, way=facts.way if facts.exists or facts.way is Way.OWN else Way.NOWHERE)
+    return step
+
+
+def _step(facts: Facts) -> Step:
     if facts.selected:
         return _towards(facts)
     if not facts.exists or facts.way is Way.NOWHERE:
@@ -109,6 +118,8 @@ class Placement:
     """The LLMGateway that the step is about; None for a service that has nothing to do with one."""
     selected: bool = False
     """Whether that one is to serve the service."""
+    keys_pending: bool = False
+    """Whether a Pod of that one may still serve the service without the keys that it asks for."""
 
     @property
     def name(self) -> str | None:

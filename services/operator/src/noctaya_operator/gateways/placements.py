@@ -6,11 +6,13 @@ import json
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
-from typing import Final
+from typing import Final, TypeVar
 
 from noctaya_api import names
+from noctaya_api.conditions import ProtectionReason
 from noctaya_api.keep import time_text
 from noctaya_api.v1alpha1 import LLMGateway
+from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 
 from noctaya_operator.gateways import shards
 from noctaya_operator.gateways.catalog import GatewayCatalog
@@ -19,19 +21,40 @@ from noctaya_operator.gateways.documents import Documents, loop_time
 from noctaya_operator.gateways.move import Facts, Placement, Way, next_step
 from noctaya_operator.gateways.names import GatewayNames
 from noctaya_operator.gateways.objects import keys_digest, mounted_keys
-from noctaya_operator.kube.objects import Key, Object, annotations_of, deleting, key_of, labels_of, uid_of
+from noctaya_operator.kube.objects import (
+    Key,
+    Object,
+    annotations_of,
+    controlled_by,
+    deleting,
+    key_of,
+    labels_of,
+    metadata_of,
+    uid_of,
+)
 from noctaya_operator.kube.pods import active, finished, is_ready
 from noctaya_operator.kube.resources import PODS
 from noctaya_operator.observe.caches import Caches
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.operations_addresses import operations_addresses
-from noctaya_operator.plan.service import ServicePlan
+from noctaya_operator.plan.frontend import FrontendPlan
+from noctaya_operator.plan.keys import (
+    CLIENT_KEYS_FIELD,
+    ENGINE_KEY_FIELD,
+    asks_for_keys,
+    keys_in_force,
+    keys_of_document,
+    lacks_record,
+    recorded_keys,
+)
 from noctaya_operator.render.autoscaling import asked_gateway
 from noctaya_operator.render.frontend import LAME_DUCK
 from noctaya_operator.report.notices import Notices, says_the_same
 
 HEARD: Final = 2.5
 """Seconds after which the scaler knows of a service that all gateway Pods know: they report every two."""
+
+P = TypeVar("P", bound=FrontendPlan)
 
 
 @dataclass
@@ -57,15 +80,29 @@ class Placements:
         """Active Pods of a gateway, or with the other label of its scaler."""
         return list(filter(active, self.caches.of_gateway(PODS, gateway, label=label)))
 
-    def addresses(self, plan: ServicePlan) -> list[tuple[str, int]]:
+    def addresses(self, plan: FrontendPlan) -> list[tuple[str, int]]:
         """Where the shared gateway Pods that serve a service can be asked."""
         gateway = plan.placement.gateway
         return operations_addresses(self.pods(Key(plan.names.namespace, gateway.name)) if gateway else ())
 
-    def place(self, plan: ServicePlan, service: Object, *, own_scaler_answers: bool) -> ServicePlan:
-        """The plan with the next step of the service's way."""
+    def document(self, service: Object) -> tuple[str, Object]:
+        """The LLMGateway that has a document of the service, and that document; both empty if none has."""
+        key, created = key_of(service), metadata_of(service).get("creationTimestamp")
+        for gateway in self.catalog.of_namespace(key.namespace):
+            text = self.documents(Key(key.namespace, gateway.name)).files(key.name).get(shards.DOCUMENT)
+            # Another date means a deleted service of the same name.
+            if text and (document := json.loads(text)).get("created") == created:
+                return gateway.name, document
+        return "", {}
+
+    def place(self, plan: P, service: Object, status: LLMServiceStatus, *, own_scaler_answers: bool) -> P:
+        """The plan with the keys in force, and with the next step of the service's move."""
         namespace, key = plan.names.namespace, key_of(service)
         selected = self.catalog.selecting(namespace, labels_of(service))
+        made = self.live.cached(plan.names.gateway)
+        former = keys_of_document(*self.document(service)) if lacks_record(status) else None
+        former = recorded_keys(status, made if made and controlled_by(made, service) else None) or former
+        plan = replace(plan, keys=keys_in_force(plan.service, selected, former))
         public = self.live.cached(plan.names.public_service)
         leads = (((public or {}).get("spec") or {}).get("selector") or {}).get(names.LABEL_LLMGATEWAY)
         asked = asked_gateway(self.live.cached(plan.names.scaled_object))
@@ -80,26 +117,36 @@ class Placements:
         own = [
             pod for pod in pods if labels_of(pod).get(names.LABEL_GATEWAY) == key.name and not finished(pod)
         ]
-        made = self.live.cached(plan.names.gateway)
+        specs = [pod["spec"] for pod in (*own, *([made["spec"]["template"]] if made else ()))]
         left = gateway is not None and shards.LEFT in self.documents(Key(namespace, name)).written(key.name)
+        keys_pending = gateway is not None and self._keys_pending(gateway, plan, status)
         facts = Facts(
             selected=wanted,
             exists=gateway is not None,
             way=Way.NOWHERE if public is None else Way.SHARED if leads else Way.OWN,
             own_made=made is not None and not deleting(made),
             own_ready=own_scaler_answers and any(map(is_ready, own)),
+            own_open=plan.keys.authentication is not None and not all(map(asks_for_keys, specs)),
             own_gone=made is None and not own,
-            known=gateway is not None and wanted and not leads and self._knows(gateway, plan),
+            known=gateway is not None
+            and wanted
+            and not (leads or keys_pending)
+            and self._knows(gateway, plan),
             asked=asked == name,
             drained=gateway is not None and left and self._left(gateway, plan) <= 0,
         )
-        return replace(plan, placement=Placement(step=next_step(facts), gateway=gateway, selected=wanted))
+        placement = Placement(
+            step=next_step(facts), gateway=gateway, selected=wanted, keys_pending=keys_pending
+        )
+        return replace(plan, placement=placement)
 
-    def look_again(self, plan: ServicePlan) -> float | None:
+    def look_again(self, plan: FrontendPlan) -> float | None:
         """Seconds after which time alone may bring the next step."""
         placement, key = plan.placement, Key(plan.names.namespace, plan.names.service)
         if placement.gateway is None:
             return None
+        if not placement.step.document:
+            return 1.0  # it has left, and may join another gateway, though none of its objects changes
         if placement.step.leaving:
             return max(1.0, self._left(placement.gateway, plan))
         since = self._known_since.get(key)
@@ -119,7 +166,7 @@ class Placements:
         before = self.documents(gateway).files(service)
         former = before.get(shards.PREWARMING)
         same = says_the_same(former, notices.prewarming, now=self.now())
-        wanted_keys = keys(plan.service, placement.gateway)
+        wanted_keys = keys(plan)
         public = (self.live.cached(plan.names.public_service) or {}).get("spec") or {}
         document = render_document(plan, placement.gateway, addresses=public.get("clusterIPs") or ())
         if not self._mounted(placement.gateway, wanted_keys.values()):
@@ -137,7 +184,7 @@ class Placements:
             files[shards.LEFT] = before.get(shards.LEFT) or time_text(self.now())
         files = {ending: text for ending, text in files.items() if text}
         urgent = any(files.get(ending) != before.get(ending) for ending in shards.URGENT)
-        self.documents(gateway).put(service, files, urgent=urgent)
+        self.documents(gateway).put(service, files, urgent=urgent or placement.keys_pending)
 
     def forget(self, service: Key) -> None:
         """The service is gone."""
@@ -151,7 +198,25 @@ class Placements:
         """The gateway is gone."""
         self._documents.pop(gateway, None)
 
-    def _knows(self, gateway: LLMGateway, plan: ServicePlan) -> bool:
+    def _keys_pending(self, gateway: LLMGateway, plan: FrontendPlan, status: LLMServiceStatus) -> bool:
+        """Whether a Pod may have a document without the keys. If so, the service is queued when none has."""
+        key, service = Key(plan.names.namespace, gateway.name), plan.names.service
+        delivery, written = (
+            self.documents(key).delivery,
+            self.documents(key).written(service).get(shards.DOCUMENT),
+        )
+        delivery.waiting.discard(service)
+        if plan.keys.authentication is None or written is None:
+            return False
+        # A new operator has not asked the Pods yet, so their answers count only while keys are on their way.
+        on_their_way = any(entry.reason == ProtectionReason.KEYS_PENDING for entry in status.conditions)
+        ready = [uid_of(pod) for pod in self.pods(key) if is_ready(pod)]
+        undelivered = on_their_way and not delivery.known(service, ready, now=loop_time())
+        if pending := undelivered or CLIENT_KEYS_FIELD not in json.loads(written):
+            delivery.waiting.add(service)
+        return pending
+
+    def _knows(self, gateway: LLMGateway, plan: FrontendPlan) -> bool:
         """Whether all Pods that take requests can serve the service, and the scaler has heard of it."""
         key, service = Key(plan.names.namespace, gateway.name), plan.names.service
         delivery = self.documents(key).delivery
@@ -160,7 +225,7 @@ class Placements:
             bool(ready)
             and self.documents(key).is_written(service)
             and delivery.known(service, ready, now=loop_time())
-            and self._mounted(gateway, keys(plan.service, gateway).values())
+            and self._mounted(gateway, keys(plan).values())
             and any(map(is_ready, self.pods(key, label=names.LABEL_SCALER)))
         )
         own = Key(key.namespace, service)
@@ -185,7 +250,7 @@ class Placements:
             if is_ready(pod)
         )
 
-    def _left(self, gateway: LLMGateway, plan: ServicePlan) -> float:
+    def _left(self, gateway: LLMGateway, plan: FrontendPlan) -> float:
         """Seconds that requests at a gateway still have which the service has left."""
         key = Key(plan.names.namespace, gateway.name)
         left = self.documents(key).files(plan.names.service).get(shards.LEFT)
@@ -204,4 +269,4 @@ def _failure_text(failure: str | None, activations: Iterable[str]) -> str:
 def _former_keys(document: str | None) -> Mapping[str, str]:
     """The key files that a document named so far: they count until all Pods have the new ones."""
     former = json.loads(document) if document else {}
-    return {name: former[name] for name in ("clientApiKeyFile", "engineApiKeyFile") if name in former}
+    return {name: former[name] for name in (CLIENT_KEYS_FIELD, ENGINE_KEY_FIELD) if name in former}

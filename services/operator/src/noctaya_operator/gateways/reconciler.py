@@ -32,7 +32,8 @@ from noctaya_operator.kube.pods import is_ready
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.ownership import check_ownership
 from noctaya_operator.plan.error import PlanError, StepFailed
-from noctaya_operator.plan.service import Obsolete
+from noctaya_operator.plan.frontend import Obsolete
+from noctaya_operator.plan.keys import key_problems
 from noctaya_operator.render.demand_auth import demand_secret, new_demand_token
 from noctaya_operator.report.conditions import Verdict, set_conditions, stored_status
 from noctaya_operator.report.diagnose import diagnose_pod
@@ -160,6 +161,8 @@ class GatewayReconciler:
         documents, pods = self.placements.documents(key), self.placements.pods(key)
         services = sum(len(summary.services) for summary in documents.summaries())
         ready = _ready(pods, self.placements.pods(key, label=names.LABEL_SCALER), services)
+        if problems := key_problems(gateway):
+            ready = Verdict(False, StepReason.INVALID_SPEC, problems)
         message = "; ".join((ready.message, *self.placements.catalog.overlaps(gateway)))
         unreachable = sorted(documents.unreachable_names(gateway.spec.aliases).items())
         return LLMGatewayStatus(

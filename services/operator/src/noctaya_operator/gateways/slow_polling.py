@@ -18,7 +18,7 @@ from noctaya_operator.kube.objects import Object, annotations_of, condition_of, 
 from noctaya_operator.kube.pods import is_ready
 from noctaya_operator.render import Rendered
 from noctaya_operator.render.autoscaling import asked_gateway
-from noctaya_operator.snapshot import Snapshot
+from noctaya_operator.snapshot import FrontendSnapshot
 
 SLOW_POLLING_SECONDS: Final = 180
 SHORTEST_COOLDOWN: Final = 30
@@ -27,7 +27,9 @@ QUIET: Final = 60.0
 """Seconds for which a service must sleep with working autoscaling, so that the interval can't flap."""
 
 
-def slow_polling(objects: Sequence[Rendered], snapshot: Snapshot) -> tuple[Sequence[Rendered], float | None]:
+def slow_polling(
+    objects: Sequence[Rendered], snapshot: FrontendSnapshot
+) -> tuple[Sequence[Rendered], float | None]:
     """The objects with the interval that is due, and the seconds after which time alone may change it."""
     live, ref = snapshot.scaled_object, snapshot.plan.names.scaled_object
     if live is None or not snapshot.plan.placement.selected:
@@ -83,14 +85,14 @@ def _written_start(live: Object) -> str:
     return str((trigger.get("metadata") or {}).get(names.SCALER_METADATA_READY_SINCE, ""))
 
 
-def _until_usual(snapshot: Snapshot, usual: Object) -> float | None:
+def _until_usual(snapshot: FrontendSnapshot, usual: Object) -> float | None:
     """Seconds until a woken service needs its first poll. An earlier write would compete with the wake."""
     pods, interval = snapshot.active_pods(names.LABEL_LLMSERVICE), usual["spec"]["pollingInterval"]
     created = (metadata_of(pod).get("creationTimestamp") for pod in pods)
     return min((_left(interval, since, snapshot.now) for since in created), default=None)
 
 
-def _until_slow(snapshot: Snapshot, live: Object, usual: Object) -> float | None:
+def _until_slow(snapshot: FrontendSnapshot, live: Object, usual: Object) -> float | None:
     """Seconds until the service has been quiet for long enough; None while it is awake or KEDA fails."""
     ready, active = (condition_of(live, kind).get("status") for kind in ("Ready", "Active"))
     if (ready, active) != ("True", "False") or snapshot.active_pods(names.LABEL_LLMSERVICE):

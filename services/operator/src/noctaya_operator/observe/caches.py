@@ -19,6 +19,7 @@ from noctaya_operator.kube.resources import (
     ENDPOINT_SLICES,
     HPAS,
     JOBS,
+    NETWORK_POLICIES,
     PDBS,
     PODS,
     PVCS,
@@ -33,14 +34,14 @@ BY_SERVICE: Final = "service"
 BY_RUNTIME: Final = "runtime"
 BY_RUNTIME_SELECTOR: Final = "runtime-selector"
 BY_GATEWAY: Final = "gateway"
-WRITTEN: Final = (DEPLOYMENTS, SERVICES, PVCS, JOBS, PDBS, SCALED_OBJECTS)
+WRITTEN: Final = (DEPLOYMENTS, SERVICES, PVCS, JOBS, PDBS, SCALED_OBJECTS, NETWORK_POLICIES)
 """Kinds that the operator writes and watches. Secrets are written too, but never listed or watched."""
 SHARED: Final = (CONFIGMAPS,)
 """Kinds that only LLMGateways have."""
 READ: Final = (PODS, ENDPOINT_SLICES, HPAS)
 """Kinds of which objects of a service are only read."""
-OPTIONAL: Final = frozenset({HPAS, STORAGE_CLASSES})
-"""Kinds whose absence from the operator's rights costs explanations, not function."""
+OPTIONAL: Final = frozenset({HPAS, STORAGE_CLASSES, NETWORK_POLICIES})
+"""Kinds whose absence from the operator's rights costs explanations, or fails only services that need one."""
 
 _SELECTORS: Final[Mapping[Resource, str]] = {
     **dict.fromkeys((*WRITTEN, *SHARED, PODS), OURS),

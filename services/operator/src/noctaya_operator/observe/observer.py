@@ -7,9 +7,10 @@ Those are read from the API server. A service at rest with one gateway and its o
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
+from typing import TypeVar
 
 from noctaya_api import names
 from noctaya_api.conditions import StepReason
@@ -18,7 +19,7 @@ from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 from noctaya_operator.gateways.placements import Placements
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.errors import Forbidden
-from noctaya_operator.kube.objects import Key, Object, key_of, labels_of
+from noctaya_operator.kube.objects import Key, Object, controlled_by, key_of, labels_of
 from noctaya_operator.kube.pods import active, address_of, container_runs, ip_of
 from noctaya_operator.kube.resources import ENDPOINT_SLICES, HPAS, PODS
 from noctaya_operator.object_names import ObjectNames, ObjectRef
@@ -32,15 +33,19 @@ from noctaya_operator.observe.progress_poller import ProgressPoller
 from noctaya_operator.operations_addresses import operations_addresses
 from noctaya_operator.ownership import service_of_weights
 from noctaya_operator.plan.error import StepFailed
+from noctaya_operator.plan.frontend import FrontendPlan
+from noctaya_operator.plan.refused import UNKNOWN_ENGINE, plan_refused
 from noctaya_operator.render.demand_auth import new_demand_token
 from noctaya_operator.report.conditions import stored_status
-from noctaya_operator.snapshot import Snapshot, pods_of, soonest
+from noctaya_operator.snapshot import FrontendSnapshot, Snapshot, pods_of, soonest
 from noctaya_operator.turns.referee import Referee
 from noctaya_operator.turns.report import turn_status
 from noctaya_operator.weights.report import JobState, Report, job_state
 
 SLICE_SERVICE = "kubernetes.io/service-name"
 """Label of an EndpointSlice that names its Service."""
+
+S = TypeVar("S", bound=FrontendSnapshot)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -75,73 +80,115 @@ class Observer:
         job = cached.job if job_state(cached.job) is JobState.RUNNING else None
         downloaders = list(filter(active, pods_of(job, cached.pods)))
         refusal, ask_again = await self.lookups.job_refusal(None if downloaders else job, now=cached.now)
-        gateways = operations_addresses(cached.gateway_pods)
+        snapshot = self._with_gateways(cached, objects)
         return replace(
-            cached,
-            objects=objects,
+            snapshot,
+            growing_classes=self.caches.growing_classes(),
             claim_owner=owner if self.caches.get(LLM_SERVICES, Key(key.namespace, owner)) else "",
             node_lost=await self.lookups.node_lost(plan.node, backends),
             images_pulled=await self.lookups.images_pulled(backends),
             job_refusal=refusal,
             download=self._download(key, downloaders),
-            activations=self.activations.listed(key),
-            open_activations={ip: self.activations.in_progress(key, ip, port) for ip, port in gateways},
-            expires=soonest(ask_again, self.placements.look_again(plan)),
+            expires=soonest(ask_again, snapshot.expires),
         )
 
+    async def observe_frontend(self, service: Object) -> FrontendSnapshot:
+        """The facts about the frontend of a refused service. What can't be read counts as absent."""
+        key, now = key_of(service), self.now()
+        ours = {ref: obj for ref, obj in self._cached_objects(key).items() if controlled_by(obj, service)}
+        _, document = self.placements.document(service)
+        plan = plan_refused(service, ours, document, defaults=self.planner.defaults, now=now)
+        status = stored_status(LLMServiceStatus, service)
+        cached = self._snapshot(FrontendSnapshot, service, plan, status, now)
+        if plan.engine == UNKNOWN_ENGINE:
+            return cached
+        answers = await self._fetch(await self._uncached_refs(cached))
+        found = {ref: answer for ref, answer in answers.items() if isinstance(answer, dict)}
+        return self._with_gateways(cached, {**cached.objects, **found})
+
     def _from_caches(self, service: Object) -> Snapshot:
-        key, now, caches, referee = key_of(service), self.now(), self.caches, self.referee
-        named = ObjectNames(service=key.name, namespace=key.namespace)
-        objects = {ref: obj for ref in named.all() if (obj := self.live.cached(ref)) is not None}
-        pods, status = caches.of_service(PODS, key), stored_status(LLMServiceStatus, service)
+        key, now, status = key_of(service), self.now(), stored_status(LLMServiceStatus, service)
+        job = self.live.cached(ObjectNames(service=key.name, namespace=key.namespace).prewarm_job)
+        plan = self.planner.plan(service, status, job, self.caches.of_service(PODS, key), now)
+        return self._snapshot(Snapshot, service, plan, status, now)
+
+    def _cached_objects(self, service: Key) -> dict[ObjectRef, Object]:
+        named = ObjectNames(service=service.name, namespace=service.namespace)
+        return {ref: obj for ref in named.all() if (obj := self.live.cached(ref)) is not None}
+
+    def _snapshot(
+        self, kind: type[S], service: Object, plan: FrontendPlan, status: LLMServiceStatus, now: datetime
+    ) -> S:
+        """The facts in the caches that every pass needs."""
+        key, named, caches, referee = key_of(service), plan.names, self.caches, self.referee
+        objects = self._cached_objects(key)
         scaler_answers = any(
             endpoints["readyEndpoints"]
             and labels_of(endpoints).get(SLICE_SERVICE) == named.scaler_service.key.name
             and any(port.get("name") == names.GRPC_PORT_NAME for port in endpoints["ports"])
             for endpoints in caches.of_service(ENDPOINT_SLICES, key)
         )
-        plan = self.planner.plan(service, status, objects.get(named.prewarm_job), pods, now)
-        plan = self.placements.place(plan, service, own_scaler_answers=scaler_answers)
+        plan = self.placements.place(plan, service, status, own_scaler_answers=scaler_answers)
         hpa_name = (objects.get(named.scaled_object, {}).get("status") or {}).get("hpaName")
         shared = Key(key.namespace, plan.placement.gateway.name if plan.placement.gateway else "")
-        return Snapshot(
+        return kind(
             now=now,
             service=service,
             plan=plan,
             status=status,
             demand_token=new_demand_token(),
             objects=objects,
-            pods=pods,
+            pods=caches.of_service(PODS, key),
             hpa=caches.get(HPAS, Key(key.namespace, str(hpa_name or named.hpa_name))),
             keda_installed=not caches.reflectors[SCALED_OBJECTS].absent,
             scaler_answers=scaler_answers,
             storage_classes=caches.storage_classes(),
-            growing_classes=caches.growing_classes(),
             shared_scalers=caches.of_gateway(PODS, shared, label=names.LABEL_SCALER),
             turn=referee.turn(key),
             turn_status=turn_status(referee.gives(key), referee.wait(key), hidden=referee.nodes.hidden),
         )
 
+    def _with_gateways(self, cached: S, objects: Mapping[ObjectRef, Object]) -> S:
+        """The snapshot with these objects, and with what its gateways have reported."""
+        key, gateways = key_of(cached.service), operations_addresses(cached.gateway_pods)
+        return replace(
+            cached,
+            objects=objects,
+            activations=self.activations.listed(key),
+            open_activations={ip: self.activations.in_progress(key, ip, port) for ip, port in gateways},
+            expires=self.placements.look_again(cached.plan),
+        )
+
     async def _uncached(self, cached: Snapshot) -> dict[ObjectRef, Object]:
         """What no cache holds: Secrets, and other people's objects under names that the service needs."""
-        plan, named = cached.plan, cached.plan.names
-        skipped = set(cached.objects)
-        if named.backend in cached.objects and not cached.may_attach:
-            skipped.add(named.scaled_object)  # checked in the first pass, and again before it is created
-        skipped |= await self.survey.free(cached.service, named.all())
-        steps = {ref: step for ref, step in plan.wanted().items() if ref not in skipped}
-        if plan.shared_claim is not None:
-            steps[plan.shared_claim] = StepReason.CACHE
-        if named.scaler in cached.objects:
-            steps.setdefault(named.demand_secret, StepReason.DELETE_DEMAND_AUTHENTICATION)
-        answers = await asyncio.gather(*map(self.live.fetch, steps, steps.values()), return_exceptions=True)
+        steps = await self._uncached_refs(cached)
+        if cached.plan.shared_claim is not None:
+            steps[cached.plan.shared_claim] = StepReason.CACHE
         objects = {}
-        for ref, answer in zip(steps, answers, strict=True):
+        for ref, answer in (await self._fetch(steps)).items():
             if isinstance(answer, dict):
                 objects[ref] = answer
             elif answer is not None and not _left_to_garbage_collection(answer):
                 raise answer
         return objects
+
+    async def _uncached_refs(self, cached: FrontendSnapshot) -> dict[ObjectRef, StepReason]:
+        """The objects to read by name, each with the step that a failed read stops."""
+        plan, named = cached.plan, cached.plan.names
+        skipped = set(cached.objects)
+        if not cached.keda_installed or (named.backend in cached.objects and not cached.may_attach):
+            skipped.add(named.scaled_object)  # checked in the first pass, and again before it is created
+        skipped |= await self.survey.free(cached.service, named.all())
+        steps = {ref: step for ref, step in plan.wanted().items() if ref not in skipped}
+        if named.scaler in cached.objects:
+            steps.setdefault(named.demand_secret, StepReason.DELETE_DEMAND_AUTHENTICATION)
+        return steps
+
+    async def _fetch(
+        self, steps: Mapping[ObjectRef, StepReason]
+    ) -> dict[ObjectRef, Object | BaseException | None]:
+        answers = await asyncio.gather(*map(self.live.fetch, steps, steps.values()), return_exceptions=True)
+        return dict(zip(steps, answers, strict=True))
 
     def _download(self, service: Key, pods: Sequence[Object]) -> Report | None:
         """The last answer of the prewarm agent that runs in one of these Pods."""

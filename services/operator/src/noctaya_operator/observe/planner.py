@@ -35,7 +35,7 @@ class Planner:
 
     def __init__(self, runtimes: RuntimeCatalog, defaults: Defaults) -> None:
         self._runtimes = runtimes
-        self._defaults = defaults
+        self.defaults = defaults
         self._planned: dict[Key, _Planned] = {}
         runtimes.subscribe(lambda _selectors: self._planned.clear())
 
@@ -55,7 +55,7 @@ class Planner:
         override = override_of(parsed, now=now)
         if last and (last.manifest, last.precedent, last.plan.override) == (manifest, precedent, override):
             return last.plan
-        runtimes, defaults = self._runtimes.all(), self._defaults
+        runtimes, defaults = self._runtimes.all(), self.defaults
         plan = plan_service(
             parsed, runtimes=runtimes, defaults=defaults, precedent=precedent, override=override
         )

@@ -12,7 +12,7 @@ from noctaya_api.v1alpha1.llmservice_schedule import Schedule
 
 from noctaya_operator.kube.objects import Object, annotations_of, condition_of, deleting, key_of
 from noctaya_operator.kube.pods import is_ready
-from noctaya_operator.plan.service import ServicePlan
+from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.render.metadata import backend_selector, manifest
 from noctaya_operator.turns.report import turn_text
 
@@ -69,7 +69,7 @@ def cron_triggers(schedules: Iterable[Schedule]) -> list[Object]:
 
 
 def render_scaled_object(
-    plan: ServicePlan,
+    plan: FrontendPlan,
     *,
     hold_at_zero: bool,
     start: bool = False,
@@ -115,7 +115,7 @@ def render_scaled_object(
     )
 
 
-def _push_triggers(plan: ServicePlan, connection: ScalerConnection, *, linger: int) -> Iterator[Object]:
+def _push_triggers(plan: FrontendPlan, connection: ScalerConnection, *, linger: int) -> Iterator[Object]:
     """Triggers for the service's own scaler and for that of its LLMGateway; both while it moves."""
     step, gateway = plan.placement.step, plan.placement.gateway
     scalers = [(plan.names.scaler_service.key.name, plan.scaling.external_scaler)] if step.own_scaler else []

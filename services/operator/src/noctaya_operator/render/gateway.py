@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
+import json
 import math
 from collections.abc import Iterator
 from typing import Final
 
 from noctaya_api import names
 from noctaya_api.duration import format_duration_ns
-from noctaya_api.engine.probes import health_path
 from noctaya_api.gateway_environment import model_environment, optional_environment
 
 from noctaya_operator.kube.objects import Object
-from noctaya_operator.plan.service import ServicePlan
+from noctaya_operator.plan.frontend import FrontendPlan
+from noctaya_operator.plan.keys import CLIENT_KEYS_VOLUME, ENGINE_KEY_VOLUME
 from noctaya_operator.render.frontend import LAME_DUCK, POD_UID, Frontend
 from noctaya_operator.render.metadata import workload_labels
 from noctaya_operator.render.mounts import Mounted, api_key, demand_token, notices, scaler_tls, trace_headers
@@ -21,7 +22,7 @@ REPLACED: Final = 30
 """Seconds within which an old Pod is told to end after the new one has started."""
 
 
-def frontend_of(plan: ServicePlan) -> Frontend:
+def frontend_of(plan: FrontendPlan) -> Frontend:
     """The renderer of the service's own gateways and scaler."""
     selector = workload_labels(plan.names.gateway, names.LABEL_GATEWAY, plan.names.service)
     return Frontend(
@@ -37,16 +38,21 @@ def frontend_of(plan: ServicePlan) -> Frontend:
     )
 
 
-def render_gateway(plan: ServicePlan, frontend: Frontend) -> Object:
-    """The gateway's Deployment."""
+def render_gateway(plan: FrontendPlan, frontend: Frontend, *, stop_old_pods: bool = False) -> Object:
+    """The gateway's Deployment. With `stop_old_pods` a rollout does not wait until new Pods are ready."""
     env, mounted = gateway_settings(plan, frontend)
-    return frontend.gateway(env, mounted, plan.service.spec.endpoint.resources, plan.scaling.drain_timeout)
+    deployment = frontend.gateway(env, mounted, plan.endpoint.resources, plan.scaling.drain_timeout)
+    if (keys := plan.keys.authentication) is not None and keys.inherited_from:
+        record = json.dumps(keys.manifest(), separators=(",", ":"))
+        deployment["metadata"]["annotations"] = {names.ANNOTATION_INHERITED_KEYS: record}
+    if stop_old_pods:
+        deployment["spec"]["strategy"]["rollingUpdate"]["maxUnavailable"] = "100%"
+    return deployment
 
 
-def gateway_settings(plan: ServicePlan, frontend: Frontend) -> tuple[Object, list[Mounted]]:
+def gateway_settings(plan: FrontendPlan, frontend: Frontend) -> tuple[Object, list[Mounted]]:
     """The gateway's variables and files."""
-    endpoint, scaling, refs = plan.service.spec.endpoint, plan.scaling, plan.names
-    engine_port = plan.runtime.spec.container.port.container_port
+    endpoint, scaling, refs, engine = plan.endpoint, plan.scaling, plan.names, plan.engine
     env: Object = {
         names.ENV_BACKEND_URL: f"http://{refs.host(refs.backend_service)}:{names.SERVICE_PORT}",
         names.ENV_LISTEN_ADDR: f":{names.GATEWAY_PORT}",
@@ -60,10 +66,11 @@ def gateway_settings(plan: ServicePlan, frontend: Frontend) -> tuple[Object, lis
         names.ENV_ACTIVATION_TIMEOUT: format_duration_ns(scaling.activation_timeout.nanoseconds),
         names.ENV_COLDSTART_MODE: str(endpoint.cold_start.mode),
         names.ENV_HEARTBEAT_INTERVAL: format_duration_ns(endpoint.cold_start.heartbeat_interval.nanoseconds),
-        **optional_environment(endpoint, plan.runtime.spec),
+        **optional_environment(endpoint),
+        **engine.variables,
         names.ENV_SERVICE_NAME: refs.service,
-        names.ENV_BACKEND_ENDPOINTS: f"dns://{refs.host(refs.backend_pods)}:{engine_port}",
-        names.ENV_HEALTH_PATH: health_path(plan.runtime),
+        **({names.ENV_BACKEND_ENDPOINTS: engine.endpoints} if engine.endpoints else {}),
+        **({names.ENV_HEALTH_PATH: engine.health_path} if engine.health_path else {}),
         names.ENV_DRAIN_TIMEOUT: format_duration_ns(scaling.drain_timeout.nanoseconds),
     }
     # During a rollout KEDA hears only the new gateway, and must not stop the model that the old one uses.
@@ -71,16 +78,18 @@ def gateway_settings(plan: ServicePlan, frontend: Frontend) -> tuple[Object, lis
     if not plan.aggregated and plan.cooldown_seconds < overlap:
         env[names.ENV_PREDECESSOR_DRAIN] = f"{overlap}s"
     mounted = list(_mounted(plan))
-    return env | model_environment(plan.serving.models) | frontend.common_env(mounted), mounted
+    return env | model_environment(engine.models) | frontend.common_env(mounted), mounted
 
 
-def _mounted(plan: ServicePlan) -> Iterator[Mounted]:
-    endpoint = plan.service.spec.endpoint
+def _mounted(plan: FrontendPlan) -> Iterator[Mounted]:
+    endpoint = plan.endpoint
     yield notices()
     if (clients := endpoint.authentication) is not None:
-        yield api_key("client-auth", names.CLIENT_AUTH_DIR, names.ENV_CLIENT_API_KEY_FILE, clients.secret_ref)
+        yield api_key(
+            CLIENT_KEYS_VOLUME, names.CLIENT_AUTH_DIR, names.ENV_CLIENT_API_KEY_FILE, clients.secret_ref
+        )
     if (engine_key := endpoint.engine_key_ref) is not None:
-        yield api_key("engine-auth", names.ENGINE_AUTH_DIR, names.ENV_ENGINE_API_KEY_FILE, engine_key)
+        yield api_key(ENGINE_KEY_VOLUME, names.ENGINE_AUTH_DIR, names.ENV_ENGINE_API_KEY_FILE, engine_key)
     if plan.aggregated:
         yield demand_token(plan.names.demand_secret)
     else:

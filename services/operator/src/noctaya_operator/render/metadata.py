@@ -13,7 +13,7 @@ from noctaya_api import names
 
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.object_names import ObjectRef
-from noctaya_operator.plan.service import ServicePlan
+from noctaya_operator.plan.frontend import FrontendPlan
 
 Labels = dict[str, str]
 
@@ -23,7 +23,7 @@ def workload_labels(ref: ObjectRef, role: str, owner: str) -> Labels:
     return {names.LABEL_NAME: ref.key.name, names.LABEL_MANAGED_BY: names.MANAGED_BY, role: owner}
 
 
-def backend_selector(plan: ServicePlan) -> Labels:
+def backend_selector(plan: FrontendPlan) -> Labels:
     """Labels that find the backend's Pods, whatever their runtime. Claim, Job and Secret carry them too."""
     return workload_labels(plan.names.backend, names.LABEL_LLMSERVICE, plan.names.service)
 

@@ -11,6 +11,7 @@ from noctaya_api.turns import Turn
 from noctaya_operator.defaults import Defaults
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.object_names import ObjectRef
+from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.pod_templates import PodTemplates
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render.autoscaling import ScalerConnection, render_scaled_object
@@ -22,6 +23,7 @@ from noctaya_operator.render.backend import (
 )
 from noctaya_operator.render.demand_auth import demand_secret
 from noctaya_operator.render.gateway import frontend_of, render_gateway
+from noctaya_operator.render.isolation import render_engine_policy
 from noctaya_operator.render.metadata import backend_selector
 from noctaya_operator.render.pod_templates import with_pod_templates
 from noctaya_operator.render.prewarm import render_prewarm_job
@@ -56,11 +58,12 @@ class Rendered:
 
 
 def render_all(
-    plan: ServicePlan,
+    plan: FrontendPlan,
     *,
     demand_token: str,
     hold_at_zero: bool = False,
     prune: bool = False,
+    stop_open_gateways: bool = False,
     start: bool = False,
     connection: ScalerConnection = ScalerConnection(),  # noqa: B008  it is frozen
     turn: Turn | None = None,
@@ -69,7 +72,8 @@ def render_all(
     """Every object of the plan, in apply order.
 
     `demand_token` is used only if the Secret doesn't exist yet. `prune` makes a new download remove former
-    weights. For the other arguments see `render_scaled_object`.
+    weights. `stop_open_gateways` ends gateway Pods that lack the keys, though no other is ready. For the
+    other arguments see `render_scaled_object`.
     """
     names, wanted, frontend = plan.names, plan.wanted(), frontend_of(plan)
     scaled_object = render_scaled_object(
@@ -82,23 +86,20 @@ def render_all(
     )
     objects = {
         names.scaled_object: scaled_object,
-        names.backend: render_backend(plan),
-        names.backend_service: render_backend_service(plan),
-        names.backend_pods: render_backend_pods_service(plan),
         names.public_service: frontend.public_service(plan.placement.name),
         names.scaler_service: frontend.scaler_service(),
     }
     if names.gateway in wanted:
-        objects[names.gateway] = render_gateway(plan, frontend)
+        objects[names.gateway] = render_gateway(plan, frontend, stop_old_pods=stop_open_gateways)
+    if names.engine_policy in wanted:
+        objects[names.engine_policy] = render_engine_policy(plan, frontend)
     if plan.aggregated:
         labels, queue = backend_selector(plan), plan.service.spec.endpoint.max_queue
         objects[names.demand_secret] = demand_secret(names.demand_secret, labels=labels, token=demand_token)
         objects[names.gateway_pdb] = frontend.budget()
         objects[names.scaler] = frontend.scaler(plan.scaling.external_scaler, max_demand=queue)
-    if plan.cache is not None and names.cache_claim in wanted:
-        objects[names.cache_claim] = render_claim(plan, plan.cache)
-    if plan.prewarm is not None:
-        objects[names.prewarm_job] = render_prewarm_job(plan, plan.prewarm, prune=prune)
+    if isinstance(plan, ServicePlan):
+        objects |= _engine_objects(plan, prune=prune)
     modes = dict.fromkeys((names.demand_secret, names.cache_claim, names.prewarm_job), WriteMode.CREATE_ONCE)
     modes[names.backend] = WriteMode.CREATE_AT_ZERO
     return tuple(
@@ -107,11 +108,25 @@ def render_all(
             object=customized(objects[ref], plan.defaults, plan.pod_templates),
             mode=modes.get(ref, WriteMode.APPLY),
             step=step,
-            controlled=not (plan.service.spec.cache.retain and ref == names.cache_claim),
+            controlled=not (ref == names.cache_claim and plan.service.spec.cache.retain),
             awaits_scaler=ref == names.scaled_object,
         )
         for ref, step in wanted.items()
     )
+
+
+def _engine_objects(plan: ServicePlan, *, prune: bool) -> dict[ObjectRef, Object]:
+    names = plan.names
+    objects = {
+        names.backend: render_backend(plan),
+        names.backend_service: render_backend_service(plan),
+        names.backend_pods: render_backend_pods_service(plan),
+    }
+    if plan.cache is not None and plan.cache.access_mode is not None:
+        objects[names.cache_claim] = render_claim(plan, plan.cache)
+    if plan.prewarm is not None:
+        objects[names.prewarm_job] = render_prewarm_job(plan, plan.prewarm, prune=prune)
+    return objects
 
 
 def customized(obj: Object, defaults: Defaults, templates: PodTemplates) -> Object:

@@ -16,7 +16,6 @@ from datetime import datetime, timedelta
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_api.engine.probes import gateway_judges
 from noctaya_api.gateway_activations import ListedActivation
 from noctaya_api.keep import time_text
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
@@ -24,11 +23,11 @@ from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 from noctaya_operator.kube.objects import Key, Object, annotations_of, key_of
 from noctaya_operator.kube.pods import address_of, ip_of
 from noctaya_operator.operations_addresses import operations_addresses
-from noctaya_operator.plan.service import ServicePlan
+from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.report.conditions import failure_of
 from noctaya_operator.report.state import ServiceState
 from noctaya_operator.report.status import prewarm_failure, size_text
-from noctaya_operator.snapshot import Snapshot
+from noctaya_operator.snapshot import FrontendSnapshot
 from noctaya_operator.weights.report import JobState
 
 PATIENCE: Final = 60.0
@@ -44,7 +43,7 @@ TOLERANCE: Final = (15.0, 0.2)
 class Notices:
     """What gateways are told of a service."""
 
-    plan: ServicePlan
+    plan: FrontendPlan
     gateways: Sequence[tuple[str, int]]
     """Addresses and operations ports of its own gateway Pods."""
     activations: Sequence[ListedActivation]
@@ -60,7 +59,7 @@ class Notices:
 
 
 def notices_of(
-    snapshot: Snapshot, state: ServiceState, status: LLMServiceStatus, *, retry: float | None
+    snapshot: FrontendSnapshot, state: ServiceState, status: LLMServiceStatus, *, retry: float | None
 ) -> tuple[Notices, float | None]:
     """The notices, and the seconds until a failure has lasted long enough to be among them.
 
@@ -89,12 +88,12 @@ def notices_of(
         failure=failure,
         prewarming=prewarming,
         leaving=_addresses(state.terminating),
-        running=_addresses(state.backend.pods) if gateway_judges(plan.runtime) else "",
+        running=_addresses(state.backend.pods) if plan.engine.ready_by_probe else "",
     )
     return notices, wait if wait > 0 else None
 
 
-def annotation_changes(snapshot: Snapshot, notices: Notices) -> dict[Key, dict[str, str | None]]:
+def annotation_changes(snapshot: FrontendSnapshot, notices: Notices) -> dict[Key, dict[str, str | None]]:
     """The annotations to change on each gateway Pod that lacks a notice; None removes one."""
     replicas = {
         names.ANNOTATION_LEAVING_REPLICAS: notices.leaving or None,
@@ -139,7 +138,7 @@ def _notice(message: str, ready_at: datetime | None, **fields: str) -> str:
     return json.dumps(fields, ensure_ascii=False)
 
 
-def _doom(plan: ServicePlan, state: ServiceState, now: datetime) -> str | None:
+def _doom(plan: FrontendPlan, state: ServiceState, now: datetime) -> str | None:
     """Why an activation can't succeed, None when it may."""
     if state.backend.ready > 0:
         return None

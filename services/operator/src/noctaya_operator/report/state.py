@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from noctaya_api import names
 from noctaya_api.conditions import ObservationReason
@@ -14,7 +14,7 @@ from noctaya_operator.kube.pods import container_status, finished
 from noctaya_operator.report.autoscaling_state import SILENCE, classify_autoscaling, silence_of
 from noctaya_operator.report.conditions import Verdict
 from noctaya_operator.report.diagnose import BackendState, Finding, diagnose_backend, image_trouble
-from noctaya_operator.snapshot import Snapshot, pods_of
+from noctaya_operator.snapshot import FrontendSnapshot, Snapshot, pods_of
 from noctaya_operator.weights.progress import prewarm_status
 from noctaya_operator.weights.report import JobState, job_state
 
@@ -43,7 +43,7 @@ class ServiceState:
     notes: tuple[str, ...]
 
 
-def backend_state(snapshot: Snapshot) -> BackendState:
+def backend_state(snapshot: FrontendSnapshot) -> BackendState:
     """The backend's Deployment, Pods and claim."""
     named, pods = snapshot.plan.names, snapshot.active_pods(names.LABEL_LLMSERVICE)
     return BackendState(
@@ -66,31 +66,46 @@ def service_state(
 ) -> ServiceState:
     """The state after this pass. `replacements` has a note, maybe empty, for a claim or Job that goes."""
     plan, job = snapshot.plan, None if replacements else snapshot.job
+    state = frontend_state(snapshot, backend, scaled_object, held=held)
+    finding = state.finding
+    if plan.node and finding.reason is ObservationReason.SCHEDULING_DELAYED:
+        message = f"{finding.message}; its weights are in a directory of node {plan.node}"
+        finding = finding._replace(message=message)
+    return replace(
+        state,
+        finding=finding,
+        prewarm=_prewarm(snapshot, job) if plan.prewarm is not None else None,
+        job=job_state(job),
+        notes=(*state.notes, *filter(None, replacements)),
+    )
+
+
+def frontend_state(
+    snapshot: FrontendSnapshot, backend: BackendState, scaled_object: Object | None, *, held: bool
+) -> ServiceState:
+    """The state as far as it is known without a plan of the engine and its weights."""
+    plan = snapshot.plan
     silence = silence_of(scaled_object, snapshot.now)
     scaler = (plan.names.scaler if plan.aggregated else plan.names.gateway).key.name
     if plan.placement.gateway is not None and not plan.placement.step.own_scaler:
         scaler = names.shared_scaler_name(plan.placement.gateway.name)
     trouble = image_trouble([*snapshot.gateway_pods, *snapshot.active_pods(names.LABEL_SCALER)])
-    finding = diagnose_backend(backend)
-    if plan.node and finding.reason is ObservationReason.SCHEDULING_DELAYED:
-        message = f"{finding.message}; its weights are in a directory of node {plan.node}"
-        finding = finding._replace(message=message)
     paused = held or plan.override.asleep
     engines = [pod for pod in snapshot.pods if names.LABEL_RUNTIME in labels_of(pod)]
     return ServiceState(
         backend=backend,
-        finding=finding,
+        finding=diagnose_backend(backend),
         autoscaling=classify_autoscaling(
             scaled_object, snapshot.hpa, scaler=scaler, held=paused, silence=silence, trouble=trouble
         ),
         look_again=SILENCE - silence if silence is not None and silence < SILENCE else None,
         attached=scaled_object is not None,
         demanded=condition_holds(scaled_object, "Active"),
-        prewarm=_prewarm(snapshot, job) if plan.prewarm is not None else None,
-        job=job_state(job),
+        prewarm=None,
+        job=job_state(snapshot.job),
         held=held,
         terminating=[pod for pod in engines if deleting(pod) and not finished(pod)],
-        notes=tuple(filter(None, (trouble if scaled_object is not None else "", *replacements))),
+        notes=(trouble,) if trouble and scaled_object is not None else (),
     )
 
 

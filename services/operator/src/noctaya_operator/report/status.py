@@ -23,11 +23,13 @@ from noctaya_api.v1alpha1.llmservice_status import (
 )
 
 from noctaya_operator.kube.objects import Object, generation_of
+from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.report.activation_record import ActivationFacts, follow_activation
 from noctaya_operator.report.conditions import Verdict, find_condition, set_conditions, stored_status
+from noctaya_operator.report.protection import protection
 from noctaya_operator.report.state import ServiceState
-from noctaya_operator.snapshot import Snapshot
+from noctaya_operator.snapshot import FrontendSnapshot, Snapshot
 from noctaya_operator.weights.report import JobState
 
 KEDA_ABSENT: Final = (
@@ -48,25 +50,45 @@ def succeeded(snapshot: Snapshot, state: ServiceState) -> LLMServiceStatus:
         ConditionType.READY: _ready(phase, plan, state),
         ConditionType.DEGRADED: _degraded(phase, state, before),
         ConditionType.AUTOSCALING_READY: Verdict(autoscaling.holds, autoscaling.reason, notes),
-        ConditionType.KEPT: _kept(plan, state),
     }
     activation = _activation(snapshot, state)
-    return LLMServiceStatus(
+    status = LLMServiceStatus(
         observed_generation=generation_of(service),
         phase=phase,
         resolved_runtime=plan.runtime.name,
-        replicas=state.backend.ready,
         endpoint_url=names.endpoint_url(plan.names.service, plan.names.namespace),
         conditions=set_conditions(service, before.conditions, verdicts, now),
         model=_model(before, plan, state),
         prewarm=state.prewarm,
-        keep=_keep(plan),
-        schedule=plan.override.schedule_status,
-        turn=snapshot.turn_status,
-        gateway=plan.placement.name,
         last_activation=activation,
         recent_activations=_recent(before, activation),
     )
+    return with_frontend(status, snapshot, state)
+
+
+def with_frontend(
+    status: LLMServiceStatus, snapshot: FrontendSnapshot, state: ServiceState
+) -> LLMServiceStatus:
+    """The status with what also holds for a refused service: keys, gateway, replicas, pauses and turns."""
+    plan, protected = snapshot.plan, protection(snapshot)
+    # The time of KeysPending counts from its own beginning, though NoKeys before it was False too.
+    before = [
+        condition
+        for condition in status.conditions
+        if condition.type != ConditionType.PROTECTED or condition.reason == protected.reason
+    ]
+    verdicts = {ConditionType.KEPT: _kept(plan, state), ConditionType.PROTECTED: protected}
+    ours = set_conditions(snapshot.service, before, verdicts, snapshot.now)
+    update = {
+        "conditions": sorted(ours, key=lambda condition: condition.type in verdicts),
+        "replicas": state.backend.ready,
+        "keep": _keep(plan),
+        "schedule": plan.override.schedule_status,
+        "turn": snapshot.turn_status,
+        "gateway": plan.placement.name,
+        "authentication": plan.keys.authentication,
+    }
+    return status.model_copy(update=update)
 
 
 def failed(
@@ -94,10 +116,7 @@ def unforeseen(service: Object, error: Exception, *, now: datetime) -> LLMServic
 def without_keda(snapshot: Snapshot, *, ready: int) -> LLMServiceStatus:
     """The status while KEDA is not installed. Replicas that are ready still serve."""
     plan, verdicts = snapshot.plan, _failure(StepReason.AUTOSCALING_UNAVAILABLE, KEDA_ABSENT)
-    fields: Object = {"observed_generation": generation_of(snapshot.service), "replicas": ready}
-    fields["schedule"] = plan.override.schedule_status
-    if plan.override.keep is None and not plan.override.invalid:
-        verdicts[ConditionType.KEPT] = fields["keep"] = None
+    fields: Object = {"observed_generation": generation_of(snapshot.service)}
     if ready:
         verdicts[ConditionType.READY] = _available(ready)
         url = names.endpoint_url(plan.names.service, plan.names.namespace)
@@ -210,14 +229,14 @@ def _at_zero(plan: ServicePlan, autoscaling: Verdict) -> tuple[str, str]:
     return Reason.SCALED_TO_ZERO, "no replica runs; the next request starts one"
 
 
-def _keep(plan: ServicePlan) -> KeepStatus | None:
+def _keep(plan: FrontendPlan) -> KeepStatus | None:
     if (keep := plan.override.keep) is None:
         return None
     until = time_text(keep.until) if keep.until is not None else None
     return KeepStatus(state=keep.state, replicas=min(keep.replicas, plan.scaling.max), until=until)
 
 
-def _kept(plan: ServicePlan, state: ServiceState) -> Verdict | None:
+def _kept(plan: FrontendPlan, state: ServiceState) -> Verdict | None:
     """Whether the service is as its annotation `keep` asks; None without one that holds."""
     if plan.override.invalid:
         return Verdict(False, KeepReason.INVALID, f"the keep annotation is ignored: {plan.override.invalid}")

@@ -1,0 +1,68 @@
+"""The decision for the frontend of a refused service, whose engine and weights stay as they are."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from noctaya_api import names
+
+from noctaya_operator.decide.decision import Decision, deletions, render_pass, scaled_object_after
+from noctaya_operator.decide.writes import Verb, Write, apply_if_drifted, needs_dry_run, owned
+from noctaya_operator.kube.objects import controlled_by, deleting
+from noctaya_operator.plan.refused import UNKNOWN_ENGINE
+from noctaya_operator.render import Rendered, WriteMode
+from noctaya_operator.report.diagnose import BackendState
+from noctaya_operator.report.notices import annotation_changes, notices_of
+from noctaya_operator.report.state import backend_state, frontend_state
+from noctaya_operator.report.status import with_frontend
+from noctaya_operator.snapshot import FrontendSnapshot, soonest
+from noctaya_operator.weights.plan import mentions
+from noctaya_operator.weights.report import JobState, job_state
+
+
+def decide_frontend(snapshot: FrontendSnapshot, refusal: Decision) -> Decision:
+    """The refusal with the writes, status and notices of the frontend. No write depends on another.
+
+    A service that no gateway has served yet gets no objects.
+    """
+    backend = backend_state(snapshot)
+    held = _waits_for_weights(snapshot, backend) if refusal.held is None else refusal.held
+    served = snapshot.plan.engine != UNKNOWN_ENGINE
+    objects, due = render_pass(snapshot, backend, hold=held) if served else ((), None)
+    writes = [*_writes(snapshot, objects), *deletions(snapshot)] if served else []
+    state = frontend_state(snapshot, backend, scaled_object_after(writes, snapshot), held=held)
+    status = with_frontend(refusal.status, snapshot, state)
+    notices, notice_due = notices_of(snapshot, state, status, retry=None)
+    override_due = snapshot.plan.override.wait(snapshot.now)
+    return replace(
+        refusal,
+        dry_runs=[new for new in objects if needs_dry_run(new, snapshot.objects.get(new.ref))],
+        writes=writes,
+        status=status if served else status.model_copy(update={"gateway": None}),
+        notices=notices if served else None,
+        pod_annotations=annotation_changes(snapshot, notices) if served else {},
+        requeue_after=soonest(refusal.requeue_after, snapshot.expires, due, notice_due, override_due),
+    )
+
+
+def _waits_for_weights(snapshot: FrontendSnapshot, backend: BackendState) -> bool:
+    """Whether a replica would hold its accelerators while it waits for a download."""
+    waits = mentions((backend.deployment or {}).get("spec"), names.CONTAINER_WAIT_FOR_PREWARM)
+    job = job_state(snapshot.job)
+    return not backend.serving and (job is JobState.RUNNING or (waits and job is not JobState.COMPLETE))
+
+
+def _writes(snapshot: FrontendSnapshot, objects: Sequence[Rendered]) -> Iterator[Write]:
+    """Objects that belong to others or are being deleted are left out; the full pass reports them."""
+    service = snapshot.service
+    scalable = snapshot.keda_installed and snapshot.plan.names.backend in snapshot.objects
+    for rendered in objects:
+        live = snapshot.objects.get(rendered.ref)
+        if live is not None and (deleting(live) or not controlled_by(live, service)):
+            continue
+        if rendered.mode is WriteMode.CREATE_ONCE:
+            if live is None:
+                yield Write(Verb.CREATE, rendered.ref, rendered.step, owned(rendered.object, service))
+        elif not rendered.awaits_scaler or live is not None or (scalable and snapshot.may_attach):
+            yield from apply_if_drifted(rendered, service, live)

@@ -1,0 +1,145 @@
+"""The plan of what stands in front of an engine: gateways, scalers, the ScaledObject and the NetworkPolicy.
+
+It needs no valid plan of the engine's Pod, so keys, moves, pauses and turns also reach a refused service.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Final, NamedTuple
+
+from noctaya_api.conditions import StepReason
+from noctaya_api.engine.plan import EnginePlan
+from noctaya_api.engine.probes import gateway_judges, health_path
+from noctaya_api.gateway_environment import optional_environment
+from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
+from noctaya_api.v1alpha1.llmservice_scaling import Endpoint, Scaling
+
+from noctaya_operator.defaults import Defaults
+from noctaya_operator.gateways.move import UNPLACED, Placement, Way
+from noctaya_operator.object_names import ObjectNames, ObjectRef
+from noctaya_operator.plan.keys import ClientKeys
+from noctaya_operator.plan.override import Override
+from noctaya_operator.plan.pod_templates import PodTemplates
+
+MAX_LIST_BYTES: Final = 128 * 1024
+"""Linux starts no process with a longer variable, and a longer document could fill the ConfigMap that it
+shares with other services."""
+
+
+def too_long(texts: Iterable[str]) -> bool:
+    """Whether a list, such as the CORS origins, is too long for one setting of a gateway."""
+    return len(",".join(texts).encode()) > MAX_LIST_BYTES
+
+
+class Obsolete(NamedTuple):
+    """An object this plan has no use for: to be deleted if it is there and controlled by the service."""
+
+    ref: ObjectRef
+    step: StepReason
+
+
+@dataclass(frozen=True, kw_only=True)
+class EngineInterface:
+    """What gateways and the autoscaler need to know of an engine."""
+
+    endpoints: str = ""
+    """How a gateway finds the replicas."""
+    health_path: str = ""
+    models: tuple[str, ...] = ()
+    """The names that it serves."""
+    variables: Mapping[str, str] = field(default_factory=dict)
+    """The gateway's settings that come from the runtime."""
+    drains: bool = False
+    """Whether a replica finishes its requests before it stops."""
+    ready_by_probe: bool = False
+    """Whether a replica is ready as soon as it answers the gateway's probe."""
+
+    @classmethod
+    def planned(cls, names: ObjectNames, runtime: InferenceRuntime, serving: EnginePlan) -> EngineInterface:
+        """The interface of an engine that is as its plan says."""
+        return cls(
+            endpoints=f"dns://{names.host(names.backend_pods)}:{runtime.spec.container.port.container_port}",
+            health_path=health_path(runtime),
+            models=tuple(serving.models),
+            variables=optional_environment(Endpoint(), runtime.spec),
+            drains=serving.drain is not None,
+            ready_by_probe=gateway_judges(runtime),
+        )
+
+
+@dataclass(frozen=True, kw_only=True)
+class FrontendPlan:
+    """How clients and KEDA reach one service."""
+
+    service: LLMService
+    names: ObjectNames
+    defaults: Defaults
+    pod_templates: PodTemplates
+    engine: EngineInterface
+    keys: ClientKeys
+    override: Override
+    placement: Placement = UNPLACED
+    """Who serves the clients; a gateway of the service's own unless an LLMGateway selects it."""
+
+    @property
+    def endpoint(self) -> Endpoint:
+        """`spec.endpoint` of the service, with the keys in force."""
+        return self.service.spec.endpoint.model_copy(update={"authentication": self.keys.authentication})
+
+    @property
+    def aggregated(self) -> bool:
+        """Whether several gateways report to an aggregate scaler."""
+        return self.defaults.gateways > 1
+
+    @property
+    def scaling(self) -> Scaling:
+        """`spec.scaling` of the service."""
+        return self.service.spec.scaling
+
+    @property
+    def min_replicas(self) -> int:
+        """`scaling.min`, or more while the annotation `keep` asks for more."""
+        keep, scaling = self.override.keep, self.scaling
+        return scaling.min if keep is None else max(scaling.min, min(keep.replicas, scaling.max))
+
+    @property
+    def cooldown_seconds(self) -> int:
+        """`scaling.scaleDownStabilization` in whole seconds."""
+        return self.scaling.scale_down_stabilization.nanoseconds // 1_000_000_000
+
+    def wanted(self) -> dict[ObjectRef, StepReason]:
+        """The objects this plan renders, in apply order, each with the step that writes it."""
+        names, aggregated, move = self.names, self.aggregated, self.placement.step
+        objects = (
+            (names.scaled_object, StepReason.APPLY_SCALED_OBJECT, True),
+            (names.demand_secret, StepReason.APPLY_DEMAND_AUTHENTICATION, aggregated and move.own_scaler),
+            (names.engine_policy, StepReason.APPLY_NETWORK_POLICY, self.service.spec.endpoint.isolate_engine),
+            *((ref, step, True) for ref, step in self._engine_objects().items()),
+            (names.gateway, StepReason.APPLY_GATEWAY, move.own_gateway),
+            (names.public_service, StepReason.APPLY_GATEWAY_SERVICE, move.way is not Way.NOWHERE),
+            (names.gateway_pdb, StepReason.APPLY_GATEWAY_PDB, aggregated and move.own_gateway),
+            (names.scaler, StepReason.APPLY_GATEWAY_SCALER, aggregated and move.own_scaler),
+            (names.scaler_service, StepReason.APPLY_GATEWAY_SCALER_SERVICE, move.own_scaler),
+        )
+        return {ref: step for ref, step, wanted in objects if wanted}
+
+    def _engine_objects(self) -> dict[ObjectRef, StepReason]:
+        return {}
+
+    def obsolete(self) -> Iterator[Obsolete]:
+        """What a former plan may have left, in the order to delete it, after everything is applied."""
+        names, move = self.names, self.placement.step
+        budget = Obsolete(names.gateway_pdb, StepReason.DELETE_GATEWAY_PDB)
+        scaler = Obsolete(names.scaler, StepReason.DELETE_GATEWAY_SCALER)
+        secret = Obsolete(names.demand_secret, StepReason.DELETE_DEMAND_AUTHENTICATION)
+        if not move.own_gateway:
+            yield from (Obsolete(names.gateway, StepReason.DELETE_GATEWAY), budget)
+        if not move.own_scaler:
+            service = Obsolete(names.scaler_service, StepReason.DELETE_GATEWAY_SCALER_SERVICE)
+            yield from (scaler, service, secret)
+        if not self.aggregated:
+            yield from (budget, scaler, secret)
+        if not self.service.spec.endpoint.isolate_engine:
+            yield Obsolete(names.engine_policy, StepReason.DELETE_NETWORK_POLICY)

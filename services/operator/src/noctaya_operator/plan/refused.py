@@ -1,0 +1,160 @@
+"""The frontend of a refused service: the usable part of its spec, in front of the engine as it is."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from datetime import datetime
+from typing import Any, Final, TypeVar
+
+from noctaya_api import names
+from noctaya_api.gateway_environment import document_settings
+from noctaya_api.pod_template.merge import container_of
+from noctaya_api.preflight import secret_reference_problem
+from noctaya_api.schedules import ScheduleError, parse_schedule
+from noctaya_api.v1alpha1 import LLMService
+from noctaya_api.v1alpha1.base import KubeModel, ObjectMeta
+from noctaya_api.v1alpha1.core import LocalObjectReference
+from noctaya_api.v1alpha1.llmservice import LLMServiceSpec
+from noctaya_api.v1alpha1.llmservice_scaling import Authentication, Endpoint, Scaling, SecretKeyRef
+from noctaya_api.v1alpha1.llmservice_schedule import Schedule
+from pydantic import ValidationError
+
+from noctaya_operator.defaults import Defaults
+from noctaya_operator.kube.objects import Object, key_of, metadata_of
+from noctaya_operator.object_names import ObjectNames, ObjectRef
+from noctaya_operator.plan.frontend import EngineInterface, FrontendPlan, too_long
+from noctaya_operator.plan.keys import (
+    ENGINE_KEY_FIELD,
+    ENGINE_KEY_VOLUME,
+    file_reference,
+    keys_in_force,
+    volume_reference,
+)
+from noctaya_operator.plan.override import override_of
+
+RUNTIME_VARIABLES: Final = (names.ENV_WAKE_PATHS,)
+"""The gateway's settings that `optional_environment` takes from a runtime."""
+UNKNOWN_ENGINE: Final = EngineInterface()
+"""Of a service that has neither a gateway nor a document."""
+_UNREADABLE: Final = Authentication(secret_ref=SecretKeyRef(name="?", key="?"))
+"""Keys were asked for, and it is unknown which. Like any invalid reference it never opens the service."""
+
+M = TypeVar("M", bound=KubeModel)
+
+
+def plan_refused(
+    service: Object,
+    objects: Mapping[ObjectRef, Object],
+    document: Object,
+    *,
+    defaults: Defaults,
+    now: datetime,
+) -> FrontendPlan:
+    """Never fails. `objects` are the service's own; `document` is the one at an LLMGateway, or empty."""
+    key, spec = key_of(service), _mapping(service.get("spec"))
+    own = ObjectNames(service=key.name, namespace=key.namespace)
+    gateway, backend = (_template(objects.get(ref)) for ref in (own.gateway, own.backend))
+    former_engine_key = volume_reference(gateway.get("spec", {}), ENGINE_KEY_VOLUME) or file_reference(
+        document.get(ENGINE_KEY_FIELD)
+    )
+    fields: Object = {
+        "endpoint": _endpoint(spec.get("endpoint"), former_engine_key),
+        "scaling": _scaling(_mapping(spec.get("scaling")), objects.get(own.scaled_object) or {}),
+        "image_pull_secrets": list(_readable(_PullSecrets, spec).image_pull_secrets),
+    }
+    # Without the engine's fields, which may be what is wrong. The frontend reads none of them.
+    usable = LLMServiceSpec.model_construct(**fields)
+    parsed = LLMService.model_construct(metadata=ObjectMeta.model_validate(metadata_of(service)), spec=usable)
+    settings = _own_settings(key.name, gateway) or document
+    return FrontendPlan(
+        service=parsed,
+        names=own,
+        defaults=defaults,
+        pod_templates=defaults.pod_templates,
+        engine=_running_engine(settings, backend) if settings else UNKNOWN_ENGINE,
+        keys=keys_in_force(parsed),
+        override=override_of(parsed, now=now),
+    )
+
+
+class _PullSecrets(KubeModel):
+    image_pull_secrets: tuple[LocalObjectReference, ...] = ()
+
+
+def _readable(model: type[M], given: Mapping[str, Any]) -> M:
+    """The model with those fields that are valid; the others have their defaults."""
+    with suppress(ValidationError):
+        return model.model_validate(given)
+    kept: Object = {}
+    # In this order `max` comes before `min`, and `authentication` before `public`.
+    for name in sorted(given):
+        with suppress(ValidationError):
+            model.model_validate(kept | {name: given[name]})
+            kept[name] = given[name]
+    return model.model_validate(kept)
+
+
+def _endpoint(given: object, former_engine_key: SecretKeyRef | None) -> Endpoint:
+    endpoint, changes = _readable(Endpoint, _mapping(given)), Object()
+    asked = given.get("authentication") if isinstance(given, Mapping) else given
+    if endpoint.authentication is None and asked is not None:
+        changes["authentication"] = _UNREADABLE
+    if (engine_key := endpoint.engine_key_ref) and secret_reference_problem(engine_key.name, engine_key.key):
+        mountable = former_engine_key and not secret_reference_problem(
+            former_engine_key.name, former_engine_key.key
+        )
+        changes["engine_key_ref"] = former_engine_key if mountable else None
+    if endpoint.cors is not None and too_long(endpoint.cors.origins):
+        changes["cors"] = None
+    return endpoint.model_copy(update=changes)
+
+
+def _scaling(given: Mapping[str, Any], scaled_object: Object) -> Scaling:
+    scaling = _readable(Scaling, given)
+    return scaling.model_copy(update={"schedules": list(_schedules(scaling, scaled_object))})
+
+
+def _schedules(scaling: Scaling, scaled_object: Object) -> Iterator[Schedule]:
+    """The valid schedules. An invalid one goes on as KEDA has it, if it keeps replicas."""
+    triggers = {entry.get("name"): entry for entry in (scaled_object.get("spec") or {}).get("triggers") or ()}
+    for schedule in scaling.schedules:
+        former = (triggers.get(schedule.name) or {}).get("metadata") or {}
+        running = {**former, "name": schedule.name, "timeZone": former.get("timezone")}
+        for candidate in (schedule.manifest(), running | {"min": int(former.get("desiredReplicas") or 0)}):
+            with suppress(ValidationError, ScheduleError):
+                valid = Schedule.model_validate(candidate)
+                parse_schedule(valid, 0)
+                yield valid
+                break
+
+
+def _own_settings(service: str, template: Object) -> Object:
+    """The settings of a service's own gateway, in the form of a document; empty without such a gateway."""
+    variables = container_of(template, names.CONTAINER_GATEWAY).get("env") or ()
+    env = {variable["name"]: variable["value"] for variable in variables if "value" in variable}
+    models = [env.get(names.ENV_SERVICE_NAME, service), *env.get(names.ENV_MODEL_IDS, "").split(",")]
+    return {**document_settings(env), "models": list(filter(None, models))} if env else {}
+
+
+def _running_engine(settings: Object, backend: Object) -> EngineInterface:
+    def value(variable: str) -> str:
+        (field,) = document_settings({variable: ""})
+        return str(settings.get(field, ""))
+
+    lifecycle = container_of(backend, names.CONTAINER_SERVING).get("lifecycle") or {}
+    return EngineInterface(
+        endpoints=value(names.ENV_BACKEND_ENDPOINTS),
+        health_path=value(names.ENV_HEALTH_PATH),
+        models=tuple(settings.get("models", ())),
+        variables={variable: value(variable) for variable in RUNTIME_VARIABLES if value(variable)},
+        drains="preStop" in lifecycle,
+    )
+
+
+def _template(deployment: Object | None) -> Object:
+    return ((deployment or {}).get("spec") or {}).get("template") or {}
+
+
+def _mapping(value: object) -> Mapping[str, Any]:
+    return value if isinstance(value, Mapping) else {}

@@ -1,0 +1,186 @@
+"""Keys, moves, pauses and turns reach a service whose spec is refused, and its engine stays as it is."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Awaitable, Callable
+
+import pytest
+from cluster import NAMESPACE, Cluster, raw_runtime
+from noctaya_api import names
+from noctaya_api.gateway_environment import optional_environment
+from noctaya_api.v1alpha1.llmservice_scaling import Endpoint
+from noctaya_operator.kinds import LLM_GATEWAYS, SCALED_OBJECTS
+from noctaya_operator.kube.objects import annotations_of
+from noctaya_operator.kube.resources import DEPLOYMENTS, PODS
+from noctaya_operator.plan.refused import RUNTIME_VARIABLES
+from samples import runtime
+from shared import document, leads_to
+from test_scheduled_services import REPAIRS, advance_to, keep
+from test_turns import demand, node, replica
+from workloads import edit_gateway, gateway, keys, label, playing
+
+pytestmark = pytest.mark.looptime
+
+PAUSED = names.ANNOTATION_KEDA_PAUSED_REPLICAS
+ENGINE = {
+    "container": {"port": {"containerPort": 9000}, "args": ["x", "--served-model-name", "one", "two"]},
+    "health": {"readiness": {"httpGet": {"path": "/ready", "port": 9000}}},
+    "wakePaths": ["/custom"],
+}
+"""A runtime with every setting that gateways are told."""
+TYPO = {"name": "engnie"}
+
+
+async def denied(cluster: Cluster) -> None:
+    cluster.server.faults.fail(status=403, times=math.inf, verb="patch", resource=DEPLOYMENTS, name="chat")
+    await cluster.change(resources={"cpu": "3"})
+
+
+async def without_keda(cluster: Cluster) -> None:
+    cluster.server.withdraw(SCALED_OBJECTS)
+    await cluster.settle(30)
+
+
+REFUSALS: dict[str, Callable[[Cluster], Awaitable[None]]] = {
+    "RuntimeResolution": lambda cluster: cluster.change(runtime=TYPO),
+    "ModelResolution": lambda cluster: cluster.change(model={"source": {"uri": "gs://a/b"}}),
+    "InvalidSpec": lambda cluster: cluster.change(scaling={"target": "many"}, cache={"strategy": "Tape"}),
+    "InvalidSchedule": lambda cluster: cluster.change(
+        scaling={"schedules": [REPAIRS | {"timeZone": "Mars"}]}
+    ),
+    "ApplyCachePVC": lambda cluster: cluster.change(cache={"storageClassName": "other"}),
+    "ApplyDeployment": denied,
+    "AutoscalingUnavailable": without_keda,
+}
+
+
+@pytest.mark.parametrize("shared", [False, True], ids=["own", "shared"])
+@pytest.mark.parametrize("reason", REFUSALS)
+async def test_keys_reach_a_refused_service(reason: str, shared: bool) -> None:
+    async with playing() as (cluster, workloads):
+        cluster.server.put(raw_runtime(**ENGINE))
+        await gateway(cluster, "red")
+        await cluster.service()
+        await label(cluster, "red" if shared else None)
+        await cluster.settle(120)
+        before = cluster.server.all(DEPLOYMENTS), document(cluster, gateway="red")
+        await REFUSALS[reason](cluster)
+        await cluster.restart()
+        await cluster.settle(30)
+        assert cluster.condition("Degraded") == ("True", reason)
+        assert (cluster.server.all(DEPLOYMENTS), document(cluster, gateway="red")) == before
+
+        if shared:
+            await edit_gateway(cluster, "red", authentication=keys("first"))
+        else:
+            await cluster.change(endpoint={"authentication": keys("first")})
+        await cluster.settle(90)
+        assert workloads.keys_at("chat") == {"first/keys"}
+        assert (cluster.condition("Protected")[0], cluster.condition("Degraded")) == (
+            "True",
+            ("True", reason),
+        )
+        cluster.forget_requests()
+        await cluster.settle(120)
+        assert [
+            write for write in cluster.writes() if write.name != "chat" or reason != "ApplyDeployment"
+        ] == []
+
+
+def test_every_setting_that_a_runtime_gives_a_gateway_is_recovered() -> None:
+    assert tuple(optional_environment(Endpoint(), runtime(**ENGINE).spec)) == RUNTIME_VARIABLES
+
+
+async def test_a_refused_service_moves_out_and_in_with_the_settings_of_its_engine() -> None:
+    async with playing() as (cluster, _):
+        cluster.server.put(raw_runtime(**ENGINE))
+        await cluster.service()
+        own = cluster.the_deployment("chat-gateway")["spec"]
+        await gateway(cluster, "red")
+        await label(cluster, "red")
+        await cluster.settle(120)
+        shared = document(cluster, gateway="red")
+        await cluster.change(runtime=TYPO)
+        await cluster.user.delete(LLM_GATEWAYS, NAMESPACE, "red")
+        await cluster.settle(240)
+        assert (leads_to(cluster), cluster.found(LLM_GATEWAYS, "red")) == ("chat", None)
+        assert cluster.the_deployment("chat-gateway")["spec"] == own
+        await gateway(cluster, "blue")
+        await label(cluster, "blue")
+        await cluster.settle(120)
+        assert (leads_to(cluster), cluster.status()["gateway"]) == ("blue", "blue")
+        assert document(cluster, gateway="blue") == shared
+
+
+async def test_a_service_refused_from_the_start_gets_no_objects_and_remembers_its_keys() -> None:
+    async with playing() as (cluster, workloads):
+        await gateway(cluster, "red", keys("first"))
+        await cluster.service(runtime=TYPO)
+        for value in ("red", None):
+            await label(cluster, value)
+            await cluster.settle(30)
+            assert cluster.names_of(DEPLOYMENTS) == ["red-llmgateway", "red-llmgateway-scaler"]
+            assert document(cluster, gateway="red") is None
+        await cluster.change(runtime={"name": "engine"})
+        await cluster.settle(60)
+        assert workloads.keys_at("chat") == {"first/keys"}
+
+
+async def test_keys_that_can_not_be_read_leave_the_former_ones() -> None:
+    async with playing() as (cluster, workloads):
+        await cluster.service(endpoint={"authentication": keys("first")})
+        await cluster.change(endpoint={"authentication": {"limits": {"requestsPerMinute": "many"}}})
+        await cluster.settle(60)
+        assert cluster.condition("Degraded") == ("True", "InvalidSpec")
+        assert workloads.keys_at("chat") == {"first/keys"}
+
+
+async def test_an_asleep_window_of_a_refused_service_ends() -> None:
+    async with Cluster() as cluster:
+        await cluster.idle_service(scaling={"schedules": [REPAIRS]})
+        await cluster.gateway_pod()
+        await advance_to(cluster, 10)
+        await cluster.change(runtime=TYPO)
+        assert PAUSED in annotations_of(cluster.the(SCALED_OBJECTS, "chat"))
+        assert names.ANNOTATION_PREWARMING in annotations_of(cluster.the(PODS, "chat-gateway-x"))
+        await advance_to(cluster, 30)
+        assert PAUSED not in annotations_of(cluster.the(SCALED_OBJECTS, "chat"))
+        assert names.ANNOTATION_PREWARMING not in annotations_of(cluster.the(PODS, "chat-gateway-x"))
+
+
+async def test_a_refused_service_can_be_woken() -> None:
+    async with Cluster() as cluster:
+        await cluster.idle_service()
+        await cluster.change(runtime=TYPO)
+        await keep(cluster, "awake")
+        assert cluster.the(SCALED_OBJECTS, "chat")["spec"]["minReplicaCount"] == 1
+        await cluster.scale(1, ready=1)
+        assert (cluster.condition("Kept"), cluster.status()["replicas"]) == (("True", "Awake"), 1)
+
+
+async def test_a_refused_service_stays_at_zero_until_its_weights_are_there() -> None:
+    async with Cluster() as cluster:
+        await cluster.idle_service(cache={"prewarm": True})
+        await cluster.change(runtime=TYPO)
+        assert PAUSED in annotations_of(cluster.the(SCALED_OBJECTS, "chat"))
+        await cluster.job_is("Complete")
+        assert PAUSED not in annotations_of(cluster.the(SCALED_OBJECTS, "chat"))
+
+
+async def test_a_refused_service_yields_its_accelerator() -> None:
+    async with Cluster() as cluster:
+        node(cluster, "one")
+        await cluster.idle_service(name="first")
+        await cluster.idle_service(name="second")
+        await cluster.change("first", runtime=TYPO)
+        await demand(cluster, "first", active=False)
+        await replica(cluster, "first", node="one", ready_for=100)
+        await demand(cluster, "second", active=True)
+        await replica(cluster, "second")
+        assert names.ANNOTATION_TURN in annotations_of(cluster.the(SCALED_OBJECTS, "first"))
+        assert cluster.status("first")["turn"]["state"] == "Giving"
+        cluster.server.remove(PODS, NAMESPACE, "first-abc")
+        await replica(cluster, "second", node="one")
+        await cluster.settle(60)
+        assert names.ANNOTATION_TURN not in annotations_of(cluster.the(SCALED_OBJECTS, "first"))
