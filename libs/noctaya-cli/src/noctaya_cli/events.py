@@ -24,6 +24,7 @@ class EventKind(StrEnum):
     GATEWAY_STARTED = "gateway_started"
     GATEWAY_EXITED = "gateway_exited"
     NOTE = "note"
+    WARNING = "warning"
     KEDA_CONNECTED = "keda_connected"
     KEDA_DISCONNECTED = "keda_disconnected"
     SCALER_LOST = "scaler_lost"

@@ -10,7 +10,7 @@ from noctaya_api.manifests import Manifests, Note
 from noctaya_api.v1alpha1 import LLMGateway, LLMService
 
 from noctaya_cli.rendering import PlanError, resolve_engine, resolve_runtime, resolve_source
-from noctaya_cli.shared_gateway import served_by
+from noctaya_cli.shared_gateway import missed_keys, served_by
 
 SHOWN = 5
 """Services named in a line."""
@@ -24,6 +24,20 @@ def describe_gateway(gateway: LLMGateway, manifests: Manifests) -> str:
     aliases = "".join(f", {alias} is {name}" for alias, name in gateway.spec.aliases.items())
     url = names.endpoint_url(gateway.name, gateway.namespace)
     return f"LLMGateway/{gateway.name}: {url} for {listed}{aliases}"
+
+
+def key_warnings(manifests: Manifests) -> Iterator[str]:
+    """A line for each service that misses the keys of a gateway which may be meant for it."""
+    for service in manifests.services:
+        # `kubectl apply -n` chooses the namespace of an object that names none.
+        near = [
+            gateway
+            for gateway in manifests.gateways
+            if gateway.namespace == service.namespace
+            or not (gateway.metadata.namespace and service.metadata.namespace)
+        ]
+        if missed := missed_keys(service, near):
+            yield f"LLMService/{service.name}: warning: {missed}"
 
 
 def gateway_problems(manifests: Manifests) -> Iterator[Note]:

@@ -69,6 +69,9 @@ def run(  # noqa: PLR0917 - typer turns parameters into options
             min=0, max=65535, help="Serve /metrics and /noctaya/* only on this loopback port; 0 picks one."
         ),
     ] = None,
+    expose_engines: Annotated[
+        bool, typer.Option("--expose-engines", help="Let engines listen where their manifests say.")
+    ] = False,
     logs: Annotated[bool, typer.Option("--logs", help="Show what the processes print.")] = False,
     events: Annotated[
         Path | None, typer.Option(metavar="FILE", help="Append every state change as a JSON line.")
@@ -94,6 +97,7 @@ def run(  # noqa: PLR0917 - typer turns parameters into options
             aliases=parse_aliases(alias or []),
             accelerators=accelerators,
             operations_port=operations_port,
+            expose_engines=expose_engines,
         )
         run_session(options)
     except OptionError as error:

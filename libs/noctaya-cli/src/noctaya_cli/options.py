@@ -32,6 +32,8 @@ class RunOptions:
     """How many this machine has, on which services take turns; None: they are not counted."""
     operations_port: int | None = None
     """Loopback port for `/metrics` and `/noctaya/*`, 0 for a free one; None leaves them on `port`."""
+    expose_engines: bool = False
+    """Whether engines listen where their manifests say, instead of on loopback."""
 
 
 def parse_mapping(values: list[str], *, option: str) -> dict[str, Path]:

@@ -114,6 +114,8 @@ class ServicePlan:
     endpoint: EndpointPlan
     scaling: ScalingPolicy
     notes: tuple[str, ...] = ()
+    warning: str = ""
+    """What can be reached without a key, perhaps by mistake."""
     aliases: tuple[str, ...] = ()
     """Further names by which clients may ask for its model."""
     turns: TurnPolicy = TurnPolicy()

@@ -23,6 +23,7 @@ from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.core import Probe as ApiProbe
 from noctaya_api.v1alpha1.llmservice_scaling import EngineKeyRef, SecretKeyRef
 
+from noctaya_cli.loopback import on_loopback
 from noctaya_cli.plan import PORT_VARIABLE, ContainerPlan, EndpointPlan, ServicePlan, TurnPolicy
 from noctaya_cli.pod_template import apply_templates
 from noctaya_cli.probes import Exec, GrpcHealth, HttpGet, Probe, Probes, TcpSocket
@@ -46,13 +47,14 @@ class Surroundings:
 
     `volumes`: directory of each PersistentVolumeClaim. `secrets`: directory of each Secret, one file a key.
     `path`: where programs are looked up (the value of PATH). `accelerators`: how many there are, None when
-    they are not counted.
+    they are not counted. `expose_engines`: engines listen where their manifests say, not on loopback.
     """
 
     volumes: Mapping[str, Path] = field(default_factory=dict)
     secrets: Mapping[str, Path] = field(default_factory=dict)
     path: str = ""
     accelerators: int | None = None
+    expose_engines: bool = False
 
 
 def plan_services(
@@ -69,6 +71,8 @@ def plan_service(service: LLMService, runtime: InferenceRuntime, surroundings: S
     storage = locate_model(service, source, surroundings, note=notes.append)
     engine = resolve_engine(service, runtime, storage, local=True)
     engine = apply_templates(service, runtime, engine, secrets=surroundings.secrets, note=notes.append)
+    if not surroundings.expose_engines:
+        engine = on_loopback(engine, runtime, note=notes.append)
     notes += engine.notes
     container = plan_container(service, runtime, engine, note=notes.append)
     check_program(runtime, container, surroundings)
@@ -86,6 +90,10 @@ def plan_service(service: LLMService, runtime: InferenceRuntime, surroundings: S
         and service.spec.scaling.external_scaler.tls is not None
     ):
         notes.append("the ExternalScaler is on loopback without TLS here")
+    if service.spec.endpoint.isolate_engine:
+        notes.append(
+            "endpoint.isolateEngine does nothing here: programs on this machine can reach the engine"
+        )
     if resolve_keep(service) is not None:
         notes.append(f"the annotation {ANNOTATION_KEEP} is not obeyed here: demand alone decides")
     scaling = service.spec.scaling

@@ -9,6 +9,7 @@ SENTENCES = {
     EventKind.SERVICE_STARTED: "serving {model} at {url}",
     EventKind.SERVICE_STOPPED: "stopped",
     EventKind.NOTE: "note: {text}",
+    EventKind.WARNING: "warning: {text}",
     EventKind.GATEWAY_EXITED: "gateway ended ({reason}), starting it again",
     EventKind.ACTIVATED: "demand seen, waking the model",
     EventKind.SCALED: "replicas {from} -> {to}",

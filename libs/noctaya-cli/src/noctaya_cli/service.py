@@ -24,6 +24,7 @@ from noctaya_cli.gateway import Gateway
 from noctaya_cli.gateway_plan import endpoints_file, failure_file, notice_file
 from noctaya_cli.gateway_stats import GatewayStats
 from noctaya_cli.keda import Keda
+from noctaya_cli.listeners import ListenerCheck
 from noctaya_cli.log_tail import bound_size, last_line
 from noctaya_cli.machine import Machine
 from noctaya_cli.plan import ServicePlan
@@ -101,6 +102,7 @@ class LocalService:
                 vendor=plan.turns.vendor,
             ),
         )
+        self._listeners = ListenerCheck(self._warn)
         self._scaling = Scaling(plan.scaling)
         self._rotation = rotation
         self._claim: Claim | None = None
@@ -133,6 +135,8 @@ class LocalService:
         self._emit(EventKind.SERVICE_STARTED, url=self.url, runtime=self.plan.runtime, model=self.plan.model)
         for note in self.plan.notes:
             self._emit(EventKind.NOTE, text=note)
+        if self.plan.warning:
+            self._warn(self.plan.warning)
         if self.plan.schedules:
             self._follow_schedule(self._schedules.agenda)
         self._changed()
@@ -200,6 +204,9 @@ class LocalService:
     def _emit(self, kind: EventKind, **details: object) -> None:
         self._events.emit(kind, details, service=self.plan.name)
 
+    def _warn(self, text: str) -> None:
+        self._emit(EventKind.WARNING, text=text)
+
     def _replica_event(self, kind: EventKind, replica: str, details: Mapping[str, object]) -> None:
         self._events.emit(kind, details, service=self.plan.name, replica=replica)
 
@@ -262,6 +269,7 @@ class LocalService:
             self._stats = stats
             for log in self.logs.values():
                 await asyncio.to_thread(bound_size, log)
+            await self._listeners.look(self._replicas.replicas)
             self._endpoints_file.retry()
             self._failure_file.retry()
             self._notice_file.retry()

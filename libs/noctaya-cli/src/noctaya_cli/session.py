@@ -26,6 +26,7 @@ from noctaya_cli.plan import ServicePlan
 from noctaya_cli.planning import Surroundings, plan_services
 from noctaya_cli.ports import PortPool, PortUnavailable, display_host, service_ports
 from noctaya_cli.probe_attempt import ProbeClient
+from noctaya_cli.protection import check_keys
 from noctaya_cli.rendering import PlanError
 from noctaya_cli.rotation import Rotation
 from noctaya_cli.run_file import RunFile
@@ -69,14 +70,18 @@ def make_plans(options: RunOptions, *, path: str) -> list[ServicePlan]:
     aliases = {**aliases_of(manifests.services, manifests.gateways), **options.aliases}
     services = behind_gateways(manifests.services, manifests.gateways)
     surroundings = Surroundings(
-        volumes=options.volumes, secrets=options.secrets, path=path, accelerators=options.accelerators
+        volumes=options.volumes,
+        secrets=options.secrets,
+        path=path,
+        accelerators=options.accelerators,
+        expose_engines=options.expose_engines,
     )
     try:
         plans = plan_services(services, list(manifests.runtimes), surroundings)
     except PlanError as error:
         raise OptionError(error.located(manifests.places)) from error
     apart = any(gateway.spec.operations_port for gateway in manifests.gateways)
-    return [
+    plans = [
         replace(
             plan,
             aliases=tuple(alias for alias, name in aliases.items() if name == plan.name),
@@ -84,6 +89,7 @@ def make_plans(options: RunOptions, *, path: str) -> list[ServicePlan]:
         )
         for plan in plans
     ]
+    return check_keys(plans, manifests, options)
 
 
 async def run_plans(

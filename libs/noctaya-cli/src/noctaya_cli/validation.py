@@ -11,7 +11,7 @@ from noctaya_api.manifests import ManifestError, Manifests, load_manifests
 from noctaya_api.schedules import agenda_at, parse_schedules
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 
-from noctaya_cli.gateway_validation import describe_gateway, gateway_problems
+from noctaya_cli.gateway_validation import describe_gateway, gateway_problems, key_warnings
 from noctaya_cli.planning import plan_probes
 from noctaya_cli.pod_template import resolve_templates
 from noctaya_cli.rendering import (
@@ -54,6 +54,7 @@ def validate(paths: list[Path]) -> Report:
             problems.append(error.located(manifests.places))
     problems += [str(problem) for problem in gateway_problems(manifests)]
     summary += [describe_gateway(gateway, manifests) for gateway in manifests.gateways]
+    summary += key_warnings(manifests)
     summary += [str(note) for note in manifests.notes]
     if not problems and not (manifests.services or manifests.runtimes or manifests.gateways):
         problems.append("no LLMService, LLMGateway or InferenceRuntime in " + ", ".join(map(str, paths)))
@@ -82,6 +83,8 @@ def describe_service(service: LLMService, manifests: Manifests) -> str:
     source = resolve_source(service)
     scaling = service.spec.scaling
     line = f"{subject_of(service)}: {source.uri}, {scaling.min} to {scaling.max} replicas"
+    if service.spec.endpoint.public:
+        line += ", public"
     if (keep := resolve_keep(service)) is not None:
         line += f", kept {keep.text}"
     if not manifests.runtimes:

@@ -89,9 +89,11 @@ class LiveView:
         self.closing = ""
 
     def __call__(self, event: Event) -> None:
-        """Remember one event for the list of recent ones."""
+        """Remember one event for the list of recent ones. A warning is printed whole, and stays."""
         sentence = describe(event)
-        if sentence is not None:
+        if sentence is not None and event.kind is EventKind.WARNING:
+            self._console.print(Text(f"{event.service}: {plain(sentence)}", style="bold yellow"))
+        elif sentence is not None:
             self._recent.append((event.wall, event.service, plain(sentence)))
 
     def line(self, source: str, text: str) -> None:

@@ -32,6 +32,12 @@ class EngineTraits:
     """Always set; `{address}` stands for the host and port to listen on."""
     cache_env: Mapping[str, str] = field(default_factory=dict)
     """Moves the engine's downloads to the cache volume."""
+    host_flag: str = ""
+    """Sets the address to listen on."""
+    host_variable: str = ""
+    """Does the same, unless the flag is given."""
+    program: re.Pattern[str] | None = None
+    """Finds the engine's own program or module in a command line."""
     compile_cache_variable: str = ""
     """Names the directory of compiled graphs and kernels."""
     load_timeout_variable: str = ""
@@ -60,6 +66,8 @@ class EngineTraits:
 
 FAMILIES: Final[Mapping[Family, EngineTraits]] = {
     Family.VLLM: EngineTraits(
+        host_flag="--host",
+        program=re.compile(r"\bvllm(\s+serve\b|\.entrypoints\.)"),
         compile_cache_variable="VLLM_CACHE_ROOT",
         load_timeout_variable="VLLM_ENGINE_READY_TIMEOUT_S",
         modelscope_variable=names.ENV_USE_MODELSCOPE,
@@ -77,6 +85,8 @@ FAMILIES: Final[Mapping[Family, EngineTraits]] = {
         root_images=re.compile(r"(?!.*nonroot)(.*/)?(vllm/vllm-openai|ascend/vllm-ascend)([:@].*)?"),
     ),
     Family.SGLANG: EngineTraits(
+        host_flag="--host",
+        program=re.compile(r"\bsglang(\s+serve|\.launch_server)\b"),
         # Otherwise /health generates a token, which takes more than a second.
         env={"SGLANG_ENABLE_HEALTH_ENDPOINT_GENERATION": "false"},
         compile_cache_variable="SGLANG_CACHE_DIR",
@@ -94,9 +104,15 @@ FAMILIES: Final[Mapping[Family, EngineTraits]] = {
         root_images=re.compile(r"(.*/)?lmsysorg/sglang([:@].*)?"),
     ),
     Family.LLAMACPP: EngineTraits(
+        host_flag="--host",
+        host_variable="LLAMA_ARG_HOST",
+        program=re.compile(r"\bllama-server\b"),
         reads_token_file=False,
     ),
     Family.TGI: EngineTraits(
+        host_flag="--hostname",
+        host_variable="HOSTNAME",
+        program=re.compile(r"\btext-generation-launcher\b"),
         reads_token_file=False,
         revision_variable="REVISION",
         flags=(REVISION_FLAG,),
@@ -108,6 +124,7 @@ FAMILIES: Final[Mapping[Family, EngineTraits]] = {
         has_shell=True,
     ),
     Family.OLLAMA: EngineTraits(
+        host_variable="OLLAMA_HOST",
         # By default it unloads a model after five idle minutes, while its Pod keeps the accelerator.
         env={"OLLAMA_HOST": "{address}", "OLLAMA_KEEP_ALIVE": "-1"},
         cache_env={"OLLAMA_MODELS": f"{names.CACHE_MOUNT}/ollama"},
@@ -117,6 +134,9 @@ FAMILIES: Final[Mapping[Family, EngineTraits]] = {
         root_images=re.compile(r"(.*/)?ollama/ollama([:@].*)?"),
     ),
     Family.TEI: EngineTraits(
+        host_flag="--hostname",
+        host_variable="HOSTNAME",
+        program=re.compile(r"\btext-embeddings-router\b"),
         # Its image sets this variable, which wins over HF_HOME.
         cache_env={"HUGGINGFACE_HUB_CACHE": f"{names.HF_CACHE_DIR}/hub"},
         reads_token_file=False,
