@@ -139,7 +139,7 @@ def test_a_keeper_wakes_pins_and_puts_to_sleep(plane: ControlPlane, world: World
 def test_a_doctor_examines_the_whole_cluster(
     plane: ControlPlane, world: World, tmp_path: Path, deployed: None
 ) -> None:
-    world.create()
+    world.create(endpoint={"authentication": {"secretRef": {"name": "keys", "key": "api-key"}}})
     world.await_phase("ScaledToZero")
     person = Person(plane, world, tmp_path, ("noctaya-observer", "noctaya-doctor"))
     assert person.run("doctor") in {0, 1}

@@ -11,6 +11,7 @@ from noctaya_cli.cluster.access import ClusterError, NotThere, Object, gateways_
 from noctaya_cli.cluster.certificate_checks import check_certificates
 from noctaya_cli.cluster.finding import SIGN, Finding, Level, look
 from noctaya_cli.cluster.fleet_checks import check_gateways, check_services, check_streams
+from noctaya_cli.cluster.key_checks import check_isolation, check_protection
 from noctaya_cli.cluster.operator_checks import Reviewer, check_operator, check_rights
 from noctaya_cli.cluster.platform_checks import (
     check_crds,
@@ -52,6 +53,8 @@ def examine(cluster: Reviewer, *, now: datetime) -> Iterator[Finding]:
     yield from look("llmgateways", lambda: check_shared_gateways(cluster, gateways, services))
     yield from look("demand", lambda: check_streams(cluster, services))
     yield from look("certificates", lambda: check_certificates(cluster, [*services, *gateways], now=now))
+    yield from check_protection(services)
+    yield from look("keys", lambda: check_isolation(cluster, services, gateways))
     yield from look("services", lambda: check_services(services))
 
 
