@@ -74,6 +74,11 @@ def test_it_runs_one_program_without_a_shell_as_a_numeric_user(contents: Content
     assert contents.files["opt/noctaya/LICENSE"].isfile()
 
 
+def test_a_test_server_is_told_to_listen_beyond_loopback(contents: Contents, trial: Trial) -> None:
+    hosts = [entry.partition("=")[2] for entry in contents.config["Env"] if "_HOST=" in entry]
+    assert hosts == (["0.0.0.0"] if trial.image in {"model-stub", "model-hub", "llamacpp-server"} else [])
+
+
 def test_its_labels_say_what_it_is(contents: Contents, trial: Trial) -> None:
     labels = {
         name.removeprefix(OCI): value for name, value in contents.config["Labels"].items() if OCI in name
