@@ -90,6 +90,11 @@ class Aggregate:
         return {service: demand for service, demand in self._ledger.busy().items() if service != ANY}
 
     @property
+    def services(self) -> int:
+        """Services that gateways have reported."""
+        return len(self._sources)
+
+    @property
     def members(self) -> int:
         """Live members."""
         return self._ledger.members

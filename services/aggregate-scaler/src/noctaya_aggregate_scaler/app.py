@@ -76,6 +76,7 @@ class AggregateScaler:
         metrics.task_failures = self._supervisor.collect
         self.grpc = ScalerServer(
             sources=self.aggregate.find,
+            services=lambda: self.aggregate.services,
             listen=settings.scaler_listen_addr,
             tls=settings.tls_files(),
             on_streams=metrics.stream_count,

@@ -183,7 +183,12 @@ def _many_services(settings: GatewaySettings, front: Front, pools: Pools, superv
         return table, SharedEntrance(front, table), None, reporter
     from noctaya_api.externalscaler.server import ScalerServer  # noqa: PLC0415
 
-    scaler = ScalerServer(sources=find_source, listen=settings.scaler_listen_addr, tls=_scaler_tls(settings))
+    scaler = ScalerServer(
+        sources=find_source,
+        services=lambda: len(table),
+        listen=settings.scaler_listen_addr,
+        tls=_scaler_tls(settings),
+    )
     table.changed = scaler.look_again
     return table, SharedEntrance(front, table), scaler, None
 

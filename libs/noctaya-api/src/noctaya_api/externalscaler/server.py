@@ -12,6 +12,7 @@ from grpc_health.v1 import health, health_pb2, health_pb2_grpc
 
 from noctaya_api.demand.signal import DemandState
 from noctaya_api.externalscaler import externalscaler_pb2 as pb
+from noctaya_api.externalscaler._call_limit import CallLimit
 from noctaya_api.externalscaler.externalscaler_pb2_grpc import add_ExternalScalerServicer_to_server
 from noctaya_api.externalscaler.servicer import ExternalScalerServicer
 from noctaya_api.externalscaler.sources import DemandSource, Sources
@@ -21,7 +22,12 @@ from noctaya_api.process.listen import parse_listen
 __all__ = ["ScalerServer", "TlsFiles", "TlsUnusable"]
 
 SERVICE_NAME = pb.DESCRIPTOR.services_by_name["ExternalScaler"].full_name
-_MAX_MESSAGE_BYTES = 64 * 1024
+_MAX_MESSAGE_BYTES = 4 * 1024
+"""Of a message, and of a call's metadata; KEDA sends a few hundred."""
+_MAX_CONNECTIONS = 1024
+_MAX_QUEUED_CALLS = 2000
+"""Calls that wait inside gRPC for the event loop; it begins to refuse some at 1,000."""
+_HANDSHAKE_MILLISECONDS = 10_000
 _UNARY_GRACE = 1.0
 
 
@@ -47,6 +53,7 @@ class ScalerServer:
         source: the demand, whatever service KEDA asks about.
         sources: finds the demand of each service instead, by namespace and name. One that is a
             `ServiceSource` hears what concerns its service; `on_streams` and `on_told` are called for all.
+        services: how many services `sources` knows; the limit on open calls then grows with it.
         listen: `host:port` or `:port`; port 0 lets the system choose.
         tls: mutual TLS with these files, or None for plaintext.
         on_streams: called with the number of open StreamIsActive calls whenever it changes.
@@ -68,6 +75,7 @@ class ScalerServer:
         *,
         listen: str,
         sources: Sources | None = None,
+        services: Callable[[], int] | None = None,
         tls: TlsFiles | None = None,
         on_streams: Callable[[int], None] = lambda count: None,
         on_told: Callable[[DemandState], None] = lambda state: None,
@@ -80,6 +88,7 @@ class ScalerServer:
         self._reloader = TlsReloader(tls, on_reload=on_tls_reload) if tls is not None else None
         self._keepalive = keepalive
         self._limits = _ONE_SERVICE if sources is None else _MANY_SERVICES
+        self._interceptors = [] if services is None else [CallLimit(services)]
         self._on_streams = on_streams
         self._no_streams = asyncio.Event()
         self._no_streams.set()
@@ -106,7 +115,11 @@ class ScalerServer:
             TlsUnusable: the TLS files can't be used.
         """
         credentials = self._reloader.credentials() if self._reloader is not None else None
-        server = grpc.aio.server(options=self._options(), maximum_concurrent_rpcs=self._limits.server)
+        server = grpc.aio.server(
+            options=self._options(),
+            interceptors=self._interceptors,
+            maximum_concurrent_rpcs=self._limits.server,
+        )
         add_ExternalScalerServicer_to_server(self._servicer, server)  # type: ignore[no-untyped-call]
         health_pb2_grpc.add_HealthServicer_to_server(self._health, server)
         address = self._address()
@@ -190,4 +203,12 @@ class ScalerServer:
             ("grpc.http2.max_ping_strikes", 0),
             ("grpc.max_concurrent_streams", self._limits.connection),
             ("grpc.max_receive_message_length", _MAX_MESSAGE_BYTES),
+            ("grpc.max_metadata_size", _MAX_MESSAGE_BYTES),
+            ("grpc.absolute_max_metadata_size", _MAX_MESSAGE_BYTES),
+            # Without these, a call's window grows to megabytes, which are kept until its message is whole.
+            ("grpc.http2.bdp_probe", 0),
+            ("grpc.http2.lookahead_bytes", _MAX_MESSAGE_BYTES),
+            ("grpc.max_allowed_incoming_connections", _MAX_CONNECTIONS),
+            ("grpc.server.max_pending_requests_hard_limit", _MAX_QUEUED_CALLS),
+            ("grpc.server_handshake_timeout_ms", _HANDSHAKE_MILLISECONDS),
         ]

@@ -50,7 +50,7 @@ class BoundedProtocol(HeadTimeout, HttpToolsProtocol):
         self._abandon_requests()
         self.transport.abort()
 
-    def connection_made(self, transport: asyncio.BaseTransport) -> None:  # type: ignore[override]
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Count the connection."""
         super().connection_made(transport)
         self.transport.set_write_buffer_limits(high=0)
