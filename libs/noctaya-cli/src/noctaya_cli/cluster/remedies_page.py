@@ -59,6 +59,10 @@ CLIENTS = (
         "Use a name from `GET /v1/models`. `noctaya status` shows broken aliases.",
     ),
     (
+        "404 `not_found`",
+        "Read `/metrics` and `/noctaya/*` at the gateway Pod's port `operations`, or correct `?service=`.",
+    ),
+    (
         "413 `request_too_large`, 408 `body_timeout`",
         "Send a smaller body, or check for a slow proxy.",
     ),
