@@ -90,7 +90,7 @@ def test_fuzz_a_key_file_holds_keys_or_is_refused_without_telling_them(content: 
     try:
         tokens = parse_tokens(content)
     except ValueError as error:
-        assert not content.strip() or content.strip().decode("latin-1") not in str(error)
+        assert str(error) in ("holds no token", "holds no token; a line that begins with # is a comment")
     else:
         assert all(token == token.strip() != b"" for token in tokens)
 

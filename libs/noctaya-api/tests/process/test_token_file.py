@@ -12,6 +12,19 @@ def test_a12_tokens_are_trimmed_and_blank_lines_ignored() -> None:
     assert parse_tokens(b"\n  first\t\r\n\n second \n") == (b"first", b"second")
 
 
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_comments_are_no_tokens_in_any_encoding(encoding: str) -> None:
+    content = f"{OLD.decode()} # until May\r\n#{'x' * 40}\r\n# old\r\nab#{NEW.decode()}\r\n".encode(encoding)
+    assert parse_tokens(content, min_length=32) == (OLD, b"ab#" + NEW)
+
+
+def test_errors_name_the_line_and_explain_a_token_that_became_a_comment() -> None:
+    with pytest.raises(ValueError, match="shorter than 32 bytes in line 4"):
+        parse_tokens(b"# tokens\n\n%b\nshort" % OLD, min_length=32)
+    with pytest.raises(ValueError, match="begins with # is a comment"):
+        parse_tokens(b"#" + OLD)
+
+
 @pytest.mark.parametrize("content", [b"", b" \n\t\n", b"x" * 31, NEW + b"\n" + b"x" * 31])
 def test_a12_blank_and_short_tokens_make_the_file_unusable(tmp_path: Path, content: bytes) -> None:
     path = tmp_path / "token"

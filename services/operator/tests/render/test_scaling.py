@@ -6,6 +6,7 @@ import base64
 
 import pytest
 from noctaya_operator.kube.objects import Object
+from noctaya_operator.plan.error import PlanError
 from noctaya_operator.render.demand_auth import check_demand_secret, new_demand_token
 from pydantic import ValidationError
 from samples import TOKEN, objects, plan, rendered, runtime, service
@@ -140,6 +141,15 @@ def test_r23_a_new_token_is_43_characters_and_never_the_same() -> None:
 def test_s2_a_secret_may_hold_two_tokens_during_rotation() -> None:
     text = f" {'a' * 32}\n\n{'b' * 40}\n"
     check_demand_secret({"data": {"token": base64.b64encode(text.encode()).decode()}})
+
+
+def test_a_token_secret_is_read_as_gateways_read_it() -> None:
+    def secret(text: str) -> Object:
+        return {"data": {"token": base64.b64encode(text.encode("utf-16")).decode()}}
+
+    check_demand_secret(secret(f"# new\r\n{'a' * 32} # since May\r\n"))
+    with pytest.raises(PlanError, match="at least 32 characters"):
+        check_demand_secret(secret(f"#{'a' * 32}"))
 
 
 def test_r24_services_are_found_by_label_and_port_whatever_the_engines_port_is_called() -> None:

@@ -3,6 +3,8 @@
 import os
 from pathlib import Path
 
+from noctaya_api.process._secret_file import outgoing_secrets
+
 from noctaya_prewarm.errors import BadSettings
 
 AUTHORITIES = "ca.crt"
@@ -47,9 +49,9 @@ class SecretDir:
 
 
 def read_value(path: Path) -> str:
-    """The trimmed content of a credential file, "" when it doesn't exist. Raises BadSettings."""
+    """The value in a credential file, without comments; "" when it doesn't exist. Raises BadSettings."""
     try:
-        value = path.read_text().strip()
+        value = b"\n".join(outgoing_secrets(path.read_bytes())).decode()
     except (FileNotFoundError, NotADirectoryError):
         return ""
     except (OSError, UnicodeDecodeError) as error:

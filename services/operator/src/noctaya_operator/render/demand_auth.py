@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import base64
-import binascii
 import secrets
 from collections.abc import Mapping
 from typing import Any, Final
 
 from noctaya_api import names
 from noctaya_api.conditions import StepReason
+from noctaya_api.process.token_file import parse_tokens
 
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.object_names import ObjectRef
@@ -40,14 +40,11 @@ def check_demand_secret(secret: Mapping[str, Any]) -> None:
     data = secret.get("data")
     encoded = data.get(names.DEMAND_TOKEN_KEY) if isinstance(data, Mapping) else None
     try:
-        text = base64.b64decode(encoded or "", validate=True).decode()
-    except (binascii.Error, TypeError, ValueError):
-        text = ""
-    tokens = [line for line in map(str.strip, text.splitlines()) if line]
-    if not tokens or min(map(len, tokens)) < MIN_TOKEN_LENGTH:
+        parse_tokens(base64.b64decode(encoded or "", validate=True), min_length=MIN_TOKEN_LENGTH)
+    except (TypeError, ValueError):
         name = secret.get("metadata", {}).get("name")
         raise PlanError(
             StepReason.DEMAND_AUTHENTICATION,
             f"the Secret {name!r} has no key {names.DEMAND_TOKEN_KEY!r} with a token of at least "
             f"{MIN_TOKEN_LENGTH} characters; delete the Secret and it is made anew",
-        )
+        ) from None
