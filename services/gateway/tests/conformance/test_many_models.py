@@ -246,3 +246,11 @@ async def test_the_operator_may_ask_about_one_service(pair: ServicesRig) -> None
         reply = await pair.gateway.ask(b"GET", path + b"?service=team/one", body=None)
         assert reply.status == 404
         assert "team/one" in reply.error["message"]
+
+
+async def test_an_answer_to_rename_is_asked_for_uncompressed(pair: ServicesRig) -> None:
+    """The client's name can't be put into compressed bytes. Without a body, only the query is renamed."""
+    gzipped = [(b"Accept-Encoding", b"gzip")]
+    for name in (b"gpt-4o", b"one-small"):
+        await pair.gateway.ask(b"GET", b"/v1/x?model=" + name, headers=gzipped, body=None)
+    assert [call.head.one("accept-encoding") for call in pair.backends["one"].calls] == [None, b"gzip"]

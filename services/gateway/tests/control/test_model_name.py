@@ -74,6 +74,15 @@ def test_a_large_body_names_its_model_first_or_last(data: bytes, size: int) -> N
     assert named(data, size=size) == "qwen"
 
 
+@pytest.mark.parametrize("second", [rb'"\u006dodel"', rb'"mode\u006C"'])
+@pytest.mark.parametrize("start", [b"{", b'{"a":[[1]],'])
+def test_an_escaped_second_model_is_not_overlooked(start: bytes, second: bytes) -> None:
+    """The engine reads the last one, so the first must not choose the service and its keys."""
+    data = start + b'"model":"open",%b:"guarded"}' % second
+    assert json.loads(data)["model"] == "guarded"
+    assert ordinary_model(data) is None
+
+
 def test_the_name_is_known_before_the_body_is_whole() -> None:
     body = Body()
     body.parts.append(b'{"messages":[],"mod')
