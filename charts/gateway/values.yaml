@@ -158,10 +158,13 @@ service:
 authentication:
   # Secret with the API keys of clients, one per line; no authentication if empty.
   secretName: ""
-  # Key of the Secret. Each API key may be followed by name=, rpm= and concurrent=.
+  # Key of the Secret. Each API key may be followed by name=, rpm=, concurrent= and admin=.
   secretKey: api-key
   # Confirms that an upgrade without `secretName` is meant to remove the API keys of a release that has them.
   removeKeys: false
+  # Administrative paths of the engine that every key may use, such as `/v1/load_lora_adapter`; `/*` allows all.
+  # @schema {items: {type: string, pattern: "^/[^, ]*$"}}
+  allowedAdminPaths: []
   # What each key may do at one gateway, unless its line in the Secret says otherwise; 0 is no limit.
   limits:
     # Requests per minute, which is also the burst size.

@@ -85,6 +85,10 @@ spec:
             - name: NOCTAYA_KEY_REQUESTS_PER_MINUTE
               value: {{ . | int64 | quote }}
             {{- end }}
+            {{- with .Values.authentication.allowedAdminPaths }}
+            - name: NOCTAYA_ALLOWED_ADMIN_PATHS
+              value: {{ join "," . | quote }}
+            {{- end }}
             {{- with .Values.authentication.limits.concurrentRequests }}
             - name: NOCTAYA_KEY_CONCURRENT_REQUESTS
               value: {{ . | int64 | quote }}

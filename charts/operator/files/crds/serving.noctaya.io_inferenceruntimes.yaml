@@ -106,6 +106,14 @@ spec:
                       type: object
                     type: array
                 type: object
+              allowedAdminPaths:
+                description: Administrative paths of the engine that every API key may use; * matches
+                  any text. Other administrative paths need a key with admin=true. Services without keys
+                  pass them all.
+                items:
+                  pattern: ^/[!-+\--~]*$
+                  type: string
+                type: array
               container:
                 description: The serving container.
                 properties:

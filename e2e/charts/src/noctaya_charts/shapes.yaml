@@ -90,7 +90,7 @@ gateway:
       corsOrigins: ["*"]
       logLevel: debug
     service: {type: LoadBalancer, port: 8080, annotations: {note: service}}
-    authentication: {secretName: keys, secretKey: all, limits: {requestsPerMinute: 600, concurrentRequests: 8}}
+    authentication: {secretName: keys, secretKey: all, allowedAdminPaths: [/sleep, "/slots/*"], limits: {requestsPerMinute: 600, concurrentRequests: 8}}
     scaling: {annotations: {autoscaling.keda.sh/paused: "true"}}
     aggregateScaler: {<<: *placed, logLevel: debug}
     serviceMonitor: {enabled: true, labels: {release: prometheus}, interval: 15s}

@@ -87,7 +87,7 @@ async def _gateway() -> tuple[FastAPI, list[Metric]]:
         keys = Path(file.name)
         gateway = build_gateway(GatewaySettings(backend_url="http://localhost:1", client_api_key_file=keys))
         (service,) = gateway.services
-        service.limits.enter(ClientKey(b"a-key", "somebody", UNLIMITED))
+        service.limits.enter(ClientKey("somebody", UNLIMITED))
         service.counts.response(200)
         for event in ("rejection", "upstream_error", "disconnect", "report", "reconnect", "activation"):
             getattr(service.counts, event)(ANY)

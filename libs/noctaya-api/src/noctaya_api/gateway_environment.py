@@ -34,6 +34,7 @@ SERVICE_VARIABLES: Final = frozenset(
         names.ENV_KEY_CONCURRENT_REQUESTS,
         names.ENV_CORS_ORIGINS,
         names.ENV_WAKE_PATHS,
+        names.ENV_ALLOWED_ADMIN_PATHS,
         names.ENV_HEALTH_PATH,
         names.ENV_PROBE_INTERVAL,
         names.ENV_PROBE_FAST_INTERVAL,
@@ -65,6 +66,8 @@ def optional_environment(endpoint: Endpoint, runtime: InferenceRuntimeSpec | Non
         found[names.ENV_CORS_ORIGINS] = ",".join(endpoint.cors.origins)
     if runtime is not None and runtime.wake_paths:
         found[names.ENV_WAKE_PATHS] = ",".join(runtime.wake_paths)
+    if runtime is not None and runtime.allowed_admin_paths:
+        found[names.ENV_ALLOWED_ADMIN_PATHS] = ",".join(runtime.allowed_admin_paths)
     return found
 
 

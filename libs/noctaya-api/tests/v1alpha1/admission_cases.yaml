@@ -254,6 +254,8 @@ InferenceRuntime:
   - {name: an engine that drains, set: {spec.lifecycle: {preStopDrain: true, engineDrains: true}}, accepted: true}
   - {name: a grace of zero, set: {spec.lifecycle: {terminationGracePeriodSeconds: 0}}, accepted: false, at: spec.lifecycle.terminationGracePeriodSeconds}
   - {name: further paths that wake, set: {spec.wakePaths: ["/sdapi/v1/*", "/~a-b/c.d", "/*"]}, accepted: true}
+  - {name: administrative paths for all keys, set: {spec.allowedAdminPaths: ["/sleep", "/*"]}, accepted: true}
+  - {name: two administrative paths in one, set: {spec.allowedAdminPaths: ["/a,/b"]}, accepted: false, at: "spec.allowedAdminPaths[0]"}
   - {name: a path without its slash, set: {spec.wakePaths: ["ask"]}, accepted: false, at: "spec.wakePaths[0]"}
   - {name: two paths in one, set: {spec.wakePaths: ["/a,/b"]}, accepted: false, at: "spec.wakePaths[0]"}
   - {name: a path with a blank, set: {spec.wakePaths: ["/a b"]}, accepted: false, at: "spec.wakePaths[0]"}

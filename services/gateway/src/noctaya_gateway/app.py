@@ -27,9 +27,9 @@ ones again and again."""
 _PLACES = {
     "listen_addr": "backend_url",
     "operations_listen_addr": "listen_addr",
-    "services_dir": "wake_paths",
-    "model_ids": "wake_paths",
-    "service_name": "wake_paths",
+    "services_dir": "allowed_admin_paths",
+    "model_ids": "allowed_admin_paths",
+    "service_name": "allowed_admin_paths",
     "predecessor_drain": "drain_timeout",
 }
 

@@ -13,6 +13,7 @@ from collections.abc import Iterable
 
 INVALID_REQUEST = "invalid_request_error"
 AUTHENTICATION = "authentication_error"
+PERMISSION = "permission_error"
 RATE_LIMIT = "rate_limit_error"
 SERVER = "server_error"
 
@@ -82,6 +83,18 @@ class Unauthorized(GatewayError):
 
     def __init__(self, message: str = "The API key is missing or not valid for this service.") -> None:
         super().__init__(message, headers=((b"www-authenticate", b'Bearer realm="noctaya"'),))
+
+
+class AdminRoute(GatewayError):
+    """A key without `admin=true` asked for an administrative route of an engine (403)."""
+
+    status, code, type, reason = 403, "admin_route", PERMISSION, "admin_route"
+
+    def __init__(self, request: str) -> None:
+        super().__init__(
+            f"{request} could administer the engine, and this key is for inference. Use a key with "
+            "admin=true, or add the path to the runtime's allowedAdminPaths."
+        )
 
 
 class AuthenticationUnavailable(GatewayError):

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Annotated, Any, Literal
 
 from noctaya_api import names
+from noctaya_api.process._secret_file import WatchedFile
 from noctaya_api.process.listen import parse_listen
 from noctaya_api.process.settings import SETTINGS_CONFIG, ListenAddress, load_settings
 from noctaya_api.process.token_file import TokenFile
@@ -22,12 +23,14 @@ from pydantic import AfterValidator, Field, field_validator, model_validator
 from pydantic_settings import BaseSettings
 
 from noctaya_gateway.keys.key_file import parse_keys
+from noctaya_gateway.keys.shared_file import EngineKeyFile
 from noctaya_gateway.services.settings import (
     Listed,
     NotNegative,
     Positive,
     ServiceSettings,
     readable,
+    require_usable,
     split_url,
 )
 
@@ -142,10 +145,10 @@ class GatewaySettings(BaseSettings, ServiceSettings):
         if self.services_dir is None:
             with _named(names.ENV_CLIENT_API_KEY_FILE):
                 if self.client_api_key_file is not None:
-                    parse_keys(readable(TokenFile(self.client_api_key_file)))
+                    require_usable(WatchedFile(self.client_api_key_file, parse_keys, None))
             with _named(names.ENV_ENGINE_API_KEY_FILE):
                 if self.engine_api_key_file is not None:
-                    readable(TokenFile(self.engine_api_key_file))
+                    require_usable(EngineKeyFile(self.engine_api_key_file))
         return self
 
     @model_validator(mode="after")

@@ -112,9 +112,20 @@ async def malformed(rig: Rig) -> float:
     return float(await rig.gateway.metric("noctaya_gateway_key_file_malformed"))
 
 
-async def test_a_key_file_that_can_not_be_understood_stops_the_start(start: Start, tmp_path: Path) -> None:
+async def test_a_key_file_without_one_usable_key_stops_the_start(start: Start, tmp_path: Path) -> None:
     with pytest.raises(GatewayExitError) as exited:
         await start(NOCTAYA_CLIENT_API_KEY_FILE=keys(tmp_path, "sk-web rpm=fast\n"))
     assert exited.value.code == 1
-    assert "NOCTAYA_CLIENT_API_KEY_FILE: key 1: rpm= is a whole number" in str(exited.value)
+    assert f"NOCTAYA_CLIENT_API_KEY_FILE: {tmp_path}" in str(exited.value)
+    assert "line 1: rpm= is a whole number" in str(exited.value)
     assert "sk-web" not in str(exited.value)
+
+
+async def test_a_new_gateway_starts_with_the_valid_lines(start: Start, tmp_path: Path) -> None:
+    path = keys(tmp_path, "\ufeffsk-web name=web # ours\r\n#team-b\r\n# sk-old\r\nsk-batch rpm=fast\r\n")
+    rig = await start(NOCTAYA_CLIENT_API_KEY_FILE=path)
+    assert (await rig.gateway.ask(headers=[WEB])).status == 200
+    for key in (b"sk-batch", b"#team-b", b"#", b"sk-old"):
+        assert (await rig.gateway.ask(headers=[(b"x-api-key", key)])).status == 401, key
+    assert await malformed(rig) == 1
+    assert "line 4: rpm= is a whole number" in "\n".join(rig.gateway.lines)

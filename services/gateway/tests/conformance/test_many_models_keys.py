@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from contextlib import AsyncExitStack
 from pathlib import Path
 
-from noctaya_kit import eventually
+from noctaya_gateway.client.head_pattern import FIRST_PATTERN
+from noctaya_kit import eventually, free_ports
 
 from .conftest import Serve
+from .harness.client import connected
 from .harness.message import Header
 from .harness.services import ServicesRig, chat
 from .test_g3_websocket import UPGRADE
@@ -91,18 +94,83 @@ async def test_where_every_service_wants_a_key_others_get_401(serve: Serve, tmp_
     assert rig.calls() == {}
 
 
-async def test_limits_of_a_key_are_those_of_each_service(serve: Serve, tmp_path: Path) -> None:
+async def test_a_key_has_one_quota_at_all_services_of_its_file(serve: Serve, tmp_path: Path) -> None:
     rig = serve()
-    keys = tmp_path / "keys"
-    keys.write_text("sk-both name=web rpm=1\n")
-    for name in ("one", "two"):
-        await rig.add(name, clientApiKeyFile=str(keys))
+    for file in ("keys", "others"):
+        (tmp_path / file).write_text("sk-both name=web rpm=2\n")
+    for name in ("one", "two", "three"):
+        await rig.add(name, clientApiKeyFile=str(tmp_path / "keys"), keyConcurrentRequests=len(name))
+    await rig.add("four", clientApiKeyFile=str(tmp_path / "others"))
     await rig.gateway.start()
-    await rig.set_healthy(one=True, two=True)
-    asked = ["one", "one", "two", "two"]
+    await rig.set_healthy(one=True, two=True, three=True, four=True)
+    asked = ["one", "three", "two", "one", "four"]
     replies = [await rig.gateway.ask(body=chat(name), headers=KEYS["sk-both"]) for name in asked]
-    assert [reply.status for reply in replies] == [200, 429, 200, 429]
-    assert replies[1].error["code"] == "rate_limit_exceeded"
+    assert [reply.status for reply in replies] == [200, 200, 429, 429, 200]
+    assert replies[2].error["code"] == "rate_limit_exceeded"
+    labels = {"namespace": "default", "service": "three", "key": "web", "result": "admitted"}
+    assert await rig.gateway.metric("noctaya_gateway_key_requests_total", **labels) == 1
+    rig.describe("one", aliases=["uno"])
+    await rig.shows("one", aliases=("uno",))
+    assert (await rig.gateway.ask(body=chat("uno"), headers=KEYS["sk-both"])).status == 429
+
+
+async def test_an_invalid_key_edit_outlasts_changes_of_the_documents(serve: Serve, tmp_path: Path) -> None:
+    rig = await guarded(serve, tmp_path, "one")
+    (tmp_path / "one").write_text("sk-one rpm=many\nsk-two\n")
+    rig.describe("one", aliases=["uno"], keyRequestsPerMinute=50)
+    await rig.add("new", clientApiKeyFile=str(tmp_path / "one"))
+    await rig.shows("one", aliases=("uno",))
+    await rig.set_healthy(new=True)
+    for name in ("one", "new"):
+        replies = [await rig.gateway.ask(body=chat(name), headers=KEYS[key]) for key in KEYS]
+        statuses = {key: reply.status for key, reply in zip(KEYS, replies, strict=True)}
+        assert statuses == {"none": 401, "sk-one": 200, "sk-two": 200, "sk-both": 401, "wrong": 401}
+
+
+async def test_keys_switched_on_apply_to_open_connections(serve: Serve, tmp_path: Path) -> None:
+    """Each connection has repeated its head often enough to be matched by a pattern."""
+    rig = serve()
+    (tmp_path / "keys").write_text("sk-one\n")
+    backend = await rig.add("one", hosts=["one.test"], listenAddr=f"127.0.0.1:{(port := free_ports(1)[0])}")
+    await rig.gateway.start()
+    await rig.set_healthy(one=True)
+    ways = [(port, b"any"), (rig.gateway.port, b"one.test"), (rig.gateway.port, b"any")]
+    async with AsyncExitStack() as stack:
+        clients = [
+            (await stack.enter_async_context(connected(at)), host, key)
+            for at, host in ways
+            for key in ("none", "sk-one")
+        ]
+
+        async def statuses() -> list[int]:
+            return [
+                (await client.exchange(body=chat("one"), host=host, headers=KEYS[key])).status
+                for client, host, key in clients
+            ]
+
+        for _ in range(FIRST_PATTERN + 2):
+            assert await statuses() == [200] * 6
+        rig.describe("one", clientApiKeyFile=str(tmp_path / "keys"), aliases=["uno"])
+        await rig.shows("one", aliases=("uno",))
+        rig.reset()
+        assert await statuses() == [401, 200] * 3
+    assert [call.head.one("authorization") for call in backend.calls] == [None] * 3
+
+
+async def test_an_invalid_document_that_gains_keys_closes_its_service(serve: Serve, tmp_path: Path) -> None:
+    rig = await guarded(serve, tmp_path, "open", "two")
+    rig.describe("open", clientApiKeyFile=str(tmp_path / "open"), maxQueue="many")
+    await rig.shows("open", problem="its document may ask for API keys, but is invalid or unreadable")
+
+    async def status(name: str, key: str) -> int:
+        return int((await rig.gateway.ask(body=chat(name), headers=KEYS[key])).status)
+
+    assert [await status("open", key) for key in ("none", "sk-both")] == [401, 503]
+    assert [await status("two", key) for key in ("wrong", "sk-two")] == [401, 200]
+    assert rig.calls().keys() == {"two"}
+    rig.describe("open", maxQueue=5)
+    await rig.shows("open", problem="")
+    assert [await status("open", key) for key in ("none", "sk-both")] == [401, 200]
 
 
 async def test_keys_that_cannot_be_read_are_no_wrong_key(serve: Serve, tmp_path: Path) -> None:

@@ -4,9 +4,9 @@ import os
 from pathlib import Path
 
 import pytest
-from noctaya_api.process.token_file import TokenFile
 from noctaya_gateway.errors import AuthenticationUnavailable, Unauthorized
 from noctaya_gateway.keys.authenticator import Authenticator
+from noctaya_gateway.keys.shared_file import KeyFile
 
 Headers = list[tuple[bytes, bytes]]
 
@@ -20,7 +20,7 @@ def key_file(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def auth(key_file: Path) -> Authenticator:
-    return Authenticator(TokenFile(key_file))
+    return Authenticator(KeyFile(key_file))
 
 
 @pytest.mark.parametrize(
@@ -37,7 +37,7 @@ def auth(key_file: Path) -> Authenticator:
     ],
 )
 def test_g10_a_known_key_lets_in_under_every_header_and_case(auth: Authenticator, headers: Headers) -> None:
-    auth.check(headers)
+    auth.check(tuple(headers))
 
 
 @pytest.mark.parametrize(
@@ -62,7 +62,7 @@ def test_anything_else_is_401_with_a_challenge_and_only_the_first_header_counts(
     auth: Authenticator, headers: Headers
 ) -> None:
     with pytest.raises(Unauthorized) as refusal:
-        auth.check(headers)
+        auth.check(tuple(headers))
     assert refusal.value.status == 401
     assert refusal.value.code == "invalid_api_key"
     assert refusal.value.reason == "unauthorized"
@@ -70,25 +70,25 @@ def test_anything_else_is_401_with_a_challenge_and_only_the_first_header_counts(
 
 
 def test_g10_rotation_by_file_needs_no_restart(auth: Authenticator, key_file: Path) -> None:
-    auth.check([(b"authorization", b"Bearer first-key")])
+    auth.check(((b"authorization", b"Bearer first-key"),))
     replacement = key_file.with_suffix(".new")
     replacement.write_text("third-key")
     replacement.replace(key_file)
 
-    auth.check([(b"authorization", b"Bearer third-key")])
+    auth.check(((b"authorization", b"Bearer third-key"),))
     with pytest.raises(Unauthorized):
-        auth.check([(b"authorization", b"Bearer first-key")])
+        auth.check(((b"authorization", b"Bearer first-key"),))
 
 
 @pytest.mark.parametrize("headers", [[], [(b"authorization", b"Bearer first-key")]])
 def test_a_missing_file_is_503_without_a_challenge(
     auth: Authenticator, key_file: Path, headers: Headers
 ) -> None:
-    auth.check([(b"authorization", b"Bearer first-key")])
+    auth.check(((b"authorization", b"Bearer first-key"),))
     key_file.unlink()
 
     with pytest.raises(AuthenticationUnavailable) as refusal:
-        auth.check(headers)
+        auth.check(tuple(headers))
 
     assert refusal.value.status == 503
     assert refusal.value.reason == "authentication_unavailable"
@@ -98,7 +98,7 @@ def test_a_missing_file_is_503_without_a_challenge(
 def test_a_blank_file_lets_nobody_in(auth: Authenticator, key_file: Path) -> None:
     key_file.write_text(" \n\t\n")
     with pytest.raises(AuthenticationUnavailable):
-        auth.check([(b"authorization", b"Bearer ")])
+        auth.check(((b"authorization", b"Bearer "),))
 
 
 def test_the_file_is_read_again_only_when_it_changed(
@@ -114,10 +114,10 @@ def test_the_file_is_read_again_only_when_it_changed(
 
     monkeypatch.setattr(Path, "read_bytes", counted)
     for _ in range(10):
-        auth.check([(b"authorization", b"Bearer first-key")])
+        auth.check(((b"authorization", b"Bearer first-key"),))
     assert reads == 1
     os.utime(key_file, ns=(1, 1))
-    auth.check([(b"authorization", b"Bearer first-key")])
+    auth.check(((b"authorization", b"Bearer first-key"),))
     assert reads == 2
 
 
@@ -127,4 +127,4 @@ def test_credential_headers_are_named_only_when_authentication_is_on(auth: Authe
     off = Authenticator(None)
     assert not off.enabled
     assert off.credential_headers == frozenset()
-    off.check([])
+    off.check(())

@@ -25,7 +25,7 @@ LONG = b"x" * 200_000
 
 @pytest.fixture
 async def gateway(stage: MakeStage, backend: MakeBackend, tmp_path: Path) -> AsyncIterator[Stage]:
-    (tmp_path / "keys").write_bytes(KEY.split()[-1])
+    (tmp_path / "keys").write_bytes(KEY.split()[-1] + b" admin=true")  # other keys may send 90 headers
     made = await stage(keys=tmp_path / "keys", header_timeout=600)
     made.warm(backend(replying(ok())))
     yield made

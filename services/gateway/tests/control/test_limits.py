@@ -19,7 +19,7 @@ class Clock:
 
 
 def key(name: str = "web", *, rpm: int = 0, concurrent: int = 0) -> ClientKey:
-    return ClientKey(b"sk", name, KeyLimits(rpm, concurrent))
+    return ClientKey(name, KeyLimits(rpm, concurrent))
 
 
 def enter_and_leave(limiter: Limiter, by: ClientKey, times: int) -> None:
@@ -115,7 +115,7 @@ def test_a_refusal_for_concurrency_takes_no_request_of_the_minute() -> None:
 
 def test_keys_of_one_name_share_an_allowance_and_others_do_not() -> None:
     limiter = Limiter(Clock())
-    old, new = ClientKey(b"old", "web", KeyLimits(1, 0)), ClientKey(b"new", "web", KeyLimits(1, 0))
+    old, new = ClientKey("web", KeyLimits(1, 0)), ClientKey("web", KeyLimits(1, 0))
     limiter.enter(old).release()
     with pytest.raises(RateLimitExceeded):
         limiter.enter(new)

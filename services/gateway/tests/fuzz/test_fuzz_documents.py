@@ -15,7 +15,7 @@ from noctaya_gateway.client.responses import (
 )
 from noctaya_gateway.errors import ActivationFailed
 from noctaya_gateway.exchange.sse import Reframing
-from noctaya_gateway.keys.key_file import MalformedKeys, parse_keys
+from noctaya_gateway.keys.key_file import parse_keys
 from noctaya_gateway.services.prewarming import LIMIT, parse_notice
 
 TEXT = st.text(st.characters(exclude_categories=()), max_size=30)
@@ -93,8 +93,7 @@ def test_fuzz_a_line_of_the_key_file_is_a_key_or_an_error_that_does_not_tell_it(
     secret: bytes, rest: bytes
 ) -> None:
     try:
-        (key,) = parse_keys((secret + b" " + rest.replace(b"\n", b" "),))
-    except MalformedKeys as error:
-        assert secret.decode() not in str(error)
-    else:
-        assert secret.decode() not in repr(key)
+        shown = repr(parse_keys(secret + b" " + rest.replace(b"\n", b" ")))
+    except ValueError as error:
+        shown = str(error)
+    assert secret.decode() not in shown

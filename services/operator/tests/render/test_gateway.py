@@ -208,6 +208,12 @@ def test_paths_of_the_runtime_s_engine_wake_its_models() -> None:
     assert "NOCTAYA_WAKE_PATHS" not in env_of(container(gateway(plan())))
 
 
+def test_a_runtime_opens_administrative_paths() -> None:
+    engine = runtime(allowedAdminPaths=["/sleep", "/slots/*"])
+    assert env_of(container(gateway(plan(on=engine))))["NOCTAYA_ALLOWED_ADMIN_PATHS"] == "/sleep,/slots/*"
+    assert "NOCTAYA_ALLOWED_ADMIN_PATHS" not in env_of(container(gateway(plan())))
+
+
 def test_g7_the_gateway_finds_the_single_pods() -> None:
     found = objects(plan())
     env = env_of(container(found["Deployment/chat-gateway"]))

@@ -191,6 +191,12 @@ class InferenceRuntimeSpec(KubeModel):
         exclude_if=lambda value: not value,
         description="Extra paths on which a POST wakes the model; * matches any text.",
     )
+    allowed_admin_paths: list[WakePath] = Field(
+        default_factory=list,
+        exclude_if=lambda value: not value,
+        description="Administrative paths of the engine that every API key may use; * matches any text. "
+        "Other administrative paths need a key with admin=true. Services without keys pass them all.",
+    )
     pod_security: PodSecurity | None = Field(
         default=None,
         description="Pod Security level and user of the engine. Defaults to baseline and the image's user.",

@@ -47,6 +47,10 @@ CLIENTS = (
         "The engine requires its own API key. Set `spec.endpoint.engineKeyRef`.",
     ),
     (
+        "403 `admin_route`",
+        "Use a key with `admin=true`, or [allow the path](security.md#administrative-routes).",
+    ),
+    (
         "429 `queue_full`",
         "Raise `spec.endpoint.maxQueue` or `spec.scaling.max` ([sizing](sizing.md)).",
     ),

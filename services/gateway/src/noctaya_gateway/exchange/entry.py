@@ -37,7 +37,7 @@ class Entry(Holdings, ABC):
             self._trace = front.tracing.begin(request.method, request.target, request.headers)
             self._trace.phase("admission")
 
-    def _enter(self) -> None:
+    def _enter(self) -> None:  # noqa: PLR0912  a call of its own would slow every request
         """Let the request in to its service, answer it, or refuse it."""
         request, front, service = self.request, self._front, self._service
         if self._trace is not None and service.namespace:
@@ -50,10 +50,13 @@ class Entry(Holdings, ABC):
             if request.safe and (reply := service.answer_open(request, draining=front.draining)) is not None:
                 self._reply(reply, cors=False)
                 return
-            if self._key is None:
-                self._key = service.auth.check(request.credentials)
-            if self._key is not None and (not request.safe or request.upgrade):
-                self._permit = service.limits.enter(self._key)
+            if (key := self._key) is None:
+                key = self._key = service.auth.check(request.credentials)
+            if key is not None:
+                if not key.admin:
+                    service.admin_routes.check(request, service.names.listed)
+                if not request.safe or request.upgrade:
+                    self._permit = service.limits.enter(key)
             if service.auth.engine is not None:
                 request.passing += service.auth.engine_lines()
             if request.content_length > front.max_body:

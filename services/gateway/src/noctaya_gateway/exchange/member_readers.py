@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import zlib
 from collections.abc import Collection, Iterable
 
@@ -11,6 +12,8 @@ from noctaya_gateway.exchange.members import MemberReader
 INFLATED_LIMIT = 2 * 1024 * 1024
 """Bytes that one piece of a compressed body may become; reading more would keep others waiting."""
 INFLATED_PIECE = 256 * 1024
+KEYLESS_RATIO = 32
+"""Times its size that the body of a client without a key may become; text shrinks to about a quarter."""
 
 _GZIP_OR_ZLIB = 32 + zlib.MAX_WBITS
 
@@ -35,24 +38,33 @@ def is_coded(headers: Iterable[tuple[bytes, bytes]]) -> bool:
 class CompressedReader(MemberReader):
     """Reads JSON that comes with gzip or deflate."""
 
-    __slots__ = ("_inflater",)
+    __slots__ = ("_allowance", "_inflater")
 
     def __init__(self) -> None:
         super().__init__()
         self._inflater = zlib.decompressobj(_GZIP_OR_ZLIB)
+        self._allowance = math.inf
+        """Bytes that may still be inflated."""
+
+    def limit_ratio(self) -> None:
+        """Inflate at most `KEYLESS_RATIO` times what arrives, and a little more; call it before `feed`."""
+        self._allowance = 16 * 1024
 
     def feed(self, data: bytes) -> None:
         """Take the next compressed bytes."""
         inflated, more = 0, bool(data)
+        self._allowance += KEYLESS_RATIO * len(data)
         while more and not self.done:
+            size = int(min(INFLATED_PIECE, self._allowance))
             try:
-                piece = self._inflater.decompress(data, INFLATED_PIECE)
+                piece = self._inflater.decompress(data, size)
             except zlib.error:
                 self.give_up("The gateway reads gzip and deflate, and the body is neither.")
                 return
             super().feed(piece)
             data = self._inflater.unconsumed_tail
             inflated += len(piece)
-            more = bool(data) or len(piece) == INFLATED_PIECE
-            if more and inflated >= INFLATED_LIMIT:
+            self._allowance -= len(piece)
+            more = bool(data) or len(piece) == size
+            if more and (inflated >= INFLATED_LIMIT or not self._allowance):
                 self.give_up("The body is compressed so much that reading it would keep others waiting.")

@@ -21,6 +21,7 @@ from noctaya_gateway.exchange.entry import STREAM_THRESHOLD
 from noctaya_gateway.exchange.exchange import Exchange
 from noctaya_gateway.exchange.front import Front
 from noctaya_gateway.exchange.holdings import BODY, DONE, HELD
+from noctaya_gateway.exchange.member_readers import CompressedReader
 from noctaya_gateway.exchange.model_name import body_fault, find_model, match_model, named_model
 from noctaya_gateway.exchange.renamed_request import rename_plain, rename_request
 from noctaya_gateway.keys.authenticator import CREDENTIAL_HEADERS
@@ -30,8 +31,6 @@ from noctaya_gateway.services.models import LIST_PATH
 from noctaya_gateway.services.service import Service
 from noctaya_gateway.services.table import ServiceTable
 
-SMALL: Final = 16 * 1024
-"""Bytes of a body that comes with its head, or right after it."""
 _PLAIN_TARGETS: Final = frozenset(path.encode() for path in (*OPENAI, *ANTHROPIC, *OLLAMA))
 """Frequent targets that name no model."""
 
@@ -39,7 +38,9 @@ _PLAIN_TARGETS: Final = frozenset(path.encode() for path in (*OPENAI, *ANTHROPIC
 class RoutedExchange(Exchange):
     """See the module. It names its base class because `super()` is slow in Python 3.11."""
 
-    __slots__ = ("_awaits_name", "_body_names", "_listing", "_routed_by_body", "_table", "_unrouted")
+    __slots__ = (
+        "_awaits_name", "_body_names", "_keyless", "_listing", "_routed_by_body", "_table", "_unrouted",
+    )  # fmt: skip
 
     def __init__(self, front: Front, table: ServiceTable, client: Client, request: Request) -> None:
         Exchange.__init__(self, front, table.lobby, client, request)
@@ -51,6 +52,8 @@ class RoutedExchange(Exchange):
         self._unrouted = True
         """Nobody has said yet which service is meant."""
         self._routed_by_body = False
+        self._keyless = False
+        """True if it has no valid key at a gateway where only some services ask for one."""
         self._listing: asyncio.Task[None] | None = None
 
     def begin(self) -> None:
@@ -64,6 +67,9 @@ class RoutedExchange(Exchange):
                 elif request.target not in _PLAIN_TARGETS:
                     self._read_target()
                 if self._unrouted and not request.safe:
+                    access = table.access
+                    if access.has_keys and request.credentials not in access.known:
+                        self._keyless = not access.require_key(request.credentials)
                     if request.expects_continue:
                         self._await_name()
                     return  # the body follows, or what is here of it
@@ -94,6 +100,8 @@ class RoutedExchange(Exchange):
         request, table = self.request, self._table
         path, _, query = request.target.partition(b"?")
         if b"model=" in query:
+            if request.credentials not in table.access.known:
+                table.access.require_key(request.credentials)
             fields = parse_qsl(query, keep_blank_values=True)
             name = dict(fields).get(b"model", b"").decode("utf-8", "replace")
             if name:
@@ -139,12 +147,14 @@ class RoutedExchange(Exchange):
     def _await_name(self) -> None:
         """Read the body of a request that may have one."""
         request, table = self.request, self._table
-        if request.expects_continue or not 0 <= request.content_length <= SMALL:
-            table.let_in(request.credentials)  # else it is asked when the body is here, which takes no longer
+        if not self._keyless:  # its key may have been revoked since it became known
+            table.access.require_key(request.credentials)
         if not request.has_body:
-            raise ModelRequired("The request has no body.", table.names(request.credentials))
+            raise ModelRequired("The request has no body.", table.access.models(request.credentials))
         if request.content_length > self._front.max_body:
             raise RequestTooLarge(self._front.max_body)
+        if self._keyless and isinstance(reader := self.body.members(), CompressedReader):
+            reader.limit_ratio()
         self._body_names = self._awaits_name = True
         self.body.charge(table.lobby.shares.of(request.content_length))
         self._invite_body()
@@ -188,10 +198,10 @@ class RoutedExchange(Exchange):
         """Go to the service that the body names, unless the head named one, and mend the name there."""
         table, credentials = self._table, self.request.credentials
         if self._unrouted:
-            named = find_model(self.body, lambda: table.names(credentials))
+            named = find_model(self.body, lambda: table.access.models(credentials))
             if named is None:
                 read = f"The first {self.body.held / MEBIBYTE:.0f} MiB of the body name no model."
-                raise ModelRequired(read, table.names(credentials))
+                raise ModelRequired(read, table.access.models(credentials))
             self._move_to(table.by_name(named.name, credentials))
             self._routed_by_body = True
             self._enter()

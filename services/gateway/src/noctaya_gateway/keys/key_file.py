@@ -1,23 +1,38 @@
-"""Client keys and what each may do, from a file that several keys share (rule G10, decision 0021).
+"""The format of a file of client keys (rule G10, decision 0021).
 
-One key a line, as ever; after it, separated by blanks, what is known of it:
+One key a line, followed by optional attributes and a comment:
 
-    sk-6f1c...  name=batch rpm=60 concurrent=4
+    sk-6f1c...  name=batch rpm=60 concurrent=4  # nightly jobs
 
 `name` is what logs and metrics call the key; without it, it is `key-N` after its place among the keys. `rpm`
 and `concurrent` limit the requests a minute and at a time; 0 is no limit, and what is not given is the
-service's own limit. Keys of the same name are one client's, so they have the same limits.
+service's default. Keys of one name are one client's and share the strictest of their limits. `admin=true`
+opens the engine's administrative routes.
+
+Each line is judged alone and without the service's defaults, so a mistake affects one key, and no later
+change of a service can make a file invalid.
 """
 
 from __future__ import annotations
 
+import hashlib
 import re
-from dataclasses import dataclass
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field, replace
+from typing import Final
+
+from noctaya_api.process._secret_file import numbered_lines, why_empty
 
 NAME = re.compile(r"[A-Za-z0-9]([-._A-Za-z0-9]{0,61}[A-Za-z0-9])?")
 """What a name may look like: a label value of Kubernetes."""
 LARGEST = 1_000_000
 """Largest number a limit may have."""
+SHORT: Final = 16
+"""Keys with fewer characters get a warning."""
+
+_ATTRIBUTES: Final = ("name", "rpm", "concurrent", "admin")
+_ATTRIBUTE: Final = re.compile(b"(%b)=" % "|".join(_ATTRIBUTES).encode(), re.IGNORECASE)
+_CONTROL: Final = re.compile(rb"[\x00-\x1f\x7f]")
 
 
 @dataclass(frozen=True)
@@ -33,67 +48,130 @@ UNLIMITED = KeyLimits()
 
 @dataclass(frozen=True)
 class ClientKey:
-    """One key: the secret itself, the name it goes by, and its limits."""
+    """A key that was accepted: its name, its limits at the service, and whether it may administer."""
 
-    secret: bytes
     name: str
     limits: KeyLimits
-
-    def __repr__(self) -> str:
-        """Never the secret."""
-        return f"ClientKey({self.name!r}, {self.limits!r})"
+    admin: bool = False
 
 
-class MalformedKeys(ValueError):
-    """A line of the key file can't be understood; the message names the line and holds no key."""
+@dataclass(frozen=True, slots=True)
+class KeyLine:
+    """The attributes on one line; a limit of None stands for the service's default."""
+
+    name: str
+    rpm: int | None
+    concurrent: int | None
+    admin: bool
 
 
-def parse_keys(lines: tuple[bytes, ...], *, default: KeyLimits = UNLIMITED) -> tuple[ClientKey, ...]:
-    """The keys of a file; `lines` are its non-blank lines, `default` the limits of keys without their own.
+@dataclass(eq=False)
+class KeySet:
+    """One version of a key file. It holds digests instead of keys, so a lookup's time reveals no key."""
+
+    lines: dict[bytes, KeyLine] = field(default_factory=dict)
+    """By the digest of the key."""
+    by_name: dict[str, list[KeyLine]] = field(default_factory=dict)
+    errors: list[str] = field(default_factory=list)
+    """Mistakes, each with its line number and without a key."""
+    weak: list[int] = field(default_factory=list)
+    """Numbers of the lines whose key is short or not ASCII: often a heading or a paste that went wrong."""
+
+    def find(self, digest: bytes, default: KeyLimits = UNLIMITED) -> ClientKey | None:
+        """The key with this digest at a service with these default limits."""
+        line = self.lines.get(digest)
+        if line is None:
+            return None
+        same = self.by_name[line.name]
+        limits = KeyLimits(
+            _strictest((other.rpm for other in same), default.requests_per_minute),
+            _strictest((other.concurrent for other in same), default.concurrent),
+        )
+        return ClientKey(line.name, limits, line.admin)
+
+
+def digest_of(secret: bytes) -> bytes:
+    """What a key is stored and looked up by."""
+    return hashlib.sha256(secret).digest()
+
+
+def parse_keys(content: bytes, previous: Mapping[bytes, KeyLine] | None = None) -> KeySet:
+    """The keys of a file.
+
+    The key on an invalid line is left out, unless it is among the `previous` lines: then it keeps its name
+    and limits, but not `admin`, which the edit may have been meant to take away.
 
     Raises:
-        MalformedKeys: something after a key is no attribute, or two keys of a name differ in their limits.
+        ValueError: no key is usable. The message holds no key.
     """
-    keys = tuple(_parse(number, line, default) for number, line in enumerate(lines, 1))
-    limits: dict[str, KeyLimits] = {}
-    for key in keys:
-        if limits.setdefault(key.name, key.limits) != key.limits:
-            raise MalformedKeys(
-                f"the keys named {key.name!r} have different limits: they share one allowance, so give them "
-                "the same rpm= and concurrent="
+    keys = KeySet()
+    first_of_name: dict[str, tuple[int, KeyLine]] = {}
+    for position, (number, text) in enumerate(numbered_lines(content), 1):
+        secret, *words = text.split()
+        digest = digest_of(secret)
+        try:
+            line = _parse_line(secret, words, default_name=f"key-{position}")
+        except ValueError as error:
+            kept = previous.get(digest) if previous else None
+            outcome = "is refused" if kept is None else "keeps its former limits until this gateway restarts"
+            keys.errors.append(f"line {number}: {error}; its key {outcome}")
+            if kept is None:
+                continue
+            line = replace(kept, admin=False)
+        if len(secret) < SHORT or not secret.isascii():
+            keys.weak.append(number)
+        first_number, first = first_of_name.setdefault(line.name, (number, line))
+        if _differ(first.rpm, line.rpm) or _differ(first.concurrent, line.concurrent):
+            keys.errors.append(
+                f"line {number}: line {first_number} has the same name and other limits; the stricter apply"
             )
+        keys.lines.setdefault(digest, line)
+        keys.by_name.setdefault(line.name, []).append(line)
+    if not keys.lines:
+        raise ValueError(keys.errors[0] if keys.errors else why_empty(content, "key"))
     return keys
 
 
-def _parse(number: int, line: bytes, default: KeyLimits) -> ClientKey:
-    secret, *words = line.split()
+def _parse_line(secret: bytes, words: list[bytes], *, default_name: str) -> KeyLine:
+    if _ATTRIBUTE.match(secret):
+        raise ValueError("the key must come first, with its attributes on the same line")
+    if _CONTROL.search(secret):
+        raise ValueError("the key holds control characters; save the whole file as UTF-8")
     found: dict[str, str] = {}
     for word in words:
         name, separator, value = word.decode("utf-8", "replace").partition("=")
-        if not separator or name not in ("name", "rpm", "concurrent"):
-            raise MalformedKeys(
-                f"key {number}: what follows the key must be name=, rpm= or concurrent=, separated by blanks"
+        if not separator or name not in _ATTRIBUTES:
+            raise ValueError(
+                "what follows the key must be name=, rpm=, concurrent=, admin= or a # comment, separated by "
+                "blanks"
             )
         if name in found:
-            raise MalformedKeys(f"key {number}: {name}= is there twice")
+            raise ValueError(f"{name}= is there twice")
         found[name] = value
-    name = found.get("name", f"key-{number}")
+    name = found.get("name", default_name)
     if not NAME.fullmatch(name):
-        raise MalformedKeys(
-            f"key {number}: a name is 1 to 63 letters, digits, dashes, dots and underscores, and begins and "
-            "ends with a letter or digit"
+        raise ValueError(
+            "a name is 1 to 63 letters, digits, dashes, dots and underscores, and begins and ends with a "
+            "letter or digit"
         )
-    limits = KeyLimits(
-        _limit(number, "rpm", found, default.requests_per_minute),
-        _limit(number, "concurrent", found, default.concurrent),
-    )
-    return ClientKey(secret, name, limits)
+    admin = found.get("admin", "false").lower()
+    if admin not in ("true", "false"):
+        raise ValueError("admin= is true or false")
+    return KeyLine(name, _limit("rpm", found), _limit("concurrent", found), admin == "true")
 
 
-def _limit(number: int, name: str, found: dict[str, str], default: int) -> int:
+def _limit(name: str, found: dict[str, str]) -> int | None:
     value = found.get(name)
     if value is None:
-        return default
+        return None
     if not (value.isascii() and value.isdigit() and len(value) <= 7 and int(value) <= LARGEST):
-        raise MalformedKeys(f"key {number}: {name}= is a whole number from 0 (no limit) to {LARGEST}")
+        raise ValueError(f"{name}= is a whole number from 0 (no limit) to {LARGEST}")
     return int(value)
+
+
+def _differ(one: int | None, other: int | None) -> bool:
+    return one is not None and other is not None and one != other
+
+
+def _strictest(limits: Iterable[int | None], default: int) -> int:
+    return min(filter(None, (default if limit is None else limit for limit in limits)), default=0)

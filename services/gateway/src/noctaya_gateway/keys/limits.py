@@ -1,9 +1,9 @@
 """Limits of a client key: requests a minute, and requests at a time (decision 0021).
 
-A limit applies before a request's body is read, so before it takes a slot or wakes a model. Keys with the
-same name share one allowance: a client that rotates its key does not get twice as much. Requests a minute
-are a bucket that holds one minute's worth and is refilled evenly; a refused request takes nothing from it.
-Each gateway counts by itself.
+A limit applies before a request takes a slot or wakes a model. Keys with the same name share one quota: a
+client that rotates its key does not get twice as much. A gateway counts it once for all services that use
+the key file. Requests a minute are a bucket that holds one minute's worth and is refilled evenly; a refused
+request takes nothing from it.
 
 No I/O here; time comes from `clock`.
 """
@@ -11,7 +11,9 @@ No I/O here; time comes from `clock`.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Container
+from typing import TypeAlias
+from weakref import WeakValueDictionary
 
 from noctaya_gateway.errors import ConcurrencyLimitExceeded, Headers, RateLimitExceeded
 from noctaya_gateway.keys.key_file import ClientKey, KeyLimits
@@ -28,45 +30,65 @@ OTHER = "other"
 ADMITTED, RATE, CONCURRENCY = "admitted", "rate_limited", "concurrency_limited"
 
 
-class Allowance:
-    """What one key name has used."""
+class Bucket:
+    """A token bucket for `limit` requests a minute."""
 
-    __slots__ = ("counts", "in_flight", "limits", "seconds", "tokens", "updated")
+    __slots__ = ("__weakref__", "limit", "tokens", "updated")
 
-    def __init__(self, limits: KeyLimits, now: float) -> None:
-        self.limits = limits
-        self.tokens = float(limits.requests_per_minute)
+    def __init__(self, limit: int, tokens: float, now: float) -> None:
+        self.limit = limit
+        self.tokens = min(tokens, float(limit))
         self.updated = now
+
+    def refill(self, now: float) -> float:
+        """Add the tokens that have accrued; returns how many there are."""
+        self.tokens = min(float(self.limit), self.tokens + (now - self.updated) * self.limit / MINUTE)
+        self.updated = now
+        return self.tokens
+
+
+class Quota:
+    """What one key name uses, at all services with its key file."""
+
+    __slots__ = ("__weakref__", "buckets", "in_flight", "seconds")
+
+    def __init__(self) -> None:
         self.in_flight = 0
         self.seconds = 0.0
         """Mean duration of requests; 0 before the first ended."""
+        self.buckets: WeakValueDictionary[int, Bucket] = WeakValueDictionary()
+        """By limit. There are several only if the key has no `rpm` and its services' defaults differ."""
+
+
+Quotas: TypeAlias = "WeakValueDictionary[str, Quota]"
+"""By key name; a quota lasts as long as a service refers to it."""
+
+
+class Usage:
+    """The requests of one key name at one service, and the quota that they count against."""
+
+    __slots__ = ("bucket", "counts", "in_flight", "limits", "quota")
+
+    quota: Quota
+
+    def __init__(self) -> None:
+        self.limits: KeyLimits | None = None
+        """Those for which `quota` and `bucket` were chosen."""
+        self.bucket: Bucket | None = None
+        self.in_flight = 0
         self.counts = dict.fromkeys((ADMITTED, RATE, CONCURRENCY), 0)
-
-    def change(self, limits: KeyLimits, now: float) -> None:
-        """New limits: a lower one counts at once, a higher one is not a gift of a full bucket."""
-        self.refill(now)
-        had = self.limits.requests_per_minute
-        self.limits = limits
-        if had == 0:
-            self.tokens = float(limits.requests_per_minute)
-        self.tokens = min(self.tokens, float(limits.requests_per_minute))
-
-    def refill(self, now: float) -> None:
-        """Add what has grown since the last look."""
-        limit = self.limits.requests_per_minute
-        self.tokens = min(float(limit), self.tokens + (now - self.updated) * limit / MINUTE)
-        self.updated = now
 
 
 class Permit:
     """One request let in under its key's limits; give it back with `release`, as often as you like."""
 
-    __slots__ = ("_allowance", "_began", "_clock", "lines")
+    __slots__ = ("_began", "_clock", "_quota", "_usage", "lines")
 
     def __init__(
-        self, allowance: Allowance, clock: Callable[[], float], began: float, lines: tuple[bytes, ...]
+        self, usage: Usage, clock: Callable[[], float], began: float | None, lines: tuple[bytes, ...]
     ) -> None:
-        self._allowance: Allowance | None = allowance
+        self._usage: Usage | None = usage
+        self._quota = usage.quota
         self._clock = clock
         self._began = began
         self.lines = lines
@@ -74,23 +96,30 @@ class Permit:
 
     def release(self) -> None:
         """The request is over."""
-        allowance, self._allowance = self._allowance, None
-        if allowance is None:
+        usage, self._usage = self._usage, None
+        if usage is None:
             return
-        allowance.in_flight -= 1
-        if not allowance.limits.concurrent:
-            return
-        took = self._clock() - self._began
-        before = allowance.seconds
-        allowance.seconds = took if before == 0.0 else before + SMOOTHING * (took - before)
+        quota = self._quota
+        usage.in_flight -= 1
+        quota.in_flight -= 1
+        if self._began is not None:
+            took, before = self._clock() - self._began, quota.seconds
+            quota.seconds = took if before == 0.0 else before + SMOOTHING * (took - before)
 
 
 class Limiter:
-    """The allowances of all keys; `clock` in seconds, monotonic."""
+    """Applies the limits of keys at one service; `clock` in seconds, monotonic."""
 
     def __init__(self, clock: Callable[[], float]) -> None:
         self._clock = clock
-        self._allowances: dict[str, Allowance] = {}
+        self._usages: dict[str, Usage] = {}
+        self._quotas: Quotas = WeakValueDictionary()
+
+    def share(self, quotas: Quotas) -> None:
+        """Count against `quotas`, those of the service's key file, from now on."""
+        self._quotas = quotas
+        for usage in self._usages.values():
+            usage.limits = None
 
     def enter(self, key: ClientKey) -> Permit:
         """Let a request in.
@@ -99,60 +128,66 @@ class Limiter:
             ConcurrencyLimitExceeded: as many requests of this key as may are under way.
             RateLimitExceeded: this key has no request left at the moment.
         """
-        now = self._clock()
         limits = key.limits
-        allowance = self._allowances.get(key.name)
-        if allowance is None:
-            allowance = self._allowances[key.name] = Allowance(limits, now)
-        elif allowance.limits is not limits and allowance.limits != limits:
-            allowance.change(limits, now)
-        if limits.concurrent and allowance.in_flight >= limits.concurrent:
-            allowance.counts[CONCURRENCY] += 1
-            # One of them ends, on average, after this part of what one takes.
-            seconds = allowance.seconds / limits.concurrent
-            raise ConcurrencyLimitExceeded(key.name, limits.concurrent, retry_seconds=_whole(seconds))
+        usage = self._usages.get(key.name)
+        if usage is None or (usage.limits is not limits and usage.limits != limits):
+            usage = self._bind(key)
+        quota, began = usage.quota, None
+        if limits.concurrent:
+            if quota.in_flight >= limits.concurrent:
+                usage.counts[CONCURRENCY] += 1
+                # One of them ends, on average, after this part of what one takes.
+                seconds = quota.seconds / limits.concurrent
+                raise ConcurrencyLimitExceeded(key.name, limits.concurrent, retry_seconds=_whole(seconds))
+            began = self._clock()
         lines: tuple[bytes, ...] = ()
-        if limits.requests_per_minute:
-            allowance.refill(now)
-            if allowance.tokens < 1.0:
-                allowance.counts[RATE] += 1
-                seconds = (1.0 - allowance.tokens) * MINUTE / limits.requests_per_minute
+        if (bucket := usage.bucket) is not None:
+            if bucket.refill(self._clock()) < 1.0:
+                usage.counts[RATE] += 1
+                seconds = (1.0 - bucket.tokens) * MINUTE / bucket.limit
                 raise RateLimitExceeded(
-                    key.name,
-                    limits.requests_per_minute,
-                    retry_seconds=_whole(seconds),
-                    headers=_standing(allowance),
+                    key.name, bucket.limit, retry_seconds=_whole(seconds), headers=_standing(bucket)
                 )
-            allowance.tokens -= 1.0
-            lines = tuple(b": ".join(header) for header in _standing(allowance))
-        allowance.in_flight += 1
-        allowance.counts[ADMITTED] += 1
-        return Permit(allowance, self._clock, now, lines)
+            bucket.tokens -= 1.0
+            lines = tuple(b": ".join(header) for header in _standing(bucket))
+        quota.in_flight += 1
+        usage.in_flight += 1
+        usage.counts[ADMITTED] += 1
+        return Permit(usage, self._clock, began, lines)
 
-    def keep(self, names: Iterable[str]) -> None:
+    def _bind(self, key: ClientKey) -> Usage:
+        """Choose quota and bucket for a new key or new limits. A lower limit counts at once; a higher one
+        does not fill the bucket."""
+        usage = self._usages.setdefault(key.name, Usage())
+        usage.limits = key.limits
+        usage.quota = self._quotas.setdefault(key.name, Quota())
+        limit, now = key.limits.requests_per_minute, self._clock()
+        tokens = limit if usage.bucket is None else usage.bucket.refill(now)
+        usage.bucket = usage.quota.buckets.setdefault(limit, Bucket(limit, tokens, now)) if limit else None
+        return usage
+
+    def keep(self, names: Container[str]) -> None:
         """Forget every name but these; requests under way end as they would."""
-        kept = set(names)
-        self._allowances = {name: allowance for name, allowance in self._allowances.items() if name in kept}
+        self._usages = {name: usage for name, usage in self._usages.items() if name in names}
 
     def usage(self) -> dict[str, tuple[dict[str, int], int]]:
         """By the name of a key: its requests by what its limits said, and how many are under way. The names
         beyond `NAMED` are one."""
         shown: dict[str, tuple[dict[str, int], int]] = {}
-        for number, (name, allowance) in enumerate(self._allowances.items()):
+        for number, (name, usage) in enumerate(self._usages.items()):
             label = name if number < NAMED else OTHER
             counts, in_flight = shown.get(label, ({}, 0))
-            counts = {result: counts.get(result, 0) + count for result, count in allowance.counts.items()}
-            shown[label] = counts, in_flight + allowance.in_flight
+            counts = {result: counts.get(result, 0) + count for result, count in usage.counts.items()}
+            shown[label] = counts, in_flight + usage.in_flight
         return shown
 
 
-def _standing(allowance: Allowance) -> Headers:
+def _standing(bucket: Bucket) -> Headers:
     """Where the client stands, as OpenAI's clients know it: limit, what is left, until all is there again."""
-    limit = allowance.limits.requests_per_minute
-    full = (limit - allowance.tokens) * MINUTE / limit
+    full = (bucket.limit - bucket.tokens) * MINUTE / bucket.limit
     return (
-        (b"x-ratelimit-limit-requests", b"%d" % limit),
-        (b"x-ratelimit-remaining-requests", b"%d" % int(allowance.tokens)),
+        (b"x-ratelimit-limit-requests", b"%d" % bucket.limit),
+        (b"x-ratelimit-remaining-requests", b"%d" % int(bucket.tokens)),
         (b"x-ratelimit-reset-requests", b"%.3gs" % full if full < 10 else b"%ds" % math.ceil(full)),
     )
 

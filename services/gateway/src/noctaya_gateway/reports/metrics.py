@@ -230,7 +230,7 @@ def _key_families(services: Mapping[Values, Service], labels: Values) -> Iterato
     )
     malformed = GaugeMetricFamily(
         PREFIX + "key_file_malformed",
-        "1 while the key file holds something that can't be understood and the keys before stay good.",
+        "1 while a line of the key file is invalid; the other lines apply.",
         labels=labels,
     )
     unavailable = GaugeMetricFamily(

@@ -2,14 +2,18 @@
 
 A file that can't be read whole says what it said before; so does a single faulty document. A service that
 two files describe is as the first one has it, until that says no more of it.
+
+An open service never outlasts the attempt to give it keys: if the document that is not used may ask for keys,
+the service refuses all requests until the mistake is mended.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import dataclass, replace
 from typing import Final
 
+from noctaya_gateway.keys.shared_file import LOCKED
 from noctaya_gateway.services.documents import Problem, ServiceDocument
 
 MOST_SERVICES: Final = 10_000
@@ -68,8 +72,13 @@ class Contents:
         """The files whose problems may pass by themselves."""
         return tuple(file for file, faults in self._faults.items() if any(fault.passing for fault in faults))
 
-    def put(self, file: str, found: Iterable[ServiceDocument | Problem]) -> None:
-        """A file was read."""
+    def put(
+        self,
+        file: str,
+        found: Iterable[ServiceDocument | Problem],
+        may_ask_for_keys: Callable[[str], bool] = lambda name: False,
+    ) -> None:
+        """A file was read. `may_ask_for_keys` says by a service's name whether its faulty document might."""
         documents: dict[str, ServiceDocument] = {}
         faults: list[Problem] = []
         for item in found:
@@ -77,6 +86,8 @@ class Contents:
                 faults.append(item)
             elif item.key in documents:
                 faults.append(_twice(item, documents[item.key]))
+                if _has_keys(item):
+                    documents[item.key] = _locked(documents[item.key])
             else:
                 documents[item.key] = item
         before = self._files.get(file, {})
@@ -84,8 +95,8 @@ class Contents:
         # Of a fault in a name, or in the YAML, it is not known which service it is about.
         anybody = not faulty <= (before.keys() | documents.keys())
         for key, document in before.items():
-            if anybody or key in faulty:
-                documents.setdefault(key, document)
+            if key not in documents and (anybody or key in faulty):
+                documents[key] = _locked(document) if may_ask_for_keys(document.name) else document
         self._set(file, documents)
         self._faults[file] = tuple(faults)
 
@@ -124,6 +135,8 @@ class Contents:
         if before is None and len(self._in_force) >= MOST_SERVICES:
             self._refused[key] = (_too_many(document),)
             return None
+        if any(_has_keys(self._files[other][key]) for other in holders):
+            document = _locked(document)
         self._in_force[key] = (file, document)
         self._refused[key] = tuple(
             _twice(self._files[other][key], document) for other in sorted(holders) if other != file
@@ -131,6 +144,17 @@ class Contents:
         if before is None:
             return Added(document)
         return None if document == before else Changed(before, document)
+
+
+def _has_keys(document: ServiceDocument) -> bool:
+    return document.settings.client_api_key_file is not None
+
+
+def _locked(document: ServiceDocument) -> ServiceDocument:
+    """The document itself if it has keys, else one that lets nobody in."""
+    if _has_keys(document):
+        return document
+    return replace(document, settings=document.settings.model_copy(update={"client_api_key_file": LOCKED}))
 
 
 def _twice(document: ServiceDocument, first: ServiceDocument) -> Problem:

@@ -29,6 +29,7 @@ from noctaya_gateway.services.contents import Change, Contents
 from noctaya_gateway.services.document_reader import LARGEST_FILE, read_services
 from noctaya_gateway.services.documents import Problem
 from noctaya_gateway.services.folder_events import FolderEvents
+from noctaya_gateway.services.key_mentions import may_ask_for_keys
 from noctaya_gateway.services.settings import ServiceSettings
 from noctaya_gateway.services.volume import SWAPPED, version_of
 
@@ -56,6 +57,9 @@ _READ_AT_A_TIME: Final = 20
 _LONGEST_REVISION: Final = 1000
 _LARGE: Final = 16 * 1024
 """Bytes of a file above which it is read in a thread: YAML takes up to seven milliseconds a kilobyte."""
+
+_LOCKING_NOTHING: Final = (errno.EINVAL, errno.EMFILE, errno.ENFILE, errno.ENOMEM)
+"""Errors that lock no service: what is no file has no document, and a flood can cause a shortage."""
 
 T = TypeVar("T")
 
@@ -258,14 +262,17 @@ class ServiceFolder:
             return
         self._digests[name] = digest
         items = read_services(content, file=file, defaults=self._defaults)
-        self._contents.put(
-            name, await (asyncio.to_thread(list, items) if len(content) > _LARGE else _turns(items))
-        )
+        found = await (asyncio.to_thread(list, items) if len(content) > _LARGE else _turns(items))
+        if any(isinstance(item, Problem) for item in found):
+            self._contents.put(name, found, may_ask_for_keys(content))
+        else:
+            self._contents.put(name, found)
 
     def _unreadable(self, name: str, error: OSError) -> None:
         self._digests.pop(name, None)
         message = f"can't be read: {error.strerror}"
-        self._contents.put(name, (Problem(place=str(self._path / name), message=message, passing=True),))
+        problem = Problem(place=str(self._path / name), message=message, passing=True)
+        self._contents.put(name, (problem,), lambda service: error.errno not in _LOCKING_NOTHING)
 
     def _report(self) -> None:
         """Log each problem once, for as long as it lasts."""

@@ -38,11 +38,12 @@ def show_model(asked: str, service: ListedService, state: State) -> Reply:
     return text_reply(_model(asked, service.key, service.created, state))
 
 
-def unknown_model(asked: str, services: Collection[ListedService]) -> UnknownModel:
-    """The refusal of a request for a model that is not there, or not for this key."""
+def unknown_model(asked: str, services: Collection[ListedService], *, choices: str = "") -> UnknownModel:
+    """The refusal of a request for a model that is not there, or not for this key. `choices` replaces what
+    `there_are` says of the services."""
     close = closest_name(asked, (name for service in services for name in service.names))
     guess = f" Did you mean {close!r}?" if close else ""
-    return UnknownModel(f"The model {_cut(asked)!r} does not exist.{guess} {_there_are(services)}")
+    return UnknownModel(f"The model {_cut(asked)!r} does not exist.{guess} {choices or there_are(services)}")
 
 
 def closest_name(asked: str, names: Iterable[str]) -> str | None:
@@ -78,7 +79,8 @@ def _model(model_id: str, key: str, created: int, state: State) -> str:
     )
 
 
-def _there_are(services: Collection[ListedService]) -> str:
+def there_are(services: Collection[ListedService]) -> str:
+    """A sentence that names the first models of the services."""
     shown = list(islice(_ids(services), LISTED_NAMES))
     if not shown:
         return "There is no model that this request may use."

@@ -28,10 +28,11 @@ from noctaya_gateway.errors import (
     ActivationTimeout,
     GatewayError,
 )
+from noctaya_gateway.keys.admin_routes import admin_routes
 from noctaya_gateway.keys.authenticator import Authenticator
 from noctaya_gateway.keys.cors import Cors
 from noctaya_gateway.keys.limits import Limiter
-from noctaya_gateway.keys.shared_file import shared_file
+from noctaya_gateway.keys.shared_file import shared_engine_file, shared_key_file
 from noctaya_gateway.services.activation import Activation, Outcome
 from noctaya_gateway.services.admission import Admission, Slot
 from noctaya_gateway.services.budget import BufferBudget
@@ -83,8 +84,8 @@ class Service:
 
     # Attributes get slower in CPython when an object has more than 30 outside slots.
     __slots__ = (
-        "__weakref__", "_created", "_logged", "_timers", "_watch", "activation", "admission", "auth",
-        "balancer", "budget", "cors", "cors_enabled", "counts", "delivery", "demand", "failures",
+        "__weakref__", "_created", "_logged", "_timers", "_watch", "activation", "admin_routes", "admission",
+        "auth", "balancer", "budget", "cors", "cors_enabled", "counts", "delivery", "demand", "failures",
         "heartbeats", "inference", "key", "leaving", "limits", "line", "models", "name", "names", "namespace",
         "notable", "pool", "prewarming", "progress", "reject_cold", "settings", "source", "timeline",
     )  # fmt: skip
@@ -173,6 +174,7 @@ class Service:
 
     def change(self, settings: ServiceSettings, models: ModelNames, *, pool: UpstreamPool) -> None:
         """Go on with other settings; requests that are under way don't notice."""
+        self._use(settings, models)  # first, so that no failure below leaves new keys unused
         self.pool = pool
         self.admission.limit = settings.max_queue
         self.activation.timeout = settings.activation_timeout
@@ -187,19 +189,21 @@ class Service:
         if self._watch is not None:
             with about(self._logged):
                 self._watch.change(settings, tls=pool.tls)
-        self._use(settings, models)
         self.auth.look()
 
     def _use(self, settings: ServiceSettings, models: ModelNames) -> None:
         self.settings = settings
         self.names = models
         self.auth = Authenticator(
-            shared_file(settings.client_api_key_file, self._timers.time),
-            engine=shared_file(settings.engine_api_key_file, self._timers.time),
+            shared_key_file(settings.client_api_key_file, self._timers.time),
+            engine=shared_engine_file(settings.engine_api_key_file, self._timers.time),
             default=settings.key_limits,
             on_names=self.limits.keep,
             on_problem=self._keys_changed,
         )
+        if self.auth.file is not None:
+            self.limits.share(self.auth.file.quotas)
+        self.admin_routes = admin_routes(settings.allowed_admin_paths)
         self.notable = NOTABLE | self.auth.credential_headers
         """Lower-case names of request headers that are not simply passed on."""
         self.inference = inference_paths(settings.wake_paths)

@@ -6,10 +6,11 @@ from __future__ import annotations
 
 import re
 from pathlib import Path
-from typing import Annotated, Literal
+from typing import Annotated, Any, Literal
 from urllib.parse import SplitResult, urlsplit
 
 from noctaya_api import names
+from noctaya_api.process._secret_file import WatchedFile
 from noctaya_api.process.settings import GoDuration
 from noctaya_api.process.token_file import TokenFile, TokenUnavailable
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field
@@ -63,7 +64,7 @@ def _origins(origins: tuple[str, ...]) -> tuple[str, ...]:
     return origins
 
 
-def _wake_paths(paths: tuple[str, ...]) -> tuple[str, ...]:
+def _paths(paths: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(_path(path) for path in paths)
 
 
@@ -107,8 +108,11 @@ class ServiceSettings(BaseModel):
     cors_origins: Annotated[Listed, AfterValidator(_origins)] = Field(
         (), description="origins browsers may call from, comma separated, or *"
     )
-    wake_paths: Annotated[Listed, AfterValidator(_wake_paths)] = Field(
+    wake_paths: Annotated[Listed, AfterValidator(_paths)] = Field(
         (), description="further paths that wake the model, comma separated; * is any text"
+    )
+    allowed_admin_paths: Annotated[Listed, AfterValidator(_paths)] = Field(
+        (), description="administrative paths of the engine that every key opens, comma separated; /* is all"
     )
 
     backend_endpoints: Annotated[str, AfterValidator(_endpoints)] = Field(
@@ -170,6 +174,12 @@ class ServiceSettings(BaseModel):
         return ServiceSettings.model_construct(
             **{name: getattr(self, name) for name in ServiceSettings.model_fields}
         )
+
+
+def require_usable(file: WatchedFile[Any]) -> None:
+    """Raises ValueError with the reason why a key file can't be used."""
+    if file.read() is None:
+        raise ValueError(file.problem)
 
 
 def readable(file: TokenFile) -> tuple[bytes, ...]:

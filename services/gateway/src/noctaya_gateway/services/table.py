@@ -10,20 +10,16 @@ from urllib.parse import unquote_to_bytes
 
 from noctaya_api.process.supervisor import Supervisor
 
-from noctaya_gateway.client.responses import Header, Reply
-from noctaya_gateway.errors import (
-    AuthenticationUnavailable,
-    GatewayError,
-    ModelNotFound,
-    ModelRequired,
-    Unauthorized,
-)
+from noctaya_gateway.client.responses import Reply
+from noctaya_gateway.errors import ModelNotFound, ModelRequired, Unauthorized
 from noctaya_gateway.keys.cors import Cors
 from noctaya_gateway.keys.key_file import ClientKey
+from noctaya_gateway.keys.shared_file import Credentials
+from noctaya_gateway.services.access import Access
 from noctaya_gateway.services.contents import Change, Removed
 from noctaya_gateway.services.documents import ServiceDocument
 from noctaya_gateway.services.folder import ServiceFolder
-from noctaya_gateway.services.listing import describe_models, list_models, show_model, unknown_model
+from noctaya_gateway.services.listing import describe_models, list_models, show_model
 from noctaya_gateway.services.lobby import Lobby
 from noctaya_gateway.services.models import (
     LIST_PATH,
@@ -34,7 +30,7 @@ from noctaya_gateway.services.models import (
     is_check,
     list_ollama_models,
 )
-from noctaya_gateway.services.names import ListedService, Names
+from noctaya_gateway.services.names import Names
 from noctaya_gateway.services.service import Service
 from noctaya_gateway.services.settings import ServiceSettings
 from noctaya_gateway.services.views import AdmittedView
@@ -42,7 +38,6 @@ from noctaya_gateway.timers import Timers
 
 log = logging.getLogger(__name__)
 
-Credentials = tuple[Header, ...]
 _AT_A_TIME: Final = 100
 """Services whose files are looked at before others have their turn."""
 _MOST_HOSTS: Final = 4096
@@ -86,6 +81,7 @@ class ServiceTable:
         self._following: asyncio.Task[None] | None = None
         self._services: dict[str, Service] = {}
         self._names = Names()
+        self.access = Access(self._names, timers.time)
         self._by_host: dict[bytes, Service | None] = {}
         self._closing: set[asyncio.Task[Any]] = set()
 
@@ -137,6 +133,7 @@ class ServiceTable:
                 log.exception("a service can't be served as described", extra={"llmservice": document.key})
         self._names.put(described)
         self._by_host.clear()
+        self.access.update(self)
         self.lobby.cors = Cors(
             sorted({origin for service in self for origin in service.settings.cors_origins})
         )
@@ -195,17 +192,7 @@ class ServiceTable:
                 return service, service.auth.check(credentials)
             except Unauthorized:
                 pass
-        raise unknown_model(name, self._listed(credentials))
-
-    def names(self, credentials: Credentials) -> Iterator[str]:
-        """The models that the owner of these credentials may use. Raises Unauthorized as `let_in`."""
-        return (model_id for listed in self._listed(credentials) for model_id in listed.ids)
-
-    def let_in(self, credentials: Credentials) -> None:
-        """Raises Unauthorized when there is no service for these credentials, though there are some, and
-        AuthenticationUnavailable when there may be one.
-        """
-        any(self._opened(credentials))
+        raise self.access.unknown_model(name, credentials)
 
     def is_list(self, request: AdmittedView) -> bool:
         """Whether a safe request asks for the list of models."""
@@ -214,12 +201,12 @@ class ServiceTable:
         return asks and self.lobby.preflight(request) is None
 
     def list_entries(self, request: AdmittedView) -> Iterator[list[str]]:
-        """The entries of each service for `render_list`; none for one that the request's key does not open.
-        Services may come and go meanwhile. Raises as `let_in`, at the end.
+        """The entries of each service for `render_list`, of those that the request's key opens. Services may
+        come and go meanwhile. Raises as `Access.services`.
         """
         ollama = request.target.startswith(OLLAMA_LIST_PATH)
-        for service in self._opened(request.credentials):
-            if service is None or service.leaving or self._services.get(service.key) is not service:
+        for service in self.access.services(request.credentials):
+            if service.leaving or self._services.get(service.key) is not service:
                 yield []
             elif ollama:
                 listed = self._names.listed(service.key)
@@ -241,34 +228,7 @@ class ServiceTable:
             name = unquote_to_bytes(path[len(LIST_PATH) + 1 :]).decode("utf-8", "replace")
             service = self.by_name(name, request.credentials)
             return show_model(name, self._names.listed(service.key), service.state)
-        raise ModelRequired("The URL names no model.", self.names(request.credentials))
-
-    def _listed(self, credentials: Credentials) -> list[ListedService]:
-        return [
-            self._names.listed(service.key)
-            for service in self._opened(credentials)
-            if service is not None and not service.leaving
-        ]
-
-    def _opened(self, credentials: Credentials) -> Iterator[Service | None]:
-        """Each service that these credentials open, and None for each other one. Raises as `let_in`, at the
-        end."""
-        refusal: GatewayError | None = None
-        opens = False
-        for service in self:
-            try:
-                service.auth.check(credentials)
-            except Unauthorized as error:
-                refusal = refusal or error
-                yield None
-            except AuthenticationUnavailable as error:
-                refusal = error
-                yield None
-            else:
-                opens = True
-                yield service
-        if refusal is not None and not opens:
-            raise refusal
+        raise ModelRequired("The URL names no model.", self.access.models(request.credentials))
 
     # Beginning and end
 

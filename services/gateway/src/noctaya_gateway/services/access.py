@@ -1,0 +1,83 @@
+"""Which services of a gateway a client may use. A client without a valid key costs the same, however many
+services and keys there are."""
+
+from __future__ import annotations
+
+import heapq
+from collections.abc import Iterable, Iterator
+from functools import cached_property
+
+from noctaya_gateway.errors import LISTED_NAMES, UnknownModel
+from noctaya_gateway.keys.index import KeyIndex
+from noctaya_gateway.keys.shared_file import Clock, Credentials, KeyFile
+from noctaya_gateway.services.listing import there_are, unknown_model
+from noctaya_gateway.services.names import ListedService, Names
+from noctaya_gateway.services.service import Service
+
+_Group = list[tuple[int, Service]]
+"""Services with their positions in the list of all."""
+
+
+class Access:
+    """The services of a gateway, grouped by their key file."""
+
+    def __init__(self, names: Names, clock: Clock) -> None:
+        self._names = names
+        self._index = KeyIndex(clock)
+        self._open: _Group = []
+        self._by_file: dict[KeyFile, _Group] = {}
+        self.has_keys = False
+        """True if some service asks for a key."""
+        self.known = self._index.known
+        """Credentials that need no `require_key` before their body is read."""
+
+    def update(self, services: Iterable[Service]) -> None:
+        """Services came, went or changed; these are all of them now."""
+        self._open, self._by_file = [], {}
+        for position, service in enumerate(services):
+            file = service.auth.file
+            (self._open if file is None else self._by_file.setdefault(file, [])).append((position, service))
+        self.has_keys = bool(self._by_file)
+        self._index.follow(self._by_file)
+        vars(self).pop("_open_models", None)
+
+    def require_key(self, credentials: Credentials) -> set[KeyFile]:
+        """The key files that accept these credentials; none is enough if some service asks for no key.
+
+        Raises:
+            Unauthorized: the credentials open no service, though there are some.
+            AuthenticationUnavailable: the same, but their key file may be one that can't be read.
+        """
+        if not self.has_keys:
+            return set()
+        files = self._index.holders(credentials)
+        if not files and not self._open:
+            raise self._index.refusal(credentials)
+        return files
+
+    def services(self, credentials: Credentials) -> Iterator[Service]:
+        """The services that these credentials open. Raises as `require_key`."""
+        return self._services(self.require_key(credentials))
+
+    def models(self, credentials: Credentials) -> Iterator[str]:
+        """The models that these credentials may use. Raises as `require_key`."""
+        listed = self._listed(self.require_key(credentials))
+        return (model_id for service in listed for model_id in service.ids)
+
+    def unknown_model(self, name: str, credentials: Credentials) -> UnknownModel:
+        """The error for a model that is not there, or not for this key. Raises as `require_key`."""
+        files = self.require_key(credentials)
+        if self.has_keys and not files and len(self._open) > LISTED_NAMES:
+            # The search for a similar name takes the longer the more there are.
+            return unknown_model(name, (), choices=self._open_models)
+        return unknown_model(name, list(self._listed(files)))
+
+    @cached_property
+    def _open_models(self) -> str:
+        return there_are(list(self._listed(())))
+
+    def _services(self, files: Iterable[KeyFile]) -> Iterator[Service]:
+        return (service for _, service in heapq.merge(self._open, *(self._by_file[file] for file in files)))
+
+    def _listed(self, files: Iterable[KeyFile]) -> Iterator[ListedService]:
+        return (self._names.listed(service.key) for service in self._services(files) if not service.leaving)
