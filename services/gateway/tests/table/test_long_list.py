@@ -38,13 +38,13 @@ async def test_a_long_list_lets_others_have_their_turn(
     exchange.begin()
     exchange.body_arrived(b"", whole=True)
     taken = 0
-    while not client.finish.called:
+    while not client.send_own.called:
         await asyncio.sleep(0)
         taken += 1
         if taken == 2:
             table.apply([Removed(documents[-1])])
     assert taken >= MODELS
-    (body,) = client.send_body.call_args.args
+    body = client.send_own.call_args.args[2]
     assert len(json.loads(body)[member]) == MODELS - 1, "one has gone meanwhile"
     await table.stop()
     await gateway.pools.close()
