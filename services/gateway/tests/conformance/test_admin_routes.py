@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from .conftest import Serve, Start
+from .harness.client import connected
 from .harness.services import chat
 from .test_g3_websocket import UPGRADE
 
@@ -34,7 +35,10 @@ async def test_a_client_key_reaches_no_administrative_route(start: Start, tmp_pa
     assert rig.backend.calls == []
     assert (await ask(headers=CLIENT)).status == 200, "its quota is untouched"
     assert (await ask(b"POST", b"/sleep", headers=ADMIN)).status == 200
-    assert (await ask(b"POST", b"/sleep", headers=CLIENT)).status == 403
+    for target, more in ((b"/sleep", []), (b"/v1/chat/completions", [(b"a", b"b")] * 99)):
+        async with connected(rig.gateway.port) as client:
+            for _ in range(4):  # a head that repeats takes a shorter way
+                assert (await client.exchange(b"POST", target, headers=[*CLIENT, *more])).status == 403
 
 
 async def test_each_service_of_a_shared_gateway_decides_for_itself(serve: Serve, tmp_path: Path) -> None:

@@ -46,7 +46,7 @@ def refuses(method: str, target: str, *headers: Header, allowed: tuple[str, ...]
     try:
         routes.check(request, ("org/tools",))
     except AdminRoute:
-        assert not routes._cleared
+        assert not routes.cleared
         return True
     return False
 
@@ -79,7 +79,7 @@ def test_inference_and_what_clients_ask_beside_it_passes() -> None:
 def test_some_routes_may_only_be_read(path: str) -> None:
     routes = AdminRoutes()
     routes.check(Request(b"GET", path.encode(), [], NOTABLE), ("org/tools",))
-    assert not routes._cleared, "or a POST would pass after a GET"
+    assert not routes.cleared, "or a POST would pass after a GET"
     assert all(refuses(method, target) for method in ("POST", "DELETE") for target in spellings(path))
     assert refuses("GET", path, (b"X-HTTP-Method-Override", b"POST"))
     assert refuses("GET", path + "?%5Fmethod=POST")
@@ -105,8 +105,8 @@ def test_the_cache_and_the_work_on_one_path_are_bounded() -> None:
     routes = AdminRoutes()
     for target in (*(b"/v1/x?%d" % number for number in range(3000)), b"/v1/x?" + b"a" * 300):
         routes.check(Request(b"POST", target, [], NOTABLE))
-    assert 0 < len(routes._cleared) <= 1024
-    assert max(map(len, routes._cleared)) < 300
+    assert 0 < len(routes.cleared) <= 1024
+    assert max(map(len, routes.cleared)) < 300
     assert refuses("POST", "/a" * 20_000)
 
 

@@ -141,7 +141,7 @@ def test_a_repeated_request_has_every_attribute_of_a_parsed_one() -> None:
     head = b"POST %b HTTP/1.1\r\n%b\r\n\r\n" % (target, b"\r\n".join(map(b": ".join, expected.headers)))
     found = RequestPattern(parsed(b"1"), target, NOTABLE).match(head)
     assert found is not None
-    for name in Request.__slots__:
+    for name in set(Request.__slots__) - {"small_post"}:  # the parser leaves that unknown
         assert getattr(found[0], name) == getattr(expected, name), name
 
 

@@ -33,6 +33,8 @@ NO_WAKE = b"/noctaya/no-wake"
 """Begin of a path that says what the header `x-noctaya-wake: off` does, for clients that can set only a URL;
 not passed on."""
 
+_FEW_HEADERS = 64
+
 _REQUEST_ID_LIMIT = 200
 """Longest client request id that is kept, in bytes; a longer one is replaced."""
 
@@ -98,6 +100,7 @@ class Request:
         heartbeats, progress: what the client asked for, `progress` None when it did not say.
         quiet: the client wants it to wake nothing and to keep nothing awake.
         wakes: it may start a backend and wait for it, which its service decides.
+        small_post: known to be a POST with few and short headers; only a pattern finds that out.
         fault: why the request can't be served at all, or None.
     """
 
@@ -121,6 +124,7 @@ class Request:
         "quiet",
         "request_id",
         "safe",
+        "small_post",
         "target",
         "traceparent",
         "trailers",
@@ -146,7 +150,7 @@ class Request:
         self.content_length = -1
         self.chunked = self.expects_continue = self.trailers = False
         self.heartbeats = self.own_id = True
-        self.quiet = self.wakes = False
+        self.quiet = self.wakes = self.small_post = False
         self.connection: tuple[bytes, ...] = ()
         self.credentials: tuple[Header, ...] = ()
         self.upgrade = self.request_id = self.traceparent = self.host = b""
@@ -303,6 +307,7 @@ class RequestPattern:
             raise UnfitHead
         self._head = HeadPattern(b"POST %b HTTP/1.1" % target, request.headers, request.passing)
         self._first = copy.copy(request)
+        self._first.small_post = len(request.passing) <= _FEW_HEADERS
         self.notable = notable
 
     def match(self, data: bytes) -> tuple[Request, bytes] | None:
@@ -326,6 +331,7 @@ class RequestPattern:
         request.peer = first.peer
         request.progress = first.progress
         request.quiet = first.quiet
+        request.small_post = first.small_post
         request.target = first.target
         request.trailers = first.trailers
         request.method = b"POST"

@@ -104,8 +104,8 @@ class AdminRoutes:
     """Refuses administrative routes, except the `allowed` paths, in which `*` is any text."""
 
     def __init__(self, allowed: Collection[str] = ()) -> None:
-        self._cleared: set[bytes] = set()
-        """Cache of targets that pass with any method."""
+        self.cleared: set[bytes] = set()
+        """Cache of targets that pass with any method. A `small_post` to one of them needs no `check`."""
         patterns = (re.escape(path).replace(r"\*", ".*").encode() for path in allowed)
         self._allowed = re.compile(b"|".join(patterns), re.DOTALL)
         self._allows_all = "/*" in allowed
@@ -122,7 +122,7 @@ class AdminRoutes:
             or len(b"".join(lines)) > _LONGEST_LINE
         ):
             _refuse_unreadable_head(request)
-        if request.target not in self._cleared:
+        if request.target not in self.cleared:
             self._check_target(request, models)
 
     def _check_target(self, request: Request, models: Collection[str]) -> None:
@@ -138,10 +138,10 @@ class AdminRoutes:
                 if (reserved and not shows_model) or not _only_reads(request, query):
                     raise AdminRoute(_text(b"%b %b" % (request.method, raw[:200])))
                 return
-        if len(self._cleared) >= _MOST_CACHED:
-            self._cleared.clear()
+        if len(self.cleared) >= _MOST_CACHED:
+            self.cleared.clear()
         if len(request.target) <= _LONGEST_CACHED:
-            self._cleared.add(request.target)
+            self.cleared.add(request.target)
 
 
 def _refuse_unreadable_head(request: Request) -> None:
