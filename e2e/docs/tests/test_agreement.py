@@ -98,3 +98,16 @@ def test_every_rule_has_a_test_and_every_test_of_a_rule_its_rule() -> None:
     files = (file for root in ("e2e", "libs", "services") for file in (REPOSITORY / root).rglob("test_*.py"))
     names = re.findall(r"def test_((?:[gsomt]\d+_)+)", "\n".join(file.read_text("utf-8") for file in files))
     assert set(rules) == {rule.upper() for name in names for rule in name.rstrip("_").split("_")}
+
+
+def test_each_promise_of_the_threat_model_names_tests_that_exist() -> None:
+    promises = section("What an attacker cannot do", "../SECURITY.md")
+    rows = [line.split(" | ") for line in promises.splitlines() if re.match(r"\| \d", line)]
+    assert len(rows) == promises.count("\n| ") - 1 > 20
+    for _, promise, links in rows:
+        tests = re.findall(r"\[(test_\w+)\]\(([^)]+)\)", links)
+        assert 0 < len(tests) == links.count("["), promise
+        for name, file in tests:
+            assert re.search(rf"^(async )?def {name}\(", (REPOSITORY / file).read_text("utf-8"), re.M), name
+    elsewhere = text("../SECURITY.md").replace(f"## What an attacker cannot do\n{promises}", "")
+    assert not re.findall(r".*\b(?:cannot|can't|can not)\b.*", elsewhere, re.I)

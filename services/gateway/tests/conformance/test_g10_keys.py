@@ -59,6 +59,19 @@ async def test_g10_anything_else_is_refused(lend: Lend, tmp_path_factory: pytest
     assert rig.backend.calls == []
 
 
+async def test_g10_a_request_without_a_key_wakes_nothing_and_takes_no_slot(
+    lend: Lend, tmp_path_factory: pytest.TempPathFactory
+) -> None:
+    rig = await lend(healthy=False, NOCTAYA_CLIENT_API_KEY_FILE=key_file(tmp_path_factory))
+    for headers in ([], [(b"x-api-key", b"wrong")]):
+        assert (await rig.gateway.ask(headers=headers)).status == 401
+    assert (await rig.gateway.demand(), await rig.gateway.admitted()) == (0, 0)
+    async with connected(rig.gateway.port) as client:
+        client.request(headers=[(b"x-api-key", KEY)])
+        await rig.holds(1)
+        assert await rig.gateway.demand() == 1
+
+
 async def test_g10_several_keys_overlap_and_rotate_without_a_restart(start: Start, tmp_path: Path) -> None:
     path = tmp_path / "keys"
     path.write_bytes(b"old-key\n")

@@ -61,6 +61,15 @@ def test_r16_pods_of_ours_can_not_write_their_image(name: str) -> None:
         assert container["securityContext"]["readOnlyRootFilesystem"] is True
 
 
+@pytest.mark.parametrize("uri", ["hf://org/model", OCI, "pvc://other/claim"])
+def test_a_service_gets_objects_only_in_its_own_namespace(uri: str) -> None:
+    """Pods can mount only Secrets and claims of their own namespace."""
+    cache = {"strategy": "None"} if uri.startswith("pvc:") else {"prewarm": True}
+    given = service(uri=uri, cache=cache, scaling=TLS, endpoint=KEYS)
+    found = objects(plan(given, gateways=2)).values()
+    assert {obj["metadata"]["namespace"] for obj in found} == {given.metadata.namespace}
+
+
 def test_r16_no_pod_has_a_service_account_token() -> None:
     for obj in objects(plan(service(uri=OCI), gateways=2)).values():
         if "template" in obj.get("spec", {}):
