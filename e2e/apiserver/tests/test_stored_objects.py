@@ -74,8 +74,9 @@ def restore_gateway(world: World) -> list[Object]:
     world.api.apply(runtime)
     uids: dict[str, str] = {}
     addresses: dict[str, str] = {}
+    created: dict[str, str] = {}
     made = []
-    # The documents come last, because they name the addresses that the Services get here.
+    # The documents come last, because they name the addresses and creation times that the server assigns.
     for obj in sorted(stored, key=lambda obj: obj["kind"] == "ConfigMap"):
         kind, metadata, status = obj["kind"], obj["metadata"], obj.pop("status", None)
         metadata["namespace"] = world.namespace
@@ -85,6 +86,8 @@ def restore_gateway(world: World) -> list[Object]:
             former = obj["spec"].pop("clusterIP")
             addresses[former] = world.api.apply(obj, manager="noctaya-operator")["spec"]["clusterIP"]
         elif kind == "ConfigMap":
+            for name, document in documents_in(obj).items():
+                obj["data"][name] = obj["data"][name].replace(document["created"], created[document["name"]])
             for former, address in addresses.items():
                 obj["data"] = {name: data.replace(former, address) for name, data in obj["data"].items()}
         elif kind == "Deployment" and metadata["ownerReferences"][0]["kind"] == "LLMService":
@@ -96,6 +99,7 @@ def restore_gateway(world: World) -> list[Object]:
             made.append(world.api.create(obj, fieldManager="noctaya-operator"))
         if status:
             uids[metadata["name"]] = made[-1]["metadata"]["uid"]
+            created[metadata["name"]] = made[-1]["metadata"]["creationTimestamp"]
             world.api.merge(f"{path_of(obj)}/status", {"status": status}, manager="noctaya-operator")
     for name in ("chat", "models-llmgateway", "models-llmgateway-scaler"):
         until(lambda name=name: _status(world, "apps/v1/deployments", name).get("readyReplicas"), what=name)
@@ -132,7 +136,7 @@ def test_an_llmgateway_is_taken_over_without_a_restart_and_its_members_keep_thei
 
     for version in versions:  # no document was missing or without keys in between
         for name, document in stored.get(version["metadata"]["name"], {}).items():
-            found, kept = documents_in(version)[name], document.keys() - {"maxQueue", "created"}
+            found, kept = documents_in(version)[name], document.keys() - {"maxQueue"}
             assert {key: found.get(key) for key in kept} == {key: document[key] for key in kept}
     for old in before:
         new = bench.api.get(path_of(old))
@@ -149,3 +153,16 @@ def test_an_llmgateway_is_taken_over_without_a_restart_and_its_members_keep_thei
     )
     mounted = {item["path"] for source in sources for item in source.get("secret", {}).get("items", ())}
     assert {"shared-keys/keys", "own-keys/keys"} <= mounted
+
+
+def test_a_member_that_left_while_no_operator_ran_keeps_the_keys_that_it_inherited(
+    bench: World, start_operator: Callable[..., OperatorProcess]
+) -> None:
+    restore_gateway(bench)
+    bench.api.merge(bench.path(), {"metadata": {"labels": None}})
+    start_operator()
+    pod = bench.await_object("apps/v1/deployments", "chat-gateway")["spec"]["template"]["spec"]
+    assert "shared-keys" in {volume.get("secret", {}).get("secretName") for volume in pod["volumes"]}
+    env = {variable["name"]: variable.get("value") for variable in pod["containers"][0]["env"]}
+    assert env["NOCTAYA_CLIENT_API_KEY_FILE"]
+    assert env["NOCTAYA_KEY_REQUESTS_PER_MINUTE"] == "600"
