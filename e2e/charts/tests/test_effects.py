@@ -46,6 +46,7 @@ OTHER: Final[dict[str, Any]] = {
     "backend.url": "http://other.models.svc",
     "backend.endpoints": "dns://other:8000",
     "backend.healthPath": "/other",
+    "authentication.allowedAdminPaths": ["/other"],
     "aggregateScaler.url": "http://other:9091",
     "source.uri": "oci://r.example.com:5000/models/other@sha256:" + "6" * 64,
     "source.endpoint": "",
