@@ -56,6 +56,7 @@ def test_no_request_without_a_key_is_answered_through_moves_a_refusal_and_a_dele
     member = stranger.with_key("the-key-of-the-first-gateway")
     assert member.ask().status == 200
     engine = scene.replica()
+    assert member.get("/flush_cache").code == "admin_route"
 
     with Traffic(stranger, clients=2, pause=0.05) as without_key, Traffic(member, clients=1) as with_key:
         scene.api.merge(scene.path(), {"metadata": {"labels": {"gateway": "second"}}})

@@ -27,6 +27,7 @@ ENGINE = {
     "container": {"port": {"containerPort": 9000}, "args": ["x", "--served-model-name", "one", "two"]},
     "health": {"readiness": {"httpGet": {"path": "/ready", "port": 9000}}},
     "wakePaths": ["/custom"],
+    "allowedAdminPaths": ["/slots"],
 }
 """A runtime with every setting that gateways are told."""
 TYPO = {"name": "engnie"}

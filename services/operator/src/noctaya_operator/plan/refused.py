@@ -33,7 +33,7 @@ from noctaya_operator.plan.keys import (
 )
 from noctaya_operator.plan.override import override_of
 
-RUNTIME_VARIABLES: Final = (names.ENV_WAKE_PATHS,)
+RUNTIME_VARIABLES: Final = (names.ENV_WAKE_PATHS, names.ENV_ALLOWED_ADMIN_PATHS)
 """The gateway's settings that `optional_environment` takes from a runtime."""
 UNKNOWN_ENGINE: Final = EngineInterface()
 """Of a service that has neither a gateway nor a document."""

@@ -194,6 +194,7 @@ def _check_lists(service: LLMService, runtime: InferenceRuntime, serving: Engine
     lists = {
         "endpoint.cors.origins": cors.origins if cors else (),
         "the runtime's wakePaths": runtime.spec.wake_paths,
+        "the runtime's allowedAdminPaths": runtime.spec.allowed_admin_paths,
         "the names that the engine serves": serving.models,
     }
     for name, texts in lists.items():
