@@ -114,3 +114,9 @@ def test_each_route_is_documented() -> None:
     page = (Path(__file__).parents[4] / "docs" / "security.md").read_text(encoding="utf-8")
     documented = set(re.findall(r"`(/[^`]*)`", page))
     assert {*WRITES, *(route for routes in ROUTES.values() for route in routes)} - documented == set()
+
+
+def test_a_long_ambiguous_path_is_refused_without_a_search() -> None:
+    assert not refuses("POST", "/api" * 32 + ";")
+    assert not refuses("POST", "/api" * 500)
+    assert refuses("POST", "/api" * 33 + ";")

@@ -82,10 +82,28 @@ def test_an_invalid_line_is_named_shows_no_key_and_affects_no_other(line: bytes,
     (error,) = keys.errors
     assert error.startswith(f"line 4: {says}")
     assert "secret" not in error
-    assert {digest: line.name for digest, line in keys.lines.items()} == {
-        digest_of(b"sk-first"): "key-1",
-        digest_of(b"sk-last"): "key-3",
-    }
+    assert [keys.lines[digest_of(secret)].name for secret in (b"sk-first", b"sk-last")] == ["key-1", "key-3"]
+
+
+@pytest.mark.parametrize(
+    ("line", "found"),
+    [
+        (b"sk-one rpm=6o name=web concurrent=2 admin=true", ClientKey("web", KeyLimits(9, 2))),
+        (b"sk-one RPM 60", ClientKey("key-2", KeyLimits(9, 0))),
+        (b"sk-0123456789abcdef for the web app", ClientKey("key-2", KeyLimits(9, 0))),
+        (b"keys of team a", None),
+        (b"team key=sk-0123456789abcdef", None),
+        (b"team name=a sk-0123456789abcdef", None),
+        (b"production-team-1: sk-0123456789abcdef", None),
+    ],
+)
+def test_a_restart_does_not_change_whether_the_key_of_an_invalid_line_works(
+    line: bytes, found: ClientKey | None
+) -> None:
+    secret, content = line.split()[0], b"sk-other\n" + line
+    assert find(content, secret, KeyLimits(9)) == found
+    running = parse_keys(content, parse_keys(secret).lines)
+    assert (digest_of(secret) in running.lines) == (found is not None)
 
 
 def test_keys_of_one_name_share_the_strictest_limits_whatever_the_default() -> None:
@@ -120,7 +138,7 @@ def test_an_invalid_line_does_not_hold_back_a_revocation(
     path.write_text("sk-one name=web rpm=5 admin=true\nsk-leaked\n")
     auth = Authenticator(KeyFile(path))
     auth.look()
-    path.write_text("sk-one name=web rpm=many admin=false\n# sk-leaked\nsk-typo rpm=few\nsk-new name=new\n")
+    path.write_text("sk-one name=web rpm=many admin=false\n# sk-leaked\nsk-typo few\nsk-new name=new\n")
     for _ in range(3):
         assert auth.check(bearer(b"sk-one")) == ClientKey("web", KeyLimits(5, 0), admin=False)
         assert auth.check(bearer(b"sk-new")) == ClientKey("new", UNLIMITED)
@@ -130,9 +148,9 @@ def test_an_invalid_line_does_not_hold_back_a_revocation(
     assert auth.malformed
     first, second = (record.message for record in caplog.records if record.levelname == "ERROR")
     assert "line 1: rpm=" in first
-    assert first.endswith("keeps its former limits until this gateway restarts")
-    assert "line 3: rpm=" in second
-    assert second.endswith("is refused")
+    assert first.endswith("its key works, but maybe with other limits")
+    assert "line 3: what follows" in second
+    assert second.endswith("is ignored")
     assert "sk-" not in caplog.text
 
     path.write_text("sk-typo rpm=9\n")
@@ -147,7 +165,7 @@ def test_short_keys_get_a_warning(tmp_path: Path, caplog: pytest.LogCaptureFixtu
     assert warning.endswith("shorter than 16 characters or not ASCII, in line 2")
 
 
-@pytest.mark.parametrize("content", ["", "#sk-one\n", "# sk-one\n", "\ufeff", "sk-two rpm=many"])
+@pytest.mark.parametrize("content", ["", "#sk-one\n", "# sk-one\n", "\ufeff", "sk-two many"])
 def test_a_file_without_a_usable_key_lets_nobody_in(tmp_path: Path, content: str) -> None:
     (path := tmp_path / "keys").write_text("sk-one name=before")
     auth = Authenticator(KeyFile(path))

@@ -65,6 +65,8 @@ _AMBIGUOUS: Final = re.compile(rb"[\\?#;\x00-\x20\x7f]|/\.\.(?:/|$)")
 """What servers disagree about: some end the path there, skip it, or go up a level."""
 _LONGEST_PATH: Final = 2048
 """Bytes of a path that is examined; a longer one is refused."""
+_MOST_AMBIGUOUS_SEGMENTS: Final = 32
+"""An ambiguous path with more is refused unread, since the search takes quadratic time."""
 _MOST_CACHED: Final = 1024
 _LONGEST_CACHED: Final = 256
 
@@ -84,8 +86,11 @@ class _RouteSet:
 
     def matches(self, path: bytes) -> bool:
         """True if the path ends in a route, or is ambiguous and has a route's segments anywhere."""
-        joined = b"/%b/" % b"/".join(part for part in _SEPARATOR.split(path) if part not in (b"", b"."))
-        return (self._scattered if _AMBIGUOUS.search(path) else self._plain).search(joined) is not None
+        segments = [part for part in _SEPARATOR.split(path) if part not in (b"", b".")]
+        joined = b"/%b/" % b"/".join(segments)
+        if not _AMBIGUOUS.search(path):
+            return self._plain.search(joined) is not None
+        return len(segments) > _MOST_AMBIGUOUS_SEGMENTS or self._scattered.search(joined) is not None
 
 
 @cache

@@ -18,6 +18,7 @@ from __future__ import annotations
 import hashlib
 import re
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import Final
 
@@ -98,8 +99,9 @@ def digest_of(secret: bytes) -> bytes:
 def parse_keys(content: bytes, previous: Mapping[bytes, KeyLine] | None = None) -> KeySet:
     """The keys of a file.
 
-    The key on an invalid line is left out, unless it is among the `previous` lines: then it keeps its name
-    and limits, but not `admin`, which the edit may have been meant to take away.
+    Whether the key on an invalid line works depends on that line alone, so a restart brings no outage. If
+    it works, it has the name and limits of its `previous` line, or else the line's valid ones. It never has
+    `admin`, which the edit may have been meant to take away.
 
     Raises:
         ValueError: no key is usable. The message holds no key.
@@ -112,11 +114,11 @@ def parse_keys(content: bytes, previous: Mapping[bytes, KeyLine] | None = None) 
         try:
             line = _parse_line(secret, words, default_name=f"key-{position}")
         except ValueError as error:
-            kept = previous.get(digest) if previous else None
-            outcome = "is refused" if kept is None else "keeps its former limits until this gateway restarts"
-            keys.errors.append(f"line {number}: {error}; its key {outcome}")
-            if kept is None:
+            if not _begins_with_key(secret, words):
+                keys.errors.append(f"line {number}: {error}; the line is ignored")
                 continue
+            keys.errors.append(f"line {number}: {error}; its key works, but maybe with other limits")
+            kept = (previous or {}).get(digest) or _valid_part(secret, words, default_name=f"key-{position}")
             line = replace(kept, admin=False)
         if len(secret) < SHORT or not secret.isascii():
             keys.weak.append(number)
@@ -130,6 +132,26 @@ def parse_keys(content: bytes, previous: Mapping[bytes, KeyLine] | None = None) 
     if not keys.lines:
         raise ValueError(keys.errors[0] if keys.errors else why_empty(content, "key"))
     return keys
+
+
+def _begins_with_key(first: bytes, words: list[bytes]) -> bool:
+    """Whether the first word of an invalid line is clearly a key, and no heading or label of another word."""
+    if _ATTRIBUTE.match(first) or _CONTROL.search(first):
+        return False
+    if any(len(word) >= SHORT and b"=" not in word for word in words):
+        return False
+    random = len(first) >= SHORT and re.search(rb"[0-9]", first) is not None
+    return random or words[0].decode("utf-8", "replace").lower().startswith(_ATTRIBUTES)
+
+
+def _valid_part(secret: bytes, words: list[bytes], *, default_name: str) -> KeyLine:
+    """The line without the words that make it invalid."""
+    valid: list[bytes] = []
+    for word in words:
+        with suppress(ValueError):
+            _parse_line(secret, [*valid, word], default_name=default_name)
+            valid.append(word)
+    return _parse_line(secret, valid, default_name=default_name)
 
 
 def _parse_line(secret: bytes, words: list[bytes], *, default_name: str) -> KeyLine:
