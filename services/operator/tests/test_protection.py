@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Awaitable, Callable
 
 import pytest
@@ -226,3 +227,51 @@ async def test_an_invalid_reference_that_an_earlier_release_stored_is_not_mounte
         )
         paths = [source["secret"]["items"][0]["path"] for source in volume["projected"]["sources"]]
         assert paths == ["first/keys", "other/keys"]
+
+
+@pytest.mark.parametrize("whose", ["the gateway's", "its own"])
+async def test_a_member_gets_the_keys_of_another_secret_and_is_protected_only_then(whose: str) -> None:
+    async with playing() as (cluster, workloads):
+        await member(cluster)
+        if whose == "its own":
+            await cluster.change(endpoint={"authentication": keys("new")})
+        else:
+            await edit_gateway(cluster, "red", authentication=keys("new"))
+        await cluster.until(lambda: cluster.condition("Protected") == ("False", "KeysPending"))
+        await cluster.until(lambda: cluster.condition("Protected")[0] == "True")
+        assert workloads.keys_at("red") == {"new/keys"}
+
+
+async def test_former_keys_that_stay_because_the_new_secret_is_missing_are_reported() -> None:
+    async with playing() as (cluster, workloads):
+        await cluster.service(endpoint={"authentication": keys("leaked")})
+        await cluster.settle(30)
+        await cluster.change(endpoint={"authentication": keys(MISSING)})
+        await cluster.settle(300)
+        assert workloads.keys_at("chat") == {"leaked/keys"}
+        assert cluster.condition("Protected") == ("False", "KeysPending")
+        assert "accepts the keys of Secret leaked" in cluster.message("Protected")
+
+
+async def test_a_gateway_that_is_deleted_with_its_secret_goes_and_its_member_stays_closed() -> None:
+    async with playing() as (cluster, workloads):
+        await member(cluster)
+        await edit_gateway(cluster, "red", authentication=keys(MISSING))
+        await cluster.settle(60)
+        await cluster.user.delete(LLM_GATEWAYS, NAMESPACE, "red")
+        await cluster.settle(MOVE)
+        assert (cluster.found(LLM_GATEWAYS, "red"), workloads.keys_at("chat")) == (None, {"missing/keys"})
+        env = env_of(pod_of(cluster.the_deployment("chat-gateway"))["containers"][0])
+        assert env["NOCTAYA_WAIT_FOR_KEYS"] == "true"
+
+
+async def test_keys_reach_a_member_whose_status_can_not_be_written() -> None:
+    async with playing() as (cluster, workloads):
+        await gateway(cluster, "open")
+        await cluster.service()
+        await label(cluster, "open")
+        await cluster.settle(120)
+        cluster.server.faults.fail(status=403, times=math.inf, resource=LLM_SERVICES, subresource="status")
+        await cluster.change(endpoint={"authentication": keys("own")})
+        await cluster.settle(60)
+        assert workloads.keys_at("open") == {"own/keys"}

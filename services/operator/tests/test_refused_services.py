@@ -4,17 +4,18 @@ from __future__ import annotations
 
 import math
 from collections.abc import Awaitable, Callable
+from types import SimpleNamespace
 
 import pytest
 from cluster import NAMESPACE, Cluster, raw_runtime
 from noctaya_api import names
 from noctaya_api.gateway_environment import optional_environment
+from noctaya_api.v1alpha1.inference_runtime import InferenceRuntimeSpec
 from noctaya_api.v1alpha1.llmservice_scaling import Endpoint
 from noctaya_operator.kinds import LLM_GATEWAYS, SCALED_OBJECTS
 from noctaya_operator.kube.objects import annotations_of
-from noctaya_operator.kube.resources import DEPLOYMENTS, PODS
+from noctaya_operator.kube.resources import DEPLOYMENTS, JOBS, PODS
 from noctaya_operator.plan.refused import RUNTIME_VARIABLES
-from samples import runtime
 from shared import document, leads_to
 from test_scheduled_services import REPAIRS, advance_to, keep
 from test_turns import demand, node, replica
@@ -90,7 +91,8 @@ async def test_keys_reach_a_refused_service(reason: str, shared: bool) -> None:
 
 
 def test_every_setting_that_a_runtime_gives_a_gateway_is_recovered() -> None:
-    assert tuple(optional_environment(Endpoint(), runtime(**ENGINE).spec)) == RUNTIME_VARIABLES
+    all_set = SimpleNamespace(**{field: ["/x"] for field in InferenceRuntimeSpec.model_fields})
+    assert tuple(optional_environment(Endpoint(), all_set)) == RUNTIME_VARIABLES
 
 
 async def test_a_refused_service_moves_out_and_in_with_the_settings_of_its_engine() -> None:
@@ -167,6 +169,24 @@ async def test_a_refused_service_stays_at_zero_until_its_weights_are_there() -> 
         assert PAUSED in annotations_of(cluster.the(SCALED_OBJECTS, "chat"))
         await cluster.job_is("Complete")
         assert PAUSED not in annotations_of(cluster.the(SCALED_OBJECTS, "chat"))
+
+
+async def test_a_refused_service_whose_finished_job_is_deleted_still_wakes() -> None:
+    async with Cluster() as cluster:
+        await cluster.idle_service(cache={"prewarm": True})
+        await cluster.job_is("Complete")
+        await cluster.change(runtime=TYPO)
+        await cluster.user.delete(JOBS, NAMESPACE, "chat-prewarm")
+        await cluster.settle()
+        assert PAUSED not in annotations_of(cluster.the(SCALED_OBJECTS, "chat"))
+
+
+async def test_the_target_of_a_refused_metric_does_not_reach_keda() -> None:
+    async with Cluster() as cluster:
+        await cluster.idle_service(scaling={"target": 4})
+        await cluster.change(scaling={"metric": "kvCacheUtil", "target": 80})
+        (trigger,) = cluster.the(SCALED_OBJECTS, "chat")["spec"]["triggers"]
+        assert trigger["metadata"]["targetValue"] == "4"
 
 
 async def test_a_refused_service_yields_its_accelerator() -> None:

@@ -131,7 +131,8 @@ class Workloads:
             self.pods.remove(pod)
             self.cluster.server.remove(PODS, NAMESPACE, pod.name)
             return
-        secrets = {entry.get("secret", {}).get("secretName") for entry in pod.template["spec"]["volumes"]}
+        volumes = (entry.get("secret", {}) for entry in pod.template["spec"]["volumes"])
+        secrets = {volume.get("secretName") for volume in volumes if not volume.get("optional")}
         starts = not pod.ready and pod.gone_at is None and now >= pod.ready_at
         starts = starts and not secrets & {MISSING, "invalid-key-reference"}
         if names.LABEL_LLMGATEWAY in pod.labels and (starts or self._random.random() < 0.4):

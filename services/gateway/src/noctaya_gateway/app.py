@@ -27,6 +27,7 @@ ones again and again."""
 _PLACES = {
     "listen_addr": "backend_url",
     "operations_listen_addr": "listen_addr",
+    "wait_for_keys": "client_api_key_file",
     "services_dir": "allowed_admin_paths",
     "model_ids": "allowed_admin_paths",
     "service_name": "allowed_admin_paths",

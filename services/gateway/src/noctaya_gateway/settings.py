@@ -77,6 +77,10 @@ class GatewaySettings(BaseSettings, ServiceSettings):
     operations_listen_addr: ListenAddress | None = Field(
         None, description="serve /metrics and /noctaya/* here, and not to clients"
     )
+    wait_for_keys: bool = Field(
+        False,
+        description="true starts without a usable file of client keys, and answers 503 until it is there",
+    )
     service_name: str = Field("", description="model id listed while cold; default from the backend's host")
     model_ids: Listed = Field((), description="further model ids, comma separated")
     services_dir: Annotated[Path, AfterValidator(_folder)] | None = Field(
@@ -144,7 +148,7 @@ class GatewaySettings(BaseSettings, ServiceSettings):
         """Of many services one whose keys can't be read refuses its requests, and the others don't notice."""
         if self.services_dir is None:
             with _named(names.ENV_CLIENT_API_KEY_FILE):
-                if self.client_api_key_file is not None:
+                if self.client_api_key_file is not None and not self.wait_for_keys:
                     require_usable(WatchedFile(self.client_api_key_file, parse_keys, None))
             with _named(names.ENV_ENGINE_API_KEY_FILE):
                 if self.engine_api_key_file is not None:

@@ -98,7 +98,7 @@ async def test_g10_a_slip_in_the_file_locks_nobody_out_and_shows(start: Start, t
     assert await malformed(rig) == 0
     keys(tmp_path, "sk-web name=web\nsk-batch rpm 60\n")
     assert (await rig.gateway.ask(headers=[WEB])).status == 200
-    assert (await rig.gateway.ask(headers=[BATCH])).status == 401
+    assert (await rig.gateway.ask(headers=[BATCH])).status == 200
     assert await malformed(rig) == 1
     keys(tmp_path, "sk-batch rpm=1\n")
     assert (await rig.gateway.ask(headers=[BATCH])).status == 200
@@ -114,18 +114,28 @@ async def malformed(rig: Rig) -> float:
 
 async def test_a_key_file_without_one_usable_key_stops_the_start(start: Start, tmp_path: Path) -> None:
     with pytest.raises(GatewayExitError) as exited:
-        await start(NOCTAYA_CLIENT_API_KEY_FILE=keys(tmp_path, "sk-web rpm=fast\n"))
+        await start(NOCTAYA_CLIENT_API_KEY_FILE=keys(tmp_path, "sk-web fast\n"))
     assert exited.value.code == 1
     assert f"NOCTAYA_CLIENT_API_KEY_FILE: {tmp_path}" in str(exited.value)
-    assert "line 1: rpm= is a whole number" in str(exited.value)
+    assert "line 1: what follows the key" in str(exited.value)
     assert "sk-web" not in str(exited.value)
+
+
+async def test_a_gateway_that_waits_for_its_keys_is_ready_and_closed(start: Start, tmp_path: Path) -> None:
+    path = tmp_path / "later"
+    rig = await start(NOCTAYA_CLIENT_API_KEY_FILE=str(path), NOCTAYA_WAIT_FOR_KEYS="true")
+    assert (await rig.gateway.ask(b"GET", b"/readyz", body=None)).status == 200
+    assert (await rig.gateway.ask()).error["code"] == "authentication_unavailable"
+    path.write_text("sk-web\n")
+    assert [(await rig.gateway.ask(headers=headers)).status for headers in ([], [WEB])] == [401, 200]
 
 
 async def test_a_new_gateway_starts_with_the_valid_lines(start: Start, tmp_path: Path) -> None:
     path = keys(tmp_path, "\ufeffsk-web name=web # ours\r\n#team-b\r\n# sk-old\r\nsk-batch rpm=fast\r\n")
     rig = await start(NOCTAYA_CLIENT_API_KEY_FILE=path)
-    assert (await rig.gateway.ask(headers=[WEB])).status == 200
-    for key in (b"sk-batch", b"#team-b", b"#", b"sk-old"):
+    for valid in (WEB, (b"x-api-key", b"sk-batch")):
+        assert (await rig.gateway.ask(headers=[valid])).status == 200
+    for key in (b"#team-b", b"#", b"sk-old"):
         assert (await rig.gateway.ask(headers=[(b"x-api-key", key)])).status == 401, key
     assert await malformed(rig) == 1
     assert "line 4: rpm= is a whole number" in "\n".join(rig.gateway.lines)

@@ -27,7 +27,7 @@ from noctaya_operator.report.status import unforeseen
 
 log = logging.getLogger(__name__)
 
-PATIENCE: Final = 3
+MAX_FAILED_PASSES: Final = 3
 """Failed passes in a row before the status reports a transient error or a bug."""
 
 
@@ -97,9 +97,9 @@ class ServiceReconciler:
             log.exception("the status of %s can't report an error", key_of(service))
 
     def _keeps_failing(self, service: Object) -> bool:
-        """Count a failed pass; True from the `PATIENCE`th in a row."""
+        """Count a failed pass; True from `MAX_FAILED_PASSES` in a row on."""
         self._failures[key_of(service)] += 1
-        return self._failures[key_of(service)] >= PATIENCE
+        return self._failures[key_of(service)] >= MAX_FAILED_PASSES
 
     def _forget(self, key: Key) -> Result:
         del self._failures[key]

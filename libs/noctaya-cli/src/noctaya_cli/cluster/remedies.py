@@ -76,7 +76,7 @@ REMEDIES: Final[dict[str, Remedy]] = {
         "Check for a fallback in the ScaledObject or a second HorizontalPodAutoscaler.",
     ),
     ProtectionReason.KEYS_PENDING: Remedy(
-        "The service has API keys, but a gateway Pod still answers without them.",
+        "The service has API keys, but a gateway Pod still answers without them or accepts the former ones.",
         "Wait a minute. If it stays, check that the Secret and its key exist, and why the new gateway Pod is "
         "not ready.",
     ),

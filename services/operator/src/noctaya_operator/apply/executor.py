@@ -61,12 +61,15 @@ class Executor:
             raise transient
 
     async def _publish(self, decision: Decision) -> None:
+        notices = decision.notices
+        if notices is not None and notices.plan.placement.keys_pending:
+            self.placements.publish(notices)  # keys don't wait for a status that can't be written
         try:
             for pod, changes in decision.pod_annotations.items():
                 await self.writer.annotate_pod(pod, changes)
         finally:
             await self.reporter.report(decision.service, decision.status)
-        if (notices := decision.notices) is None:
+        if notices is None:
             return
         self.activations.follow(
             key_of(decision.service),

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from noctaya_api import names
+from noctaya_api.v1alpha1.llmservice_status import PrewarmState
 
 from noctaya_operator.decide.decision import Decision, deletions, render_pass, scaled_object_after
 from noctaya_operator.decide.writes import Verb, Write, apply_if_drifted, needs_dry_run, owned
@@ -49,8 +50,10 @@ def decide_frontend(snapshot: FrontendSnapshot, refusal: Decision) -> Decision:
 def _waits_for_weights(snapshot: FrontendSnapshot, backend: BackendState) -> bool:
     """Whether a replica would hold its accelerators while it waits for a download."""
     waits = mentions((backend.deployment or {}).get("spec"), names.CONTAINER_WAIT_FOR_PREWARM)
-    job = job_state(snapshot.job)
-    return not backend.serving and (job is JobState.RUNNING or (waits and job is not JobState.COMPLETE))
+    job, last = job_state(snapshot.job), snapshot.status.prewarm
+    cleaned_up = job is JobState.ABSENT and last is not None and last.state is PrewarmState.COMPLETE
+    downloaded = job is JobState.COMPLETE or cleaned_up
+    return not backend.serving and (job is JobState.RUNNING or (waits and not downloaded))
 
 
 def _writes(snapshot: FrontendSnapshot, objects: Sequence[Rendered]) -> Iterator[Write]:

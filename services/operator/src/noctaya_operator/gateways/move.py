@@ -119,7 +119,7 @@ class Placement:
     selected: bool = False
     """Whether that one is to serve the service."""
     keys_pending: bool = False
-    """Whether a Pod of that one may still serve the service without the keys that it asks for."""
+    """Whether a Pod of that one may still serve the service with its former keys, or none."""
 
     @property
     def name(self) -> str | None:

@@ -41,11 +41,12 @@ from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.keys import (
     CLIENT_KEYS_FIELD,
     ENGINE_KEY_FIELD,
-    asks_for_keys,
+    file_reference,
     keys_in_force,
     keys_of_document,
     lacks_record,
     recorded_keys,
+    volume_reference,
 )
 from noctaya_operator.render.autoscaling import asked_gateway
 from noctaya_operator.render.frontend import LAME_DUCK
@@ -126,14 +127,14 @@ class Placements:
             way=Way.NOWHERE if public is None else Way.SHARED if leads else Way.OWN,
             own_made=made is not None and not deleting(made),
             own_ready=own_scaler_answers and any(map(is_ready, own)),
-            own_open=plan.keys.authentication is not None and not all(map(asks_for_keys, specs)),
+            own_open=plan.keys.authentication is not None and not all(map(volume_reference, specs)),
             own_gone=made is None and not own,
             known=gateway is not None
             and wanted
             and not (leads or keys_pending)
             and self._knows(gateway, plan),
             asked=asked == name,
-            drained=gateway is not None and left and self._left(gateway, plan) <= 0,
+            drained=gateway is not None and left and self._drain_seconds_remaining(gateway, plan) <= 0,
         )
         placement = Placement(
             step=next_step(facts), gateway=gateway, selected=wanted, keys_pending=keys_pending
@@ -148,7 +149,7 @@ class Placements:
         if not placement.step.document:
             return 1.0  # it has left, and may join another gateway, though none of its objects changes
         if placement.step.leaving:
-            return max(1.0, self._left(placement.gateway, plan))
+            return max(1.0, self._drain_seconds_remaining(placement.gateway, plan))
         since = self._known_since.get(key)
         if placement.selected and since is not None and not placement.step.shared_scaler:
             return max(0.05, since + HEARD - loop_time())
@@ -171,6 +172,7 @@ class Placements:
         document = render_document(plan, placement.gateway, addresses=public.get("clusterIPs") or ())
         if not self._mounted(placement.gateway, wanted_keys.values()):
             document |= _former_keys(before.get(shards.DOCUMENT))
+            self.documents(gateway).delivery.waiting.add(service)  # queued again when the Pods change
         pending = [activation.id for activation in notices.activations if activation.ended is None]
         files = {
             shards.DOCUMENT: json.dumps(document, ensure_ascii=False, separators=(",", ":")),
@@ -199,7 +201,7 @@ class Placements:
         self._documents.pop(gateway, None)
 
     def _keys_pending(self, gateway: LLMGateway, plan: FrontendPlan, status: LLMServiceStatus) -> bool:
-        """Whether a Pod may have a document without the keys. If so, the service is queued when none has."""
+        """Whether a Pod may have a document with other keys or none. If so, the service is queued again."""
         key, service = Key(plan.names.namespace, gateway.name), plan.names.service
         delivery, written = (
             self.documents(key).delivery,
@@ -212,7 +214,8 @@ class Placements:
         on_their_way = any(entry.reason == ProtectionReason.KEYS_PENDING for entry in status.conditions)
         ready = [uid_of(pod) for pod in self.pods(key) if is_ready(pod)]
         undelivered = on_their_way and not delivery.known(service, ready, now=loop_time())
-        if pending := undelivered or CLIENT_KEYS_FIELD not in json.loads(written):
+        named = file_reference(json.loads(written).get(CLIENT_KEYS_FIELD))
+        if pending := undelivered or named != plan.keys.authentication.secret_ref:
             delivery.waiting.add(service)
         return pending
 
@@ -250,8 +253,8 @@ class Placements:
             if is_ready(pod)
         )
 
-    def _left(self, gateway: LLMGateway, plan: FrontendPlan) -> float:
-        """Seconds that requests at a gateway still have which the service has left."""
+    def _drain_seconds_remaining(self, gateway: LLMGateway, plan: FrontendPlan) -> float:
+        """Time until the former gateway has drained."""
         key = Key(plan.names.namespace, gateway.name)
         left = self.documents(key).files(plan.names.service).get(shards.LEFT)
         budget = timedelta(seconds=LAME_DUCK + plan.scaling.drain_timeout.seconds)

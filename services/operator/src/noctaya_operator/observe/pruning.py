@@ -15,7 +15,7 @@ from noctaya_api.pod_template.merge import container_of
 from noctaya_operator.decide.drift import keep_own_fields
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.pods import devices_of
-from noctaya_operator.plan.keys import CLIENT_KEYS_VOLUME, asks_for_keys
+from noctaya_operator.plan.keys import CLIENT_KEYS_VOLUME
 
 _IDENTITY: Final = (
     "name",
@@ -66,8 +66,11 @@ def keep_pod(obj: Object) -> Object:
         if isinstance(entry, dict)
     ]
     kept["spec"] = {"nodeName": (spec or {}).get("nodeName"), "containers": containers}
-    if asks_for_keys(spec or {}):
-        kept["spec"]["volumes"] = [{"name": CLIENT_KEYS_VOLUME}]
+    volumes = (spec or {}).get("volumes") or ()
+    if keys := [
+        entry for entry in volumes if isinstance(entry, dict) and entry.get("name") == CLIENT_KEYS_VOLUME
+    ]:
+        kept["spec"]["volumes"] = keys
     devices = devices_of(spec or {})
     if (accelerator := annotations.get(names.ANNOTATION_ACCELERATOR)) is not None:
         devices = _picked(devices, (accelerator,))

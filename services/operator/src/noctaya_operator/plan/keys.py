@@ -40,6 +40,11 @@ class ClientKeys:
     problem: str = ""
     """Why the keys that were asked for can't be used; the former ones, or `LOCKED`, apply instead."""
 
+    @property
+    def inherited(self) -> bool:
+        """Whether they came from an LLMGateway."""
+        return self.authentication is not None and bool(self.authentication.inherited_from)
+
 
 def keys_in_force(
     service: LLMService, gateway: LLMGateway | None = None, former: AuthenticationStatus | None = None
@@ -109,15 +114,9 @@ def file_reference(path: str | None) -> SecretKeyRef | None:
     return SecretKeyRef(name=name, key=key) if name and key else None
 
 
-def volume_reference(pod_spec: Mapping[str, Any], volume: str) -> SecretKeyRef | None:
-    """The Secret and key behind a key volume of a service's own gateway."""
+def volume_reference(pod_spec: Mapping[str, Any], volume: str = CLIENT_KEYS_VOLUME) -> SecretKeyRef | None:
+    """The Secret and key behind a key volume of a service's own gateway; None without that volume."""
     for entry in pod_spec.get("volumes") or ():
         if entry.get("name") == volume and (items := (entry.get("secret") or {}).get("items")):
             return SecretKeyRef(name=entry["secret"]["secretName"], key=items[0]["key"])
     return None
-
-
-def asks_for_keys(pod_spec: Mapping[str, Any]) -> bool:
-    """Whether a Pod of a service's own gateway has client keys."""
-    volumes = pod_spec.get("volumes") or ()
-    return any(isinstance(volume, dict) and volume.get("name") == CLIENT_KEYS_VOLUME for volume in volumes)

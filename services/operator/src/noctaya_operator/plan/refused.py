@@ -16,7 +16,13 @@ from noctaya_api.v1alpha1 import LLMService
 from noctaya_api.v1alpha1.base import KubeModel, ObjectMeta
 from noctaya_api.v1alpha1.core import LocalObjectReference
 from noctaya_api.v1alpha1.llmservice import LLMServiceSpec
-from noctaya_api.v1alpha1.llmservice_scaling import Authentication, Endpoint, Scaling, SecretKeyRef
+from noctaya_api.v1alpha1.llmservice_scaling import (
+    Authentication,
+    Endpoint,
+    Scaling,
+    ScalingMetric,
+    SecretKeyRef,
+)
 from noctaya_api.v1alpha1.llmservice_schedule import Schedule
 from pydantic import ValidationError
 
@@ -112,7 +118,13 @@ def _endpoint(given: object, former_engine_key: SecretKeyRef | None) -> Endpoint
 
 def _scaling(given: Mapping[str, Any], scaled_object: Object) -> Scaling:
     scaling = _readable(Scaling, given)
-    return scaling.model_copy(update={"schedules": list(_schedules(scaling, scaled_object))})
+    changes: Object = {"schedules": list(_schedules(scaling, scaled_object))}
+    if given.get("metric", ScalingMetric.QUEUE_DEPTH) != ScalingMetric.QUEUE_DEPTH:
+        # The target is meant for the refused metric.
+        first, *_ = (scaled_object.get("spec") or {}).get("triggers") or [{}]
+        target = (first.get("metadata") or {}).get(names.SCALER_METADATA_TARGET_VALUE)
+        changes["target"] = int(target or Scaling().target)
+    return scaling.model_copy(update=changes)
 
 
 def _schedules(scaling: Scaling, scaled_object: Object) -> Iterator[Schedule]:

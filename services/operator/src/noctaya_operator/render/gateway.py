@@ -77,6 +77,9 @@ def gateway_settings(plan: FrontendPlan, frontend: Frontend) -> tuple[Object, li
     overlap = REPLACED + LAME_DUCK + math.ceil(scaling.drain_timeout.seconds)
     if not plan.aggregated and plan.cooldown_seconds < overlap:
         env[names.ENV_PREDECESSOR_DRAIN] = f"{overlap}s"
+    if plan.keys.inherited:
+        # Their Secret may be deleted with the LLMGateway, whose deletion waits for this gateway.
+        env[names.ENV_WAIT_FOR_KEYS] = "true"
     mounted = list(_mounted(plan))
     return env | model_environment(engine.models) | frontend.common_env(mounted), mounted
 
@@ -86,7 +89,11 @@ def _mounted(plan: FrontendPlan) -> Iterator[Mounted]:
     yield notices()
     if (clients := endpoint.authentication) is not None:
         yield api_key(
-            CLIENT_KEYS_VOLUME, names.CLIENT_AUTH_DIR, names.ENV_CLIENT_API_KEY_FILE, clients.secret_ref
+            CLIENT_KEYS_VOLUME,
+            names.CLIENT_AUTH_DIR,
+            names.ENV_CLIENT_API_KEY_FILE,
+            clients.secret_ref,
+            optional=plan.keys.inherited,
         )
     if (engine_key := endpoint.engine_key_ref) is not None:
         yield api_key(ENGINE_KEY_VOLUME, names.ENGINE_AUTH_DIR, names.ENV_ENGINE_API_KEY_FILE, engine_key)

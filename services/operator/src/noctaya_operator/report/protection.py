@@ -7,10 +7,11 @@ from typing import Final
 
 from noctaya_api import names
 from noctaya_api.conditions import ConditionType, ProtectionReason
+from noctaya_api.v1alpha1.llmservice_scaling import SecretKeyRef
 
-from noctaya_operator.kube.objects import Object, key_of, labels_of
+from noctaya_operator.kube.objects import key_of, labels_of
 from noctaya_operator.kube.pods import finished
-from noctaya_operator.plan.keys import LOCKED, ClientKeys, asks_for_keys
+from noctaya_operator.plan.keys import LOCKED, ClientKeys, volume_reference
 from noctaya_operator.report.conditions import Verdict, find_condition
 from noctaya_operator.snapshot import FrontendSnapshot
 
@@ -20,11 +21,13 @@ one from starting, and must not leave the service open."""
 
 
 def protection(snapshot: FrontendSnapshot) -> Verdict:
-    """True once no gateway Pod serves the service without a key."""
+    """True once every gateway Pod asks for the keys in force."""
     keys = snapshot.plan.keys
     message = _whose_keys(keys)
-    if open_pods := _open_pods(snapshot):
-        message += f", but Pod {key_of(open_pods[0]).name} answers without a key until it is replaced"
+    if outdated := _outdated_pods(snapshot):
+        pod, former = min(outdated.items(), key=lambda entry: entry[1] is not None)
+        accepts = f"accepts the keys of Secret {former.name}" if former else "answers without a key"
+        message += f", but Pod {pod} {accepts} until it is replaced"
     elif snapshot.plan.placement.keys_pending:
         message += ", but the Pods of the LLMGateway don't know that yet"
     else:
@@ -34,7 +37,7 @@ def protection(snapshot: FrontendSnapshot) -> Verdict:
 
 def open_pod_grace_left(snapshot: FrontendSnapshot) -> float | None:
     """Seconds until gateway Pods without the keys are stopped, 0 once that is due; None without such Pods."""
-    if not _open_pods(snapshot):
+    if None not in _outdated_pods(snapshot).values():
         return None
     condition = find_condition(snapshot.status.conditions, ConditionType.PROTECTED)
     if condition is None or condition.reason != ProtectionReason.KEYS_PENDING:
@@ -43,14 +46,14 @@ def open_pod_grace_left(snapshot: FrontendSnapshot) -> float | None:
     return max(0.0, OPEN_POD_GRACE - waited.total_seconds())
 
 
-def _open_pods(snapshot: FrontendSnapshot) -> list[Object]:
-    """Pods of the own gateway that lack the keys. One that terminates still serves its connections."""
-    if snapshot.plan.keys.authentication is None:
-        return []
-    own = (
-        pod for pod in snapshot.pods if labels_of(pod).get(names.LABEL_GATEWAY) == snapshot.plan.names.service
-    )
-    return [pod for pod in own if not finished(pod) and not asks_for_keys(pod["spec"])]
+def _outdated_pods(snapshot: FrontendSnapshot) -> dict[str, SecretKeyRef | None]:
+    """The own gateway's Pods with other keys or none, by name. One that terminates still has connections."""
+    wanted, service = snapshot.plan.keys.authentication, snapshot.plan.names.service
+    if wanted is None:
+        return {}
+    own = (pod for pod in snapshot.pods if labels_of(pod).get(names.LABEL_GATEWAY) == service)
+    mounted = {key_of(pod).name: volume_reference(pod["spec"]) for pod in own if not finished(pod)}
+    return {pod: reference for pod, reference in mounted.items() if reference != wanted.secret_ref}
 
 
 def _whose_keys(keys: ClientKeys) -> str:
