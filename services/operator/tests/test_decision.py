@@ -186,3 +186,19 @@ def test_g9_a_failure_reaches_the_status_at_once_and_the_gateways_after_a_minute
     assert decide(later(facts, 59)).pod_annotations == {}
     changes = decide(later(facts, 60)).pod_annotations[Key("team", "gateway")]
     assert "can't be pulled" in str(changes[names.ANNOTATION_ACTIVATION_FAILURE])
+
+
+def test_o5_a_scaler_that_is_ready_before_its_gateways_does_not_make_the_service_ready() -> None:
+    facts = replace(after_pass(new(gateways=2)), scaler_answers=True)
+    starting, ready = (
+        decide(
+            replace(
+                facts,
+                pods=[pod(running(ready=ready, container="gateway"), labels={names.LABEL_GATEWAY: "chat"})],
+            )
+        )
+        for ready in (False, True)
+    )
+    assert (writes(starting), status(starting)) == ([], "Pending: !Pending !Progressing !ScalerNotReady")
+    assert "Deployment chat-gateway" in starting.status.conditions[0].message
+    assert writes(ready) == ["apply ScaledObject chat"]

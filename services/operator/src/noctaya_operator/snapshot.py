@@ -12,7 +12,7 @@ from noctaya_api.turns import Turn
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus, TurnStatus
 
 from noctaya_operator.kube.objects import Object, controlled_by, deleting, labels_of
-from noctaya_operator.kube.pods import active
+from noctaya_operator.kube.pods import active, is_ready
 from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.service import ServicePlan
@@ -85,8 +85,10 @@ class FrontendSnapshot:
 
     @property
     def may_attach(self) -> bool:
-        """Whether KEDA would reach a scaler, so that the ScaledObject may be created."""
-        return self.scaler_answers or self.plan.placement.step.shared_scaler
+        """Whether a request could wake the service, so that the ScaledObject may be created."""
+        gateways = self.gateway_pods if self.plan.aggregated else []
+        starting = bool(gateways) and not any(map(is_ready, gateways))
+        return (self.scaler_answers and not starting) or self.plan.placement.step.shared_scaler
 
 
 @dataclass(frozen=True, kw_only=True)

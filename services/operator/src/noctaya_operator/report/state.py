@@ -86,7 +86,8 @@ def frontend_state(
     """The state as far as it is known without a plan of the engine and its weights."""
     plan = snapshot.plan
     silence = silence_of(scaled_object, snapshot.now)
-    scaler = (plan.names.scaler if plan.aggregated else plan.names.gateway).key.name
+    awaits_gateway = snapshot.scaler_answers and not snapshot.may_attach
+    scaler = (plan.names.scaler if plan.aggregated and not awaits_gateway else plan.names.gateway).key.name
     if plan.placement.gateway is not None and not plan.placement.step.own_scaler:
         scaler = names.shared_scaler_name(plan.placement.gateway.name)
     trouble = image_trouble([*snapshot.gateway_pods, *snapshot.active_pods(names.LABEL_SCALER)])
