@@ -163,10 +163,14 @@ async def test_a_missing_secret_closes_a_service_that_was_open() -> None:
         assert (workloads.keys_at("chat"), cluster.condition("Protected")) == ({""}, ("False", "KeysPending"))
         assert "answers without a key until it is replaced" in cluster.message("Protected")
         await cluster.settle(100)
-        assert workloads.keys_at("chat") == set()
+        assert (workloads.keys_at("chat"), cluster.condition("Protected")) == (
+            set(),
+            ("False", "KeysPending"),
+        )
+        assert cluster.message("Protected").endswith("check that the Secret and its key exist")
         await cluster.change(endpoint={"authentication": keys("own")})
         await cluster.settle(60)
-        assert workloads.keys_at("chat") == {"own/keys"}
+        assert (workloads.keys_at("chat"), cluster.condition("Protected")[0]) == ({"own/keys"}, "True")
         strategy = cluster.the_deployment("chat-gateway")["spec"]["strategy"]
         assert strategy["rollingUpdate"]["maxUnavailable"] == 0
 
@@ -275,3 +279,16 @@ async def test_keys_reach_a_member_whose_status_can_not_be_written() -> None:
         await cluster.change(endpoint={"authentication": keys("own")})
         await cluster.settle(60)
         assert workloads.keys_at("open") == {"own/keys"}
+
+
+async def test_undoing_an_invalid_reference_leaves_the_retained_keys() -> None:
+    async with playing() as (cluster, workloads):
+        await member(cluster)
+        await label(cluster, None)
+        await cluster.settle(MOVE)
+        await cluster.change(endpoint={"authentication": keys("my keys")})
+        assert cluster.message("Protected").startswith("authentication.secretRef.name is not the name")
+        await cluster.change(endpoint={"authentication": None})
+        await cluster.settle(60)
+        assert workloads.keys_at("chat") == {"first/keys"}
+        assert cluster.condition("Protected") == ("True", "RetainedKeys")

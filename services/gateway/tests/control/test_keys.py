@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from noctaya_gateway.errors import AuthenticationUnavailable, ConcurrencyLimitExceeded, Unauthorized
 from noctaya_gateway.keys.authenticator import Authenticator
-from noctaya_gateway.keys.key_file import UNLIMITED, ClientKey, KeyLimits, digest_of, parse_keys
+from noctaya_gateway.keys.key_file import UNLIMITED, ClientKey, KeyLimits, KeyLine, digest_of, parse_keys
 from noctaya_gateway.keys.limits import Limiter
 from noctaya_gateway.keys.shared_file import Credentials, EngineKeyFile, KeyFile
 
@@ -92,6 +92,10 @@ def test_an_invalid_line_is_named_shows_no_key_and_affects_no_other(line: bytes,
         (b"sk-one RPM 60", ClientKey("key-2", KeyLimits(9, 0))),
         (b"sk-0123456789abcdef for the web app", ClientKey("key-2", KeyLimits(9, 0))),
         (b"keys of team a", None),
+        (b"TeamA:", None),
+        (b"[prod] rpm=5", None),
+        (b"-" * 20, None),
+        (b"//team-b", None),
         (b"team key=sk-0123456789abcdef", None),
         (b"team name=a sk-0123456789abcdef", None),
         (b"production-team-1: sk-0123456789abcdef", None),
@@ -102,7 +106,7 @@ def test_a_restart_does_not_change_whether_the_key_of_an_invalid_line_works(
 ) -> None:
     secret, content = line.split()[0], b"sk-other\n" + line
     assert find(content, secret, KeyLimits(9)) == found
-    running = parse_keys(content, parse_keys(secret).lines)
+    running = parse_keys(content, {digest_of(secret): KeyLine("web", None, None, admin=False)})
     assert (digest_of(secret) in running.lines) == (found is not None)
 
 
@@ -159,7 +163,7 @@ def test_an_invalid_line_does_not_hold_back_a_revocation(
 
 
 def test_short_keys_get_a_warning(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
-    (path := tmp_path / "keys").write_text(f"# keys\n[team]\n{'k' * 16}\n")
+    (path := tmp_path / "keys").write_text(f"# keys\nteam\n{'k' * 16}\n")
     Authenticator(KeyFile(path)).look()
     (warning,) = caplog.messages
     assert warning.endswith("shorter than 16 characters or not ASCII, in line 2")

@@ -33,6 +33,8 @@ SHORT: Final = 16
 
 _ATTRIBUTES: Final = ("name", "rpm", "concurrent", "admin")
 _ATTRIBUTE: Final = re.compile(b"(%b)=" % "|".join(_ATTRIBUTES).encode(), re.IGNORECASE)
+_HEADING: Final = re.compile(rb"[-=*_~+.]+|\[.*\]|.*:|(//|;).{0,13}")
+"""Rules, section names, labels, and short comments of other languages."""
 _CONTROL: Final = re.compile(rb"[\x00-\x1f\x7f]")
 
 
@@ -136,7 +138,7 @@ def parse_keys(content: bytes, previous: Mapping[bytes, KeyLine] | None = None) 
 
 def _begins_with_key(first: bytes, words: list[bytes]) -> bool:
     """Whether the first word of an invalid line is clearly a key, and no heading or label of another word."""
-    if _ATTRIBUTE.match(first) or _CONTROL.search(first):
+    if _ATTRIBUTE.match(first) or _CONTROL.search(first) or _HEADING.fullmatch(first):
         return False
     if any(len(word) >= SHORT and b"=" not in word for word in words):
         return False
@@ -159,6 +161,8 @@ def _parse_line(secret: bytes, words: list[bytes], *, default_name: str) -> KeyL
         raise ValueError("the key must come first, with its attributes on the same line")
     if _CONTROL.search(secret):
         raise ValueError("the key holds control characters; save the whole file as UTF-8")
+    if _HEADING.fullmatch(secret):
+        raise ValueError("this looks like a heading and not like a key; begin a comment with #")
     found: dict[str, str] = {}
     for word in words:
         name, separator, value = word.decode("utf-8", "replace").partition("=")

@@ -63,10 +63,12 @@ def keys_in_force(
 
 
 def _mountable(
-    reason: ProtectionReason, wanted: Authentication, source: str | None, former: Authentication | None
+    reason: ProtectionReason, wanted: Authentication, source: str | None, former: AuthenticationStatus | None
 ) -> ClientKeys:
     problem = secret_reference_problem(wanted.secret_ref.name, wanted.secret_ref.key)
     used = wanted if problem is None else former or LOCKED
+    if problem is not None and former is not None:
+        source = source or former.inherited_from  # so that undoing the mistake opens nothing
     keys = AuthenticationStatus(secret_ref=used.secret_ref, limits=used.limits, inherited_from=source)
     return ClientKeys(reason, keys, "secretRef.{} {}".format(*problem) if problem else "")
 

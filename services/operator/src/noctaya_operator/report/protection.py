@@ -10,7 +10,7 @@ from noctaya_api.conditions import ConditionType, ProtectionReason
 from noctaya_api.v1alpha1.llmservice_scaling import SecretKeyRef
 
 from noctaya_operator.kube.objects import key_of, labels_of
-from noctaya_operator.kube.pods import finished
+from noctaya_operator.kube.pods import finished, is_ready
 from noctaya_operator.plan.keys import LOCKED, ClientKeys, volume_reference
 from noctaya_operator.report.conditions import Verdict, find_condition
 from noctaya_operator.snapshot import FrontendSnapshot
@@ -30,6 +30,8 @@ def protection(snapshot: FrontendSnapshot) -> Verdict:
         message += f", but Pod {pod} {accepts} until it is replaced"
     elif snapshot.plan.placement.keys_pending:
         message += ", but the Pods of the LLMGateway don't know that yet"
+    elif _no_pod_started(snapshot):
+        message += ", but no gateway Pod has started with it; check that the Secret and its key exist"
     else:
         return Verdict(keys.authentication is not None, keys.reason, message)
     return Verdict(False, ProtectionReason.KEYS_PENDING, message)
@@ -44,6 +46,14 @@ def open_pod_grace_left(snapshot: FrontendSnapshot) -> float | None:
         return OPEN_POD_GRACE
     waited = snapshot.now - datetime.fromisoformat(condition.last_transition_time)
     return max(0.0, OPEN_POD_GRACE - waited.total_seconds())
+
+
+def _no_pod_started(snapshot: FrontendSnapshot) -> bool:
+    """Whether the Pods without the keys are gone before any with them became ready."""
+    condition = find_condition(snapshot.status.conditions, ConditionType.PROTECTED)
+    pending = condition is not None and condition.reason == ProtectionReason.KEYS_PENDING
+    own = snapshot.plan.placement.name is None and snapshot.plan.keys.authentication is not None
+    return pending and own and not any(map(is_ready, snapshot.gateway_pods))
 
 
 def _outdated_pods(snapshot: FrontendSnapshot) -> dict[str, SecretKeyRef | None]:
@@ -64,7 +74,8 @@ def _whose_keys(keys: ClientKeys) -> str:
     needed = f"clients need a key from Secret {reference.name}"
     if keys.problem:
         instead = "no key is accepted" if reference == LOCKED.secret_ref else f"{needed} as before"
-        return f"{f'in LLMGateway {gateway}, ' if gateway else ''}authentication.{keys.problem}; {instead}"
+        place = f"in LLMGateway {gateway}, " if keys.reason is ProtectionReason.GATEWAY_KEYS else ""
+        return f"{place}authentication.{keys.problem}; {instead}"
     if keys.reason is ProtectionReason.RETAINED_KEYS:
         return (
             f"{needed}, kept from LLMGateway {gateway}; set endpoint.authentication for other keys, or "
