@@ -39,7 +39,12 @@ GATEWAY = SHAPES["gateway"]
             [],
         ),
         ("gateway", GATEWAY["everything"], ["http://qwen.default.svc:8080/v1"], ["Everybody"]),
-        ("gateway", GATEWAY["reporting elsewhere"], ["trial-gateway"], ["KEDA now owns"]),
+        (
+            "gateway",
+            GATEWAY["reporting elsewhere"],
+            ["trial-gateway", "while the backend is"],
+            ["KEDA now owns"],
+        ),
         (
             "aggregate-scaler",
             SHAPES["aggregate-scaler"]["usual"],
