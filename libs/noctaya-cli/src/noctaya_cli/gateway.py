@@ -24,6 +24,7 @@ from noctaya_cli.gateway_plan import (
     service_document,
 )
 from noctaya_cli.gateway_stats import GatewayProbe, GatewayStats
+from noctaya_cli.key_messages import KeyMessages
 from noctaya_cli.log_tail import bound_size, last_line
 from noctaya_cli.machine import Machine, write_atomically
 from noctaya_cli.plan import ContainerPlan, ServicePlan
@@ -100,6 +101,7 @@ class Gateway:
             ),
             changed=self._changed.set,
         )
+        self._key_messages = KeyMessages(self._process.log)
         self._task: asyncio.Task[None] | None = None
 
     @property
@@ -170,6 +172,8 @@ class Gateway:
                 raise GatewayFailed(f"{service}: {listed[service].problem}")
 
     async def _read(self) -> Mapping[str, GatewayStats] | None:
+        for text, kind in (await asyncio.to_thread(self._key_messages.read)).items():
+            self._events.emit(kind, {"text": text}, service=self._owner)
         await asyncio.to_thread(bound_size, self._process.log)
         return await self._probe.stats()
 
