@@ -14,9 +14,9 @@ def fail(message: str) -> NoReturn:
     raise typer.Exit(1)
 
 
-def complain(message: str) -> None:
+def complain(message: str, *, level: str = "error") -> None:
     """Print what is wrong, which may hold whatever somebody wrote into a file."""
     from noctaya_api.manifests import printable  # noqa: PLC0415 - pydantic models
 
     for line in message.splitlines():
-        print(f"error: {printable(line)}", file=sys.stderr)
+        print(f"{level}: {printable(line)}", file=sys.stderr)

@@ -130,6 +130,9 @@ def _carry_out(
     text = output is Format.TEXT
     if text:
         show([cluster.target.hint(keeping.sentence(outcome))])
+        if (problem := outcome.degraded) and outcome.keep and not outcome.keep.asleep:
+            cause = " ".join(f"{problem.reason}: {problem.message}".split())
+            complain(f"{outcome.name} is degraded and may not start: {cause}", level="warning")
     reached: bool | None = None
     late = ""
     if wait:

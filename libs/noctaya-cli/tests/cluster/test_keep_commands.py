@@ -262,3 +262,14 @@ def test_ctrl_c_while_waiting_ends_with_the_code_of_shells(
     result = call("pin", "chat", "--wait")
     assert (result.exit_code, result.stderr) == (130, "")
     assert written(api) == "awake 1", "what was asked for holds"
+
+
+@pytest.mark.parametrize(("command", "warns"), [("wake", True), ("pin", True), ("sleep", False)])
+def test_starting_a_degraded_service_gets_a_warning(
+    api: FakeApi, call: Any, command: str, warns: bool
+) -> None:
+    refused = objects.condition("Degraded", "True", "RuntimeNotFound", "there is no 'vlm'")
+    api.objects[CHAT] = objects.llm_service(conditions=[refused])
+    result = call(command, "chat")
+    warning = "warning: chat is degraded and may not start: RuntimeNotFound: there is no 'vlm'\n"
+    assert (result.exit_code, result.stderr) == (0, warning if warns else "")

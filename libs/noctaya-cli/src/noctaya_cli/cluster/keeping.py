@@ -28,7 +28,7 @@ from noctaya_cli.cluster.access import (
 )
 from noctaya_cli.cluster.remedies import remedy
 from noctaya_cli.cluster.service_advice import advice_for
-from noctaya_cli.cluster.service_view import ServiceView, view_of
+from noctaya_cli.cluster.service_view import Problem, ServiceView, view_of
 
 ATTEMPTS: Final = 5
 """Times a change is decided anew because somebody else changed the service."""
@@ -75,6 +75,8 @@ class Outcome:
     changed: bool
     scheduled: bool = False
     """Whether the service has schedules, which apply when nothing is kept."""
+    degraded: Problem | None = None
+    """What its condition Degraded said before the change."""
 
 
 Decide = Callable[[Found], Keep | None]
@@ -153,6 +155,7 @@ def change(cluster: Writer, namespace: str, name: str, decide: Decide) -> Outcom
             keep=wanted,
             changed=wanted != found.keep or (wanted is None and stored is not None),
             scheduled=bool((found.spec.get("scaling") or {}).get("schedules")),
+            degraded=_degraded(found.view),
         )
         if not outcome.changed:
             return outcome
@@ -208,7 +211,7 @@ def follow(
         if done:
             return
         view = view_of(raw)
-        broken = next((each for each in view.problems if each.condition == ConditionType.DEGRADED), None)
+        broken = _degraded(view)
         degraded_since = (degraded_since or clock()) if broken is not None else None
         if broken is not None and degraded_since is not None and clock() - degraded_since >= PATIENCE:
             advice = remedy(broken.reason)
@@ -267,7 +270,7 @@ def _look(service: Object, outcome: Outcome) -> tuple[str, bool]:
         return "the operator has not seen it yet", False
     conditions = [each for each in status.get("conditions") or () if each.get("type") == ConditionType.KEPT]
     condition = conditions[0] if conditions else {}
-    problem = next((p for p in view_of(service).problems if p.condition == ConditionType.DEGRADED), None)
+    problem = _degraded(view_of(service))
     line = f"{status.get('phase') or 'Unknown'}: {condition.get('message') or 'on its way'}"
     if problem is not None:
         line += f" ({problem.reason}: {problem.message})"
@@ -315,3 +318,7 @@ def _as_a_request(spec: Object) -> float:
         )
     except ValueError as error:
         raise ClusterError(f"spec.scaling: {error}; say how long with --for") from error
+
+
+def _degraded(view: ServiceView) -> Problem | None:
+    return next((problem for problem in view.problems if problem.condition == ConditionType.DEGRADED), None)
