@@ -33,7 +33,8 @@ def test_the_wire_form_is_that_of_the_contract() -> None:
         b'{"services":[{"namespace":"default","name":"qwen","models":["Qwen/Qwen2.5-7B-Instruct"],'
         b'"aliases":["gpt-4o"],"state":"activating","readyEndpoints":0,"held":2,"pending":2,"demand":2,'
         b'"activating":true,"moments":{"requested":1766000000.5},'
-        b'"unreachableNames":{"small":"lab/phi has had it longer"},"leaving":true,"problem":"no keys"}],'
+        b'"unreachableNames":{"small":"lab/phi has had it longer"},"leaving":true,"problem":"no keys",'
+        b'"keyFileMalformed":false}],'
         b'"revisions":{"services-3":"4d2f"}}'
     )
 

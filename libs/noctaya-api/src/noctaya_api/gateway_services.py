@@ -57,6 +57,7 @@ class ListedService(_Document):
     problem: str = Field(
         default="", description="why all requests for it are refused: its API keys can't be read"
     )
+    key_file_malformed: bool = Field(default=False, description="whether a line of its key file is invalid")
 
 
 class ServiceList(_Document):

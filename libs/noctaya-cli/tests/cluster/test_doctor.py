@@ -283,3 +283,11 @@ def test_a_finding_is_folded_under_its_sign() -> None:
     assert all(line.startswith(" " * 15) for line in lines[1:])
     assert sum("→" in line for line in lines) == 1
     assert max(map(len, lines)) <= 60
+
+
+def test_a_pod_without_an_address_is_not_asked(api: FakeApi, cluster: Cluster) -> None:
+    starting = objects.gateway_pod(number=2, ready=False)
+    api.collections["/api/v1/pods"].append(starting)
+    assert bad(cluster) == []
+    starting["status"]["podIP"] = "10.0.0.7"
+    assert [(level, area) for level, area, _ in bad(cluster)] == [("unknown", "demand")]

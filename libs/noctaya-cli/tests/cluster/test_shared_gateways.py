@@ -1,6 +1,7 @@
 """What the commands say of gateways that services share."""
 
 import json
+import re
 from collections.abc import Callable
 from pathlib import Path
 
@@ -200,6 +201,39 @@ def test_gateways_are_asked_at_their_operations_port(
         pod["spec"]["containers"][0]["ports"] = [{"name": "operations", "containerPort": 8081}]
     shared.texts = {path.replace(":8080/", ":8081/"): text for path, text in shared.texts.items()}
     shared.seen.clear()
-    assert say(*words) == before
+    age = re.compile(r"for \d+ s")  # of the operator's lease, by the real clock
+    assert age.sub("", say(*words)) == age.sub("", before)
     assert any(":8081/proxy/" in path for _, path in shared.seen)
     assert not any(":8080/proxy/" in path for _, path in shared.seen)
+
+
+@pytest.mark.parametrize(
+    ("field", "metric", "said", "level"),
+    [
+        ({"problem": "no file"}, "unavailable", "KeyFileUnreadable: requests get 503", "problem"),
+        ({"keyFileMalformed": True}, "malformed", "KeyFileMalformed: the key file has an invalid", "warning"),
+    ],
+)
+def test_a_bad_key_file_is_reported(
+    shared: FakeApi, say: Command, *, field: dict[str, int], metric: str, said: str, level: str
+) -> None:
+    shared.texts[objects.services_path(objects.shared_pod())] = objects.listed("chat", "code", **field)
+    own = objects.metrics_path(objects.gateway_pod("own"))
+    shared.texts[own] += f"noctaya_gateway_key_file_{metric} 1.0\n"
+    assert [said in row for row in say("status").splitlines()[1:4]] == [True] * 3
+    found = [finding for finding in json.loads(say("doctor", "-o", "json")) if said in finding["what"]]
+    assert [(finding["level"], finding["what"].partition(" at ")[0]) for finding in found] == [
+        (level, "models/chat, code"),
+        (level, "models/own"),
+    ]
+
+
+def test_status_shows_pending_keys_and_doctor_warns_once(shared: FakeApi, say: Command) -> None:
+    chat, code, _ = (service["status"]["conditions"] for service in shared.collections[objects.OWN_SERVICES])
+    chat.append(objects.condition("Protected", "False", "NoKeys", "clients need no API key"))
+    code.append(objects.condition("Protected", "False", "KeysPending", "a Pod is open"))
+    text = say("status")
+    assert "KeysPending: a Pod is open" in text
+    assert "NoKeys" not in text
+    findings = json.loads(say("doctor", "-o", "json"))
+    assert [finding["level"] for finding in findings if "a Pod is open" in finding["what"]] == ["warning"]

@@ -68,8 +68,18 @@ async def test_a_key_lists_and_reaches_only_its_services(serve: Serve, tmp_path:
             for reply in ways:
                 error = reply.error
                 assert (reply.status, error["code"]) == (404, "model_not_found"), (key, name)
+                assert error["message"].endswith("may also need another API key."), (key, name)
                 hidden = {f"m-{other}" for other in rig.backends} - {f"m-{other}" for other in may[key]}
                 assert not any(other in error["message"] for other in hidden - {asked}), (key, name)
+        unknown = await rig.gateway.ask(body=chat("nix"), headers=headers)
+        assert unknown.error["message"].endswith("may also need another API key."), key
+
+
+async def test_the_list_of_services_tells_of_an_invalid_line(serve: Serve, tmp_path: Path) -> None:
+    rig = await guarded(serve, tmp_path, "one", "two")
+    (tmp_path / "one").write_text("sk-one\nsk-both rmp=3\n")
+    listed = (await rig.gateway.ask(b"GET", b"/noctaya/services", body=None)).json()["services"]
+    assert [service["keyFileMalformed"] for service in listed] == [True, False]
 
 
 async def test_where_every_service_wants_a_key_others_get_401(serve: Serve, tmp_path: Path) -> None:

@@ -16,7 +16,7 @@ from noctaya_api._operations_port import operations_port
 
 from noctaya_cli.cluster.access import ClusterError, NotAllowed, NotThere, Object, Reader, core_path
 from noctaya_cli.cluster.finding import Finding, Level, good, problem, warning
-from noctaya_cli.cluster.pod_metrics import pods_by_service, read_metrics
+from noctaya_cli.cluster.pod_metrics import has_address, pods_by_service, read_metrics
 
 EXPIRES_SOON: Final = 14.0
 """Days; what certificate issuers commonly renew within."""
@@ -70,6 +70,9 @@ def _shown(cluster: Reader, pods: list[tuple[Object, int]]) -> tuple[datetime | 
     found: list[datetime] = []
     why = "its scaler has no Pod"
     for pod, port in pods:
+        if not has_address(pod):
+            why = "its scaler has not started"
+            continue
         try:
             stamp = read_metrics(cluster, pod, port).get(EXPIRY)
         except NotAllowed:

@@ -24,12 +24,18 @@ AT_ONCE: Final = 8
 """Gateways asked at the same time: a fleet of hundreds in seconds, without a burst at the API server."""
 Key = tuple[str, str]
 """Namespace and name of a service."""
+KEY_FILE_UNAVAILABLE: Final = "noctaya_gateway_key_file_unavailable"
+KEY_FILE_MALFORMED: Final = "noctaya_gateway_key_file_malformed"
+UNREADABLE: Final = "a key file can't be read"
+"""All that the metrics tell; a list of services has the cause."""
 _WANTED: Final = {
     "noctaya_gateway_demand": "demand",
     "noctaya_gateway_held": "held",
     "noctaya_gateway_pending": "pending",
     "noctaya_gateway_scaler_streams": "streams",
     'noctaya_gateway_rejections_total{reason="queue_full"}': "refused",
+    KEY_FILE_UNAVAILABLE: "unavailable",
+    KEY_FILE_MALFORMED: "malformed",
 }
 
 
@@ -50,6 +56,10 @@ class GatewayNumbers:
     """Streams that KEDA has open to them; none when there is an aggregate scaler."""
     unaware: int = 0
     """Pods of the service's shared gateway that answered and do not know it."""
+    unreadable_keys: str = ""
+    """Why a gateway refuses all its requests; empty if none does."""
+    malformed_keys: bool = False
+    """Whether a line of its key file is invalid."""
 
 
 class ProxyForbidden(Exception):
@@ -105,6 +115,8 @@ def _numbers_of(cluster: Reader, pod: Object) -> dict[Key, GatewayNumbers] | Non
         fullest=pending,
         refused=told.get("refused", 0),
         streams=told.get("streams", 0),
+        unreadable_keys=UNREADABLE if told.get("unavailable") else "",
+        malformed_keys=bool(told.get("malformed")),
     )
     return {(_meta(pod, "namespace"), service_of(pod)): numbers}
 
@@ -127,7 +139,13 @@ def _listed(cluster: Reader, pod: Object) -> dict[Key, GatewayNumbers] | None:
         return None
     return {
         (service.namespace, service.name): GatewayNumbers(
-            service.demand, service.held, service.pending, 1, fullest=service.pending
+            service.demand,
+            service.held,
+            service.pending,
+            1,
+            fullest=service.pending,
+            unreadable_keys=service.problem,
+            malformed_keys=service.key_file_malformed,
         )
         for service in services
     }
@@ -144,6 +162,8 @@ def _sum(one: GatewayNumbers | None, other: GatewayNumbers) -> GatewayNumbers:
         fullest=max(one.fullest, other.fullest),
         refused=one.refused + other.refused,
         streams=one.streams + other.streams,
+        unreadable_keys=one.unreadable_keys or other.unreadable_keys,
+        malformed_keys=one.malformed_keys or other.malformed_keys,
     )
 
 

@@ -7,12 +7,21 @@ from typing import Final
 
 from noctaya_api import names
 from noctaya_api._operations_port import operations_port
+from noctaya_api.conditions import ConditionType
 
 from noctaya_cli.cluster.access import ClusterError, NotAllowed, Object, Reader, core_path
-from noctaya_cli.cluster.demand import gateway_pods, service_of
+from noctaya_cli.cluster.demand import (
+    KEY_FILE_MALFORMED,
+    KEY_FILE_UNAVAILABLE,
+    UNREADABLE,
+    gateway_pods,
+    service_of,
+)
 from noctaya_cli.cluster.finding import Finding, Level, good, problem, warning
+from noctaya_cli.cluster.gateway_trouble import key_file_problem
+from noctaya_cli.cluster.key_checks import key_file_findings
 from noctaya_cli.cluster.missing_images import missing_image, other_registry
-from noctaya_cli.cluster.pod_metrics import name_of, pods_by_service, read_metrics
+from noctaya_cli.cluster.pod_metrics import has_address, name_of, pods_by_service, read_metrics
 from noctaya_cli.cluster.remedies import QUEUE_FULL, remedy
 from noctaya_cli.cluster.service_advice import advice_for
 from noctaya_cli.cluster.service_view import view_of
@@ -29,7 +38,9 @@ def check_services(services: list[Object]) -> Iterator[Finding]:
     for each in services:
         view = view_of(each)
         where = f"{view.namespace}/{view.name}"
-        for found in view.problems:
+        # check_protection tells of pending keys, as a warning.
+        problems = [found for found in view.problems if found.condition != ConditionType.PROTECTED]
+        for found in problems:
             advice = remedy(found.reason)
             yield problem(
                 "services",
@@ -44,13 +55,13 @@ def check_services(services: list[Object]) -> Iterator[Finding]:
                 f"{where}: its latest spec has not been reconciled",
                 remedy="Look at the operator's findings above.",
             )
-        well += not view.problems
+        well += not problems
     if well:
         yield good("services", f"{well} of {len(services)} without a problem")
 
 
 def check_streams(cluster: Reader, services: list[Object]) -> Iterator[Finding]:
-    """Whether KEDA listens to each service's scaler, and whether demand gets through."""
+    """Whether KEDA listens to each service's scaler, whether demand gets through, and its key files."""
     labels = f"{names.LABEL_MANAGED_BY}={names.MANAGED_BY}"
     aggregates = pods_by_service(cluster.items(core_path("pods"), labels=f"{labels},{names.LABEL_SCALER}"))
     gateways = pods_by_service(cluster.items(core_path("pods"), labels=f"{labels},{names.LABEL_GATEWAY}"))
@@ -58,8 +69,8 @@ def check_streams(cluster: Reader, services: list[Object]) -> Iterator[Finding]:
     for service in services:
         meta = service.get("metadata") or {}
         key = (str(meta.get("namespace")), str(meta.get("name")))
-        fronts = [(pod, operations_port(pod)) for pod in gateways.get(key, ())]
-        scalers = [(pod, names.AGGREGATOR_PORT) for pod in aggregates.get(key, ())]
+        fronts = [(pod, operations_port(pod)) for pod in gateways.get(key, ()) if has_address(pod)]
+        scalers = [(pod, names.AGGREGATOR_PORT) for pod in aggregates.get(key, ()) if has_address(pod)]
         streams, unread = 0, False
         for pod, port in (*fronts, *scalers):
             try:
@@ -71,6 +82,9 @@ def check_streams(cluster: Reader, services: list[Object]) -> Iterator[Finding]:
                 what = f"{key[0]}/{key[1]}: Pod {name_of(pod)} could not be asked: {error}"
                 yield Finding(area="demand", level=Level.UNKNOWN, what=what)
                 continue
+            unreadable = UNREADABLE if numbers.get(KEY_FILE_UNAVAILABLE) else ""
+            keys = key_file_problem(unreadable, malformed=bool(numbers.get(KEY_FILE_MALFORMED)))
+            yield from key_file_findings(key[0], name_of(pod), {key[1]: keys})
             streams += int(numbers.get("noctaya_gateway_scaler_streams", 0))
             waiting = numbers.get("noctaya_gateway_undelivered_demand_seconds", 0.0)
             slots = view_of(service).slots

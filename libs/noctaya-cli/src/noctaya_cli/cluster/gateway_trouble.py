@@ -1,11 +1,11 @@
-"""What is wrong that only gateways know: a full queue, demand that KEDA does not hear. Pure."""
+"""What only gateways know: a bad key file, a full queue, demand that KEDA does not hear. Pure."""
 
 from __future__ import annotations
 
 from dataclasses import replace
 
 from noctaya_cli.cluster.demand import GatewayNumbers
-from noctaya_cli.cluster.remedies import KEDA_NOT_LISTENING, NOT_AT_GATEWAY, QUEUE_FULL
+from noctaya_cli.cluster.remedies import KEDA_NOT_LISTENING, NOT_AT_GATEWAY, QUEUE_FULL, CommandReason
 from noctaya_cli.cluster.service_view import Problem, ServiceView
 
 GATEWAY = "Gateway"
@@ -24,9 +24,25 @@ def with_trouble(
     """
     if numbers is None:
         return service
-    signs = (_full(service, numbers), _unaware(service, numbers), _unheard(service, numbers, streams))
+    signs = (
+        key_file_problem(numbers.unreadable_keys, malformed=numbers.malformed_keys),
+        _full(service, numbers),
+        _unaware(service, numbers),
+        _unheard(service, numbers, streams),
+    )
     found = [sign for sign in signs if sign]
     return replace(service, problems=(*service.problems, *found)) if found else service
+
+
+def key_file_problem(unreadable: str, *, malformed: bool) -> Problem | None:
+    """What is wrong with a service's key file, given why a gateway can't read it, if it can't."""
+    if unreadable:
+        message = f"requests get 503: {unreadable}"
+        return Problem(condition=GATEWAY, reason=CommandReason.KEY_FILE_UNREADABLE, message=message)
+    if malformed:
+        message = "the key file has an invalid line; the other lines apply"
+        return Problem(condition=GATEWAY, reason=CommandReason.KEY_FILE_MALFORMED, message=message)
+    return None
 
 
 def _full(service: ServiceView, numbers: GatewayNumbers) -> Problem | None:

@@ -1,9 +1,9 @@
-"""API keys: services whose engine can be reached without them, and keys that are retained or pending."""
+"""API keys: services whose engine can be reached without them, retained or pending keys, bad key files."""
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Final
 
 from noctaya_api import names
@@ -11,8 +11,9 @@ from noctaya_api.conditions import ConditionType, ProtectionReason
 
 from noctaya_cli.cluster import remedies
 from noctaya_cli.cluster.access import Object, Reader, core_path
-from noctaya_cli.cluster.finding import Finding, good, warning
+from noctaya_cli.cluster.finding import Finding, good, problem, warning
 from noctaya_cli.cluster.network_policies import admits_others, ingress_policies
+from noctaya_cli.cluster.service_view import Problem
 
 AREA: Final = "keys"
 SHOWN: Final = 5
@@ -35,6 +36,20 @@ def check_protection(services: list[Object]) -> Iterator[Finding]:
                 what = f"{'/'.join(_key(service))} {_STATES[reason]}: {message}"
                 advice = remedies.remedy(reason)
                 yield warning(AREA, what, remedy=advice.action if advice else "")
+
+
+def key_file_findings(namespace: str, pod: str, problems: Mapping[str, Problem | None]) -> Iterator[Finding]:
+    """What one gateway Pod says of the key files of its services, given by name. Many may share a file."""
+    affected: dict[Problem, list[str]] = defaultdict(list)
+    for name, found in problems.items():
+        if found is not None:
+            affected[found].append(name)
+    for found, services in affected.items():
+        more = f" and {len(services) - SHOWN} more" if len(services) > SHOWN else ""
+        where = f"{namespace}/{', '.join(services[:SHOWN])}{more} at Pod {pod}"
+        finding = warning if found.reason == remedies.CommandReason.KEY_FILE_MALFORMED else problem
+        what = f"{where}: {found.reason}: {' '.join(found.message.split())}"
+        yield finding(AREA, what, remedy=remedies.REMEDIES[found.reason].action)
 
 
 def check_isolation(cluster: Reader, services: list[Object], gateways: list[Object]) -> Iterator[Finding]:

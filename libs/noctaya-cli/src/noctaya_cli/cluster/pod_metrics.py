@@ -61,3 +61,8 @@ def is_ready(pod: Object) -> bool:
     """Whether a Pod takes requests."""
     conditions = (pod.get("status") or {}).get("conditions") or []
     return any(each.get("type") == "Ready" and each.get("status") == "True" for each in conditions)
+
+
+def has_address(pod: Object) -> bool:
+    """Whether a Pod can be asked. The API server refuses to pass a request on to one without an IP."""
+    return is_ready(pod) or bool((pod.get("status") or {}).get("podIP"))

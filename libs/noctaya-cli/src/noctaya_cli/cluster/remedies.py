@@ -20,6 +20,8 @@ class CommandReason(StrEnum):
     CERTIFICATE = "CertificateUnusable"
     NOT_AT_GATEWAY = "NotAtGateway"
     NAME_LEADS_NOWHERE = "NameLeadsNowhere"
+    KEY_FILE_UNREADABLE = "KeyFileUnreadable"
+    KEY_FILE_MALFORMED = "KeyFileMalformed"
 
 
 QUEUE_FULL: Final = CommandReason.QUEUE_FULL
@@ -250,6 +252,15 @@ REMEDIES: Final[dict[str, Remedy]] = {
     NOT_AT_GATEWAY: Remedy(
         "The shared gateway does not know this service yet and returns 404 `model_not_found`.",
         "Wait a few seconds. If it persists, check the operator with `noctaya doctor`.",
+    ),
+    CommandReason.KEY_FILE_UNREADABLE: Remedy(
+        "A gateway can't read the service's API keys or the engine's key, and answers 503.",
+        "Check that the Secret named by `authentication.secretRef` (of the service or its LLMGateway) or by "
+        "`engineKeyRef` exists, has that `key`, and is not empty.",
+    ),
+    CommandReason.KEY_FILE_MALFORMED: Remedy(
+        "A line of the key file is invalid. Its key may be ignored or have other limits.",
+        "Correct the line in the Secret; the gateway's log gives its number.",
     ),
     NAME_LEADS_NOWHERE: Remedy(
         "A model name on an LLMGateway matches no service, or several.",

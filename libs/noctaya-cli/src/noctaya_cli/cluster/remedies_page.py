@@ -60,7 +60,7 @@ CLIENTS = (
     ),
     (
         "404 `model_not_found`",
-        "Use a name from `GET /v1/models`. `noctaya status` shows broken aliases.",
+        "Use a name from `GET /v1/models`, and check the API key. `noctaya status` shows broken aliases.",
     ),
     (
         "404 `not_found`",

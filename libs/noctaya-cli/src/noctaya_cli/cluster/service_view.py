@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Final
 
-from noctaya_api.conditions import ConditionType, KeepReason, Phase, Reason
+from noctaya_api.conditions import ConditionType, KeepReason, Phase, ProtectionReason, Reason
 from noctaya_api.keep import KeepState
 from noctaya_api.v1alpha1.llmservice_status import ActivationOutcome, ActivationRecord, TurnState
 from pydantic import ValidationError
@@ -163,6 +163,9 @@ def problems_of(
         if kind == ConditionType.KEPT and reason != KeepReason.INVALID:
             # On its way to what is wanted.
             continue
+        if kind == ConditionType.PROTECTED and reason != ProtectionReason.KEYS_PENDING:
+            # A service may have no keys on purpose.
+            continue
         if any(each.reason == reason and each.message == message for each in found):
             continue
         since = str(condition.get("lastTransitionTime") or "")
@@ -170,7 +173,13 @@ def problems_of(
     return tuple(found)
 
 
-_BAD: Final = (("Degraded", "True"), ("AutoscalingReady", "False"), ("Ready", "False"), ("Kept", "False"))
+_BAD: Final = (
+    ("Degraded", "True"),
+    ("AutoscalingReady", "False"),
+    ("Ready", "False"),
+    ("Kept", "False"),
+    ("Protected", "False"),
+)
 """Conditions in the order they are told, and the status that is bad news."""
 
 

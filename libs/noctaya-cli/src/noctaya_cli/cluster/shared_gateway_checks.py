@@ -11,7 +11,9 @@ from noctaya_api._operations_port import operations_port
 from noctaya_cli.cluster.access import ClusterError, NotAllowed, Object, Reader, core_path
 from noctaya_cli.cluster.demand import list_services
 from noctaya_cli.cluster.finding import Finding, Level, good, problem, warning
+from noctaya_cli.cluster.gateway_trouble import key_file_problem
 from noctaya_cli.cluster.gateway_view import NAMES, GatewayView, gateway_view_of
+from noctaya_cli.cluster.key_checks import key_file_findings
 from noctaya_cli.cluster.pod_metrics import is_ready, name_of, pods_by_service, read_metrics
 from noctaya_cli.cluster.remedies import remedy
 from noctaya_cli.cluster.service_view import ServiceView, view_of
@@ -79,7 +81,7 @@ def _delivery(
     for pod in filter(is_ready, pods):
         where = f"{gateway.namespace}/{gateway.name}: Pod {name_of(pod)}"
         try:
-            known = {(service.namespace, service.name) for service in list_services(cluster, pod)}
+            listed = list_services(cluster, pod)
             faults = read_metrics(cluster, pod, operations_port(pod)).get(
                 "noctaya_gateway_document_faults", 0
             )
@@ -88,6 +90,12 @@ def _delivery(
         except ClusterError as error:
             yield Finding(area=AREA, level=Level.UNKNOWN, what=f"{where} could not be asked: {error}")
             continue
+        keys = {
+            service.name: key_file_problem(service.problem, malformed=service.key_file_malformed)
+            for service in listed
+        }
+        yield from key_file_findings(gateway.namespace, name_of(pod), keys)
+        known = {(service.namespace, service.name) for service in listed}
         if missing := [view.name for view in served if (view.namespace, view.name) not in known]:
             more = f" and {len(missing) - SHOWN} more" if len(missing) > SHOWN else ""
             yield problem(

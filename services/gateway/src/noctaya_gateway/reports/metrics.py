@@ -207,7 +207,8 @@ def service_families(services: Mapping[Values, Service], labels: Values) -> Iter
 def _is_new(service: Service) -> bool:
     """Whether nothing has happened to a service yet."""
     used = service.demand.pending or service.demand.activations or service.counts.anything
-    return not (used or service.balancer.ready or service.balancer.unready or service.auth.look())
+    bad_keys = service.auth.look() or service.auth.malformed
+    return not (used or service.balancer.ready or service.balancer.unready or bad_keys)
 
 
 def _labelled_counters(services: Mapping[Values, Service], labels: Values) -> Iterator[Metric]:

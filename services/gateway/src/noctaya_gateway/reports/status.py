@@ -101,4 +101,5 @@ def _listed(service: Service, unreachable_names: Mapping[str, str]) -> ListedSer
         unreachable_names=unreachable_names,
         leaving=service.leaving,
         problem=service.auth.look(),
+        key_file_malformed=service.auth.malformed,
     )

@@ -69,8 +69,8 @@ class Access:
         files = self.require_key(credentials)
         if self.has_keys and not files and len(self._open) > LISTED_NAMES:
             # The search for a similar name takes the longer the more there are.
-            return unknown_model(name, (), choices=self._open_models)
-        return unknown_model(name, list(self._listed(files)))
+            return unknown_model(name, (), choices=self._open_models, keyed=True)
+        return unknown_model(name, list(self._listed(files)), keyed=self.has_keys)
 
     @cached_property
     def _open_models(self) -> str:

@@ -38,12 +38,17 @@ def show_model(asked: str, service: ListedService, state: State) -> Reply:
     return text_reply(_model(asked, service.key, service.created, state))
 
 
-def unknown_model(asked: str, services: Collection[ListedService], *, choices: str = "") -> UnknownModel:
+def unknown_model(
+    asked: str, services: Collection[ListedService], *, choices: str = "", keyed: bool = False
+) -> UnknownModel:
     """The refusal of a request for a model that is not there, or not for this key. `choices` replaces what
-    `there_are` says of the services."""
+    `there_are` says of the services. `keyed`: the gateway has services with keys, whether or not this
+    model is one of them."""
     close = closest_name(asked, (name for service in services for name in service.names))
     guess = f" Did you mean {close!r}?" if close else ""
-    return UnknownModel(f"The model {_cut(asked)!r} does not exist.{guess} {choices or there_are(services)}")
+    hint = " The model may also need another API key." if keyed else ""
+    choices = choices or there_are(services)
+    return UnknownModel(f"The model {_cut(asked)!r} does not exist.{guess} {choices}{hint}")
 
 
 def closest_name(asked: str, names: Iterable[str]) -> str | None:
