@@ -54,7 +54,8 @@ def test_no_request_without_a_key_is_answered_through_moves_a_refusal_and_a_dele
     scene.await_condition("Protected", "True", "GatewayKeys")
     stranger = scene.await_reach()
     member = stranger.with_key("the-key-of-the-first-gateway")
-    assert member.ask().status == 200
+    # The client names the Service's address, which reaches the document just after the Service exists.
+    scene.until(lambda: member.ask().status == 200, within=MOVE_SECONDS, what="an answer with the key")
     engine = scene.replica()
     assert member.get("/flush_cache").code == "admin_route"
 

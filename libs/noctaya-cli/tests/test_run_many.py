@@ -101,7 +101,7 @@ async def test_a_service_that_the_gateway_refuses_ends_the_start_with_the_reason
     (keys / "api").touch()
     locked = "endpoint: {authentication: {secretRef: {name: keys, key: api}}, "
     run.manifests = locked.join(run.manifests.rsplit("endpoint: {", 1))
-    with pytest.raises(AssertionError, match=r"error: two: .*keys/api: holds no token"):
+    with pytest.raises(AssertionError, match=r"error: two: .*keys/api: holds no key"):
         await run.start("--secret", f"keys={keys}")
     assert run.process is not None
     assert run.process.wait(60) == 1
