@@ -33,9 +33,7 @@ SHAPES: dict[str, dict[str, Any]] = {
         "model": {"source": {"uri": f"oci://registry/model@sha256:{DIGEST}", "secretRef": {"name": "oci"}}}
     },
     "scope": {"model": {"source": {"uri": "modelscope://org/model"}}, "cache": {"prewarm": True}},
-    "keys": {
-        "endpoint": {"authentication": {"secretRef": {"name": "keys", "key": "keys"}}, "isolateEngine": True}
-    },
+    "keys": {"endpoint": {"authentication": {"secretRef": {"name": "keys", "key": "keys"}}}},
 }
 """Every kind of cache and of source."""
 WITHOUT_FINALIZERS = "operator-without-finalizers"
@@ -132,6 +130,8 @@ def changed(world: World) -> None:
     world.await_phase("Ready", "claim")
     scale(world.api, namespace=world.namespace, deployment="claim", replicas=0)
     world.await_phase("ScaledToZero", "claim")
+    world.change("keys", endpoint={"isolateEngine": True})
+    world.await_object("networking.k8s.io/v1/networkpolicies", "keys-backend")
     world.change("keys", endpoint={"isolateEngine": False})
     world.await_gone("networking.k8s.io/v1/networkpolicies", "keys-backend")
     world.change("kept", cache={"retain": False})

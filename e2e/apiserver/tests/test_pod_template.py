@@ -127,10 +127,10 @@ def test_a_bad_field_is_named_and_nothing_is_touched(bench: World, start_operato
     ]
     cleared = dict.fromkeys(field for field, _, _ in cases)
     for field, value, expected in cases:
-        bench.change(podTemplate={"spec": {**cleared, field: value}}, scaling={"max": 3})
+        bench.change(podTemplate={"spec": {**cleared, field: value}}, resources={"cpu": "3"})
         assert expected in refusal(bench)
         assert specs(bench) == before
-    bench.change(podTemplate=None, scaling=None)
+    bench.change(podTemplate=None, resources={"cpu": None})
     bench.await_phase("Ready")
     assert specs(bench) == before
 
