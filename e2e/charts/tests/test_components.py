@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
 import pytest
+import yaml
 from noctaya_apiserver.world import World
 from noctaya_charts.generated import CHARTS, NAMES
 from noctaya_charts.helm import Helm, HelmFault, Object
@@ -47,7 +49,8 @@ def test_the_former_release_is_upgraded_with_its_values_and_keeps_its_objects(
     cluster: Helm, world: World, chart: str, former: Path
 ) -> None:
     arguments = ("upgrade", "--install", "qwen", "--namespace", world.namespace)
-    cluster.run(*arguments, former, values=SHAPES[chart]["everything"])
+    known = yaml.safe_load(cluster.run("show", "values", former))
+    cluster.run(*arguments, former, values=only_known(SHAPES[chart]["everything"], known))
     before = world.objects()
     assert before
     cluster.run(*arguments, CHARTS / chart, "--reset-then-reuse-values")
@@ -127,3 +130,10 @@ def test_the_operator_s_service_and_a_release_of_its_name_do_not_mix(cluster: He
     )
     with pytest.raises(HelmFault, match=r'Service "qwen" .* exists and cannot be imported'):
         apply(cluster, world, "gateway", "qwen", {"backend": BACKEND})
+
+
+def only_known(values: Any, defaults: Any) -> Any:
+    """The values that a chart with these defaults has."""
+    if not (isinstance(values, dict) and isinstance(defaults, dict) and defaults):
+        return values
+    return {name: only_known(value, defaults[name]) for name, value in values.items() if name in defaults}
