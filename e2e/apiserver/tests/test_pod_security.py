@@ -13,9 +13,9 @@ from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_apiserver.pod_security import security_levels
 from noctaya_kit import ApiClient
 from noctaya_operator.defaults import Defaults
+from noctaya_operator.plan.prewarm import NO_PRECEDENT
 from noctaya_operator.plan.service import plan_service
 from noctaya_operator.render import render_all
-from noctaya_operator.weights.plan import NO_PRECEDENT
 
 pytestmark = pytest.mark.slow
 

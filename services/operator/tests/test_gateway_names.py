@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 
-from noctaya_operator.gateways.claims import EMPTY, Claims, summarize
+from noctaya_operator.report.model_names import EMPTY, Claims, summarize
 
 
 def text(created: str, *models: str, leaving: bool = False) -> str:

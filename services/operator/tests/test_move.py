@@ -6,7 +6,7 @@ from dataclasses import replace
 from itertools import product
 
 import pytest
-from noctaya_operator.gateways.move import ALONE, Facts, Step, Way, next_step
+from noctaya_operator.plan.move import ALONE, Facts, Step, Way, next_step
 
 ALONE_THERE = Facts(
     selected=True,

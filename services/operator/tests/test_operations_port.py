@@ -8,9 +8,9 @@ import pytest
 from cluster import NAMESPACE, Cluster
 from noctaya_api.v1alpha1 import LLMGateway
 from noctaya_operator.defaults import Defaults
-from noctaya_operator.gateways.objects import render_gateway
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.resources import PODS
+from noctaya_operator.render.shared_gateway import render_gateway
 from noctaya_operator.settings import load_settings
 from shared import Anything, documents, leads_to, pods_are_ready, raw_gateway, shared_gateway
 

@@ -8,13 +8,13 @@ from typing import Any
 import pytest
 from cluster import NAMESPACE, Cluster
 from noctaya_api import names
+from noctaya_operator import referee
+from noctaya_operator.decide.contenders import accelerators_of, contender_of
 from noctaya_operator.decide.cooldown import giving_cooldown
 from noctaya_operator.kinds import SCALED_OBJECTS
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.resources import NODES, PODS
 from noctaya_operator.render.backend import on_node
-from noctaya_operator.turns import referee
-from noctaya_operator.turns.facts import accelerators_of, contender_of
 from prometheus_client import generate_latest
 
 pytestmark = pytest.mark.looptime

@@ -16,16 +16,14 @@ from noctaya_api.process.supervisor import Supervisor
 from prometheus_client import CollectorRegistry
 
 from noctaya_operator.apply.activation_trace import ActivationTracer
+from noctaya_operator.apply.courier import Courier
 from noctaya_operator.apply.executor import Executor
 from noctaya_operator.apply.publish import StatusWriter
 from noctaya_operator.apply.reporter import Reporter
 from noctaya_operator.apply.writer import ObjectWriter
 from noctaya_operator.defaults import Defaults
-from noctaya_operator.gateways.catalog import GatewayCatalog
-from noctaya_operator.gateways.courier import Courier
-from noctaya_operator.gateways.placements import Placements
-from noctaya_operator.gateways.reconciler import GatewayReconciler
-from noctaya_operator.gateways.routing import route_gateways
+from noctaya_operator.gateway_reconciler import GatewayReconciler
+from noctaya_operator.gateway_routing import route_gateways
 from noctaya_operator.kinds import INFERENCE_RUNTIMES, LLM_GATEWAYS, LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.controller import Controller, Result
@@ -38,8 +36,10 @@ from noctaya_operator.metrics import OperatorMetrics
 from noctaya_operator.observe import pruning
 from noctaya_operator.observe.activation_poller import ActivationPoller
 from noctaya_operator.observe.caches import SHARED, WRITTEN, Caches
+from noctaya_operator.observe.gateway_catalog import GatewayCatalog
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.observe.lookups import Lookups
+from noctaya_operator.observe.membership import Placements
 from noctaya_operator.observe.name_survey import NameSurvey
 from noctaya_operator.observe.observer import Observer
 from noctaya_operator.observe.planner import Planner
@@ -47,10 +47,10 @@ from noctaya_operator.observe.poller import Fetch, fetch_from_pod
 from noctaya_operator.observe.progress_poller import ProgressPoller
 from noctaya_operator.observe.runtime_catalog import RuntimeCatalog
 from noctaya_operator.reconciler import ServiceReconciler
+from noctaya_operator.referee import Referee
 from noctaya_operator.routing import OBJECTS, route
 from noctaya_operator.runtime_status import RuntimeReconciler, route_runtimes
 from noctaya_operator.settings import identity
-from noctaya_operator.turns.referee import Referee
 
 if TYPE_CHECKING:
     from opentelemetry.sdk.trace import TracerProvider

@@ -14,9 +14,9 @@ from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus, TurnStatus
 from noctaya_operator.kube.objects import Object, controlled_by, deleting, labels_of
 from noctaya_operator.kube.pods import active, is_ready
 from noctaya_operator.object_names import ObjectRef
+from noctaya_operator.plan.download import Report
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.service import ServicePlan
-from noctaya_operator.weights.report import Report
 
 
 @dataclass(frozen=True, kw_only=True)

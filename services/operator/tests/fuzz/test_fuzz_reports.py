@@ -10,11 +10,11 @@ from hypothesis import strategies as st
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_operator.defaults import Defaults
 from noctaya_operator.observe import pruning
+from noctaya_operator.plan.download import last_report, parse_report
 from noctaya_operator.plan.error import PlanError
+from noctaya_operator.plan.prewarm import NO_PRECEDENT
 from noctaya_operator.plan.service import plan_service
 from noctaya_operator.render import render_all
-from noctaya_operator.weights.plan import NO_PRECEDENT
-from noctaya_operator.weights.report import last_report, parse_report
 from pydantic import ValidationError
 
 TEXT = st.text(st.characters(exclude_categories=()), max_size=20)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from noctaya_operator.weights.hashes import data_hash, go_json, spec_hash
+from noctaya_operator.plan.hashes import data_hash, go_json, spec_hash
 
 HASH_30_GI = "7b5f31087f17125b4e2ed38862d18f7e4f544bd16566c4356a7d243135113e35"
 HASH_RWX_20_GI = "3597c7e03dccd6a827d53c1dc7359b9350923a5c91f180543ef849a12fb72d0a"

@@ -6,8 +6,8 @@ from datetime import UTC, datetime
 from typing import Any
 
 import pytest
-from noctaya_operator.weights.machine import Backend, Facts, State, decide
-from noctaya_operator.weights.report import JobState, failure_message, failure_time, job_state
+from noctaya_operator.decide.weights import Backend, Facts, State, decide
+from noctaya_operator.plan.download import JobState, failure_message, failure_time, job_state
 from samples import FROM_ALPHA, OCI, backend, objects, plan, service
 
 COMPLETE = {"status": {"conditions": [{"type": "Complete", "status": "True"}]}}

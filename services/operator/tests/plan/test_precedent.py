@@ -8,7 +8,7 @@ import alpha
 import pytest
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus, ModelStatus, PrewarmState, PrewarmStatus
 from noctaya_operator.kube.objects import Object
-from noctaya_operator.weights.plan import NO_PRECEDENT, Precedent, find_precedent
+from noctaya_operator.plan.prewarm import NO_PRECEDENT, Precedent, find_precedent
 from samples import DIGEST, objects, plan, raw_service, service
 
 OWNER = raw_service()

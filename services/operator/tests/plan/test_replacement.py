@@ -8,10 +8,10 @@ from typing import Any
 import alpha
 import pytest
 from noctaya_operator.decide.create_once import judge
+from noctaya_operator.decide.weights import Facts, Replacement, decide
 from noctaya_operator.kube.objects import Object, owner_reference
+from noctaya_operator.plan.hashes import spec_hash
 from noctaya_operator.plan.service import PlanError, ServicePlan
-from noctaya_operator.weights.hashes import spec_hash
-from noctaya_operator.weights.machine import Facts, Replacement, decide
 from samples import plan, raw_service, rendered, service
 
 OWNER = raw_service()

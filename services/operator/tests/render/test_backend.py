@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 from noctaya_operator.kube.objects import Object
-from noctaya_operator.weights.plan import Precedent
+from noctaya_operator.plan.prewarm import Precedent
 from samples import FROM_ALPHA, OCI, backend, engine, objects, plan, pod_of, rendered, runtime, service
 
 

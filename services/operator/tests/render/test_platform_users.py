@@ -8,8 +8,8 @@ from dataclasses import replace
 import pytest
 from noctaya_api.v1alpha1 import LLMGateway
 from noctaya_operator.defaults import Defaults
-from noctaya_operator.gateways.objects import render_gateway
 from noctaya_operator.kube.objects import Object
+from noctaya_operator.render.shared_gateway import render_gateway
 from samples import OCI, engine, env_of, objects, plan, pod_of, runtime, service
 
 

@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from noctaya_operator.apply.reporter import Reporter
 from noctaya_operator.apply.writer import ObjectWriter
 from noctaya_operator.decide.decision import Decision
-from noctaya_operator.gateways.placements import Placements
 from noctaya_operator.kube.objects import key_of
 from noctaya_operator.observe.activation_poller import ActivationPoller
+from noctaya_operator.observe.membership import Placements
 from noctaya_operator.plan.error import PlanError, StepFailed
 
 log = logging.getLogger(__name__)

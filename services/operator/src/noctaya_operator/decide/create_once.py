@@ -1,7 +1,7 @@
 """Objects that are created once, when one is already there: keep, adopt, or refuse.
 
 A Job can't be changed in place, and of a claim only the size, where its StorageClass lets it grow. So a
-changed spec is an error that asks for a deliberate replacement (`weights.machine`). A missing or foreign hash
+changed spec is an error that asks for a deliberate replacement (`decide.weights`). A missing or foreign hash
 is no reason to refuse: the object itself is looked at and adopted if it is what would be made now.
 """
 
@@ -17,13 +17,13 @@ from noctaya_api.quantity import parse_quantity
 from noctaya_operator.kube.objects import Object, annotations_of, deleting
 from noctaya_operator.kube.resources import JOBS, PVCS, SECRETS
 from noctaya_operator.ownership import check_ownership, control_patch, merge_patch
+from noctaya_operator.plan.download import JobState, job_state
 from noctaya_operator.plan.error import PlanError
+from noctaya_operator.plan.hashes import DATA_PREFIX
+from noctaya_operator.plan.prewarm import Way, mentions
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render.demand_auth import check_demand_secret
 from noctaya_operator.render.order import Rendered
-from noctaya_operator.weights.hashes import DATA_PREFIX
-from noctaya_operator.weights.plan import Way, mentions
-from noctaya_operator.weights.report import JobState, job_state
 
 _HASH = names.ANNOTATION_CREATE_ONCE_HASH
 

@@ -11,8 +11,10 @@ from noctaya_api import names
 from noctaya_api.conditions import StepReason
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 
+from noctaya_operator.decide import weights as machine
 from noctaya_operator.decide.cooldown import giving_cooldown, safe_change
 from noctaya_operator.decide.drift import owned_fields
+from noctaya_operator.decide.slow_polling import slow_polling
 from noctaya_operator.decide.writes import (
     Verb,
     Write,
@@ -21,9 +23,9 @@ from noctaya_operator.decide.writes import (
     delete_if_ours,
     needs_dry_run,
 )
-from noctaya_operator.gateways.slow_polling import slow_polling
 from noctaya_operator.kube.objects import Key, Object, annotations_of, labels_of, metadata_of
 from noctaya_operator.ownership import check_ownership
+from noctaya_operator.plan.cache import check_shared_claim
 from noctaya_operator.plan.error import PlanError
 from noctaya_operator.render import Rendered, WriteMode, render_all
 from noctaya_operator.render.autoscaling import plan_connection
@@ -33,8 +35,6 @@ from noctaya_operator.report.notices import Notices, annotation_changes, notices
 from noctaya_operator.report.protection import open_pod_grace_left
 from noctaya_operator.report.state import backend_state, service_state
 from noctaya_operator.snapshot import FrontendSnapshot, Snapshot, pods_of, soonest
-from noctaya_operator.weights import machine
-from noctaya_operator.weights.cache import check_shared_claim
 
 FOREIGN_RETRY: Final = 60.0
 """Seconds until the next look at an object that is in the way and that no watch shows."""

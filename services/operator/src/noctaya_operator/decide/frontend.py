@@ -11,6 +11,8 @@ from noctaya_api.v1alpha1.llmservice_status import PrewarmState
 from noctaya_operator.decide.decision import Decision, deletions, render_pass, scaled_object_after
 from noctaya_operator.decide.writes import Verb, Write, apply_if_drifted, needs_dry_run, owned
 from noctaya_operator.kube.objects import controlled_by, deleting
+from noctaya_operator.plan.download import JobState, job_state
+from noctaya_operator.plan.prewarm import mentions
 from noctaya_operator.plan.refused import UNKNOWN_ENGINE
 from noctaya_operator.render import Rendered, WriteMode
 from noctaya_operator.report.diagnose import BackendState
@@ -18,8 +20,6 @@ from noctaya_operator.report.notices import annotation_changes, notices_of
 from noctaya_operator.report.state import backend_state, frontend_state
 from noctaya_operator.report.status import with_frontend
 from noctaya_operator.snapshot import FrontendSnapshot, soonest
-from noctaya_operator.weights.plan import mentions
-from noctaya_operator.weights.report import JobState, job_state
 
 
 def decide_frontend(snapshot: FrontendSnapshot, refusal: Decision) -> Decision:

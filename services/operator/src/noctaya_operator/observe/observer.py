@@ -16,7 +16,6 @@ from noctaya_api import names
 from noctaya_api.conditions import StepReason
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 
-from noctaya_operator.gateways.placements import Placements
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.errors import Forbidden
 from noctaya_operator.kube.objects import Key, Object, controlled_by, key_of, labels_of
@@ -27,20 +26,21 @@ from noctaya_operator.observe.activation_poller import ActivationPoller
 from noctaya_operator.observe.caches import Caches
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.observe.lookups import Lookups
+from noctaya_operator.observe.membership import Placements
 from noctaya_operator.observe.name_survey import NameSurvey
 from noctaya_operator.observe.planner import Planner
 from noctaya_operator.observe.progress_poller import ProgressPoller
 from noctaya_operator.operations_addresses import operations_addresses
 from noctaya_operator.ownership import service_of_weights
+from noctaya_operator.plan.download import JobState, Report, job_state
 from noctaya_operator.plan.error import StepFailed
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.refused import UNKNOWN_ENGINE, plan_refused
+from noctaya_operator.referee import Referee
 from noctaya_operator.render.demand_auth import new_demand_token
 from noctaya_operator.report.conditions import stored_status
+from noctaya_operator.report.turns import turn_status
 from noctaya_operator.snapshot import FrontendSnapshot, Snapshot, pods_of, soonest
-from noctaya_operator.turns.referee import Referee
-from noctaya_operator.turns.report import turn_status
-from noctaya_operator.weights.report import JobState, Report, job_state
 
 SLICE_SERVICE = "kubernetes.io/service-name"
 """Label of an EndpointSlice that names its Service."""

@@ -11,7 +11,7 @@ from noctaya_api import names
 
 from noctaya_operator.kube.objects import Key
 from noctaya_operator.observe.poller import Poller, Unanswered, pod_url
-from noctaya_operator.weights.report import Report, parse_report
+from noctaya_operator.plan.download import Report, parse_report
 
 log = logging.getLogger(__name__)
 

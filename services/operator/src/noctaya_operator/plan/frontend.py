@@ -17,9 +17,9 @@ from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.llmservice_scaling import Endpoint, Scaling
 
 from noctaya_operator.defaults import Defaults
-from noctaya_operator.gateways.move import UNPLACED, Placement, Way
 from noctaya_operator.object_names import ObjectNames, ObjectRef
 from noctaya_operator.plan.keys import ClientKeys
+from noctaya_operator.plan.move import UNPLACED, Placement, Way
 from noctaya_operator.plan.override import Override
 from noctaya_operator.plan.pod_templates import PodTemplates
 

@@ -24,12 +24,12 @@ from noctaya_operator.kube.objects import Key
 from noctaya_operator.kube.resources import PVCS
 from noctaya_operator.object_names import ObjectNames, ObjectRef
 from noctaya_operator.plan.accelerators import check_vendor, plan_devices
+from noctaya_operator.plan.cache import Cache, check_strategy, plan_cache
 from noctaya_operator.plan.error import PlanError
 from noctaya_operator.plan.frontend import MAX_LIST_BYTES, EngineInterface, FrontendPlan, Obsolete, too_long
 from noctaya_operator.plan.keys import key_problems, keys_in_force
 from noctaya_operator.plan.override import NO_OVERRIDE, Override
-from noctaya_operator.weights.cache import Cache, check_strategy, plan_cache
-from noctaya_operator.weights.plan import (
+from noctaya_operator.plan.prewarm import (
     NO_PRECEDENT,
     Precedent,
     Prewarm,

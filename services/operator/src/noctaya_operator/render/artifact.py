@@ -15,6 +15,7 @@ from typing import Final
 from noctaya_api import names
 
 from noctaya_operator.kube.objects import Object
+from noctaya_operator.plan.cache import DEFAULT_CACHE_SIZE
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import security
 from noctaya_operator.render.pod_parts import (
@@ -24,7 +25,6 @@ from noctaya_operator.render.pod_parts import (
     secret_volume,
     volume_mount,
 )
-from noctaya_operator.weights.cache import DEFAULT_CACHE_SIZE
 
 STAGING: Final = "oci-staging"
 REGISTRY_AUTH: Final = "oci-registry-auth"

@@ -13,8 +13,8 @@ from noctaya_api.v1alpha1.llmservice_schedule import Schedule
 from noctaya_operator.kube.objects import Object, annotations_of, condition_of, deleting, key_of
 from noctaya_operator.kube.pods import is_ready
 from noctaya_operator.plan.frontend import FrontendPlan
+from noctaya_operator.plan.turns import turn_text
 from noctaya_operator.render.metadata import backend_selector, manifest
-from noctaya_operator.turns.report import turn_text
 
 POLLING_SECONDS: Final = 5
 LONGEST_POLLING_SECONDS: Final = 30

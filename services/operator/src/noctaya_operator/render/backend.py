@@ -17,6 +17,9 @@ from noctaya_api.quantity import canonical_quantity
 from noctaya_operator.defaults import MAX_INT32
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.accelerators import HOST_MOUNTS
+from noctaya_operator.plan.cache import Cache
+from noctaya_operator.plan.hashes import spec_hash
+from noctaya_operator.plan.prewarm import Prewarm, Way
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import security
 from noctaya_operator.render.idle_watch import idle_watch
@@ -32,9 +35,6 @@ from noctaya_operator.render.pod_parts import (
     pull_secrets,
     volume_mount,
 )
-from noctaya_operator.weights.cache import Cache
-from noctaya_operator.weights.hashes import spec_hash
-from noctaya_operator.weights.plan import Prewarm, Way
 
 ONE_AT_A_TIME: Final[Object] = {"maxSurge": 0, "maxUnavailable": 1}
 BEFORE_START: Final = 600

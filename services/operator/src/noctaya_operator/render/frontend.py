@@ -14,7 +14,7 @@ from noctaya_api.v1alpha1.llmservice_scaling import ExternalScaler, GatewayResou
 from noctaya_api.v1alpha1.scalars import GoDuration
 
 from noctaya_operator.defaults import Defaults
-from noctaya_operator.gateways.names import GatewayNames, shared_selector
+from noctaya_operator.gateway_names import GatewayNames, shared_selector
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.object_names import ObjectNames
 from noctaya_operator.render import security

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from noctaya_operator.gateways.names import shared_selector
+from noctaya_operator.gateway_names import shared_selector
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.render.frontend import Frontend

@@ -9,8 +9,8 @@ from noctaya_api import names
 from noctaya_api.v1alpha1 import LLMGateway, LLMService
 
 from noctaya_operator.kube.objects import Object
+from noctaya_operator.plan.cache import Cache
 from noctaya_operator.render.security import SECRET_MODE
-from noctaya_operator.weights.cache import Cache
 
 AGENT: Final = "noctaya-prewarm"
 _RESOURCES: Final = {

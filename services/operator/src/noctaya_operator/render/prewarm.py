@@ -16,6 +16,8 @@ from noctaya_api.model_source import Scheme
 from noctaya_api.v1alpha1.vendor import Vendor
 
 from noctaya_operator.kube.objects import Object
+from noctaya_operator.plan.hashes import data_hash
+from noctaya_operator.plan.prewarm import Prewarm
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import artifact, security
 from noctaya_operator.render.backend import MODEL_SECRET, beside_the_weights, placement, queue_annotations
@@ -30,8 +32,6 @@ from noctaya_operator.render.pod_parts import (
     secret_volume,
     volume_mount,
 )
-from noctaya_operator.weights.hashes import data_hash
-from noctaya_operator.weights.plan import Prewarm
 
 BACKOFF_LIMIT: Final = 4
 DEFAULT_TIMEOUT: Final = 12 * 3600.0

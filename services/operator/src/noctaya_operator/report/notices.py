@@ -23,12 +23,12 @@ from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 from noctaya_operator.kube.objects import Key, Object, annotations_of, key_of
 from noctaya_operator.kube.pods import address_of, ip_of
 from noctaya_operator.operations_addresses import operations_addresses
+from noctaya_operator.plan.download import JobState
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.report.conditions import failure_of
 from noctaya_operator.report.state import ServiceState
 from noctaya_operator.report.status import prewarm_failure, size_text
 from noctaya_operator.snapshot import FrontendSnapshot
-from noctaya_operator.weights.report import JobState
 
 PATIENCE: Final = 60.0
 """Seconds a failure has to last; a fifth of the default activation timeout."""

@@ -11,12 +11,12 @@ from noctaya_api.v1alpha1.llmservice_status import PrewarmStatus
 
 from noctaya_operator.kube.objects import Object, condition_holds, deleting, labels_of
 from noctaya_operator.kube.pods import container_status, finished
+from noctaya_operator.plan.download import JobState, job_state
 from noctaya_operator.report.autoscaling_state import SILENCE, classify_autoscaling, silence_of
 from noctaya_operator.report.conditions import Verdict
 from noctaya_operator.report.diagnose import BackendState, Finding, diagnose_backend, image_trouble
+from noctaya_operator.report.prewarm import prewarm_status
 from noctaya_operator.snapshot import FrontendSnapshot, Snapshot, pods_of
-from noctaya_operator.weights.progress import prewarm_status
-from noctaya_operator.weights.report import JobState, job_state
 
 UNRESOLVED = "the download did not report the tag's digest; delete the Job to resolve it again"
 

@@ -23,6 +23,7 @@ from noctaya_api.v1alpha1.llmservice_status import (
 )
 
 from noctaya_operator.kube.objects import Object, generation_of
+from noctaya_operator.plan.download import JobState
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.report.activation_record import ActivationFacts, follow_activation
@@ -30,7 +31,6 @@ from noctaya_operator.report.conditions import Verdict, find_condition, set_cond
 from noctaya_operator.report.protection import protection
 from noctaya_operator.report.state import ServiceState
 from noctaya_operator.snapshot import FrontendSnapshot, Snapshot
-from noctaya_operator.weights.report import JobState
 
 KEDA_ABSENT: Final = (
     "the cluster has no kind ScaledObject (keda.sh/v1alpha1): install KEDA, and the service recovers "

@@ -18,10 +18,7 @@ from noctaya_api._operations_port import operations_port
 from noctaya_api.conditions import StepReason
 from noctaya_api.gateway_services import NotAServiceList, parse_service_list
 
-from noctaya_operator.gateways.documents import loop_time
-from noctaya_operator.gateways.names import shared_labels
-from noctaya_operator.gateways.placements import Placements
-from noctaya_operator.gateways.shards import digest_of
+from noctaya_operator.gateway_names import shared_labels
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.errors import ApiError, NotFound
 from noctaya_operator.kube.objects import (
@@ -37,11 +34,14 @@ from noctaya_operator.kube.pods import address_of, is_ready
 from noctaya_operator.kube.resources import PODS
 from noctaya_operator.metrics import OperatorMetrics
 from noctaya_operator.object_names import ObjectRef
+from noctaya_operator.observe.documents import loop_time
 from noctaya_operator.observe.live_objects import LiveObjects
+from noctaya_operator.observe.membership import Placements
 from noctaya_operator.observe.poller import Fetch, Unanswered, pod_url
 from noctaya_operator.ownership import check_ownership
 from noctaya_operator.plan.error import StepFailed
 from noctaya_operator.render.metadata import manifest
+from noctaya_operator.render.shards import digest_of
 
 log = logging.getLogger(__name__)
 

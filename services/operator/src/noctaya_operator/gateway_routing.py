@@ -6,15 +6,15 @@ from typing import Final
 
 from noctaya_api import names
 
-from noctaya_operator.gateways.catalog import changed_key
-from noctaya_operator.gateways.courier import Courier
-from noctaya_operator.gateways.shards import services_of
-from noctaya_operator.gateways.slow_polling import ready_since
+from noctaya_operator.apply.courier import Courier
+from noctaya_operator.decide.slow_polling import ready_since
 from noctaya_operator.kinds import LLM_GATEWAYS, LLM_SERVICES
 from noctaya_operator.kube.objects import Key, Object, key_of, labels_of
 from noctaya_operator.kube.resources import CONFIGMAPS, PODS
 from noctaya_operator.kube.workqueue import WorkQueue
 from noctaya_operator.observe.caches import WRITTEN, gateway_of
+from noctaya_operator.observe.gateway_catalog import changed_key
+from noctaya_operator.render.shards import services_of
 from noctaya_operator.routing import SETTLE, meaning
 
 LANE: Final = "gateways"

@@ -16,8 +16,7 @@ from noctaya_api.v1alpha1.llmservice_status import PrewarmState, PrewarmStatus
 
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.pods import active, container_runs, node_of
-from noctaya_operator.report.diagnose import diagnose_pod
-from noctaya_operator.weights.report import (
+from noctaya_operator.plan.download import (
     BEFORE,
     JobState,
     Report,
@@ -26,6 +25,7 @@ from noctaya_operator.weights.report import (
     job_state,
     last_report,
 )
+from noctaya_operator.report.diagnose import diagnose_pod
 
 _QUIET: Final = frozenset({ObservationReason.STARTING, ObservationReason.MODEL_LOADING})
 _OF_A_FAILURE: Final = ("code", "reason", "message")

@@ -10,7 +10,7 @@ from typing import Final
 
 from noctaya_api.preflight import secret_reference_problem
 
-from noctaya_operator.gateways.shards import DOCUMENT, KEYS, services_of
+from noctaya_operator.render.shards import DOCUMENT, KEYS, services_of
 
 Claimant = tuple[str, tuple[str, ...]]
 """When a service was created, and the names that its engine serves."""

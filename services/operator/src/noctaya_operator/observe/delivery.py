@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
-from noctaya_operator.gateways.shards import SHARDS, shard_of
+from noctaya_operator.render.shards import SHARDS, shard_of
 
 SILENCE: Final = 60.0
 """Seconds after which documents count as delivered to a Pod that can't be asked; no kubelet needs longer."""

@@ -14,27 +14,27 @@ from noctaya_api.v1alpha1 import LLMGateway
 from noctaya_api.v1alpha1.base import Condition
 from noctaya_api.v1alpha1.llmgateway import LLMGatewayStatus
 
+from noctaya_operator.apply.courier import Courier
 from noctaya_operator.apply.publish import StatusWriter
 from noctaya_operator.apply.writer import ObjectWriter
 from noctaya_operator.decide.decision import FOREIGN_RETRY, SECRET_RECHECK
 from noctaya_operator.decide.writes import Verb, Write, apply_if_drifted, delete_if_ours, needs_dry_run, owned
 from noctaya_operator.defaults import Defaults
-from noctaya_operator.gateways.courier import Courier
-from noctaya_operator.gateways.documents import loop_time
-from noctaya_operator.gateways.names import GatewayNames, shared_labels
-from noctaya_operator.gateways.objects import mounted_keys, render_gateway
-from noctaya_operator.gateways.placements import Placements
+from noctaya_operator.gateway_names import GatewayNames, shared_labels
 from noctaya_operator.kube.cache import Cache
 from noctaya_operator.kube.controller import DONE, Result
 from noctaya_operator.kube.errors import AlreadyExists, NotFound
 from noctaya_operator.kube.objects import Key, Object, deleting, generation_of, key_of, metadata_of
 from noctaya_operator.kube.pods import is_ready
+from noctaya_operator.observe.documents import loop_time
 from noctaya_operator.observe.live_objects import LiveObjects
+from noctaya_operator.observe.membership import Placements
 from noctaya_operator.ownership import check_ownership
 from noctaya_operator.plan.error import PlanError, StepFailed
 from noctaya_operator.plan.frontend import Obsolete
 from noctaya_operator.plan.keys import key_problems
 from noctaya_operator.render.demand_auth import demand_secret, new_demand_token
+from noctaya_operator.render.shared_gateway import mounted_keys, render_gateway
 from noctaya_operator.report.conditions import Verdict, set_conditions, stored_status
 from noctaya_operator.report.diagnose import diagnose_pod
 from noctaya_operator.snapshot import soonest

@@ -8,9 +8,9 @@ from noctaya_api import names
 from noctaya_api.gateway_environment import document_settings
 from noctaya_api.v1alpha1 import LLMGateway, LLMService
 
-from noctaya_operator.gateways import shards
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.frontend import FrontendPlan
+from noctaya_operator.render import shards
 from noctaya_operator.render.gateway import frontend_of, gateway_settings
 
 _NOTICES = {

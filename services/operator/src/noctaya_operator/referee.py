@@ -18,15 +18,15 @@ from typing import Any, Final
 from noctaya_api import names
 from noctaya_api.turns import Contender, Decision, Turn, Wait, decide
 
+from noctaya_operator.decide.contenders import contender_of, inactive, lacks_accelerators, takes_accelerators
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.objects import Key, Object, annotations_of, condition_of
 from noctaya_operator.kube.pods import finished
 from noctaya_operator.kube.resources import PODS
 from noctaya_operator.observe.caches import Caches, service_of
-from noctaya_operator.turns.facts import contender_of, inactive, lacks_accelerators, takes_accelerators
-from noctaya_operator.turns.nodes import FRESH, Nodes
-from noctaya_operator.turns.report import turn_of
+from noctaya_operator.observe.nodes import FRESH, Nodes
+from noctaya_operator.plan.turns import turn_of
 
 SETTLE: Final = 0.05
 """Seconds that changes wait for each other."""

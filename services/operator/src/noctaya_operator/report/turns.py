@@ -1,17 +1,13 @@
-"""A turn in the status, and in the annotation of the ScaledObject by which it outlives the operator."""
+"""A turn in the status of a service."""
 
 from __future__ import annotations
 
-import json
 from datetime import UTC, datetime
 from typing import Final
 
-from noctaya_api import names
 from noctaya_api.keep import time_text
 from noctaya_api.turns import Obstacle, Turn, Wait
 from noctaya_api.v1alpha1.llmservice_status import TURN_SERVICES, TurnState, TurnStatus
-
-from noctaya_operator.kube.objects import Object, annotations_of
 
 _WHY_NOBODY: Final = {
     Obstacle.TOO_FEW: "no suitable node has enough accelerators, even if all its services stopped",
@@ -24,16 +20,6 @@ _WHY_NOBODY: Final = {
 
 
 _HIDDEN: Final = " (the operator may not read nodes, so this may be wrong)"
-_FIELDS: Final = {
-    "giver": str,
-    "taker": str,
-    "resource": str,
-    "node": str,
-    "amount": int,
-    "since": float,
-    "drain": bool,
-    "busy": bool,
-}
 
 
 def turn_status(turn: Turn | None, wait: Wait | None, *, hidden: bool = False) -> TurnStatus | None:
@@ -69,20 +55,3 @@ def turn_status(turn: Turn | None, wait: Wait | None, *, hidden: bool = False) -
 
 def _text(since: float) -> str:
     return time_text(datetime.fromtimestamp(since, UTC))
-
-
-def turn_text(turn: Turn) -> str:
-    """The value of the annotation."""
-    return json.dumps({name: getattr(turn, name) for name in _FIELDS})
-
-
-def turn_of(scaled_object: Object) -> Turn | None:
-    """What a ScaledObject says; None when it says nothing, or nothing that can be read."""
-    text = annotations_of(scaled_object).get(names.ANNOTATION_TURN)
-    try:
-        found = json.loads(text) if text is not None else None
-    except ValueError:
-        return None
-    if not isinstance(found, dict) or found.keys() != _FIELDS.keys():
-        return None
-    return Turn(**found) if all(isinstance(found[name], kind) for name, kind in _FIELDS.items()) else None

@@ -12,12 +12,12 @@ from noctaya_api.duration import format_duration_ns
 from noctaya_api.v1alpha1 import LLMGateway
 
 from noctaya_operator.defaults import Defaults
-from noctaya_operator.gateways.names import GatewayNames, shared_labels, shared_selector
-from noctaya_operator.gateways.shards import SHARDS
+from noctaya_operator.gateway_names import GatewayNames, shared_labels, shared_selector
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.render import Rendered, mounts, security
 from noctaya_operator.render.frontend import POD_UID, Frontend
 from noctaya_operator.render.order import customized
+from noctaya_operator.render.shards import SHARDS
 
 MOST_DEMAND: Final = 100_000
 """Demand of a service that the scaler believes of a gateway Pod: each has a queue of its own length."""

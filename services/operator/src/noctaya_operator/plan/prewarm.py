@@ -25,9 +25,9 @@ from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 
 from noctaya_operator.kube.objects import Object, annotations_of, deleting
 from noctaya_operator.kube.pods import node_of
+from noctaya_operator.plan.download import JobState, job_state, last_report
 from noctaya_operator.plan.error import PlanError
-from noctaya_operator.weights.hashes import DATA_PREFIX
-from noctaya_operator.weights.report import JobState, job_state, last_report
+from noctaya_operator.plan.hashes import DATA_PREFIX
 
 DIGEST_PLACEHOLDER: Final = "{digest}"
 """In the arguments of a stage whose tag was not resolved yet; the agent fills it in."""

@@ -24,13 +24,13 @@ from noctaya_operator.decide.pod_hash import pod_hash, stored_pod_hash, template
 from noctaya_operator.kube.objects import Object, deleting, metadata_of
 from noctaya_operator.kube.pods import node_of
 from noctaya_operator.object_names import ObjectRef
+from noctaya_operator.plan.download import JobState, failure_time, job_state
+from noctaya_operator.plan.prewarm import Prewarm, Way, mentions
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render.backend import render_claim
 from noctaya_operator.render.pod_templates import with_pod_templates
 from noctaya_operator.render.prewarm import render_prewarm_job
 from noctaya_operator.report.diagnose import diagnose_pod
-from noctaya_operator.weights.plan import Prewarm, Way, mentions
-from noctaya_operator.weights.report import JobState, failure_time, job_state
 
 SHORTEST_PAUSE: Final = 30.0
 LONGEST_PAUSE: Final = 3600.0

@@ -14,12 +14,12 @@ from typing import Final
 from noctaya_api.quantity import parse_quantity
 from noctaya_api.turns import Place
 
+from noctaya_operator.decide.placement import can_run, runs_like
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.errors import ApiError, Forbidden, NotFound
 from noctaya_operator.kube.objects import Key, Object
 from noctaya_operator.kube.resources import NODES, PERSISTENT_VOLUMES, PVCS, Resource
 from noctaya_operator.observe.caches import Caches
-from noctaya_operator.turns.placement import can_run, runs_like
 
 log = logging.getLogger(__name__)
 

@@ -10,10 +10,13 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from typing import Final
 
-from noctaya_operator.gateways.claims import EMPTY, Claims, ShardSummary, summarize
-from noctaya_operator.gateways.delivery import Delivery
-from noctaya_operator.gateways.names import documents_ref
-from noctaya_operator.gateways.shards import (
+from noctaya_operator.gateway_names import documents_ref
+from noctaya_operator.kube.cache import Cache
+from noctaya_operator.kube.objects import Key
+from noctaya_operator.object_names import ObjectRef
+from noctaya_operator.observe.delivery import Delivery
+from noctaya_operator.observe.live_objects import LiveObjects
+from noctaya_operator.render.shards import (
     DOCUMENT,
     ENDINGS,
     SHARDS,
@@ -23,10 +26,7 @@ from noctaya_operator.gateways.shards import (
     shard_of,
     with_changes,
 )
-from noctaya_operator.kube.cache import Cache
-from noctaya_operator.kube.objects import Key
-from noctaya_operator.object_names import ObjectRef
-from noctaya_operator.observe.live_objects import LiveObjects
+from noctaya_operator.report.model_names import EMPTY, Claims, ShardSummary, summarize
 
 SOON: Final = 0.05
 """Seconds that changes wait for each other."""

@@ -14,13 +14,7 @@ from noctaya_api.keep import time_text
 from noctaya_api.v1alpha1 import LLMGateway
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 
-from noctaya_operator.gateways import shards
-from noctaya_operator.gateways.catalog import GatewayCatalog
-from noctaya_operator.gateways.document import keys, render_document
-from noctaya_operator.gateways.documents import Documents, loop_time
-from noctaya_operator.gateways.move import Facts, Placement, Way, next_step
-from noctaya_operator.gateways.names import GatewayNames
-from noctaya_operator.gateways.objects import keys_digest, mounted_keys
+from noctaya_operator.gateway_names import GatewayNames
 from noctaya_operator.kube.objects import (
     Key,
     Object,
@@ -35,6 +29,8 @@ from noctaya_operator.kube.objects import (
 from noctaya_operator.kube.pods import active, finished, is_ready
 from noctaya_operator.kube.resources import PODS
 from noctaya_operator.observe.caches import Caches
+from noctaya_operator.observe.documents import Documents, loop_time
+from noctaya_operator.observe.gateway_catalog import GatewayCatalog
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.operations_addresses import operations_addresses
 from noctaya_operator.plan.frontend import FrontendPlan
@@ -48,8 +44,12 @@ from noctaya_operator.plan.keys import (
     recorded_keys,
     volume_reference,
 )
+from noctaya_operator.plan.move import Facts, Placement, Way, next_step
+from noctaya_operator.render import shards
 from noctaya_operator.render.autoscaling import asked_gateway
+from noctaya_operator.render.document import keys, render_document
 from noctaya_operator.render.frontend import LAME_DUCK
+from noctaya_operator.render.shared_gateway import keys_digest, mounted_keys
 from noctaya_operator.report.notices import Notices, says_the_same
 
 HEARD: Final = 2.5

@@ -1,1 +1,0 @@
-"""The weights of services: where they lie, who brings them, and what waits for them; `machine` first."""
