@@ -583,12 +583,13 @@ spec:
                     type: integer
                   minRunTime:
                     default: 1m
-                    description: Minimum time to serve before yielding accelerators; at least as long
-                      as the start took.
+                    description: How long a service in use serves before it yields accelerators; at least
+                      a quarter longer than its start took.
                     type: string
                   priority:
                     default: 0
-                    description: Services with a higher number get accelerators first and yield them last.
+                    description: Within a namespace, services with a higher number get accelerators first
+                      and yield them last.
                     format: int32
                     maximum: 2147483647
                     minimum: -2147483648
@@ -664,6 +665,14 @@ spec:
                     description: Whether the service yields accelerators to waiting services, and takes
                       theirs when it waits.
                     type: boolean
+                  yieldAfterIdle:
+                    description: How long the service must be idle before it yields accelerators. If absent,
+                      a tenth of its last start and at least 0.5s.
+                    type: string
+                  yieldTimeout:
+                    description: How long running answers have to end when the service yields accelerators;
+                      15m if absent.
+                    type: string
                 type: object
                 x-kubernetes-validations:
                 - message: min must not be greater than max, which is 1 unless given
@@ -676,6 +685,10 @@ spec:
                   rule: '!has(self.minRunTime) || duration(self.minRunTime) >= duration(''0s'')'
                 - message: maxWait must be a duration that is not negative, such as 1m
                   rule: '!has(self.maxWait) || duration(self.maxWait) >= duration(''0s'')'
+                - message: yieldAfterIdle must be a duration that is not negative, such as 30s
+                  rule: '!has(self.yieldAfterIdle) || duration(self.yieldAfterIdle) >= duration(''0s'')'
+                - message: yieldTimeout must be a duration that is not negative, such as 15m
+                  rule: '!has(self.yieldTimeout) || duration(self.yieldTimeout) >= duration(''0s'')'
                 - message: scaleDownStabilization must be a duration of whole seconds from 0s to 1h
                   rule: '!has(self.scaleDownStabilization) || (self.scaleDownStabilization.matches(''^[-+]?(0|(([0-9]+([.][0-9]*)?|[.][0-9]+)(ns|us|\u00b5s|\u03bcs|ms|s|m|h))+)$'')
                     && duration(self.scaleDownStabilization) >= duration(''0s'') && duration(self.scaleDownStabilization)

@@ -1,12 +1,32 @@
-"""Who gives accelerators to whom, when there are fewer of them than models that are asked.
+"""The rules by which services take turns when there are fewer accelerators than models in demand.
 
-Pure: the facts of all services in (`Contender`), the turns out (`Decision`). A service that waits gets its
-accelerators from those that are idle, once these have served for their protected time; when it has waited
-for too long, also from busy ones. Whoever carries the turns out is an autoscaler in a cluster, a process
-manager on one machine.
+`decide` is a pure function from the facts about all services (`Contender`) to the replicas that must stop
+and the services that wait (`Decision`). The operator carries a decision out through KEDA, and `noctaya run`
+with processes.
 """
 
-from noctaya_api.turns.facts import Contender, Decision, Obstacle, Place, Turn, Wait
+from noctaya_api.turns.facts import (
+    Backoff,
+    Contender,
+    Decision,
+    Obstacle,
+    Option,
+    Place,
+    Replica,
+    Turn,
+    Wait,
+)
 from noctaya_api.turns.rules import decide
 
-__all__ = ["Contender", "Decision", "Obstacle", "Place", "Turn", "Wait", "decide"]
+__all__ = [
+    "Backoff",
+    "Contender",
+    "Decision",
+    "Obstacle",
+    "Option",
+    "Place",
+    "Replica",
+    "Turn",
+    "Wait",
+    "decide",
+]

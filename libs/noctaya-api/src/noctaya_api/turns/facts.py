@@ -1,109 +1,202 @@
-"""What is known of services that share accelerators, and what is decided for them.
-
-Times are seconds of one clock.
-"""
+"""The input and the output of `decide`. All times are seconds on one clock."""
 
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
+
+from noctaya_api.turns._limits import YIELD_TIMEOUT, run_seconds
+
+Place = tuple[str, str]
+"""A pool that replicas draw from: a resource, and the node, device or quota that limits it."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Replica:
+    """A replica that has been placed on a node."""
+
+    name: str
+    """Unique within its service, and not used again."""
+    node: str
+    uses: Mapping[Place, int]
+    ready: bool = True
+    gone_by: float | None = None
+    """For a terminating replica: when it must be gone. After that its node counts as lost."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Option:
+    """A node that suits a waiting replica, and what the replica would use there."""
+
+    node: str
+    needs: Mapping[Place, int]
+    short_of: Place | None = None
+    """A pool that unknown workloads may use too. It is taken to be too small, whatever seems free."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Turn:
-    """One service gives its accelerators to another."""
+    """One service stops replicas for another: it drains them, stops them, and stays down for the handover."""
 
     giver: str
+    """The service that yields."""
     taker: str
+    """The service that it yields to."""
     resource: str
-    """Kind of the accelerators."""
+    """The kind of accelerator."""
     node: str
-    """Where they are."""
+    """Where the taker is to run."""
     amount: int
-    """How many they are."""
+    """Accelerators that the stop frees."""
     since: float
     drain: bool = False
-    """Whether the giver ends at once: it finishes its answers, if there are any, and holds new requests.
-    Otherwise it ends as soon as it is idle."""
+    """Whether the replicas get no new requests. False after the handover, while the giver's last request
+    must not start it again."""
     busy: bool = False
-    """Whether it ends although it is in use, because the other has waited for too long."""
+    """Whether the giver is in use, and yields because the taker has waited for `max_wait`."""
+    replicas: tuple[str, ...] = ()
+    """The replicas that stop; empty for all."""
+    keeps: int = 0
+    """Replicas that go on serving."""
+    deadline: float = math.inf
+    """When answers that are still running are ended."""
+    expired: bool = False
+    """Whether the deadline has passed."""
+    stopped_at: float | None = None
+    """When the replicas had drained and were told to stop; None before."""
 
-
-@dataclass(frozen=True, kw_only=True)
-class Contender:
-    """One service that has accelerators, waits for some, or has just given them up."""
-
-    name: str
-    resource: str
-    """Kind of accelerator."""
-    amount: int = 1
-    """What one replica takes, all of it on one node."""
-    priority: int = 0
-    waiting_since: float | None = None
-    """Since when a request waits and no node has enough accelerators; None when it does not wait for them."""
-    nodes: frozenset[str] | None = None
-    """Nodes that its replicas can run on, as far as that is known; None for all."""
-    holds: Mapping[str, int] = field(default_factory=dict)
-    """Its accelerators by node."""
-    frees: Mapping[str, int] = field(default_factory=dict)
-    """Those of replicas that are about to end, by node."""
-    frees_until: float = math.inf
-    """When these must have ended; a replica that is still there then is on a node that was lost."""
-    held_since: float = 0.0
-    """When its first replica got its accelerators."""
-    serving_since: float | None = None
-    """When it was ready; None while it starts."""
-    idle_since: float | None = None
-    """When its last request ended; None while it is busy."""
-    pinned: bool = False
-    """Whether it never gives up."""
-    always_on: bool = False
-    """Whether it has replicas without demand; then it gives up for a higher priority only."""
-    drains: bool = True
-    """Whether it finishes its running answers when it is ended; who does not is left alone while busy."""
-    min_run: float = 60.0
-    """Seconds that it serves before it gives up."""
-    max_wait: float = 60.0
-    """Seconds that it waits for an idle one, before a busy one gives up for it."""
-    start_limit: float = 300.0
-    """Seconds after which a replica that is still not ready may have to give up."""
-    turn: Turn | None = None
-    """What it was asked to give, as decided before."""
-    gone_since: float | None = None
-    """When its last replica was gone; None while there is one."""
-
-    @property
-    def protected_until(self) -> float:
-        """When it may have to give up: after a start it serves at least for as long as the start took."""
-        if self.serving_since is not None:
-            return self.serving_since + max(self.min_run, self.serving_since - self.held_since)
-        return self.held_since + (self.start_limit if self.idle_since is None else self.min_run)
+    def stops(self, replica: Replica) -> bool:
+        """Whether a replica of the giver is among those that stop."""
+        return not self.replicas or replica.name in self.replicas
 
 
 class Obstacle(StrEnum):
-    """Why nobody gives up for a service that waits."""
+    """Why no service yields to a waiting one."""
 
     TOO_FEW = "TooFew"
-    """No node has enough accelerators, even if all services there gave theirs up."""
+    """The replica would fit no node, even if all services stopped."""
     KEPT = "Kept"
-    """Those that have them are pinned, or have replicas without demand and no lower priority."""
+    """The holders are pinned, take no turns, or are at their minimum."""
     PROTECTED = "Protected"
-    """Those that have them start, or have not served for their protected time."""
+    """The holders are starting or in use, and their time is not up."""
     TAKEN = "Taken"
-    """Those that have them give up for others that wait."""
+    """Other waiting services come first."""
+    UNPLACED = "Unplaced"
+    """There is room, but the replica is not placed in it."""
+    BACKOFF = "Backoff"
+    """There was room before and the replica was not placed, so its next turn is delayed."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Wait:
-    """A service that waits for accelerators."""
+    """A service that waits for room for a replica."""
 
     name: str
     since: float
     givers: tuple[str, ...] = ()
-    """Who gives up for it; nobody also when enough accelerators are about to be free."""
+    """The services that are yielding to it."""
     obstacle: Obstacle | None = None
+    blockers: tuple[str, ...] = ()
+    """With an obstacle: the services that it waits for."""
+    until: float | None = None
+    """When the obstacle is expected to end, or the deadline of the givers' answers; None if unknown."""
+    node: str = ""
+    """Where room is reserved for it; empty for nowhere."""
+    room_since: float | None = None
+    """Since when that room is free, so that the replica can start now; None while it is not."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Backoff:
+    """The record of a service whose replica was not placed although there was room."""
+
+    failures: int
+    until: float
+    """No service yields to it before this time."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Contender:
+    """A service that holds accelerators, waits for some, or has just yielded them.
+
+    Its replicas are described either by `replicas` and `options`, or, where only accelerators count, by
+    `holds`, `frees` and `nodes`.
+    """
+
+    name: str
+    resource: str
+    """The kind of accelerator."""
+    amount: int = 1
+    """Accelerators of one replica, all on one node."""
+    priority: int = 0
+    """Compared only within a tenant."""
+    tenant: str = ""
+    waiting_since: float | None = None
+    """Since when a request, its minimum or a pin has needed a replica that is not placed; else None."""
+    asked: bool = True
+    """Whether a request or a pin is behind that, and not only its minimum."""
+    pending: bool = False
+    """Whether it has an unplaced replica that starts no turn, but would take room that comes free."""
+
+    replicas: Sequence[Replica] | None = None
+    """Its placed replicas, terminating ones too."""
+    options: Sequence[Option] | None = None
+    """Where its next replica could run. Pass the same object for equal requests: results are cached by it."""
+
+    nodes: frozenset[str] | None = None
+    """Without `options`: the nodes that suit it; None for all."""
+    holds: Mapping[str, int] = field(default_factory=dict)
+    """Without `replicas`: its accelerators by node."""
+    frees: Mapping[str, int] = field(default_factory=dict)
+    """Without `replicas`: the accelerators of its terminating replicas by node."""
+    frees_until: float = math.inf
+    """When those replicas must be gone. After that their node counts as lost."""
+
+    held_since: float = 0.0
+    """When its first replica was placed."""
+    serving_since: float | None = None
+    """When its first replica became ready; None while it starts."""
+    idle_since: float | None = None
+    """When its last request ended; None while it has one."""
+    drained: bool = False
+    """Whether the replicas of its `turn` are known to get no new requests and to have no answer running."""
+
+    pinned: bool = False
+    """Whether it never yields."""
+    minimum: int = 0
+    """Replicas that it yields only to a higher priority of its own tenant."""
+    always_on: bool = False
+    """Whether that holds for all its replicas."""
+    drains: bool = True
+    """Whether its replicas can finish their answers in a turn. If not, it yields only when idle."""
+    min_run: float = 60.0
+    """Seconds that it serves before it yields while in use."""
+    yield_after_idle: float | None = None
+    """Seconds without a request after which it yields; None for a tenth of its start, and at least 0.5."""
+    yield_timeout: float = YIELD_TIMEOUT
+    """Seconds that its answers have to end in a turn."""
+    max_wait: float = 60.0
+    """Seconds that it waits before a service in use yields to it."""
+    start_limit: float = 300.0
+    """Seconds after which a replica that is still not ready may have to yield."""
+
+    turn: Turn | None = None
+    """Its turn in the previous decision."""
+    wait: Wait | None = None
+    """Its wait in the previous decision."""
+    backoff: Backoff | None = None
+    """Its record in the previous decision."""
+    gone_since: float | None = None
+    """When the last replica of its turn was gone; None while there is one."""
+
+    @property
+    def protected_until(self) -> float:
+        """The time before which it does not yield to its own tenant while it is in use."""
+        if self.serving_since is None:
+            return self.held_since + self.start_limit
+        return self.serving_since + run_seconds(self.min_run, start=self.serving_since - self.held_since)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -112,9 +205,9 @@ class Decision:
 
     turns: tuple[Turn, ...] = ()
     waits: tuple[Wait, ...] = ()
+    """In the order in which they get room."""
+    deferred: frozenset[str] = frozenset()
+    """Services that must not start a replica now, because it would take room reserved for another."""
+    backoffs: Mapping[str, Backoff] = field(default_factory=dict)
     look_again: float | None = None
-    """When to decide again although nothing has changed; None for never."""
-
-
-Place = tuple[str, str]
-"""A kind of accelerator, and a node."""
+    """When time alone may change the decision; None for never."""

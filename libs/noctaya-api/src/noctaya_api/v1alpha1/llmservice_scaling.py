@@ -112,6 +112,18 @@ class Scaling(KubeModel):
             message="maxWait must be a duration that is not negative, such as 1m",
         ),
         Rule(
+            cel="!has(self.yieldAfterIdle) || duration(self.yieldAfterIdle) >= duration('0s')",
+            holds=lambda scaling: (
+                scaling.yield_after_idle is None or scaling.yield_after_idle.nanoseconds >= 0
+            ),
+            message="yieldAfterIdle must be a duration that is not negative, such as 30s",
+        ),
+        Rule(
+            cel="!has(self.yieldTimeout) || duration(self.yieldTimeout) >= duration('0s')",
+            holds=lambda scaling: scaling.yield_timeout is None or scaling.yield_timeout.nanoseconds >= 0,
+            message="yieldTimeout must be a duration that is not negative, such as 15m",
+        ),
+        Rule(
             # Added to the epoch, because a comparison of text costs more than the API server allows a rule.
             # The v0.4 alpha stored any text here: the match makes the rule false of what is no duration. If
             # it failed instead, the API server would refuse every status of such an object.
@@ -164,15 +176,28 @@ class Scaling(KubeModel):
         "waits.",
     )
     priority: Int32 = Field(
-        default=0, description="Services with a higher number get accelerators first and yield them last."
+        default=0,
+        description="Within a namespace, services with a higher number get accelerators first and yield them "
+        "last.",
     )
     min_run_time: GoDuration = Field(
         default=GoDuration("1m"),
-        description="Minimum time to serve before yielding accelerators; at least as long as the start took.",
+        description="How long a service in use serves before it yields accelerators; at least a quarter "
+        "longer than its start took.",
     )
     max_wait: GoDuration = Field(
         default=GoDuration("1m"),
         description="How long to wait for an idle service's accelerators before a busy service is drained.",
+    )
+    yield_after_idle: GoDuration | None = Field(
+        default=None,
+        description="How long the service must be idle before it yields accelerators. If absent, a tenth of "
+        "its last start and at least 0.5s.",
+    )
+    yield_timeout: GoDuration | None = Field(
+        default=None,
+        description="How long running answers have to end when the service yields accelerators; 15m if "
+        "absent.",
     )
     external_scaler: ExternalScaler | None = Field(
         default=None, description="Settings of the endpoint that KEDA asks for demand."

@@ -1,0 +1,104 @@
+"""What gateways are told about turns, and what they report for them.
+
+The notice travels in a service's `PREWARMING_FILE`. The report is the body of `GET /noctaya/activity`.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable
+from typing import Annotated, Final, Literal
+
+from pydantic import AwareDatetime, BaseModel, ConfigDict, Field
+from pydantic.alias_generators import to_camel
+
+RENEW_SECONDS: Final = 60.0
+"""How often the writer of a notice changes its `renewal`."""
+STALE_SECONDS: Final = 3 * RENEW_SECONDS
+"""A notice that has not changed for this long holds no request and extends no timeout: its writer is gone."""
+
+Count = Annotated[int, Field(ge=0)]
+
+
+class _Message(BaseModel):
+    model_config = ConfigDict(alias_generator=to_camel, validate_by_name=True, frozen=True)
+
+
+class Drain(_Message):
+    """The order to send no new requests to some replicas of a service."""
+
+    id: str = Field(description="Names the turn; the gateway's report repeats it.")
+    replicas: tuple[str, ...] = Field(
+        default=(), description="Addresses, written as for LEAVING_REPLICAS_FILE; empty for all replicas."
+    )
+    expired: bool = Field(default=False, description="Whether answers that still run there are to be ended.")
+
+
+class TurnNotice(_Message):
+    """A service is yielding its accelerators, or is waiting for some."""
+
+    state: Literal["turn"] = "turn"
+    message: str = Field(description="For whom and why, in words that clients may see.")
+    expected_at: AwareDatetime | None = Field(
+        default=None, description="When the service is expected to answer again; absent if unknown."
+    )
+    queued: bool = Field(
+        default=True,
+        description="Whether the service will get a turn. Time in the queue does not count against "
+        "activationTimeout.",
+    )
+    drain: Drain | None = Field(default=None, description="Present while the service yields.")
+    renewal: Count = Field(default=0, description="Changes once a minute, to show that the writer is alive.")
+
+    def text(self) -> str:
+        """The contents of the file."""
+        return json.dumps(self.model_dump(mode="json", by_alias=True, exclude_none=True), ensure_ascii=False)
+
+
+class Activity(_Message):
+    """The requests of one service at one gateway."""
+
+    running: Count = Field(default=0, description="Requests at a replica that keep the model awake.")
+    waiting: Count = Field(default=0, description="Requests held until a replica takes them.")
+    retry_expected: bool = Field(
+        default=False, description="Whether a client was told to retry, and may still come back."
+    )
+    idle_seconds: Annotated[float, Field(ge=0, allow_inf_nan=False)] | None = Field(
+        default=None, description="Time since the last request ended; absent while busy, or if none came."
+    )
+    drained: str | None = Field(
+        default=None,
+        description="The id of the turn whose replicas get no new requests here and have no answer running.",
+    )
+
+    @property
+    def wanted(self) -> bool:
+        """Whether a client waits for a replica."""
+        return self.waiting > 0 or self.retry_expected
+
+    @property
+    def busy(self) -> bool:
+        """Whether a request is running, waiting or expected."""
+        return self.running > 0 or self.wanted
+
+
+class ActivityReport(_Message):
+    """The services of a gateway that have requests, a ready replica or a turn notice."""
+
+    services: dict[str, Activity] = Field(
+        description="By NAMESPACE/NAME. A gateway for a single service uses the empty name."
+    )
+
+
+def combined(activities: Iterable[Activity]) -> Activity:
+    """The activity of a service over all its gateways."""
+    parts = list(activities)
+    idle = [part.idle_seconds for part in parts if part.idle_seconds is not None]
+    drained = {part.drained for part in parts}
+    return Activity(
+        running=sum(part.running for part in parts),
+        waiting=sum(part.waiting for part in parts),
+        retry_expected=any(part.retry_expected for part in parts),
+        idle_seconds=None if any(part.busy for part in parts) else min(idle, default=None),
+        drained=drained.pop() if len(drained) == 1 else None,
+    )

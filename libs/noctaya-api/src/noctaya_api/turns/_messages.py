@@ -1,0 +1,91 @@
+"""Turns in words, for the status, the terminal and the clients that wait."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import UTC, datetime
+from typing import Final
+
+from noctaya_api.turns._gateways import RENEW_SECONDS, Drain, TurnNotice
+from noctaya_api.turns.facts import Obstacle, Turn, Wait
+
+MAX_NAMES: Final = 5
+HOPELESS: Final = frozenset({Obstacle.TOO_FEW, Obstacle.KEPT, Obstacle.UNPLACED, Obstacle.BACKOFF})
+"""Obstacles that waiting does not remove, so that they don't extend `activationTimeout`."""
+
+
+def describe_turn(turn: Turn) -> str:
+    """What the yielding service does, as a phrase that follows its name."""
+    what = "its accelerators" if turn.keeps == 0 else f"{_replicas(len(turn.replicas))} of its own"
+    if turn.busy and turn.stopped_at is None:
+        how = f"{turn.taker} has waited for scaling.maxWait, and running answers end first"
+    else:
+        how = "it was in use" if turn.busy else "it was idle"
+    return f"yields {what} to {turn.taker}: {how}"
+
+
+def describe_wait(wait: Wait) -> str:
+    """For whom and why a service waits, as a phrase that follows its name."""
+    blockers = _names(wait.blockers)
+    if wait.obstacle is None and not wait.givers:
+        return "waits for accelerators that are about to be free"
+    if wait.obstacle is None:
+        why = "" if wait.until is None else ", where running answers end first"
+        return f"waits for the accelerators of {_names(wait.givers)}{why}"
+    return {
+        Obstacle.TOO_FEW: "fits no node, even if all other services stopped",
+        Obstacle.KEPT: f"waits for the accelerators of {blockers}, kept by a pin, a schedule, scaling.min or "
+        "scaling.turns: false",
+        Obstacle.PROTECTED: f"waits for the accelerators of {blockers}, still starting or in use",
+        Obstacle.TAKEN: f"waits for accelerators behind {blockers}",
+        Obstacle.UNPLACED: "is not started although there is room, so no turn would help",
+        Obstacle.BACKOFF: "was not started when it last had room, so its next turn is delayed",
+    }[wait.obstacle]
+
+
+def yielding_notice(turn: Turn, now: float, *, addresses: Sequence[str]) -> TurnNotice:
+    """The notice for the gateways of a service that drains. `addresses` are those of `turn.replicas`."""
+    drain = Drain(id=turn_id(turn), replicas=tuple(addresses) if turn.keeps else (), expired=turn.expired)
+    return TurnNotice(
+        message=f"the model {describe_turn(turn)}", drain=drain, renewal=_renewal(turn.since, now)
+    )
+
+
+def waiting_notice(wait: Wait, now: float, *, start_seconds: float | None, epoch: float = 0.0) -> TurnNotice:
+    """The notice for the gateways of a service that waits.
+
+    `start_seconds` is how long its last start took. `epoch` is the Unix time at which the clock showed 0.
+    """
+    queued = wait.obstacle not in HOPELESS
+    expected = expected_at(wait, start_seconds=start_seconds)
+    return TurnNotice(
+        message=f"the model {describe_wait(wait)}",
+        expected_at=None if expected is None else datetime.fromtimestamp(round(epoch + expected), UTC),
+        queued=queued,
+        renewal=_renewal(wait.since, now) if queued else 0,
+    )
+
+
+def expected_at(wait: Wait, *, start_seconds: float | None) -> float | None:
+    """When a waiting service is expected to be ready; None if unknown. While answers end, the latest time."""
+    if wait.until is None or wait.obstacle in HOPELESS:
+        return None
+    return wait.until + (start_seconds or 0.0)
+
+
+def turn_id(turn: Turn) -> str:
+    """The id by which gateways confirm that they have drained."""
+    return f"{turn.since:.6f}"
+
+
+def _renewal(since: float, now: float) -> int:
+    return max(0, int((now - since) // RENEW_SECONDS))
+
+
+def _replicas(count: int) -> str:
+    return "one replica" if count == 1 else f"{count} replicas"
+
+
+def _names(services: Sequence[str]) -> str:
+    more = f" and {len(services) - MAX_NAMES} more" if len(services) > MAX_NAMES else ""
+    return (", ".join(services[:MAX_NAMES]) or "other services") + more
