@@ -78,7 +78,7 @@ def levels(
         defaults=Defaults(gateway_replicas=gateways),
         precedent=NO_PRECEDENT,
     )
-    found = [each.object for each in render_all(plan, demand_token="t" * 43, hold_at_zero=False)]
+    found = [each.object for each in render_all(plan, demand_token="t" * 43)]
     return security_levels(api, found)
 
 

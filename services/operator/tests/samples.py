@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from copy import deepcopy
+from dataclasses import replace
 from typing import Any
 
 from noctaya_api.pod_template.engine import Allow
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_operator.defaults import Defaults, Images
 from noctaya_operator.kube.objects import Object
+from noctaya_operator.plan.autoscaling import Pause, usual_autoscaling
 from noctaya_operator.plan.pod_templates import PodTemplates
 from noctaya_operator.plan.prewarm import NO_PRECEDENT, Precedent
 from noctaya_operator.plan.service import ServicePlan, plan_service
@@ -92,7 +94,8 @@ FROM_ALPHA = Precedent(hub_cache=True)
 
 def rendered(planned: ServicePlan, *, hold_at_zero: bool = False) -> dict[str, Rendered]:
     """All objects of a plan by `Kind/name`."""
-    found = render_all(planned, demand_token=TOKEN, hold_at_zero=hold_at_zero)
+    held = replace(usual_autoscaling(planned), pause=Pause.AT_ZERO) if hold_at_zero else None
+    found = render_all(planned, demand_token=TOKEN, autoscaling=held)
     return {f"{each.ref.resource.kind}/{each.ref.key.name}": each for each in found}
 
 

@@ -130,7 +130,7 @@ def test_fuzz_any_service_is_invalid_or_refused_or_rendered(spec: dict[str, Any]
     except PlanError as error:
         assert_writable(str(error))
         return
-    for each in render_all(plan, demand_token="t" * 43, hold_at_zero=False):
+    for each in render_all(plan, demand_token="t" * 43):
         assert json.dumps(each.object, ensure_ascii=False, allow_nan=False).encode()
 
 

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
+from noctaya_operator.decide.autoscaling import decide_connection
 from noctaya_operator.kube.objects import Object
-from noctaya_operator.render.autoscaling import ScalerConnection, plan_connection
+from noctaya_operator.plan.autoscaling import ScalerConnection
 
 OTHER = ScalerConnection(prefix="dns:///", lost="scaler-a")
 
@@ -33,20 +34,22 @@ LOST = scaler("scaler-a", ready=False, stopped_for="DeletionByTaintManager")
 def test_a_lost_scaler_changes_the_form_of_the_address_once_another_one_is_ready() -> None:
     first = ScalerConnection()
     before = scaled_object(first)
-    assert plan_connection(before, [LOST]) == first
-    assert plan_connection(before, [LOST, scaler("scaler-b", ready=False)]) == first
-    assert plan_connection(before, [LOST, scaler("scaler-b")]) == OTHER
+    assert decide_connection(before, [LOST]) == first
+    assert decide_connection(before, [LOST, scaler("scaler-b", ready=False)]) == first
+    assert decide_connection(before, [LOST, scaler("scaler-b")]) == OTHER
 
 
 def test_it_stays_so_until_the_next_one_is_lost() -> None:
     after = scaled_object(OTHER)
-    assert plan_connection(after, [LOST, scaler("scaler-b")]) == OTHER
-    assert plan_connection(after, [scaler("scaler-b")]) == OTHER
+    assert decide_connection(after, [LOST, scaler("scaler-b")]) == OTHER
+    assert decide_connection(after, [scaler("scaler-b")]) == OTHER
     lost = scaler("scaler-b", ready=False, stopped_for="DeletionByTaintManager")
-    assert plan_connection(after, [lost, scaler("scaler-c")]) == ScalerConnection(prefix="", lost="scaler-b")
+    assert decide_connection(after, [lost, scaler("scaler-c")]) == ScalerConnection(
+        prefix="", lost="scaler-b"
+    )
 
 
 def test_a_scaler_that_ends_its_connections_itself_changes_nothing() -> None:
     evicted = scaler("scaler-a", stopped_for="EvictionByEvictionAPI")
-    assert plan_connection(scaled_object(ScalerConnection()), [evicted, scaler("b")]) == ScalerConnection()
-    assert plan_connection(None, [LOST, scaler("scaler-b")]) == ScalerConnection()
+    assert decide_connection(scaled_object(ScalerConnection()), [evicted, scaler("b")]) == ScalerConnection()
+    assert decide_connection(None, [LOST, scaler("scaler-b")]) == ScalerConnection()

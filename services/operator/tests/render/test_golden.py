@@ -12,7 +12,7 @@ import pytest
 import yaml
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import Rendered, render_all
-from samples import OCI, TOKEN, plan, runtime, service
+from samples import OCI, TOKEN, plan, rendered, runtime, service
 
 GOLDEN = Path(__file__).parent / "golden"
 Case = tuple[Callable[[], ServicePlan], bool]
@@ -121,7 +121,7 @@ def as_yaml(each: Rendered) -> str:
 @pytest.mark.parametrize("case", CASES)
 def test_every_object_is_as_recorded(case: str, request: pytest.FixtureRequest) -> None:
     make, hold = CASES[case]
-    found = render_all(make(), demand_token=TOKEN, hold_at_zero=hold)
+    found = rendered(make(), hold_at_zero=hold).values()
     folder = GOLDEN / case
     texts = {f"{each.ref.resource.kind}-{each.ref.key.name}.yaml": as_yaml(each) for each in found}
     if request.config.getoption("--update-golden"):

@@ -7,16 +7,15 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable
-from dataclasses import replace
 from datetime import datetime
 from typing import Final
 
 from noctaya_api import names
 
-from noctaya_operator.kinds import SCALED_OBJECTS
 from noctaya_operator.kube.objects import Object, annotations_of, condition_holds
-from noctaya_operator.render.autoscaling import POLLING_SECONDS
-from noctaya_operator.render.order import Rendered
+from noctaya_operator.plan.autoscaling import POLLING_SECONDS, Autoscaling, trigger_metadata
+from noctaya_operator.plan.frontend import FrontendPlan
+from noctaya_operator.render.autoscaling import render_triggers
 
 MARGIN: Final = 1
 """Seconds for which a service that was in use goes on, whatever KEDA finds."""
@@ -38,34 +37,23 @@ def giving_cooldown(scaled_object: Object | None, now: datetime, *, drains: bool
     return written if gives and isinstance(written, int) and written <= needed + TOLERANCE else needed
 
 
-def safe_change(objects: Iterable[Rendered], live: Object | None, now: datetime) -> tuple[Rendered, ...]:
-    """The objects of a service whose ScaledObject is `live` so far; changing it ends no busy engine.
+def safe_cooldown(plan: FrontendPlan, wanted: Autoscaling, live: Object | None, now: datetime) -> int:
+    """The wanted cooldown, or `SAFE` if it is shorter and the triggers of a busy service change.
 
     The longer cooldown stays until the service is idle, since taking it back is a change too.
     """
-    return tuple(
-        replace(rendered, object=_safe(rendered.object, live, now))
-        if live is not None and rendered.ref.resource == SCALED_OBJECTS
-        else rendered
-        for rendered in objects
-    )
-
-
-def _safe(wanted: Object, live: Object, now: datetime) -> Object:
-    spec, former = wanted["spec"], live.get("spec") or {}
-    if spec["cooldownPeriod"] >= SAFE or names.ANNOTATION_TURN in annotations_of(wanted):
-        return wanted
-    changes = _scalers(spec) != _scalers(former)
+    if live is None or wanted.cooldown >= SAFE or wanted.turn is not None:
+        return wanted.cooldown
+    triggers = [trigger["metadata"] for trigger in render_triggers(plan, wanted)]
+    changes = _identities(triggers) != _identities(trigger_metadata(live))
+    raised = (live.get("spec") or {}).get("cooldownPeriod") == SAFE
     in_use = condition_holds(live, "Active") or _idle_seconds(live, now) <= SAFE
-    if not (changes or former.get("cooldownPeriod") == SAFE) or not in_use:
-        return wanted
-    return {**wanted, "spec": {**spec, "cooldownPeriod": SAFE}}
+    return SAFE if (changes or raised) and in_use else wanted.cooldown
 
 
-def _scalers(spec: Object) -> list[object]:
-    """The address of each ExternalScaler, and all settings of each cron trigger."""
-    settings = [trigger.get("metadata") or {} for trigger in spec.get("triggers") or ()]
-    return [metadata.get("scalerAddress", metadata) for metadata in settings]
+def _identities(triggers: Iterable[Object]) -> list[object]:
+    """From the metadata of triggers: the address of each scaler, and all settings of each schedule."""
+    return [metadata.get("scalerAddress", metadata) for metadata in triggers]
 
 
 def _idle_seconds(scaled_object: Object, now: datetime) -> float:

@@ -7,14 +7,12 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Final
 
-from noctaya_api import names
 from noctaya_api.conditions import StepReason
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 
 from noctaya_operator.decide import weights as machine
-from noctaya_operator.decide.cooldown import giving_cooldown, safe_change
+from noctaya_operator.decide.autoscaling import decide_autoscaling
 from noctaya_operator.decide.drift import owned_fields
-from noctaya_operator.decide.slow_polling import slow_polling
 from noctaya_operator.decide.writes import (
     Verb,
     Write,
@@ -23,12 +21,11 @@ from noctaya_operator.decide.writes import (
     delete_if_ours,
     needs_dry_run,
 )
-from noctaya_operator.kube.objects import Key, Object, annotations_of, labels_of, metadata_of
+from noctaya_operator.kube.objects import Key, Object, annotations_of, metadata_of
 from noctaya_operator.ownership import check_ownership
 from noctaya_operator.plan.cache import check_shared_claim
 from noctaya_operator.plan.error import PlanError
 from noctaya_operator.render import Rendered, WriteMode, render_all
-from noctaya_operator.render.autoscaling import plan_connection
 from noctaya_operator.report import status
 from noctaya_operator.report.diagnose import BackendState
 from noctaya_operator.report.notices import Notices, annotation_changes, notices_of
@@ -163,24 +160,16 @@ def render_pass(
     snapshot: FrontendSnapshot, backend: BackendState, *, hold: bool, prune: bool = False
 ) -> tuple[Sequence[Rendered], float | None]:
     """The objects of the snapshot's plan, and the seconds after which time alone changes one of them."""
-    plan, scaled_object, now = snapshot.plan, snapshot.scaled_object, snapshot.now
+    autoscaling, requeue_after = decide_autoscaling(snapshot, hold=hold, replicas=backend.desired)
     grace_left = open_pod_grace_left(snapshot)
-    label = names.LABEL_SCALER if plan.aggregated else names.LABEL_GATEWAY
-    scalers = [pod for pod in snapshot.pods if labels_of(pod).get(label) == plan.names.service]
     objects = render_all(
-        plan,
+        snapshot.plan,
         demand_token=snapshot.demand_token,
-        hold_at_zero=hold,
+        autoscaling=autoscaling,
         prune=prune,
         stop_open_gateways=grace_left == 0,
-        # KEDA does not start the minimum while the scaler does not answer.
-        start=plan.min_replicas > 0 and backend.desired == 0,
-        connection=plan_connection(scaled_object, [*scalers, *snapshot.shared_scalers]),
-        turn=snapshot.turn,
-        giving_cooldown=giving_cooldown(scaled_object, now, drains=plan.engine.drains),
     )
-    polled, polling_due = slow_polling(safe_change(objects, scaled_object, now), snapshot)
-    return polled, soonest(polling_due, grace_left or None)
+    return objects, soonest(requeue_after, grace_left or None)
 
 
 def _writes(snapshot: Snapshot, objects: Sequence[Rendered], weights: machine.Decision) -> Iterator[Write]:

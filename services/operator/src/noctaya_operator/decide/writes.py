@@ -6,20 +6,18 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 
-from noctaya_api import names
 from noctaya_api.conditions import StepReason
 
 from noctaya_operator.decide.adoption import keep_running_template
 from noctaya_operator.decide.create_once import judge
 from noctaya_operator.decide.drift import drifted
 from noctaya_operator.decide.pod_hash import pod_hash, stored_pod_hash, template_sources
-from noctaya_operator.kube.objects import Object, annotations_of, controlled_by, deleting, owner_reference
+from noctaya_operator.kube.objects import Object, controlled_by, deleting, owner_reference
 from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.plan.error import PlanError
 from noctaya_operator.plan.frontend import Obsolete
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import Rendered, WriteMode
-from noctaya_operator.report.autoscaling_state import paused_above_zero
 from noctaya_operator.snapshot import Snapshot
 
 
@@ -66,18 +64,8 @@ def apply_if_drifted(
         raise PlanError(rendered.step, f"{ref} is being deleted and will be recreated")
     if backend and plan is not None:
         desired = keep_running_template(desired, live, plan)
-    desired = _without_our_pause(desired) if paused_above_zero(live) else desired
     if drifted(desired, live):
         yield Write(Verb.APPLY, ref, rendered.step, desired, live)
-
-
-def _without_our_pause(desired: Object) -> Object:
-    """An apply would take the annotation over from its user, and remove it when our pause ends."""
-    annotations = dict(annotations_of(desired))
-    if annotations.pop(names.ANNOTATION_KEDA_PAUSED_REPLICAS, None) is None:
-        return desired
-    metadata = {name: value for name, value in desired["metadata"].items() if name != "annotations"}
-    return {**desired, "metadata": metadata | ({"annotations": annotations} if annotations else {})}
 
 
 def create_or_adopt(rendered: Rendered, snapshot: Snapshot) -> Iterator[Write]:

@@ -33,6 +33,7 @@ from noctaya_operator.observe.documents import Documents, loop_time
 from noctaya_operator.observe.gateway_catalog import GatewayCatalog
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.operations_addresses import operations_addresses
+from noctaya_operator.plan.autoscaling import asked_gateway
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.keys import (
     CLIENT_KEYS_FIELD,
@@ -46,7 +47,6 @@ from noctaya_operator.plan.keys import (
 )
 from noctaya_operator.plan.move import Facts, Placement, Way, next_step
 from noctaya_operator.render import shards
-from noctaya_operator.render.autoscaling import asked_gateway
 from noctaya_operator.render.document import keys, render_document
 from noctaya_operator.render.frontend import LAME_DUCK
 from noctaya_operator.render.shared_gateway import keys_digest, mounted_keys

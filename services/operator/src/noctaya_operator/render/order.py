@@ -6,15 +6,15 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from noctaya_api.conditions import StepReason
-from noctaya_api.turns import Turn
 
 from noctaya_operator.defaults import Defaults
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.object_names import ObjectRef
+from noctaya_operator.plan.autoscaling import Autoscaling, usual_autoscaling
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.pod_templates import PodTemplates
 from noctaya_operator.plan.service import ServicePlan
-from noctaya_operator.render.autoscaling import ScalerConnection, render_scaled_object
+from noctaya_operator.render.autoscaling import render_scaled_object
 from noctaya_operator.render.backend import (
     render_backend,
     render_backend_pods_service,
@@ -61,31 +61,19 @@ def render_all(
     plan: FrontendPlan,
     *,
     demand_token: str,
-    hold_at_zero: bool = False,
+    autoscaling: Autoscaling | None = None,
     prune: bool = False,
     stop_open_gateways: bool = False,
-    start: bool = False,
-    connection: ScalerConnection = ScalerConnection(),  # noqa: B008  it is frozen
-    turn: Turn | None = None,
-    giving_cooldown: int = 0,
 ) -> tuple[Rendered, ...]:
     """Every object of the plan, in apply order.
 
-    `demand_token` is used only if the Secret doesn't exist yet. `prune` makes a new download remove former
-    weights. `stop_open_gateways` ends gateway Pods that lack the keys, though no other is ready. For the
-    other arguments see `render_scaled_object`.
+    `demand_token` is used only if the Secret doesn't exist yet. `autoscaling` defaults to what the plan alone
+    says. `prune` makes a new download remove former weights. `stop_open_gateways` ends gateway Pods that lack
+    the keys, though no other is ready.
     """
     names, wanted, frontend = plan.names, plan.wanted(), frontend_of(plan)
-    scaled_object = render_scaled_object(
-        plan,
-        hold_at_zero=hold_at_zero,
-        start=start,
-        connection=connection,
-        turn=turn,
-        giving_cooldown=giving_cooldown,
-    )
     objects = {
-        names.scaled_object: scaled_object,
+        names.scaled_object: render_scaled_object(plan, autoscaling or usual_autoscaling(plan)),
         names.public_service: frontend.public_service(plan.placement.name),
         names.scaler_service: frontend.scaler_service(),
     }

@@ -1,0 +1,94 @@
+"""Decides the inputs of a service's ScaledObject: pause, turn, cooldown, polling and connection."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Final
+
+from noctaya_api import names
+
+from noctaya_operator.decide.cooldown import giving_cooldown, safe_cooldown
+from noctaya_operator.decide.slow_polling import slow_polling
+from noctaya_operator.kube.objects import Object, annotations_of, condition_of, deleting, key_of, labels_of
+from noctaya_operator.kube.pods import is_ready
+from noctaya_operator.plan.autoscaling import (
+    DNS_SCHEME,
+    Autoscaling,
+    Pause,
+    ScalerConnection,
+    scaler_addresses,
+    usual_autoscaling,
+)
+from noctaya_operator.report.autoscaling_state import paused_above_zero
+from noctaya_operator.snapshot import FrontendSnapshot
+
+TURN_POLLING_SECONDS: Final = 1
+"""The polling interval of a service that yields its accelerators."""
+NODE_LOST: Final = "DeletionByTaintManager"
+"""The reason with which Kubernetes stops the Pods of an unreachable node."""
+
+
+def decide_autoscaling(
+    snapshot: FrontendSnapshot, *, hold: bool, replicas: int
+) -> tuple[Autoscaling, float | None]:
+    """The inputs of the ScaledObject, and the seconds after which time alone may change them.
+
+    `hold` keeps the backend at zero for its weights. `replicas` is what its Deployment asks for now.
+    """
+    plan, live = snapshot.plan, snapshot.scaled_object
+    wanted = replace(usual_autoscaling(plan), connection=decide_connection(live, _scaler_pods(snapshot)))
+    wanted = _during_turn(wanted, snapshot)
+    if hold or plan.override.asleep:
+        wanted = replace(wanted, pause=Pause.AT_ZERO)
+    if wanted.pause is None and wanted.min_replicas > 0 and replicas == 0:
+        # KEDA does not start the minimum while the scaler does not answer.
+        wanted = replace(wanted, force_activation=True)
+    wanted = replace(wanted, cooldown=safe_cooldown(plan, wanted, live, snapshot.now))
+    wanted, requeue_after = slow_polling(wanted, snapshot)
+    if wanted.pause is Pause.AT_ZERO and live is not None and paused_above_zero(live):
+        # An apply would take the annotation over from its user, and remove it when our pause ends.
+        wanted = replace(wanted, pause=None)
+    return wanted, requeue_after
+
+
+def _during_turn(usual: Autoscaling, snapshot: FrontendSnapshot) -> Autoscaling:
+    """The inputs while the service yields: it stops once KEDA finds it idle, or at once if it is to drain."""
+    turn = snapshot.turn
+    if turn is None:
+        return usual
+    if turn.drain:
+        return replace(usual, turn=turn, pause=Pause.AT_ZERO)
+    return replace(
+        usual,
+        turn=turn,
+        pause=Pause.SCALE_OUT,
+        min_replicas=0,
+        cooldown=giving_cooldown(snapshot.scaled_object, snapshot.now, drains=snapshot.plan.engine.drains),
+        polling=TURN_POLLING_SECONDS,
+        linger=0,
+    )
+
+
+def decide_connection(scaled_object: Object | None, pods: Sequence[Object]) -> ScalerConnection:
+    """The address form in use, or the other one if one of the scaler `pods` was lost and another is ready."""
+    if scaled_object is None:
+        return ScalerConnection()
+    prefixed = any(address.startswith(DNS_SCHEME) for address in scaler_addresses(scaled_object))
+    written = ScalerConnection(
+        prefix=DNS_SCHEME if prefixed else "",
+        lost=annotations_of(scaled_object).get(names.ANNOTATION_LOST_SCALER, ""),
+    )
+    disruptions = {key_of(pod).name: condition_of(pod, "DisruptionTarget") for pod in pods if deleting(pod)}
+    lost = {name for name, condition in disruptions.items() if condition.get("reason") == NODE_LOST}
+    if not lost or written.lost in lost or not any(map(is_ready, pods)):
+        return written
+    return ScalerConnection(prefix="" if prefixed else DNS_SCHEME, lost=max(lost))
+
+
+def _scaler_pods(snapshot: FrontendSnapshot) -> list[Object]:
+    """The Pods that KEDA may be connected to for this service, in any phase."""
+    plan = snapshot.plan
+    label = names.LABEL_SCALER if plan.aggregated else names.LABEL_GATEWAY
+    own = [pod for pod in snapshot.pods if labels_of(pod).get(label) == plan.names.service]
+    return [*own, *snapshot.shared_scalers]

@@ -1,0 +1,102 @@
+"""The settings of a service's ScaledObject that depend on more than its spec."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import Enum
+from typing import Final
+
+from noctaya_api import names
+from noctaya_api.turns import Turn
+
+from noctaya_operator.kube.objects import Object
+from noctaya_operator.plan.frontend import FrontendPlan
+
+POLLING_SECONDS: Final = 5
+MAX_POLLING_SECONDS: Final = 30
+POLLS_PER_COOLDOWN: Final = 10
+DNS_SCHEME: Final = "dns:///"
+"""gRPC resolves an address in the same way with and without this prefix."""
+
+
+class Pause(Enum):
+    """How KEDA is paused."""
+
+    AT_ZERO = "at zero"
+    """No replicas, whatever the demand."""
+    SCALE_OUT = "scale out"
+    """No further replicas; KEDA still stops idle ones."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ScalerConnection:
+    """The form of the scaler's address.
+
+    KEDA keeps one connection for each address, and asks without a deadline. When the node behind it dies, the
+    kernel retries for 15 minutes and no request wakes the model. Another form makes KEDA connect again.
+    """
+
+    prefix: str = ""
+    lost: str = ""
+    """The Pod on a lost node that caused the last change."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Autoscaling:
+    """The decided inputs of a ScaledObject. Times are seconds."""
+
+    min_replicas: int
+    cooldown: int
+    polling: int
+    linger: int
+    """How long the scaler reports a finished request, so that a poll can't miss a short one."""
+    pause: Pause | None = None
+    force_activation: bool = False
+    """Whether KEDA starts the minimum without an answer from the scaler."""
+    connection: ScalerConnection = ScalerConnection()
+    turn: Turn | None = None
+    """The turn in which the service yields. The ScaledObject records it for the next operator."""
+    scaler_started: str = ""
+    """When the shared scaler started; set only during slow polling. A new value ends KEDA's reconnect
+    backoff, which grows to a minute."""
+
+
+def usual_autoscaling(plan: FrontendPlan) -> Autoscaling:
+    """The settings that follow from the plan alone.
+
+    A request wakes a model by a push, whatever the polling interval. But KEDA writes the status of each busy
+    ScaledObject at every poll, and all of them share 20 requests a second. A model may also outlast its
+    cooldown by one interval, so the interval is a small part of the cooldown.
+    """
+    cooldown = plan.cooldown_seconds
+    polling = max(POLLING_SECONDS, min(MAX_POLLING_SECONDS, cooldown // POLLS_PER_COOLDOWN))
+    return Autoscaling(
+        min_replicas=plan.min_replicas,
+        cooldown=cooldown,
+        polling=polling,
+        linger=min(polling, cooldown),
+        pause=Pause.AT_ZERO if plan.override.asleep else None,
+    )
+
+
+def trigger_metadata(scaled_object: Object | None) -> list[Object]:
+    """The metadata of each trigger of a ScaledObject."""
+    triggers = ((scaled_object or {}).get("spec") or {}).get("triggers") or ()
+    return [trigger.get("metadata") or {} for trigger in triggers]
+
+
+def scaler_addresses(scaled_object: Object | None) -> list[str]:
+    """The addresses of the scalers that a ScaledObject names."""
+    return [
+        str(entry["scalerAddress"]) for entry in trigger_metadata(scaled_object) if "scalerAddress" in entry
+    ]
+
+
+def asked_gateway(scaled_object: Object | None) -> str:
+    """The LLMGateway whose scaler a ScaledObject names; empty when it names none."""
+    for address in scaler_addresses(scaled_object):
+        host = address.removeprefix(DNS_SCHEME).partition(".")[0]
+        gateway = host.removesuffix(names.shared_scaler_name(""))
+        if gateway != host:
+            return gateway
+    return ""
