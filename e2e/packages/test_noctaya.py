@@ -9,7 +9,7 @@ import urllib.request
 from pathlib import Path
 
 import pytest
-from noctaya_kit import Child, until
+from noctaya_kit import Child, json_lines, until
 
 ROOT = Path(__file__).resolve().parents[2]
 UV = (sys.executable, "-m", "uv")
@@ -93,9 +93,8 @@ def test_it_runs_models_outside_a_checkout(noctaya: Path, names: tuple[str, ...]
     kind = "address" if len(names) > 1 else "service_started"
     run = Child("noctaya run", command, log=tmp_path / "log", env={"XDG_STATE_HOME": str(tmp_path)})
     try:
-        until(lambda: run.check_running() or (events.exists() and f'"{kind}"' in events.read_text()))
-        lines = map(json.loads, events.read_text().splitlines())
-        url = next(line["url"] for line in lines if line["event"] == kind)
+        until(lambda: run.check_running() or any(line["event"] == kind for line in json_lines(events)))
+        url = next(line["url"] for line in json_lines(events) if line["event"] == kind)
         assert all(ask(url, name) for name in names)
     finally:
         assert run.stop(grace=60) == 0

@@ -53,7 +53,7 @@ class Program:
         wanted = {"msg": message, **fields}
 
         def look() -> dict[str, Any] | None:
-            for line in self.output.splitlines():
+            for line in self.output.split("\n")[:-1]:  # the last one may be unfinished
                 if line.startswith("{") and wanted.items() <= (found := json.loads(line)).items():
                     return dict(found)
             self.process.check_running()

@@ -3,7 +3,6 @@ of them to its terminal, its logs, its events or any other file; nor those of a 
 
 from __future__ import annotations
 
-import json
 import sys
 from pathlib import Path
 from typing import Any
@@ -11,7 +10,7 @@ from typing import Any
 import httpx
 import pytest
 import yaml
-from noctaya_kit import until
+from noctaya_kit import json_lines, until
 
 from .canaries import files_below, leaks
 from .programs import Program
@@ -91,12 +90,8 @@ def arguments_of(pid: int) -> bytes:
 
 def urls(events: Path) -> dict[str, str]:
     """Addresses of the services that serve."""
-    found = {}
-    for line in events.read_text().splitlines() if events.exists() else ():
-        event = json.loads(line)
-        if event["event"] == "service_started":
-            found[event["service"]] = event["url"]
-    return found
+    started = (event for event in json_lines(events) if event["event"] == "service_started")
+    return {event["service"]: event["url"] for event in started}
 
 
 def test_secrets_of_a_run_are_written_nowhere(tmp_path: Path) -> None:

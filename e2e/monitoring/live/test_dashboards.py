@@ -93,7 +93,7 @@ def test_services_by_phase_are_those_of_the_cluster(prometheus: Prometheus, flee
 
     def counted() -> bool:
         services = api.items("/apis/serving.noctaya.io/v1alpha1/llmservices")
-        phases = Counter(service["status"]["phase"] for service in services)
+        phases = Counter(service.get("status", {}).get("phase") for service in services)
         shown = prometheus.values(panel("Services by phase"))
         return all(shown.get(f"phase={phase}") == count for phase, count in phases.items())
 

@@ -67,7 +67,7 @@ def test_pushes_replace_polls_across_restarts(one_gateway: Fleet, monkeypatch: p
 
         def keda_follows_use() -> bool:
             http.post(url, json=question).raise_for_status()
-            active_times.add(scaled()["status"].get("lastActiveTime"))
+            active_times.add(scaled().get("status", {}).get("lastActiveTime"))
             return len(active_times) > 3
 
         until(keda_follows_use, within=BEFORE_A_POLL, what="lastActiveTime from pushes", every=1)

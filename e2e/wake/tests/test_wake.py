@@ -68,7 +68,7 @@ def test_a_pinned_service_starts_while_its_scaler_can_not_be_reached(fleet: Flee
     fleet.gateways("chat")
     world = fleet.world()
     world.await_object("keda.sh/v1alpha1/scaledobjects", "chat")
-    until(lambda: scaled_object(fleet)["status"].get("hpaName"), what="KEDA works on the service")
+    until(lambda: scaled_object(fleet).get("status", {}).get("hpaName"), what="KEDA made its HPA")
     fleet.keda.scalers_reachable = False
     for scaler in fleet.node.containers("models", {names.LABEL_SCALER: "chat"}):
         scaler.child.kill()

@@ -61,7 +61,7 @@ def show(manifests: Path, options: Namespace) -> None:
             _, found, rest = service.output().partition("Forwarding from ")
             return f"http://{rest.split()[0]}/v1" if found and "\n" in rest else ""
 
-        address = until(url, what="kubectl port-forward listens")
+        address = until(url, what="kubectl port-forward listens", seen=service.last_words)
         label = f"--selector=serving.noctaya.io/llmservice={SERVICE}"
 
         def running() -> set[str]:

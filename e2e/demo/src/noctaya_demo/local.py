@@ -12,7 +12,7 @@ from typing import Any
 
 import psutil
 from noctaya_api.manifests import load_manifests
-from noctaya_kit import Child, until
+from noctaya_kit import Child, json_lines, until
 
 from noctaya_demo import weights
 from noctaya_demo.picture import picture_data
@@ -21,9 +21,9 @@ from noctaya_demo.story import say, stay, step, wake_and_sleep
 
 def show(manifests: Sequence[Path], *, port: int, keep: bool, picture: Path | None = None) -> None:
     with tempfile.TemporaryDirectory(prefix="noctaya-demo-") as folder:
+        count = len(load_manifests(manifests).services)
         models = prepare_weights(manifests, Path(folder))
         events = Path(folder, "events")
-        events.touch()
         command = ["run", *map(str, manifests), f"--volume=models={models}", f"--port={port}"]
         # Demand lasts 15 s beyond a start, for clients that retry. None does here.
         options = [f"--events={events}", "--gateway-env=NOCTAYA_READY_GRACE=2s"]
@@ -33,15 +33,17 @@ def show(manifests: Sequence[Path], *, port: int, keep: bool, picture: Path | No
 
         def records() -> list[dict[str, Any]]:
             service.check_running()
-            return [json.loads(line) for line in events.read_text().splitlines()]
+            return json_lines(events)
 
         def started() -> list[dict[str, Any]]:
-            return [record for record in records() if record["event"] == "service_started"]
+            found = [record for record in records() if record["event"] == "service_started"]
+            assert len(found) == count, f"{len(found)} of {count} services have started"
+            return found
 
         try:
             with step("run"):
                 say(f"noctaya {' '.join(command)}")
-                services = until(started, what="noctaya run serves")
+                services = until(started, what="noctaya run serves", seen=service.last_words)
             address = services[0]["url"]  # all services share it
             names = [record["service"] for record in services]
             timing = wake_and_sleep(address, lambda: running(service.pid), names=names)

@@ -49,21 +49,22 @@ def wake_and_sleep(url: str, running: Callable[[], set[str]], *, names: Sequence
     cold_starts = []
     try:
         with step("asleep"):
-            assert sorted(model.id for model in client.models.list()) == sorted(names)
-            during(lambda: not running(), seconds=1, what="a list of models wakes none")
+            listed = sorted(model.id for model in client.models.list())
+            assert listed == sorted(names), f"{url}/models lists {listed}, not {sorted(names)}"
+            during(lambda: not running(), seconds=1, what="a list of models wakes none", seen=running)
             say(f"{url}/models lists {' and '.join(names)}, no model server runs")
         for name in names:
             with step("cold"):
                 assert name not in running(), f"{name} ran before it was asked"
                 cold_starts.append(ask(client, name, "Write one sentence about the moon."))
-                assert name in running(), "an answer without a model server"
+                assert name in running(), f"{name} answered, but only these run: {running()}"
             with step("warm"):
                 ask(client, name, "Write one sentence about the sea.")
     except openai.OpenAIError as error:
-        raise AssertionError(str(error)) from error
+        raise AssertionError(f"{error} {error.__cause__ or ''}") from error
     client.close()
     with step("idle"):
-        until(lambda: not running(), within=TIMEOUT, what="the model servers are gone")
+        until(lambda: not running(), within=TIMEOUT, what="the model servers are gone", seen=running)
         say("nobody asked for a while: no model server runs, its memory is free")
     return cold_starts[0]
 
@@ -71,7 +72,7 @@ def wake_and_sleep(url: str, running: Callable[[], set[str]], *, names: Sequence
 def ask(client: openai.OpenAI, model: str, question: str) -> Timing:
     """Stream an answer and show what arrives: heartbeats too, which the SDK itself passes over."""
     say(f"{model}: “{question}” ")
-    answer, timing = "", Timing(model)
+    answer, last, timing = "", "", Timing(model)
     with client.chat.completions.with_streaming_response.create(
         model=model,
         messages=[{"role": "user", "content": question}],
@@ -85,11 +86,12 @@ def ask(client: openai.OpenAI, model: str, question: str) -> Timing:
                 say("♥")
             elif line.startswith("data: {"):
                 timing.tokens.append(time.monotonic())
+                last = line
                 for choice in json.loads(line.removeprefix("data: ")).get("choices", ()):
                     text = choice["delta"].get("content") or ""
                     say(" → " * (not answer and bool(text)) + text.replace("\n", " "))
                     answer += text
-    assert answer.strip(), "the answer is empty"
+    assert answer.strip(), f"the answer is empty; its last event: {last or None}"
     return timing
 
 

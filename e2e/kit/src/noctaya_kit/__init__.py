@@ -2,6 +2,7 @@
 
 from .child import Child, ChildFailed
 from .kubernetes import CLUSTER_SCOPED, TABLE, ApiClient, Object, Refused, load_objects, path_of, plural_of
+from .lines import json_lines
 from .listener import Listener
 from .local_server import Handler, LocalServer, beside
 from .ports import closed_port, free_ports
