@@ -1186,8 +1186,16 @@ spec:
               turn:
                 description: Present while the service waits for accelerators or yields them.
                 properties:
+                  expectedAt:
+                    description: When a waiting service is expected to be ready; absent if unknown.
+                    format: date-time
+                    type: string
                   message:
                     description: Why.
+                    type: string
+                  reason:
+                    description: 'Why no service yields to a waiting one: TooFew, Kept, Protected, Taken,
+                      Unplaced or Backoff.'
                     type: string
                   services:
                     description: The other services involved, as namespace/name.

@@ -12,8 +12,8 @@ from typing import Annotated, Final, Literal
 from pydantic import AwareDatetime, BaseModel, ConfigDict, Field
 from pydantic.alias_generators import to_camel
 
-RENEW_SECONDS: Final = 60.0
-"""How often the writer of a notice changes its `renewal`."""
+from noctaya_api.turns._limits import RENEW_SECONDS
+
 STALE_SECONDS: Final = 3 * RENEW_SECONDS
 """A notice that has not changed for this long holds no request and extends no timeout: its writer is gone."""
 

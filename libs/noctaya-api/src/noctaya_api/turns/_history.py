@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
+from noctaya_api.turns._limits import BACKOFF_MEMORY
 from noctaya_api.turns.facts import Backoff, Contender, Decision, Place, Turn, Wait
 from noctaya_api.turns.rules import decide
 
@@ -27,9 +28,11 @@ class History:
         self.turns = {turn.giver: turn for turn in decision.turns}
         self.waits = {wait.name: wait for wait in decision.waits}
         self._gone_since = {each.name: each.gone_since for each in facts if each.gone_since is not None}
-        for contender in facts:
-            self.backoffs.pop(contender.name, None)
-        self.backoffs |= decision.backoffs
+        absent = self.backoffs.keys() - {contender.name for contender in facts}
+        kept = {
+            name: self.backoffs[name] for name in absent if now < self.backoffs[name].until + BACKOFF_MEMORY
+        }
+        self.backoffs = kept | dict(decision.backoffs)
         return decision
 
     def _with_history(self, contender: Contender, now: float) -> Contender:

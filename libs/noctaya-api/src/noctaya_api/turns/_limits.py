@@ -23,6 +23,10 @@ BACKOFFS: Final = (60.0, 240.0, 960.0, 1800.0)
 """Delays of a service's next turn after its first, second, third and each further failure."""
 BACKOFF_MEMORY: Final = 3600.0
 """Time after its delay for which a failure is remembered."""
+ESTIMATE_TOLERANCE: Final = (15.0, 0.2)
+"""The time, and the share of the time left, by which an estimate may be off before it is corrected."""
+RENEW_SECONDS: Final = 60.0
+"""How often a decision is made again while a service yields or waits, so that its notice is renewed."""
 
 
 def run_seconds(min_run: float, *, start: float) -> float:

@@ -6,7 +6,8 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Final
 
-from noctaya_api.turns._gateways import RENEW_SECONDS, Drain, TurnNotice
+from noctaya_api.turns._gateways import Drain, TurnNotice
+from noctaya_api.turns._limits import RENEW_SECONDS
 from noctaya_api.turns.facts import Obstacle, Turn, Wait
 
 MAX_NAMES: Final = 5
@@ -30,8 +31,9 @@ def describe_wait(wait: Wait) -> str:
     if wait.obstacle is None and not wait.givers:
         return "waits for accelerators that are about to be free"
     if wait.obstacle is None:
-        why = "" if wait.until is None else ", where running answers end first"
-        return f"waits for the accelerators of {_names(wait.givers)}{why}"
+        return (
+            f"waits for the accelerators of {_names(wait.givers)}, stopping once running answers have ended"
+        )
     return {
         Obstacle.TOO_FEW: "fits no node, even if all other services stopped",
         Obstacle.KEPT: f"waits for the accelerators of {blockers}, kept by a pin, a schedule, scaling.min or "
@@ -67,7 +69,7 @@ def waiting_notice(wait: Wait, now: float, *, start_seconds: float | None, epoch
 
 
 def expected_at(wait: Wait, *, start_seconds: float | None) -> float | None:
-    """When a waiting service is expected to be ready; None if unknown. While answers end, the latest time."""
+    """When a waiting service is expected to be ready; None if unknown."""
     if wait.until is None or wait.obstacle in HOPELESS:
         return None
     return wait.until + (start_seconds or 0.0)

@@ -101,11 +101,13 @@ class Wait:
     blockers: tuple[str, ...] = ()
     """With an obstacle: the services that it waits for."""
     until: float | None = None
-    """When the obstacle is expected to end, or the deadline of the givers' answers; None if unknown."""
+    """When it is expected to have room, or to be tried again; None if unknown."""
     node: str = ""
     """Where room is reserved for it; empty for nowhere."""
     room_since: float | None = None
     """Since when that room is free, so that the replica can start now; None while it is not."""
+    overtaken: bool = False
+    """Whether a higher priority or another tenant was placed meanwhile. After `max_wait` no more are."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -1,325 +1,364 @@
-"""The rules by which services take turns. Pure.
+"""One decision: waiting services are served in their order, from free room first and then by turns.
 
-Whoever carries the turns out tells with the next facts what became of them, so nothing is remembered here.
+Nothing is remembered here. The caller passes each service's turn, wait and backoff to the next decision.
 """
 
 from __future__ import annotations
 
 import math
-from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from itertools import takewhile
 from typing import Final
 
-from noctaya_api.turns.facts import Contender, Decision, Obstacle, Place, Turn, Wait
-
-Rank = tuple[bool, bool, int, bool, bool, float, str]
+from noctaya_api.turns import _limits
+from noctaya_api.turns._obstacles import Finding, lasting_obstacle, protection
+from noctaya_api.turns._order import queue, waiting_since
+from noctaya_api.turns._pools import Availability, Pools
+from noctaya_api.turns._shorthand import spelled_out
+from noctaya_api.turns._victims import Choice, Holder, Holders, max_wait
+from noctaya_api.turns.facts import Backoff, Contender, Decision, Obstacle, Option, Place, Replica, Turn, Wait
 
 SETTLE: Final = 0.3
-"""Seconds that a service waits before anybody gives up for it: it may be about to get its accelerators."""
+"""Seconds before a turn for a service whose room is not known exactly: it may be about to be placed."""
 PATIENCE: Final = 10.0
-"""Seconds after which another service is asked instead of one that goes on being busy."""
+"""Seconds that a replica may take to be placed in free room before that is reported as an obstacle."""
 HANDOVER: Final = 30.0
-"""Seconds in which the one that waits must have what was given up for it; then its giver may start again."""
-
+"""Seconds for which free room is reserved for a waiting service. If it isn't placed by then, it backs off."""
 REST: Final = 30.0
-"""Seconds in which the last request of one that gave up still counts as demand, by which it would start."""
+"""Seconds after a handover in which the last request of the service that yielded must not start it."""
 CONFIRM: Final = 3.0
-"""Seconds after which one that gave up is believed to be asked again: until then it may be old news."""
+"""The same for a service that is reported busy, which may be old news for this long."""
 
 
 def decide(
     contenders: Iterable[Contender], now: float, *, capacity: Mapping[Place, int] | None = None
 ) -> Decision:
-    """Who gives up for whom.
+    """Which replicas stop for which waiting services.
 
-    `capacity` is what nodes have altogether, as far as that is known. What others take of it is not known: a
-    service that waits finds less than it needs, whatever seems to be free.
+    `capacity` is how much of each pool the contenders can have together. A pool that it lacks is as large as
+    what they use of it.
     """
-    return _Round(sorted(contenders, key=lambda contender: contender.name), now, capacity or {}).decide()
+    described = spelled_out(sorted(contenders, key=lambda contender: contender.name))
+    return _Round(described, now, capacity or {}).decide()
 
 
 @dataclass(frozen=True)
-class _Offer:
-    """Who would give up on a node."""
-
-    changes: int
-    """How often the node had changed then."""
-    node: str = ""
-    givers: Sequence[Contender] = ()
-    """Nobody if that would not be enough."""
-    cost: tuple[int, list[Rank]] = (0, [])
+class _Reservation:
+    option: Option
+    availability: Availability
 
 
 class _Round:
-    """One decision: those that wait are served in their order."""
+    """The state of one decision."""
 
     def __init__(self, contenders: Sequence[Contender], now: float, capacity: Mapping[Place, int]) -> None:
-        self._contenders = contenders
+        self._contenders = {contender.name: contender for contender in contenders}
         self._now = now
+        self._alarms: list[float] = []
         self._turns: dict[str, Turn] = {}
-        self._waits: list[Wait] = []
-        self._coming: defaultdict[Place, int] = defaultdict(int)
-        """What is about to be free and not meant for anybody yet."""
-        self._spare: defaultdict[Place, int] = defaultdict(int, capacity)
-        """What seems to be free."""
-        self._look_again: list[float] = []
-        self._holders: defaultdict[Place, list[Contender]] = defaultdict(list)
-        self._ranked: dict[Place, Sequence[Contender]] = {}
-        self._changes: Counter[Place] = Counter()
-        """How often what can be had there has changed."""
-        self._offers: defaultdict[tuple[object, ...], dict[str, _Offer]] = defaultdict(dict)
-        """Who would give up on a node, by what is asked for: most ask for the same."""
-        self._suitable: dict[tuple[str, frozenset[str] | None], Sequence[str]] = {}
-        self._vain: dict[tuple[object, ...], Obstacle] = {}
-        """Why nobody gives up, by what was asked for: who asks for the same later finds no more."""
-        self._nodes: defaultdict[str, set[str]] = defaultdict(set)
-        """By resource: nodes where somebody has such accelerators, or had them a moment ago."""
-        self._left: list[tuple[Turn, float]] = []
-        """Turns whose giver is gone, and since when."""
+        self._waits: dict[str, Wait] = {}
+        self._reservations: dict[str, _Reservation] = {}
+        self._backoffs = {
+            each.name: each.backoff for each in contenders if each.backoff and _failed(each, now)
+        }
+        self._pools = Pools(capacity, (replica for each in contenders for replica in each.replicas or ()))
+        holders = [holder for each in contenders if (holder := self._holder(each)).replicas]
+        self._holders = Holders(holders)
+        self._newest_first = sorted((each.service for each in holders), key=lambda each: -each.held_since)
+        self._tenants = {holder.service.tenant for holder in holders}
+        for contender in contenders:
+            self._count_handover(contender)
+        self._unreserved = self._pools.copy()
+        self._full: set[int] = set()
+        """The ids of the lists of options of which none has room."""
+        self._findings: dict[tuple[object, ...], Finding] = {}
+        """The obstacle by request: whoever asks for the same later in the queue gets no more."""
+        self._last_in_queue: dict[str, Wait] = {}
+        """By resource: the last wait so far that will get a turn."""
 
     def decide(self) -> Decision:
-        waiting = sorted(
-            (each for each in self._contenders if each.waiting_since is not None), key=self._order
-        )
-        takers = {taker.name for taker in waiting}
-        for contender in self._contenders:
-            self._count(contender, takers)
-        for turn, gone_since in self._left:
-            self._reserve(turn, gone_since)
-        for taker in waiting:
-            self._serve(taker)
+        waiting = [
+            each
+            for each in self._contenders.values()
+            if each.waiting_since is not None and not (each.turn is not None and each.turn.drain)
+        ]
+        overtaken = {each.name for each in waiting if self._overtaken(each)}
+        overdue = {each.name for each in waiting if self._reached(waiting_since(each) + each.max_wait)}
+        for preemptor in queue(waiting, promoted=overtaken & overdue):
+            if (wait := self._serve(preemptor)) is not None:
+                self._record(preemptor, replace(wait, overtaken=preemptor.name in overtaken))
+        for contender in self._contenders.values():
+            if contender.name not in self._turns and (turn := self._continued(contender)) is not None:
+                self._turns[contender.name] = turn
+        for since in (*(each.since for each in self._turns.values()), *map(waiting_since, waiting)):
+            self._alarms.append(
+                self._now + _limits.RENEW_SECONDS - (self._now - since) % _limits.RENEW_SECONDS
+            )
         return Decision(
-            turns=tuple(self._turns.values()),
-            waits=tuple(self._waits),
-            look_again=min((time for time in self._look_again if self._now < time < math.inf), default=None),
+            turns=tuple(turn for _, turn in sorted(self._turns.items())),
+            waits=tuple(self._waits.values()),
+            deferred=self._deferred(),
+            backoffs=self._backoffs,
+            look_again=min((time for time in self._alarms if self._now < time < math.inf), default=None),
         )
-
-    def _order(self, taker: Contender) -> tuple[bool, int, float, str]:
-        """Who has waited too long comes first, so that a low priority is served too."""
-        since = _waiting_since(taker)
-        overdue = self._reached(since + taker.max_wait)
-        return not overdue, 0 if overdue else -taker.priority, since, taker.name
 
     def _reached(self, time: float) -> bool:
-        """Whether a time is over; if not it is one to look again at."""
-        if time > self._now:
-            self._look_again.append(time)
+        """Whether a time has come. If not, the decision is made again then."""
+        self._alarms.append(time)
         return time <= self._now
 
-    def _count(self, contender: Contender, takers: set[str]) -> None:
-        for node, amount in contender.holds.items():
-            self._spare[contender.resource, node] -= amount
-            self._holders[contender.resource, node].append(contender)
-            self._nodes[contender.resource].add(node)
-        frees = {} if self._reached(contender.frees_until) else contender.frees
-        for node, amount in frees.items():
-            self._nodes[contender.resource].add(node)
-            self._spare[contender.resource, node] -= amount
-            self._coming[contender.resource, node] += amount
-        turn = contender.turn
-        if turn is None or contender.holds:
-            return
-        if turn.taker not in takers:
-            # From now on whether it is asked is looked at, which nobody can tell of one that is kept at zero.
-            rest = replace(turn, drain=False, busy=False, since=self._now) if turn.drain else turn
-            if self._rests(contender, rest, leaving=bool(frees)):
-                self._turns[contender.name] = rest
-        elif frees:
-            self._turns[contender.name] = turn
-        elif contender.gone_since is not None and not self._reached(contender.gone_since + HANDOVER):
-            self._turns[contender.name] = turn
-            self._left.append((turn, contender.gone_since))
+    def _holder(self, contender: Contender) -> Holder:
+        """Count the room of a service's replicas that stop, and return the others."""
+        turn, live = contender.turn, []
+        for replica in contender.replicas or ():
+            if replica.gone_by is not None:
+                if not self._reached(replica.gone_by):
+                    self._pools.add(replica, Availability.STOPPING)
+            elif turn is None or turn.stopped_at is None or not turn.drain or not turn.stops(replica):
+                live.append(replica)
+            elif self._reached(turn.stopped_at + _limits.VICTIM_TIMEOUT):
+                self._back_off(turn.taker)
+                live.append(replica)
+            else:
+                self._pools.add(replica, Availability.STOPPING)
+                self._turns[contender.name] = turn
+        return Holder(contender, live)
 
-    def _reserve(self, turn: Turn, gone_since: float) -> None:
-        """Count what was given up as meant for the one that waits, unless somebody else has taken it."""
+    def _count_handover(self, victim: Contender) -> None:
+        """Count what a turn has freed as free, unless another service has been placed there since."""
+        turn, gone_since = victim.turn, victim.gone_since
+        if turn is None or gone_since is None or not turn.drain or self._reached(gone_since + HANDOVER):
+            return
         place = turn.resource, turn.node
-        # Clusters tell times in whole seconds.
-        if any(holder.held_since >= math.floor(gone_since) for holder in self._holders[place]):
-            return
-        self._spare[place] -= turn.amount
-        self._coming[place] += turn.amount
-        self._nodes[turn.resource].add(turn.node)
+        # Kubernetes gives times in whole seconds.
+        if all(
+            each.service.held_since < math.floor(gone_since) for each in self._holders.of([place]).values()
+        ):
+            self._pools.release(place, turn.amount)
 
-    def _rests(self, giver: Contender, turn: Turn, *, leaving: bool) -> bool:
-        """Whether one that gave up stays away although the other has what it needs: until it is asked.
+    def _back_off(self, name: str) -> None:
+        before = self._backoffs.get(name, Backoff(failures=0, until=self._now))
+        if before.until <= self._now:
+            delay = _limits.BACKOFFS[min(before.failures, len(_limits.BACKOFFS) - 1)]
+            self._backoffs[name] = Backoff(failures=before.failures + 1, until=self._now + delay)
 
-        That holds for one that was in use too: what it answered meanwhile still counts as demand.
-        """
-        if giver.gone_since is None:
-            return leaving
-        since = max(giver.gone_since, turn.since)
-        return not self._reached(since + (REST if giver.idle_since is not None else CONFIRM))
-
-    def _free(self, taker: Contender, node: str) -> int:
-        """What one that waits would find, at most. If it were enough by now, it would not wait."""
-        place = taker.resource, node
-        return self._coming[place] + max(0, min(self._spare[place], taker.amount - 1))
-
-    def _serve(self, taker: Contender) -> None:
-        since = _waiting_since(taker)
-        if not self._reached(since + SETTLE):
-            return
-        nodes = self._nodes_of(taker)
-        enough = [node for node in nodes if self._free(taker, node) >= taker.amount]
-        if enough:
-            node = min(enough, key=lambda name: self._free(taker, name))
-            self._take(taker, node)
-            gone = tuple(turn.giver for turn in self._turns.values() if turn.taker == taker.name)
-            self._waits.append(Wait(name=taker.name, since=since, givers=gone))
-            return
-        overdue = self._reached(since + taker.max_wait)
-        asked = taker.resource, taker.amount, taker.priority, taker.nodes
-        found = None
-        if asked not in self._vain:
-            found = self._givers(taker, nodes, busy=False) or self._givers(taker, nodes, busy=True)
-        if found is None:
-            obstacle = self._vain.get(asked) or self._obstacle(taker, nodes)
-            self._vain[asked] = obstacle
-            self._waits.append(Wait(name=taker.name, since=since, obstacle=obstacle))
-            return
-        node, givers = found
-        for giver in givers:
-            for place, amount in giver.holds.items():
-                self._coming[taker.resource, place] += amount
-                self._changes[taker.resource, place] += 1
-            self._turns[giver.name] = self._turn(giver, taker, node, overdue=overdue)
-        self._take(taker, node)
-        self._waits.append(Wait(name=taker.name, since=since, givers=tuple(giver.name for giver in givers)))
-
-    def _take(self, taker: Contender, node: str) -> None:
-        """Count what it gets as gone: first what is on its way, then what seems to be free."""
-        place = taker.resource, node
-        coming = min(self._coming[place], taker.amount)
-        self._coming[place] -= coming
-        self._spare[place] -= taker.amount - coming
-        self._changes[place] += 1
-
-    def _turn(self, giver: Contender, taker: Contender, node: str, *, overdue: bool) -> Turn:
-        before = giver.turn if giver.turn is not None and giver.turn.taker == taker.name else None
-        busy = giver.idle_since is None
-        drain = giver.drains and (overdue or not busy)
-        if before is not None and before.drain:
-            drain, busy = True, before.busy
-        if busy and not drain:
-            self._reached((before.since if before is not None else self._now) + PATIENCE)
-        return Turn(
-            giver=giver.name,
-            taker=taker.name,
-            resource=taker.resource,
-            node=node,
-            amount=giver.holds[node],
-            since=before.since if before is not None else self._now,
-            drain=drain,
-            busy=busy and drain,
-        )
-
-    def _givers(
-        self, taker: Contender, nodes: Sequence[str], *, busy: bool
-    ) -> tuple[str, Sequence[Contender]] | None:
-        """The node where the fewest have to give up, and who; among equals those that miss it least."""
-        asked = (
-            taker.resource,
-            taker.amount,
-            taker.priority,
-            taker.nodes,
-            busy,
-            bool(taker.holds) and taker.name,
-        )
-        offers = self._offers[asked]
-        best = _Offer(0)
-        for node in nodes:
-            offer, changes = offers.get(node), self._changes[taker.resource, node]
-            if offer is None or offer.changes != changes:
-                offer = offers[node] = self._offer(taker, node, busy=busy, changes=changes)
-            if offer.givers and (not best.givers or offer.cost < best.cost):
-                best = offer
-        return (best.node, best.givers) if best.givers else None
-
-    def _offer(self, taker: Contender, node: str, *, busy: bool, changes: int) -> _Offer:
-        able = [
-            holder
-            for holder in self._unprotected(taker.resource, node)
-            if holder.name not in self._turns
-            and _can_give(holder, taker)
-            and (busy or holder.idle_since is not None)
-        ]
-        chosen = _fewest(able, node, taker.amount - self._free(taker, node)) or ()
-        return _Offer(changes, node, chosen, (len(chosen), [self._rank(giver) for giver in chosen]))
-
-    def _nodes_of(self, taker: Contender) -> Sequence[str]:
-        """Nodes on which somebody may give up for it."""
-        asked = taker.resource, taker.nodes
-        if asked not in self._suitable:
-            found = self._nodes[taker.resource]
-            self._suitable[asked] = sorted(found if taker.nodes is None else found & taker.nodes)
-        return self._suitable[asked]
-
-    def _unprotected(self, resource: str, node: str) -> Sequence[Contender]:
-        """Who has served for long enough there, in the order in which they are asked."""
-        found = self._ranked.get((resource, node))
-        if found is None:
-            holders = self._holders[resource, node]
-            able = [each for each in holders if not each.pinned and self._reached(each.protected_until)]
-            found = self._ranked[resource, node] = sorted(able, key=self._rank)
-        return found
-
-    def _rank(self, giver: Contender) -> Rank:
-        """The first is asked first: an idle one, of low priority, idle or busy for long."""
-        asked = giver.turn is not None
-        if giver.idle_since is not None:
-            # One that is about to end goes on with it, whoever else has become idle.
-            return False, not asked, giver.priority, False, False, giver.idle_since, giver.name
-        tried = giver.turn is not None and not giver.turn.drain and giver.turn.since + PATIENCE <= self._now
-        since = giver.held_since if giver.serving_since is None else giver.serving_since
-        return True, False, giver.priority, tried, not asked, since, giver.name
-
-    def _obstacle(self, taker: Contender, nodes: Sequence[str]) -> Obstacle:
-        """The first reason, from the one that lasts longest."""
-        owners = {node: self._holders[taker.resource, node] for node in nodes}
-
-        def enough(givers: Mapping[str, Iterable[Contender]]) -> bool:
-            return any(
-                self._free(taker, node) + sum(each.holds[node] for each in able) >= taker.amount
-                for node, able in givers.items()
+    def _overtaken(self, preemptor: Contender) -> bool:
+        """Whether a higher priority or another tenant has been placed while a request waited."""
+        since = waiting_since(preemptor)
+        later = takewhile(lambda holder: holder.held_since > since, self._newest_first)
+        return preemptor.asked and (
+            (preemptor.wait is not None and preemptor.wait.overtaken)
+            or any(
+                holder.resource == preemptor.resource
+                and (holder.tenant != preemptor.tenant or holder.priority > preemptor.priority)
+                for holder in later
             )
+        )
 
-        if not enough(owners):
-            return Obstacle.TOO_FEW
-        able = {node: [each for each in found if _can_give(each, taker)] for node, found in owners.items()}
-        if not enough(able):
-            return Obstacle.KEPT
-        untaken = {
-            node: [each for each in found if each.name not in self._turns] for node, found in able.items()
-        }
-        return Obstacle.PROTECTED if enough(untaken) else Obstacle.TAKEN
+    def _serve(self, preemptor: Contender) -> Wait | None:
+        """Reserve room for a service, with turns if need be; None while it may be about to be placed."""
+        name, options, before = preemptor.name, preemptor.options or (), preemptor.wait
+        wait = Wait(name=name, since=waiting_since(preemptor))
+        if any(option.short_of for option in options[:1]) and not self._reached(wait.since + SETTLE):
+            return None
+        room_since = None if before is None else before.room_since
+        if room_since is not None and self._reached(room_since + HANDOVER):
+            self._back_off(name)
+        reservation, backoff = self._room_for(preemptor), self._backoffs.get(name)
+        free = reservation is not None and reservation.availability is Availability.NOW
+        if backoff is not None and not self._reached(backoff.until):
+            return replace(
+                wait, obstacle=Obstacle.UNPLACED if free else Obstacle.BACKOFF, until=backoff.until
+            )
+        if reservation is None:
+            found = self._victims_for(preemptor)
+            if isinstance(found, Finding):
+                return replace(wait, obstacle=found.obstacle, blockers=found.blockers, until=found.until)
+            wait = replace(wait, until=self._begin_turns(preemptor, found))
+            reservation = _Reservation(found.option, Availability.DRAINING)
+        elif free:
+            room_since = self._now if room_since is None else room_since
+            stuck = backoff is not None or self._reached(room_since + PATIENCE)
+            wait = replace(wait, room_since=room_since, obstacle=Obstacle.UNPLACED if stuck else None)
+        self._pools.reserve(reservation.option, reservation.availability)
+        self._reservations[name] = reservation
+        givers = {giver for giver, turn in self._turns.items() if turn.taker == name}
+        givers |= {giver for giver in (before.givers if before else ()) if self._is_handing_over(giver)}
+        until = wait.until or self._now
+        return replace(wait, node=reservation.option.node, givers=tuple(sorted(givers)), until=until)
 
+    def _record(self, preemptor: Contender, wait: Wait) -> None:
+        """Keep a wait. Its estimate changes only when it is off by much, since each change is written."""
+        before = preemptor.wait
+        if before and before.until and wait.until and before.obstacle == wait.obstacle:
+            least, share = _limits.ESTIMATE_TOLERANCE
+            if abs(wait.until - before.until) <= max(least, share * (wait.until - self._now)):
+                wait = replace(wait, until=before.until)
+        self._waits[wait.name] = wait
+        if wait.obstacle in {None, Obstacle.PROTECTED, Obstacle.TAKEN}:
+            self._last_in_queue[preemptor.resource] = wait
 
-def _waiting_since(taker: Contender) -> float:
-    assert taker.waiting_since is not None, "only those that wait are served"
-    return taker.waiting_since
-
-
-def _can_give(giver: Contender, taker: Contender) -> bool:
-    """Whether it will ever give up for this one."""
-    return (
-        giver is not taker and not giver.pinned and (not giver.always_on or giver.priority < taker.priority)
-    )
-
-
-def _fewest(givers: Sequence[Contender], node: str, amount: int) -> Sequence[Contender] | None:
-    """As few as hold the amount together, the first ones where there is a choice; None if all hold less."""
-    held = [giver.holds[node] for giver in givers]
-    most = sorted(held, reverse=True)
-    count = next((size for size in range(len(most) + 1) if sum(most[:size]) >= amount), None)
-    if count is None:
+    def _room_for(self, preemptor: Contender) -> _Reservation | None:
+        """The option that has room soonest without another turn; among equals, the same as before."""
+        options, node = preemptor.options or (), preemptor.wait.node if preemptor.wait else ""
+        if id(options) in self._full:
+            return None
+        fitting = [option for option in options if not self._pools.lacking(option, Availability.DRAINING)]
+        for availability in Availability:
+            if found := [option for option in fitting if not self._pools.lacking(option, availability)]:
+                return _Reservation(
+                    next((each for each in found if each.node == node), found[0]), availability
+                )
+        self._full.add(id(options))
         return None
-    chosen: list[Contender] = []
-    for index, giver in enumerate(givers):
-        if len(chosen) == count:
-            break
-        others = sorted(held[index + 1 :], reverse=True)[: count - len(chosen) - 1]
-        if held[index] + sum(others) >= amount:
-            chosen.append(giver)
-            amount -= held[index]
-    return chosen
+
+    def _victims_for(self, preemptor: Contender) -> Choice | Finding:
+        options, since, now = preemptor.options or (), waiting_since(preemptor), self._now
+        overdue = [self._reached(since + max_wait(preemptor, foreign=foreign)) for foreign in (False, True)]
+        tenant = (preemptor.tenant, preemptor.priority) if preemptor.tenant in self._tenants else None
+        own = preemptor.name if preemptor.replicas else None
+        request = id(options), tenant, preemptor.asked, own, *overdue
+        if (known := self._findings.get(request)) is not None:
+            return known if known.obstacle in {Obstacle.TOO_FEW, Obstacle.KEPT} else self._queued(preemptor)
+        lacks = [(option, self._pools.lacking(option, Availability.DRAINING)) for option in options]
+        holders = self._holders.of({place for _, lacking in lacks for place in lacking})
+        able = [each for name, each in holders.items() if name not in self._turns and each.spare(preemptor)]
+        due = [holder for holder in able if self._reached(holder.yields_at(preemptor))]
+        if due and (choice := self._holders.fewest(preemptor, lacks, due, now)) is not None:
+            return choice
+        if blockers := self._holders.soonest(preemptor, lacks, able):
+            finding = protection(preemptor, blockers, now)
+        else:
+            alone = [(option, self._unreserved.lacking(option, Availability.STOPPING)) for option in options]
+            finding = lasting_obstacle(preemptor, alone, self._holders) or self._queued(preemptor)
+        self._findings[request] = finding
+        return finding
+
+    def _queued(self, preemptor: Contender) -> Finding:
+        """The obstacle of a service behind another, which will then serve for its `min_run`."""
+        ahead = self._last_in_queue.get(preemptor.resource)
+        if ahead is None:
+            return Finding(Obstacle.TAKEN)
+        share = self._contenders[ahead.name].min_run / max(1, len(preemptor.options or ()))
+        return Finding(Obstacle.TAKEN, (ahead.name,), max(self._now, ahead.until or self._now) + share)
+
+    def _begin_turns(self, preemptor: Contender, choice: Choice) -> float:
+        """Drain the chosen replicas, and stop them once all have drained. Returns when that is expected."""
+        turns = [
+            self._turn(holder, replicas, preemptor, choice.option) for holder, replicas in choice.victims
+        ]
+        draining = [turn for turn in turns if not self._has_drained(turn)]
+        for turn in turns:
+            self._turns[turn.giver] = turn if draining else replace(turn, stopped_at=self._now)
+        for replica in (replica for _, replicas in choice.victims for replica in replicas):
+            self._pools.add(replica, Availability.DRAINING)
+        self._full.clear()
+        # Nobody knows how long an answer takes. One that has run for a while is taken to run as long again.
+        ends = (min(each.deadline, 2 * self._now - each.since + PATIENCE) for each in draining if each.busy)
+        return max(ends, default=self._now)
+
+    def _turn(
+        self, holder: Holder, replicas: Sequence[Replica], preemptor: Contender, option: Option
+    ) -> Turn:
+        victim, keeps = holder.service, len(holder.replicas) - len(replicas)
+        names = tuple(replica.name for replica in replicas) if keeps else ()
+        before = victim.turn
+        same = before is not None and before.drain and before.stopped_at is None and before.replicas == names
+        since = before.since if before is not None and same else self._now
+        timeout = victim.yield_timeout
+        if victim.tenant != preemptor.tenant:
+            timeout = min(timeout, _limits.YIELD_TIMEOUT)
+        # Callers that describe a service by `holds` stop it at once.
+        deadline = math.inf if victim.holds else since + timeout
+        return Turn(
+            giver=victim.name,
+            taker=preemptor.name,
+            resource=victim.resource,
+            node=option.node,
+            amount=sum(replica.uses.get((victim.resource, option.node), 0) for replica in replicas),
+            since=since,
+            drain=True,
+            busy=self._now < holder.idle_at(preemptor),
+            replicas=names,
+            keeps=keeps,
+            deadline=deadline,
+            expired=self._reached(deadline),
+        )
+
+    def _has_drained(self, turn: Turn) -> bool:
+        victim = self._contenders[turn.giver]
+        confirmed = victim.drained and victim.turn is not None and victim.turn.since == turn.since
+        return confirmed or self._reached(turn.deadline + _limits.DRAIN_MARGIN)
+
+    def _is_handing_over(self, name: str) -> bool:
+        """Whether the replicas of a service's turn are terminating, or have just gone."""
+        victim = self._contenders.get(name)
+        if victim is None or (turn := victim.turn) is None or not turn.drain:
+            return False
+        left = [replica for replica in victim.replicas or () if turn.stops(replica)]
+        if left:
+            return all(replica.gone_by is not None and self._now < replica.gone_by for replica in left)
+        return victim.gone_since is not None and not self._reached(victim.gone_since + HANDOVER)
+
+    def _continued(self, victim: Contender) -> Turn | None:
+        """The turn of a service whose replicas have stopped: the handover, and then the rest."""
+        turn, replicas = victim.turn, victim.replicas or ()
+        if turn is None:
+            return None
+        if self._is_handing_over(victim.name):
+            takers = [
+                name
+                for name, reserved in self._reservations.items()
+                if reserved.availability <= Availability.STOPPING
+                and (name == turn.taker or reserved.option.node == turn.node)
+            ]
+            if takers:
+                return turn if turn.taker in takers else replace(turn, taker=takers[0])
+        if any(replica.gone_by is None for replica in replicas):
+            return None
+        rest = replace(turn, drain=False, busy=False, since=self._now) if turn.drain else turn
+        if victim.waiting_since is not None:
+            # It was left out of the queue while it drained, and joins it in the next decision.
+            self._alarms.append(math.nextafter(self._now, math.inf))
+            return None
+        if victim.gone_since is None:
+            return rest if any(self._now < (replica.gone_by or 0.0) for replica in replicas) else None
+        seconds = CONFIRM if victim.idle_since is None else REST
+        return None if self._reached(max(victim.gone_since, rest.since) + seconds) else rest
+
+    def _deferred(self) -> frozenset[str]:
+        """The services whose unplaced replicas a scheduler could put into room that is reserved."""
+        soon = {
+            name: each
+            for name, each in self._reservations.items()
+            if each.availability <= Availability.STOPPING
+        }
+        reserved = {place for each in soon.values() for place in each.option.needs}
+        competes: dict[int, bool] = {}
+        deferred = set()
+        for name, contender in self._contenders.items() if soon else ():
+            if name in soon or not (contender.pending or name in self._waits):
+                continue
+            options = contender.options or ()
+            if id(options) not in competes:
+                competes[id(options)] = any(
+                    not reserved.isdisjoint(option.needs)
+                    and not self._unreserved.lacking(option, Availability.STOPPING)
+                    for option in options
+                ) and all(self._pools.lacking(option, Availability.NOW) for option in options)
+            if competes[id(options)]:
+                deferred.add(name)
+        return frozenset(deferred)
+
+
+def _failed(contender: Contender, now: float) -> bool:
+    """Whether a service's record of failures still counts: it has not been placed since, nor is it old."""
+    placed = contender.waiting_since is None and any(
+        each.gone_by is None for each in contender.replicas or ()
+    )
+    return (
+        contender.backoff is not None
+        and not placed
+        and now < contender.backoff.until + _limits.BACKOFF_MEMORY
+    )

@@ -165,6 +165,14 @@ class TurnStatus(KubeModel):
     )
     since: Timestamp = Field(description="Since when.")
     message: str = Field(description="Why.")
+    reason: str | None = Field(
+        default=None,
+        description="Why no service yields to a waiting one: TooFew, Kept, Protected, Taken, Unplaced or "
+        "Backoff.",
+    )
+    expected_at: Timestamp | None = Field(
+        default=None, description="When a waiting service is expected to be ready; absent if unknown."
+    )
 
 
 class AuthenticationStatus(Authentication):

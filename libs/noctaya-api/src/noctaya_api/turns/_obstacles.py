@@ -1,0 +1,49 @@
+"""Why no service yields to a waiting one: the reason, for whom it waits, and until when."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+
+from noctaya_api.turns._cover import covers
+from noctaya_api.turns._order import waiting_since
+from noctaya_api.turns._victims import Holder, Holders, Lack
+from noctaya_api.turns.facts import Contender, Obstacle
+
+
+@dataclass(frozen=True)
+class Finding:
+    """An obstacle, the services behind it, and when it is expected to end."""
+
+    obstacle: Obstacle
+    blockers: tuple[str, ...] = ()
+    until: float | None = None
+
+
+def lasting_obstacle(preemptor: Contender, lacks: Sequence[Lack], holders: Holders) -> Finding | None:
+    """What would keep a service out even if it waited alone and for ever. `lacks` ignore reservations."""
+    kept: Finding | None = None
+    for lack in lacks:
+        others = [each for name, each in holders.of(lack[1]).items() if name != preemptor.name]
+        if covers([replica.uses for each in others for replica in each.candidates(lack, preemptor)], lack[1]):
+            return None
+        if kept is None and covers([replica.uses for each in others for replica in each.replicas], lack[1]):
+            names = (each.service.name for each in others if each.spare(preemptor) < len(each.replicas))
+            kept = Finding(Obstacle.KEPT, tuple(sorted(names)))
+    return kept or Finding(Obstacle.TOO_FEW)
+
+
+def protection(preemptor: Contender, blockers: Collection[Holder], now: float) -> Finding:
+    """The obstacle of holders whose time is not up."""
+    until = max(_expected_yield(holder, preemptor, now) for holder in blockers)
+    names = tuple(sorted(holder.service.name for holder in blockers))
+    return Finding(Obstacle.PROTECTED, names, until if until < math.inf else None)
+
+
+def _expected_yield(holder: Holder, preemptor: Contender, now: float) -> float:
+    """A holder that starts is protected up to its start limit, but is expected to be ready long before."""
+    service, latest = holder.service, holder.yields_at(preemptor)
+    if service.serving_since is not None:
+        return latest
+    return min(latest, max(now + service.min_run, waiting_since(preemptor) + preemptor.max_wait))

@@ -1,0 +1,75 @@
+"""The room in each pool during one decision: what is free, what will be, and what is reserved."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Mapping
+from enum import IntEnum
+
+from noctaya_api.turns.facts import Option, Place, Replica
+
+
+class Availability(IntEnum):
+    """How soon room can be used."""
+
+    NOW = 0
+    STOPPING = 1
+    """Once replicas that terminate are gone."""
+    DRAINING = 2
+    """Once answers have ended, and their replicas are gone."""
+
+
+class Pools:
+    """Unreserved room by availability. A pool without a capacity is as large as what `replicas` use."""
+
+    def __init__(self, capacity: Mapping[Place, int], replicas: Iterable[Replica]) -> None:
+        self._capacity = capacity
+        self._room: list[Counter[Place]] = [Counter(capacity), Counter(), Counter()]
+        self._released: Counter[Place] = Counter()
+        for replica in replicas:
+            self._room[Availability.NOW].subtract(
+                {place: amount for place, amount in replica.uses.items() if place in capacity}
+            )
+
+    def copy(self) -> Pools:
+        """Pools that later reservations don't change."""
+        pools = Pools(self._capacity, ())
+        pools._room, pools._released = [room.copy() for room in self._room], self._released
+        return pools
+
+    def add(self, replica: Replica, availability: Availability) -> None:
+        """Count the room of a replica that is going to stop."""
+        self._room[availability].update(replica.uses)
+
+    def release(self, place: Place, amount: int) -> None:
+        """Count room that a turn has just freed, and that is therefore free whoever else uses the pool."""
+        self._released[place] += amount
+        if place not in self._capacity:
+            self._room[Availability.NOW][place] += amount
+
+    def lacking(self, option: Option, availability: Availability) -> dict[Place, int]:
+        """What an option needs beyond the room that is there by then; empty if it fits."""
+        lacking = {}
+        for place, need in option.needs.items():
+            room = self._free(option, place)
+            for later in self._room[1 : availability + 1]:
+                room += later[place]
+            if need > 0 and room < need:
+                lacking[place] = need - room
+        return lacking
+
+    def reserve(self, option: Option, availability: Availability) -> None:
+        """Take an option's needs, from the latest room first, so that others can use the earlier."""
+        for place, need in option.needs.items():
+            left = need
+            for room in self._room[availability:0:-1]:
+                taken = min(left, room[place])
+                room[place] -= taken
+                left -= taken
+            self._room[Availability.NOW][place] -= left
+
+    def _free(self, option: Option, place: Place) -> int:
+        free = self._room[Availability.NOW][place]
+        if place != option.short_of:
+            return free
+        return max(0, min(free, option.needs[place] - 1 + self._released[place]))

@@ -1,0 +1,159 @@
+"""Which replicas may stop for a waiting service, from when on, and the fewest that will do."""
+
+from __future__ import annotations
+
+import math
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+
+from noctaya_api.turns import _limits
+from noctaya_api.turns._cover import covers, smallest_cover
+from noctaya_api.turns._order import victims_in_order, waiting_since
+from noctaya_api.turns.facts import Contender, Option, Place, Replica
+
+Lack = tuple[Option, Mapping[Place, int]]
+"""An option, and what it needs beyond the room there is."""
+
+
+@dataclass(frozen=True)
+class Holder:
+    """A service with the replicas that are not stopping."""
+
+    service: Contender
+    replicas: Sequence[Replica]
+
+    def spare(self, preemptor: Contender) -> int:
+        """How many replicas it would ever yield to this service."""
+        service = self.service
+        if service.pinned or service.name == preemptor.name:
+            return 0
+        if service.tenant == preemptor.tenant and service.priority < preemptor.priority:
+            return len(self.replicas)
+        return 0 if service.always_on else max(0, len(self.replicas) - service.minimum)
+
+    def idle_at(self, preemptor: Contender) -> float:
+        """When it will have been idle for long enough to yield; infinite while it has a request."""
+        service = self.service
+        if service.idle_since is None:
+            return math.inf
+        started = service.idle_since if service.serving_since is None else service.serving_since
+        seconds = _limits.idle_seconds(service.yield_after_idle, start=started - service.held_since)
+        if service.tenant != preemptor.tenant:
+            seconds = min(seconds, _limits.FOREIGN_MAX_PROTECTION)
+        return service.idle_since + seconds
+
+    def overdue_at(self, preemptor: Contender) -> float:
+        """When it yields although it is in use."""
+        service, foreign = self.service, self.service.tenant != preemptor.tenant
+        # A minimum would have to give the room back to a higher priority at once.
+        outranks = not foreign and not preemptor.asked and service.priority > preemptor.priority
+        if outranks or not service.drains:
+            return math.inf
+        protected = service.protected_until
+        if foreign and service.serving_since is not None:
+            start = service.serving_since - service.held_since
+            longest = _limits.run_seconds(_limits.FOREIGN_MAX_PROTECTION, start=start)
+            protected = min(protected, service.serving_since + longest)
+        return max(protected, waiting_since(preemptor) + max_wait(preemptor, foreign=foreign))
+
+    def yields_at(self, preemptor: Contender) -> float:
+        """When it yields, if nothing changes."""
+        return min(self.idle_at(preemptor), self.overdue_at(preemptor))
+
+    def candidates(self, lack: Lack, preemptor: Contender) -> list[Replica]:
+        """The replicas that it could stop for an option, those that it would stop first in front."""
+        (option, lacking), turn = lack, self.service.turn
+        draining = turn.replicas if turn is not None and turn.drain else ()
+        helpful = sorted(
+            (replica for replica in self.replicas if not lacking.keys().isdisjoint(replica.uses)),
+            key=lambda each: (each.ready, each.node != option.node, each.name not in draining, each.name),
+        )
+        unready, spare = sum(not replica.ready for replica in self.replicas), self.spare(preemptor)
+        ready = [replica for replica in helpful if replica.ready]
+        return helpful[: len(helpful) - len(ready)][:spare] + ready[: max(0, spare - unready)]
+
+    def stopped_with(self, chosen: Sequence[Replica]) -> list[Replica]:
+        """The replicas that stop if these do: Kubernetes removes no ready one before all that are not."""
+        if not any(replica.ready for replica in chosen):
+            return list(chosen)
+        return [replica for replica in self.replicas if replica in chosen or not replica.ready]
+
+
+def max_wait(preemptor: Contender, *, foreign: bool) -> float:
+    """How long a service waits before one in use yields to it."""
+    return max(preemptor.max_wait, _limits.FOREIGN_MIN_WAIT) if foreign else preemptor.max_wait
+
+
+@dataclass(frozen=True)
+class Choice:
+    """The replicas that stop so that a waiting one fits `option`."""
+
+    option: Option
+    victims: Sequence[tuple[Holder, Sequence[Replica]]]
+
+
+class Holders:
+    """All services that hold room, by the pools that they use."""
+
+    def __init__(self, holders: Iterable[Holder]) -> None:
+        self._by_place: defaultdict[Place, dict[str, Holder]] = defaultdict(dict)
+        for holder in holders:
+            for replica in holder.replicas:
+                for place in replica.uses:
+                    self._by_place[place][holder.service.name] = holder
+
+    def of(self, places: Iterable[Place]) -> dict[str, Holder]:
+        """Those that use any of these pools, by name."""
+        found: dict[str, Holder] = {}
+        for place in places:
+            found |= self._by_place.get(place, {})
+        return found
+
+    def fewest(
+        self, preemptor: Contender, lacks: Sequence[Lack], able: Sequence[Holder], now: float
+    ) -> Choice | None:
+        """The option for which the fewest replicas of `able` stop; among equals, those missed least."""
+        ordered = victims_in_order(
+            [(each.service, now < each.idle_at(preemptor), len(each.replicas) > 1) for each in able]
+        )
+        rank = {service.name: position for position, service in enumerate(ordered)}
+        best: tuple[tuple[int, list[int]], Choice] | None = None
+        for lack in lacks:
+            found = self.of(lack[1])
+            holders = [found[name] for name in sorted(found.keys() & rank.keys(), key=rank.__getitem__)]
+            choice = _choose(preemptor, lack, holders) if holders else None
+            if choice is None:
+                continue
+            ranks = [rank[holder.service.name] for holder, replicas in choice.victims for _ in replicas]
+            cost = len(ranks), sorted(ranks, reverse=True)
+            if best is None or cost < best[0]:
+                best = cost, choice
+        return None if best is None else best[1]
+
+    def soonest(self, preemptor: Contender, lacks: Sequence[Lack], able: Sequence[Holder]) -> list[Holder]:
+        """Those of `able` that will be the first to have yielded enough; empty if they never hold enough."""
+        times = {holder.service.name: holder.yields_at(preemptor) for holder in able}
+        best: tuple[float, list[Holder]] | None = None
+        for lack in lacks:
+            found = self.of(lack[1])
+            taken: list[Holder] = []
+            uses: list[Mapping[Place, int]] = []
+            for name in sorted(found.keys() & times.keys(), key=lambda name: (times[name], name)):
+                taken.append(found[name])
+                uses += [replica.uses for replica in found[name].candidates(lack, preemptor)]
+                if covers(uses, lack[1]):
+                    if best is None or times[name] < best[0]:
+                        best = times[name], taken
+                    break
+        return [] if best is None else best[1]
+
+
+def _choose(preemptor: Contender, lack: Lack, holders: Sequence[Holder]) -> Choice | None:
+    offered = [(holder, replica) for holder in holders for replica in holder.candidates(lack, preemptor)]
+    indexes = smallest_cover([replica.uses for _, replica in offered], lack[1])
+    if indexes is None:
+        return None
+    chosen = [offered[index] for index in indexes]
+    victims = [(holder, [replica for owner, replica in chosen if owner is holder]) for holder in holders]
+    return Choice(lack[0], [(holder, holder.stopped_with(some)) for holder, some in victims if some])
