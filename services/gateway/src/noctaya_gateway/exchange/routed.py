@@ -25,7 +25,7 @@ from noctaya_gateway.exchange.member_readers import CompressedReader
 from noctaya_gateway.exchange.model_name import body_fault, find_model, match_model, named_model
 from noctaya_gateway.exchange.renamed_request import rename_plain, rename_request
 from noctaya_gateway.keys.authenticator import CREDENTIAL_HEADERS
-from noctaya_gateway.reports.turns import Turns
+from noctaya_gateway.reports.time_slice import TimeSlice
 from noctaya_gateway.services.inference import ANTHROPIC, OLLAMA, OPENAI
 from noctaya_gateway.services.models import LIST_PATH
 from noctaya_gateway.services.service import Service
@@ -83,11 +83,11 @@ class RoutedExchange(Exchange):
 
     async def _list(self) -> None:
         """Answer with the list of models; of thousands it takes a while, in which other requests go on."""
-        turns, listed = Turns(), []
+        time_slice, listed = TimeSlice(), []
         try:
             for entries in self._table.list_entries(self.request):
                 listed += entries
-                await turns.pause()
+                await time_slice.pause()
                 if self._phase == DONE:
                     return
         except GatewayError as error:

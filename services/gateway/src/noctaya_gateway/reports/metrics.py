@@ -21,7 +21,7 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Histo
 from prometheus_client.metrics_core import Metric
 from prometheus_client.samples import Exemplar
 
-from noctaya_gateway.reports.turns import Turns
+from noctaya_gateway.reports.time_slice import TimeSlice
 from noctaya_gateway.services.counts import WAIT_BUCKETS, Counts
 from noctaya_gateway.services.service import Service
 
@@ -126,7 +126,7 @@ class GatewayMetrics:
         """Body and content type of the answer to a reader with this `Accept` header."""
         if not self._labelled:
             return render(self, accept)
-        turns = Turns()
+        time_slice = TimeSlice()
         end, content_type = render(_Families(()), accept)
         lines, name = [], ""
         services = list(self._by_labels().items())
@@ -136,7 +136,7 @@ class GatewayMetrics:
                 text = render(_Families((family,)), accept)[0].removesuffix(end)
                 lines.append(_HEAD.sub(b"", text, count=1) if family.name == name else text)
                 name = family.name
-            await turns.pause()
+            await time_slice.pause()
         return b"".join((*lines, end)), content_type
 
     def collect(self) -> Iterator[Metric]:

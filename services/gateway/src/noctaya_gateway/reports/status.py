@@ -8,7 +8,7 @@ from noctaya_api.gateway_services import ListedService, ServiceList, ServiceStat
 from noctaya_api.process.supervisor import Supervisor
 from pydantic import BaseModel, Field
 
-from noctaya_gateway.reports.turns import Turns
+from noctaya_gateway.reports.time_slice import TimeSlice
 from noctaya_gateway.services.only import Services
 from noctaya_gateway.services.service import Service
 
@@ -37,7 +37,7 @@ class Readiness(BaseModel):
 
 async def readiness(services: Iterable[Service], supervisor: Supervisor, *, draining: bool) -> Readiness:
     """The readiness document of this moment."""
-    turns, rows = Turns(), []
+    time_slice, rows = TimeSlice(), []
     for service in services:
         delivery = service.delivery
         rows.append(
@@ -52,7 +52,7 @@ async def readiness(services: Iterable[Service], supervisor: Supervisor, *, drai
                 delivery.last_error,
             )
         )
-        await turns.pause()
+        await time_slice.pause()
     columns = zip(*rows, strict=True) if rows else [()] * 8
     found, endpoints, pending, held, demand, delivered, undelivered, errors = columns
     notices = [notice for notice in found if notice is not None]
@@ -75,12 +75,12 @@ async def readiness(services: Iterable[Service], supervisor: Supervisor, *, drai
 
 async def list_services(services: Services, chosen: Iterable[Service]) -> bytes:
     """The document of `/noctaya/services` about the chosen ones, serialized one service at a time."""
-    turns, listed = Turns(), []
+    time_slice, listed = TimeSlice(), []
     for service in sorted(chosen, key=lambda service: service.key):
         if services.get(service.key) is service:  # it may have gone meanwhile
             entry = _listed(service, services.unreachable(service.key))
             listed.append(entry.model_dump_json(by_alias=True).encode())
-        await turns.pause()
+        await time_slice.pause()
     empty = ServiceList(services=(), revisions=services.revisions).to_json()
     return empty.replace(b'"services":[]', b'"services":[%b]' % b",".join(listed), 1)
 

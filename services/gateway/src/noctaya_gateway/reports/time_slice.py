@@ -7,17 +7,17 @@ import time
 from typing import Final
 
 LONGEST: Final = 0.0005
-"""Seconds of work after which others have their turn. A request needs several turns."""
+"""Seconds of work before the event loop runs other callbacks. One request needs several of those."""
 
 
-class Turns:
-    """Ask it for a pause after each small step of the work."""
+class TimeSlice:
+    """Cuts long work into slices; call `pause` after each small step."""
 
     def __init__(self) -> None:
         self._began = time.perf_counter()
 
     async def pause(self) -> None:
-        """Let others run if the work has gone on for long enough."""
+        """Yield to the event loop if the slice is used up."""
         if time.perf_counter() - self._began >= LONGEST:
             await asyncio.sleep(0)
             self._began = time.perf_counter()
