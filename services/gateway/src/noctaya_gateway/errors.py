@@ -37,6 +37,8 @@ class GatewayError(Exception):
     reason: str | None = None
     param: str | None = None
     """The member of the request that is wrong, where that is known."""
+    invites_retry = False
+    """Whether the client is expected back once the model has started."""
 
     def __init__(self, message: str, *, headers: Headers = ()) -> None:
         super().__init__(message)
@@ -157,6 +159,7 @@ class QueueFull(GatewayError):
     """All admission slots are taken (429, Retry-After 5 by contract)."""
 
     status, code, type, reason = 429, "queue_full", RATE_LIMIT, "queue_full"
+    invites_retry = True
 
     def __init__(self, limit: int) -> None:
         super().__init__(
@@ -197,6 +200,7 @@ class ColdStart(GatewayError):
     """No backend is ready and this request may not, or does not want to, wait for one (503)."""
 
     status, code, reason = 503, "cold_start", "cold_start"
+    invites_retry = True
 
     def __init__(
         self, *, retry_seconds: int, message: str = "The model is not loaded; it is being started."
@@ -209,6 +213,7 @@ class Prewarming(GatewayError):
     (503)."""
 
     status, code, reason = 503, "prewarming", "prewarming"
+    invites_retry = True
 
     def __init__(self, message: str, *, retry_seconds: int) -> None:
         super().__init__(message, headers=retry_after(retry_seconds))
@@ -218,6 +223,7 @@ class Asleep(GatewayError):
     """Somebody has put the service to sleep, and no demand wakes it before that is over (503)."""
 
     status, code, reason = 503, "asleep", "asleep"
+    invites_retry = True
 
     def __init__(self, message: str, *, retry_seconds: int) -> None:
         super().__init__(message, headers=retry_after(retry_seconds))
@@ -227,11 +233,23 @@ class ActivationTimeout(GatewayError):
     """The request waited for its whole activation timeout and no backend became ready (503)."""
 
     status, code, reason = 503, "activation_timeout", "activation_timeout"
+    invites_retry = True
 
-    def __init__(self, *, waited: float, retry_seconds: int) -> None:
+    def __init__(self, *, waited: float, retry_seconds: int, why: str = "") -> None:
         super().__init__(
-            f"The model did not become ready within {round(waited, 1):g} seconds.",
+            f"The model did not become ready within {round(waited, 1):g} seconds{why and ': '}{why}.",
             headers=retry_after(retry_seconds),
+        )
+
+
+class TurnTimeout(GatewayError):
+    """The answer still ran when its replica had to yield its accelerators (503)."""
+
+    status, code, reason = 503, "turn_timeout", "turn_timeout"
+
+    def __init__(self, why: str, *, retry_seconds: int) -> None:
+        super().__init__(
+            f"The answer was ended after scaling.yieldTimeout: {why}.", headers=retry_after(retry_seconds)
         )
 
 

@@ -3,8 +3,8 @@
 `/healthz` says the process lives, `/readyz` that it takes requests (503 from SIGTERM on; a cold backend
 is not unready: holding requests for it is the gateway's work), `/metrics` and `/noctaya/queue` are read
 by monitoring and by people, `/noctaya/activations` by the operator, which puts the gateways' moments on one
-line with those of the Pod. No authentication; GET and HEAD only. The OpenAPI document has a path of
-its own so that it hides nothing of the backend's.
+line with those of the Pod, and `/noctaya/activity` by whoever decides turns. No authentication; GET and HEAD
+only. The OpenAPI document has a path of its own so that it hides nothing of the backend's.
 
 With an operations port, clients get `probes_only` instead: the other pages name every tenant's models and
 keys.
@@ -21,6 +21,7 @@ from noctaya_api.gateway_activations import ActivationList
 from noctaya_api.gateway_services import ServiceList
 from noctaya_api.names import (
     PATH_ACTIVATIONS,
+    PATH_ACTIVITY,
     PATH_HEALTHZ,
     PATH_METRICS,
     PATH_OPENAPI,
@@ -29,6 +30,7 @@ from noctaya_api.names import (
     PATH_SERVICES,
 )
 from noctaya_api.process.supervisor import Supervisor
+from noctaya_api.turns._gateways import ActivityReport
 from starlette.exceptions import HTTPException as StarletteHTTPException
 
 from noctaya_gateway import __version__
@@ -36,13 +38,23 @@ from noctaya_gateway.client.responses import error_document
 from noctaya_gateway.errors import GatewayError, MethodNotAllowed, PageNotFound
 from noctaya_gateway.exchange.front import Front
 from noctaya_gateway.reports.activation_list import list_activations
+from noctaya_gateway.reports.activity import report_activity
 from noctaya_gateway.reports.metrics import GatewayMetrics
 from noctaya_gateway.reports.status import Readiness, list_services, readiness
 from noctaya_gateway.services.only import Services
 from noctaya_gateway.services.service import Service
 
 PATHS = frozenset(
-    {PATH_HEALTHZ, PATH_READYZ, PATH_METRICS, PATH_QUEUE, PATH_ACTIVATIONS, PATH_SERVICES, PATH_OPENAPI}
+    {
+        PATH_HEALTHZ,
+        PATH_READYZ,
+        PATH_METRICS,
+        PATH_QUEUE,
+        PATH_ACTIVATIONS,
+        PATH_ACTIVITY,
+        PATH_SERVICES,
+        PATH_OPENAPI,
+    }
 )
 """Exactly these paths are the gateway's own; everything else is the model's."""
 _SERVICE = "NAMESPACE/NAME; without it, all services"
@@ -84,6 +96,12 @@ def operations(front: Front, services: Services, metrics: GatewayMetrics, superv
         """The last activations, the newest first, and what time it is at this gateway."""
         found = list_activations([selected.timeline for selected in _chosen(services, service)])
         return Response(found.to_json(), media_type="application/json")
+
+    @app.head(PATH_ACTIVITY, include_in_schema=False)
+    @app.get(PATH_ACTIVITY, operation_id="activity", response_model=ActivityReport)
+    async def activity(service: Annotated[str | None, Query(description=_SERVICE)] = None) -> Response:
+        """Running and waiting requests of the services in use, and whether they have drained for a turn."""
+        return Response(await report_activity(_chosen(services, service)), media_type="application/json")
 
     @app.head(PATH_SERVICES, include_in_schema=False)
     @app.get(PATH_SERVICES, operation_id="services", response_model=ServiceList)

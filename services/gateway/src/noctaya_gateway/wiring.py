@@ -9,6 +9,7 @@ import asyncio
 import sys
 from collections.abc import Iterator
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING
 
 from noctaya_api.process.http_server import HttpServer
@@ -117,6 +118,7 @@ def _one_service(settings: GatewaySettings, front: Front, pools: Pools, supervis
         aggregated=bool(settings.demand_aggregator_url),
     )
     service.connect(pool=_pool_for(settings, pools), budget=front.budget)
+    service.turn.on_expiry = partial(front.end_for_turn, service)
     services = OnlyService(service, supervisor, tls=service.pool.tls)
     # Either side brings about 10 MB of libraries that the other has no use for.
     if settings.demand_aggregator_url:
@@ -151,6 +153,7 @@ def _many_services(settings: GatewaySettings, front: Front, pools: Pools, superv
             aggregated=bool(settings.demand_aggregator_url),
         )
         service.demand.on_rise = risen.set
+        service.turn.on_expiry = partial(front.end_for_turn, service)
         service.connect(pool=_pool_for(document.settings, pools), budget=Share(front.budget))
         service.start(supervisor, tls=service.pool.tls, files=files)
         return service

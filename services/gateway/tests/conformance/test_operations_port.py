@@ -18,6 +18,7 @@ PAGES = (
     b"/metrics",
     b"/noctaya/queue",
     b"/noctaya/activations",
+    b"/noctaya/activity",
     b"/noctaya/services",
     b"/noctaya/openapi.json",
 )

@@ -98,9 +98,10 @@ def test_g9_a_lease_cannot_be_renewed_for_ever() -> None:
     assert rig.activation.failures == 1
 
 
-def test_the_lease_ends_at_readiness_and_grace_follows() -> None:
+def test_the_lease_ends_at_readiness_and_a_client_that_retries_gets_its_grace() -> None:
     rig = Rig()
     rig.activation.begin()
+    rig.activation.expect_retry()
     rig.timers.advance(7)
     rig.become_ready()
 
@@ -112,6 +113,13 @@ def test_the_lease_ends_at_readiness_and_grace_follows() -> None:
     rig.timers.advance(0.001)
     assert not rig.activation.holds_demand
     assert rig.changes == before + 1, "the end of the grace is a change of demand"
+
+
+def test_a_start_without_a_client_that_retries_has_no_grace() -> None:
+    rig = Rig()
+    rig.activation.begin()
+    rig.become_ready()
+    assert not rig.activation.holds_demand
 
 
 def test_readiness_that_nobody_asked_for_gives_no_grace() -> None:

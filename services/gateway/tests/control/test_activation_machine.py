@@ -39,6 +39,7 @@ class DemandMachine(RuleBasedStateMachine):
         self.started: int | None = None
         self.deadline = 0
         self.grace_until = 0
+        self.told = False
         self.failures = 0
         self.backoff_until = 0
         self.rises = 0
@@ -78,13 +79,19 @@ class DemandMachine(RuleBasedStateMachine):
             self.deadline = min(self.now + TIMEOUT, self.started + 2 * TIMEOUT)
         self._note()
 
+    @rule()
+    def client_is_told_to_retry(self) -> None:
+        self.activation.expect_retry()
+        self.told = self.started is not None
+
     @precondition(lambda self: not self.ready)
     @rule()
     def backend_comes_up(self) -> None:
         self.ready = True
         self.activation.became_ready()
-        if self.started is not None:
+        if self.told:
             self.grace_until = self.now + GRACE
+        self.told = False
         self.started = None
         self.failures = 0
         self.backoff_until = 0
@@ -112,6 +119,7 @@ class DemandMachine(RuleBasedStateMachine):
 
     def _fail(self) -> None:
         self.started = None
+        self.told = False
         self.failures += 1
         self.backoff_until = self.now + min(15 * 2 ** (self.failures - 1), 300)
         self._note()
@@ -122,6 +130,7 @@ class DemandMachine(RuleBasedStateMachine):
         assert self.meter.pending == len(self.slots)
         assert self.activation.pending == (self.started is not None)
         assert self.activation.failures == self.failures
+        assert self.activation.retry_expected == (self.told or self.now < self.grace_until)
 
     @invariant()
     def a_rise_is_published_at_once(self) -> None:

@@ -32,6 +32,7 @@ def test_demand_is_pending_or_one_for_a_lease_or_grace() -> None:
     rig = Rig()
     slots = [rig.admission.admit(), rig.admission.admit()]
     rig.activation.begin()
+    rig.activation.expect_retry()
     assert rig.meter.effective == 2
 
     for slot in slots:

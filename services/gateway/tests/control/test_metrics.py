@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 from noctaya_api.process.metrics import render
-from noctaya_gateway.reports import turns
+from noctaya_gateway.reports import time_slice
 from noctaya_gateway.reports.metrics import GAUGES, PART, GatewayMetrics
 from noctaya_gateway.services.counts import WAIT_BUCKETS, Counts
 from noctaya_gateway.services.service import Service
@@ -139,7 +139,7 @@ async def test_the_page_of_many_services_is_what_one_piece_would_be(accept: str 
 
 
 async def test_requests_go_on_while_the_page_is_made(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(turns, "LONGEST", 0.0)
+    monkeypatch.setattr(time_slice, "LONGEST", 0.0)
     services = [make_service(f"s{number}") for number in range(3 * PART)]
     made = asyncio.create_task(page(*services))
     passed = 0

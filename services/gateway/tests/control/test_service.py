@@ -59,7 +59,7 @@ def test_readiness_ends_the_activation_and_releases_the_line() -> None:
     rig.up()
     assert [waiter.address for waiter in waiters] == [A] * 3
     assert not rig.activation.pending
-    assert rig.activation.in_grace
+    assert not rig.activation.in_grace
     assert rig.service.counts.activations == {"ready": 1}
     assert (rig.service.state, rig.service.open) == (State.READY, True)
 

@@ -10,7 +10,7 @@ from unittest.mock import Mock
 import pytest
 from noctaya_gateway.client.request import NOTABLE, Request
 from noctaya_gateway.exchange.routed import SharedEntrance
-from noctaya_gateway.reports import turns
+from noctaya_gateway.reports import time_slice
 from noctaya_gateway.services.contents import Added, Removed
 from noctaya_gateway.services.table import ServiceTable
 from noctaya_gateway.settings import GatewaySettings
@@ -25,7 +25,7 @@ MODELS = 50
 async def test_a_long_list_lets_others_have_their_turn(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, path: bytes, member: str
 ) -> None:
-    monkeypatch.setattr(turns, "LONGEST", 0.0)
+    monkeypatch.setattr(time_slice, "LONGEST", 0.0)
     gateway = build_gateway(GatewaySettings(services_dir=tmp_path, access_log="none"))
     table = gateway.services
     assert isinstance(table, ServiceTable)

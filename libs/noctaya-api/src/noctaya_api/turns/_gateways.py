@@ -29,7 +29,8 @@ class Drain(_Message):
 
     id: str = Field(description="Names the turn; the gateway's report repeats it.")
     replicas: tuple[str, ...] = Field(
-        default=(), description="Addresses, written as for LEAVING_REPLICAS_FILE; empty for all replicas."
+        default=(),
+        description="Each a host, as in LEAVING_REPLICAS_FILE, or host:port; empty for all replicas.",
     )
     expired: bool = Field(default=False, description="Whether answers that still run there are to be ended.")
 

@@ -79,6 +79,11 @@ CLIENTS = (
         "503 `activation_timeout`",
         "Find the slow phase with `noctaya explain SERVICE`, or raise `spec.scaling.activationTimeout`.",
     ),
+    (
+        "503 `turn_timeout`",
+        "The answer ran while another model waited for the accelerator. Retry, or raise "
+        "`spec.scaling.yieldTimeout`.",
+    ),
     ("503 `activation_failed`", "Look up the message's reason below."),
     (
         "503 `prewarming`",

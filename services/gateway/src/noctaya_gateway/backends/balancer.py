@@ -6,6 +6,9 @@ more). It picks the ready address with the fewest requests in flight, ties in tu
 discovery in two ranks: the pods of the headless Service, and backups (the Service's own address) that
 serve only while no pod is known to be ready.
 
+A drained address is never picked (rule G13). It may have been stopped by the time the drain ends, so it is
+`unconfirmed` from then until its next probe.
+
 Whoever uses an address calls `opened` when it starts and `closed` when it ends, also after the address
 left.
 """
@@ -27,7 +30,17 @@ class Address(NamedTuple):
 
 
 class _Entry:
-    __slots__ = ("address", "backup", "in_flight", "listed", "ready", "suspect", "turn")
+    __slots__ = (
+        "address",
+        "backup",
+        "drained",
+        "in_flight",
+        "listed",
+        "ready",
+        "suspect",
+        "turn",
+        "unconfirmed",
+    )
 
     def __init__(self, address: Address, *, backup: bool) -> None:
         self.address = address
@@ -35,6 +48,8 @@ class _Entry:
         self.listed = True
         self.ready = False
         self.suspect = False
+        self.drained = False
+        self.unconfirmed = False
         self.in_flight = 0
         self.turn = 0
 
@@ -46,13 +61,21 @@ class Balancer:
         self._entries: dict[Address, _Entry] = {}
         self._ready: list[_Entry] = []
         self.ready = False
-        """True when at least one address is ready: the service is warm."""
+        """True when at least one address is ready and not drained: the service is warm."""
+        self.all_drained = False
+        """True while a drain leaves no replica."""
+        self.withheld = False
+        """True while no address may be picked only because of a drain, so that no start is called for."""
+        self._drain: frozenset[str] | None = None
+        self._announced_drain = (False, False)
         self._turn = 0
         self._on_ready: list[Callable[[], None]] = []
         self._on_cold: list[Callable[[], None]] = []
         self._on_removed: list[Callable[[Address], None]] = []
         self._on_suspect: list[Callable[[Address], None]] = []
         self._on_doubt: list[Callable[[], None]] = []
+        self._on_unconfirmed: list[Callable[[Address], None]] = []
+        self._on_drain: list[Callable[[], None]] = []
 
     def subscribe(
         self,
@@ -62,9 +85,12 @@ class Balancer:
         removed: Callable[[Address], None] | None = None,
         suspect: Callable[[Address], None] | None = None,
         doubt: Callable[[], None] | None = None,
+        unconfirmed: Callable[[Address], None] | None = None,
+        drain: Callable[[], None] | None = None,
     ) -> None:
         """Be told: an address became ready; the last ready one was lost; an address left; a connect failed
-        there; a ready one failed a probe.
+        there; a ready one failed a probe; one needs a probe after its drain; `all_drained` or `withheld`
+        changed.
         """
         for listeners, listener in (
             (self._on_ready, ready),
@@ -72,6 +98,8 @@ class Balancer:
             (self._on_removed, removed),
             (self._on_suspect, suspect),
             (self._on_doubt, doubt),
+            (self._on_unconfirmed, unconfirmed),
+            (self._on_drain, drain),
         ):
             if listener is not None:
                 listeners.append(listener)  # type: ignore[arg-type]
@@ -101,6 +129,21 @@ class Balancer:
         """True when `address` is ready and nobody has failed to connect there since its last probe."""
         entry = self._entries.get(address)
         return entry is not None and entry.ready and not entry.suspect
+
+    def is_drained(self, address: Address) -> bool:
+        """True when `address` gets no new requests because of a drain."""
+        entry = self._entries.get(address)
+        return entry is not None and entry.drained
+
+    def is_unconfirmed(self, address: Address) -> bool:
+        """True when `address` has not been probed since its drain ended."""
+        entry = self._entries.get(address)
+        return entry is not None and entry.unconfirmed
+
+    @property
+    def draining_requests(self) -> int:
+        """Requests in flight at drained addresses, also at those that have left."""
+        return sum(entry.in_flight for entry in self._entries.values() if entry.drained)
 
     def in_flight(self, address: Address) -> int:
         """Requests opened and not closed at `address`; 0 for an unknown one."""
@@ -162,6 +205,26 @@ class Balancer:
         for listener in self._on_doubt:
             listener()
 
+    def drain(self, replicas: frozenset[str] | None) -> None:
+        """Pick none of `replicas` (each `host` or `host:port`) from now on.
+
+        An empty set means all, also those that appear later. None ends the drain.
+        """
+        was_ready, self._drain = self.ready, replicas
+        released = []
+        for entry in self._entries.values():
+            was_drained, entry.drained = entry.drained, self._drains(entry)
+            if was_drained and not entry.drained and entry.ready:
+                entry.unconfirmed = True
+                released.append(entry.address)
+        self._rebuild()
+        for address in released:
+            for listener in self._on_unconfirmed:
+                listener(address)
+        if was_ready and not self.ready:
+            self._announce_cold()
+        self._announce_drain()
+
     def set_addresses(self, primary: Sequence[Address], backup: Sequence[Address] = ()) -> None:
         """Replace the known addresses; those that stay keep their state, those that left are announced."""
         wanted = dict.fromkeys(backup, True) | dict.fromkeys(primary, False)
@@ -173,12 +236,14 @@ class Balancer:
             entry = self._entries.setdefault(address, _Entry(address, backup=is_backup))
             entry.backup = is_backup
             entry.listed = True
+            entry.drained = self._drains(entry)
         self._rebuild()
         for address in gone:
             for listener in self._on_removed:
                 listener(address)
         if was_ready and not self.ready:
             self._announce_cold()
+        self._announce_drain()
 
     def mark(self, address: Address, *, ready: bool) -> None:
         """What the prober found out about `address`; unknown addresses are ignored."""
@@ -186,29 +251,47 @@ class Balancer:
         if entry is None or not entry.listed:
             return
         was_ready = self.ready
-        came_back = ready and (not entry.ready or entry.suspect)
+        came_back = ready and not entry.drained and (not entry.ready or entry.suspect or entry.unconfirmed)
         entry.ready = ready
-        entry.suspect = False
+        entry.suspect = entry.unconfirmed = False
         self._rebuild()
         if came_back:
             for listener in self._on_ready:
                 listener()
         elif was_ready and not self.ready:
             self._announce_cold()
+        self._announce_drain()
+
+    def _drains(self, entry: _Entry) -> bool:
+        names = self._drain
+        if names is None:
+            return False
+        # A backup may lead to any replica.
+        return not names or entry.backup or entry.address.host in names or str(entry.address) in names
 
     def _forget(self, address: Address) -> None:
         entry = self._entries[address]
         if entry.in_flight:
             # Its requests still end here; the count must not be given to a newcomer at the same address.
-            entry.listed = entry.ready = entry.suspect = False
+            entry.listed = entry.ready = entry.suspect = entry.unconfirmed = False
         else:
             del self._entries[address]
 
     def _rebuild(self) -> None:
-        ready = [entry for entry in self._entries.values() if entry.ready]
+        entries = self._entries.values()
+        ready = [entry for entry in entries if entry.ready and not (entry.drained or entry.unconfirmed)]
         primary = [entry for entry in ready if not entry.backup]
         self._ready = primary or ready
         self.ready = bool(ready)
+        drained = {entry.drained for entry in entries if entry.listed and not entry.backup}
+        self.all_drained = self._drain is not None and (not self._drain or drained == {True})
+        self.withheld = self.all_drained or (not ready and any(entry.unconfirmed for entry in entries))
+
+    def _announce_drain(self) -> None:
+        if (state := (self.all_drained, self.withheld)) != self._announced_drain:
+            self._announced_drain = state
+            for listener in self._on_drain:
+                listener()
 
     def _announce_cold(self) -> None:
         for listener in self._on_cold:

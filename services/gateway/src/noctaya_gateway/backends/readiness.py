@@ -4,7 +4,7 @@ Every known address has one watcher. It probes slowly while nothing hangs on the
 an activation is pending or the data path just failed to connect there. A ready address becomes unready
 only after `fall` bad probes in a row, so that neither one slow probe nor a client that left makes a
 warm service cold; an unready one becomes ready after `rise` good ones. A service at zero that somebody
-else brings up is noticed by the slow probes.
+else brings up is noticed by the slow probes. After a drain, one new probe decides.
 """
 
 from __future__ import annotations
@@ -68,7 +68,7 @@ class Prober:
         self._on_reconnect = on_reconnect
         self._supervisor = supervisor or Supervisor()
         self._watches: dict[Address, _Watch] = {}
-        balancer.subscribe(suspect=self._suspect)
+        balancer.subscribe(suspect=self._suspect, unconfirmed=self._suspect)
 
     @property
     def ready(self) -> bool:
@@ -150,7 +150,7 @@ class Prober:
             self._on_reconnect()
         if ready and watch.bad == 1:
             self._balancer.doubt()
-        if ready and watch.bad >= self._fall:
+        if ready and (watch.bad >= self._fall or self._balancer.is_unconfirmed(address)):
             watch.suspect = False
             log.warning("backend is no longer ready", extra={"address": str(address), "probe": outcome.value})
             self._balancer.mark(address, ready=False)

@@ -67,6 +67,9 @@ class Client(Protocol):
     def abort(self) -> None:
         """Cut the connection so that the client sees a truncated response."""
 
+    def close_websocket(self, code: int, reason: str) -> None:
+        """End a WebSocket with a close frame; cut the connection if none fits in."""
+
     def pause_reading(self) -> None:
         """Take no more body bytes from the client for now."""
 

@@ -27,6 +27,7 @@ PATHS = frozenset(
         b"/metrics",
         b"/noctaya/queue",
         b"/noctaya/activations",
+        b"/noctaya/activity",
         b"/noctaya/services",
         b"/noctaya/openapi.json",
     )

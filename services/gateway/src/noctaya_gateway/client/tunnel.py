@@ -19,6 +19,7 @@ from uvicorn.protocols.utils import get_remote_addr
 
 from noctaya_gateway.client.conversation import Door, Header, ModelConversation
 from noctaya_gateway.client.departure import PausableReading
+from noctaya_gateway.client.frames import FrameBoundaries, close_frame
 from noctaya_gateway.client.request import Request
 from noctaya_gateway.client.subprotocols import chosen
 from noctaya_gateway.client.wire import render_head
@@ -42,6 +43,7 @@ class Tunnel(asyncio.Protocol):
         self._exchange: ModelConversation | None = None
         self._early = b""
         self._switched = False
+        self._frames = FrameBoundaries()
         self._finished = False
         self._reading: PausableReading | None = None
 
@@ -154,6 +156,8 @@ class Tunnel(asyncio.Protocol):
     def send_body(self, data: bytes) -> None:
         """See Client."""
         self.transport.write(data)
+        if self._switched:
+            self._frames.feed(data)
 
     def flush(self) -> None:
         """See Client; nothing is kept back."""
@@ -177,6 +181,15 @@ class Tunnel(asyncio.Protocol):
         """See Client."""
         self._finished = True
         self.transport.abort()
+
+    def close_websocket(self, code: int, reason: str) -> None:
+        """See Client."""
+        if not self._frames.between_frames:
+            self.abort()
+            return
+        if not self._frames.closed:
+            self.transport.write(close_frame(code, reason))
+        self.finish()
 
     def pause_reading(self) -> None:
         """See Client."""

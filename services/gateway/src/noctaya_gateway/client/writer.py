@@ -182,6 +182,11 @@ class ResponseWriter:
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, RESET)
         self._connection.abort()
 
+    def close_websocket(self, code: int, reason: str) -> None:
+        """See Client; only a tunnel carries one."""
+        del code, reason
+        self.abort()
+
     def pause_reading(self) -> None:
         """See Client."""
         self._connection.pause_reading()

@@ -15,9 +15,10 @@ from email.utils import formatdate
 from noctaya_gateway.backends.response_head import FilteredHead, MalformedResponseError, filter_response_head
 from noctaya_gateway.client.conversation import BODILESS, UNKNOWN, Client
 from noctaya_gateway.client.dialects import EVENTS, OPENAI, Dialect, dialect_of
+from noctaya_gateway.client.frames import TRY_AGAIN_LATER
 from noctaya_gateway.client.responses import HEARTBEAT, STREAM_HEADERS, Reply, render_error
 from noctaya_gateway.client.wire import without
-from noctaya_gateway.errors import BackendInterrupted, BackendUnavailable, GatewayError
+from noctaya_gateway.errors import BackendInterrupted, BackendUnavailable, GatewayError, TurnTimeout
 from noctaya_gateway.exchange.coding import Inflater
 from noctaya_gateway.exchange.forward import lines_of
 from noctaya_gateway.exchange.renamed_answer import RenamedAnswer, renamed_answer
@@ -109,6 +110,8 @@ class Answer:
         elif self.tellable:
             self._send(closing_error(error, tail=self._tail, dialect=self._dialect))
             self._client.finish(close=True)
+        elif self.status == 101 and isinstance(error, TurnTimeout):
+            self._client.close_websocket(TRY_AGAIN_LATER, f"{error.code}: {error.message}")
         else:
             self._client.abort()
 

@@ -88,6 +88,8 @@ class Exchange(Entry):
         if not self.body.whole:
             self.body.pause(self._client)
         self._ticket = service.line.hold(self, heartbeats=self._beats, again=self._ticket)
+        if service.balancer.all_drained:
+            service.demand.update()
 
     def heartbeat(self) -> None:
         """Called once an interval: while this request is held, and until the first byte of its answer."""
@@ -141,7 +143,7 @@ class Exchange(Entry):
 
     def unreachable(self, error: Exception, *, final: bool) -> None:
         """Called by the uplink: stand in line again, or give up."""
-        if final or not self._waits:
+        if (final or not self._waits) and not self._service.balancer.withheld:
             self.failed(
                 BackendUnavailable(f"The model server could not be reached ({type(error).__name__}).")
             )
@@ -251,6 +253,8 @@ class Exchange(Entry):
         """The response is complete; the connection is not ours any more."""
         self._connection = None
         answer = self._answer
+        if by_closing and (answer.torn or answer.status == 101) and self._ended_by_turn():
+            return
         if by_closing and answer.torn:
             self._service.counts.upstream_cut()
             self.failed(answer.lost("The model server closed the connection within an event."))
@@ -276,13 +280,23 @@ class Exchange(Entry):
         self._connection = None
         address = self._address
         if not arrived and address is not None and self.body.resendable:
+            if self._service.balancer.is_drained(address):
+                self.leave()
+                Exchange._admit(self)
+                return
             self._uplink = self._uplink or self._new_uplink()
             if self._uplink.replay(address):
                 self._phase = CONNECTING
                 self._attempts += 1
                 return
-        self._service.counts.upstream_cut()
-        self.failed(self._answer.lost(reason))
+        if not self._ended_by_turn():
+            self._service.counts.upstream_cut()
+            self.failed(self._answer.lost(reason))
+
+    def _ended_by_turn(self) -> bool:
+        """Whether the backend was stopped for a turn that has expired; the client has been told so then."""
+        self._service.turn.look()
+        return self._phase == DONE
 
 
 class Entrance:

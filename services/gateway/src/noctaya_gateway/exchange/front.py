@@ -11,6 +11,7 @@ from noctaya_gateway.services.budget import BufferBudget
 if TYPE_CHECKING:
     from noctaya_gateway.reports.access_log import AccessLog
     from noctaya_gateway.reports.tracing import Tracing
+    from noctaya_gateway.services.service import Service
 
 SILENCE = 15.0
 """Seconds between heartbeats while a ready backend is silent. The first comes after one or two times that, so
@@ -29,6 +30,9 @@ class OpenExchange(Protocol):
 
     def part(self) -> None:
         """The process stops: end now with an error, if the client can still be told one."""
+
+    def end_for_turn(self, service: Service) -> None:
+        """End now if this request runs on a drained replica of `service`."""
 
 
 class Front:
@@ -79,6 +83,11 @@ class Front:
         are cut."""
         for exchange in list(self.exchanges):
             exchange.part()
+
+    def end_for_turn(self, service: Service) -> None:
+        """Send `turn_timeout` to each request that runs on a drained replica of `service`."""
+        for exchange in list(self.exchanges):
+            exchange.end_for_turn(service)
 
     def _look_again(self) -> None:
         self.cover_silence()

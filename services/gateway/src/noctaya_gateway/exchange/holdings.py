@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from noctaya_gateway.client.conversation import Client
 from noctaya_gateway.client.request import Request
-from noctaya_gateway.errors import Draining, GatewayError
+from noctaya_gateway.errors import Draining, GatewayError, TurnTimeout
 from noctaya_gateway.exchange.answer import Answer
 from noctaya_gateway.exchange.body import RequestBody
 from noctaya_gateway.exchange.forward import lines_of
@@ -107,6 +107,8 @@ class Holdings:
         counts, answer = self._service.counts, self._answer
         if error.reason is not None:
             counts.rejection(error.reason)
+        if error.invites_retry and self.request.wakes:
+            self._service.activation.expect_retry()
         # A refusal on a promised stream is a 200 on the wire and is counted as one.
         promised = answer.promised and error.reason is not None
         counts.response(answer.status if promised else error.status)
@@ -118,6 +120,12 @@ class Holdings:
         """This process stops: end now with an error, if the client can still be told one."""
         if self._answer.tellable:
             self.failed(Draining())
+
+    def end_for_turn(self, service: Service) -> None:
+        """The drain of `service` has expired: end now if this request runs on one of its drained replicas."""
+        address = self._address
+        if service is self._service and address is not None and service.balancer.is_drained(address):
+            self.failed(TurnTimeout(service.turn.message, retry_seconds=service.retry_after()))
 
     def _note(self, outcome: str, status: int, code: str = "") -> None:
         """Write the line of the access log; the last thing that happens."""

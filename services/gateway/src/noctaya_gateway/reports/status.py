@@ -86,6 +86,8 @@ async def list_services(services: Services, chosen: Iterable[Service]) -> bytes:
 
 
 def _listed(service: Service, unreachable_names: Mapping[str, str]) -> ListedService:
+    service.turn.look(fresh=False)
+    left = service.turn.seconds_left
     return ListedService(
         namespace=service.namespace,
         name=service.name,
@@ -102,4 +104,6 @@ def _listed(service: Service, unreachable_names: Mapping[str, str]) -> ListedSer
         leaving=service.leaving,
         problem=service.auth.look(),
         key_file_malformed=service.auth.malformed,
+        turn=service.turn.message,
+        turn_seconds_left=None if left is None else round(left),
     )

@@ -1,8 +1,8 @@
 """The activation lease: demand for a model that outlives the client that asked for it (rule G9).
 
 A cold request begins an activation or renews its lease. The lease keeps demand alive until the backend
-is ready - then a short grace follows, in which the retries of clients find demand still there - or
-until it runs out, which is a failure.
+is ready, or until it runs out, which is a failure. If a client was told to retry, a short grace follows
+readiness, so that the retry finds the model awake. Time in the queue for accelerators does not count.
 
 Two bounds keep a model that never starts from holding an accelerator for ever. A lease cannot be
 renewed beyond twice the activation timeout after the activation began. And after `n` failures in a row
@@ -25,6 +25,7 @@ from collections import deque
 from collections.abc import Callable
 
 from noctaya_gateway.errors import ActivationFailed
+from noctaya_gateway.services.queue_clock import QueueClock
 from noctaya_gateway.timers import Timer, Timers
 
 BACKOFF_BASE = 15.0
@@ -55,6 +56,7 @@ class Activation:
     failure that the next one would have to wait for. `called_off` says that none is wanted now: the same goes
     for an activation that is doomed then. Until `inherited` seconds have passed, a backend that becomes ready
     without an activation of this gateway is in use by the one before it, and demand is kept for it.
+    `withheld` says that a drain keeps requests from replicas that may still be there: none begins then.
     """
 
     def __init__(
@@ -68,7 +70,14 @@ class Activation:
         called_off: Callable[[], bool] = lambda: False,
         jitter: Callable[[], float] = random.random,
         inherited: float = 0.0,
+        withheld: Callable[[], bool] = lambda: False,
+        queue: QueueClock | None = None,
     ) -> None:
+        self._withheld = withheld
+        self._queue = queue or QueueClock(timers.time)
+        self._queued_at_start = self._queued_at_renewal = 0.0
+        self._told_to_retry = False
+        self._retry_until = 0.0
         self.timeout = timeout
         self.failures = 0
         self._timers = timers
@@ -124,6 +133,16 @@ class Activation:
         return self._timers.time() < self._grace_until
 
     @property
+    def retry_expected(self) -> bool:
+        """True while a client that was told to retry may come back: until its grace after readiness ends."""
+        return self._told_to_retry or (self._retry_until > 0 and self._timers.time() < self._retry_until)
+
+    @property
+    def inherited(self) -> bool:
+        """True while demand is kept for the requests of the gateway before this one."""
+        return self._timers.time() < self._inherits_until <= self._grace_until
+
+    @property
     def holds_demand(self) -> bool:
         """True when lease or grace make demand of their own."""
         return self._started is not None or self.in_grace
@@ -142,8 +161,10 @@ class Activation:
 
     @property
     def elapsed(self) -> float:
-        """Seconds since the pending activation began; 0 when none is."""
-        return 0.0 if self._started is None else self._timers.time() - self._started
+        """Seconds since the pending activation began, without the time in the queue; 0 when none is."""
+        if self._started is None:
+            return 0.0
+        return self._timers.time() - self._started - (self._queue.seconds - self._queued_at_start)
 
     def begin(self, *, patience: float = 0.0) -> None:
         """Begin an activation or renew its lease; nothing when ready.
@@ -151,7 +172,7 @@ class Activation:
         In the pause after failures it begins nothing. If the last start only ran out of time, who has
         `patience`, in seconds, beyond the end of the pause may wait for it. ActivationFailed for all others.
         """
-        if self._is_ready():
+        if self._is_ready() or (self._started is None and self._withheld()):
             return
         now = self._timers.time()
         if self._started is None:
@@ -164,29 +185,51 @@ class Activation:
                 return
             self._started = now
             self._deadline = now + self.timeout
-            self._schedule(self._deadline)
+            self._queued_at_start = self._queued_at_renewal = self._queue.seconds
+            self._schedule(self._due)
             for begun in self._on_begin:
                 begun()
             self._changed()
         else:
-            self._deadline = min(now + self.timeout, self._started + RENEWALS * self.timeout)
+            self._queued_at_renewal = self._queue.seconds
+            queued = self._queued_at_renewal - self._queued_at_start
+            self._deadline = min(now + self.timeout, self._started + queued + RENEWALS * self.timeout)
+
+    def expect_retry(self) -> None:
+        """A client was told to retry; that counts if a backend is on its way, or withheld."""
+        if self._started is not None or self._withheld():
+            self._told_to_retry = True
+
+    def forget_retry(self) -> None:
+        """No backend will come for the clients that were told to retry."""
+        self._told_to_retry = False
+
+    def reschedule(self) -> None:
+        """The queue's clock was started or stopped, which moves the end of the lease."""
+        if self._started is not None:
+            self._schedule(self._due)
 
     def became_ready(self) -> None:
-        """A backend is ready: the lease ends well, grace begins, failures are forgotten."""
+        """A backend is ready: the lease ends well, failures are forgotten, and retries get their grace."""
         self.failures = 0
         self.backoff_until = 0.0
         self._last_failure = ""
         self._awaited = False
         now = self._timers.time()
-        if self._started is None:
-            if now < self._inherits_until:
-                self._grace_until = self._inherits_until
-                self._schedule(self._grace_until)
-                self._changed()
+        before = self._grace_until
+        if self._told_to_retry:
+            self._told_to_retry = False
+            self._retry_until = now + self.grace
+            self._grace_until = max(self._grace_until, self._retry_until)
+        if self._started is not None:
+            self._durations.append(self.elapsed)
+            self._end(Outcome.READY, "")
             return
-        self._durations.append(now - self._started)
-        self._grace_until = now + self.grace
-        self._end(Outcome.READY, "")
+        if now < self._inherits_until:
+            self._grace_until = max(self._grace_until, self._inherits_until)
+        if self._grace_until != before:
+            self._schedule(self._grace_until)
+            self._changed()
 
     def doom(self, why: str) -> None:
         """The pending activation can't succeed: it fails now; without one nothing happens."""
@@ -220,6 +263,10 @@ class Activation:
         """Stop the timer; the object is not used afterwards."""
         self._cancel()
 
+    @property
+    def _due(self) -> float:
+        return self._queue.due(self._deadline, self._queued_at_renewal)
+
     def _tick(self) -> None:
         self._timer = None
         now = self._timers.time()
@@ -231,11 +278,11 @@ class Activation:
                 self._changed()
             else:
                 self._resume()
-        elif now < self._deadline:
-            self._schedule(self._deadline)
+        elif now < self._due:
+            self._schedule(self._due)
         else:
-            why = f"no backend became ready within {self.elapsed:.0f} seconds"
-            if self._excused():
+            why = f"no backend became ready within {now - self._started:.0f} seconds"
+            if self._queue.running or self._withheld() or self._excused():
                 self._end(Outcome.EXPIRED, why)
             else:
                 self._fail(Outcome.EXPIRED, why)
@@ -250,6 +297,7 @@ class Activation:
 
     def _end(self, outcome: Outcome, why: str) -> None:
         self._started = None
+        self._told_to_retry = False
         self._cancel()
         if self.in_grace:
             self._schedule(self._grace_until)

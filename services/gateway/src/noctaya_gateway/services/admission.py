@@ -8,6 +8,7 @@ listens is told after every change.
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable
 
 from noctaya_gateway.errors import QueueFull
@@ -38,7 +39,13 @@ class Slot:
 class Admission:
     """At most `limit` (>= 1) slots at a time."""
 
-    def __init__(self, limit: int, *, on_change: Callable[[], None] = lambda: None) -> None:
+    def __init__(
+        self,
+        limit: int,
+        *,
+        on_change: Callable[[], None] = lambda: None,
+        clock: Callable[[], float] = time.monotonic,
+    ) -> None:
         if limit < 1:
             raise ValueError(f"admission needs at least one slot, got {limit}")
         self.limit = limit
@@ -47,6 +54,13 @@ class Admission:
         self.demand = 0
         """Those of requests that want a backend to run."""
         self._on_change = on_change
+        self._clock = clock
+        self._idle_since: float | None = None
+
+    @property
+    def idle_seconds(self) -> float | None:
+        """Time since the last request that was demand ended; None while there is one, or if none came."""
+        return None if self.demand or self._idle_since is None else self._clock() - self._idle_since
 
     def notify(self, on_change: Callable[[], None]) -> None:
         """Call `on_change` after every change of `pending` from now on."""
@@ -67,6 +81,8 @@ class Admission:
         self.pending -= 1
         if not quiet:
             self.demand -= 1
+            if not self.demand:
+                self._idle_since = self._clock()
         self._on_change()
 
     def quiet_ended(self) -> None:

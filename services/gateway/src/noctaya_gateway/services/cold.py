@@ -5,7 +5,7 @@ from __future__ import annotations
 from noctaya_gateway.client.responses import Reply
 from noctaya_gateway.errors import ColdStart, GatewayError
 from noctaya_gateway.services.models import SAFE_METHODS, answer_check, answer_cold, is_check
-from noctaya_gateway.services.progress import Phase, phase_of, render_progress
+from noctaya_gateway.services.progress import Phase, render_progress
 from noctaya_gateway.services.service import Service
 from noctaya_gateway.services.views import AdmittedView
 
@@ -14,21 +14,28 @@ def cold_error(service: Service) -> GatewayError:
     """The refusal for a request that wants no wait, or may not wake the model."""
     if (notice := service.prewarming.notice()) is not None:
         return service.prewarming.refusal(notice)
-    message = (
-        "The model is not loaded; it is being started."
-        if service.activation.pending
-        else "The model is not loaded, and this request does not start it. One for inference does, such "
-        "as POST /v1/chat/completions."
-    )
-    return ColdStart(retry_seconds=service.activation.retry_after(), message=message)
+    service.turn.look(fresh=False)
+    if service.turn.notice is not None:
+        message = f"No replica takes requests now: {service.turn.explanation}."
+    elif service.activation.pending or service.balancer.withheld:
+        message = "The model is not loaded; it is being started."
+    else:
+        message = (
+            "The model is not loaded, and this request does not start it. One for inference does, such "
+            "as POST /v1/chat/completions."
+        )
+    return ColdStart(retry_seconds=service.retry_after(), message=message)
 
 
 def progress_comment(service: Service, waited: float) -> bytes:
     """The comment that tells a request held for `waited` seconds what it waits for."""
     notice = service.prewarming.notice()
-    if notice is None or service.balancer.ready:
-        phase = phase_of(ready=service.balancer.ready, unready=service.balancer.unready)
-        return render_progress(phase, waited=waited)
+    balancer, turn = service.balancer, service.turn
+    if balancer.ready:
+        return render_progress(Phase.RELEASING, waited=waited)
+    if notice is None:
+        phase = Phase.QUEUED if turn.queued else Phase.LOADING if balancer.unready else Phase.STARTING
+        return render_progress(phase, waited=waited, left=turn.seconds_left, message=turn.message)
     phase = Phase.ASLEEP if notice.asleep else Phase.PREWARMING
     return render_progress(phase, waited=waited, left=notice.left, message=notice.message)
 

@@ -2,6 +2,7 @@
 
 Effective demand = admitted requests for inference if there are any, else 1 while an activation lease or the
 retry grace lasts, else 0. Requests that are held over the pause after a failed start count from its end on.
+While all replicas drain for a turn only running answers count, so that KEDA sees the drain end.
 `DemandMeter` computes it from its two sources and publishes it to a `DemandSignal`; every reader -
 ExternalScaler, reporter, `/noctaya/queue`, metrics - sees that one value, so `active` and the metric never
 disagree.
@@ -36,9 +37,12 @@ class DemandMeter:
         signal: DemandSignal,
         timers: Timers,
         in_flight: Callable[[], int] | None = None,
+        held: Callable[[], int] = lambda: 0,
     ) -> None:
         self._admission = admission
         self._in_flight = in_flight or (lambda: admission.demand)
+        self._held = held
+        self._on_hold = False
         self._activation = activation
         self._signal = signal
         self._timers = timers
@@ -57,6 +61,8 @@ class DemandMeter:
     @property
     def effective(self) -> int:
         """Demand as of now."""
+        if self._on_hold:
+            return self._admission.demand - self._held() or int(self._activation.inherited)
         requests = self._in_flight() if self._activation.paused else self._admission.demand
         return requests or int(self._activation.holds_demand)
 
@@ -69,7 +75,7 @@ class DemandMeter:
         """Something changed; called after every change of admission and activation."""
         # Only a failed start keeps admitted requests from counting.
         active = (self._admission.demand > 0 and not self._activation.backoff_until) or self.effective > 0
-        if active and not self._was_active:
+        if active and not self._was_active and not self._on_hold:
             self._was_active = True
             self.activations += 1
             self._publish()
@@ -78,6 +84,16 @@ class DemandMeter:
             self._was_active = active
             if self._timer is None:
                 self._timer = self._timers.call_at(self._timers.time() + SETTLE, self._settle)
+
+    def hold(self, on_hold: bool) -> None:
+        """Leave held requests and leases out of the demand, or count them again.
+
+        On hold nothing is published at once: a request that is admitted is about to be held or refused.
+        """
+        if on_hold != self._on_hold:
+            self._on_hold = on_hold
+            self._was_active = not self.idle
+            self.update()
 
     def flush(self) -> DemandState:
         """Publish the exact demand now and return it."""

@@ -5,6 +5,8 @@ The operator keeps it there for that time, so a cold request can't be served bef
 that is, and the gateway decides by it: a request that can wait so long is held as ever, one that can't is
 refused at once with an honest `Retry-After`; so is one for a sleep without an end, or when nobody knows when
 the download is tried again. The file is looked at when a cold request asks, at most ten times a second.
+
+The same file carries turn notices, which `turns` follows. Here they count as an empty file.
 """
 
 from __future__ import annotations
@@ -12,7 +14,9 @@ from __future__ import annotations
 import json
 import logging
 import math
+import os
 import random
+import re
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -33,7 +37,10 @@ RETRY_UNKNOWN = 30
 """Seconds advised while nobody knows how long the download takes."""
 RETRY_LIMIT = 3600
 LIMIT = 1000
-"""Characters of the message that are passed on, and bytes of the file that are read, times eight."""
+"""Characters of the message that are passed on."""
+MAX_BYTES = 64 * 1024
+"""Bytes of the file that are read: a turn notice may name a thousand replicas."""
+_BROKEN_TURN = re.compile(r'\{.*?"state"\s*:\s*"turn"', re.DOTALL)
 DEFAULT_MESSAGE = "the weights of the model are being downloaded"
 DEFAULT_ASLEEP = "the service is put to sleep"
 _DEFAULTS = {
@@ -87,19 +94,27 @@ class PrewarmingFile:
         self._now = now
         self._jitter = jitter
         self._looked = -math.inf
+        self._text: str | None = ""
         self._message = ""
         self._ready_at: float | None = None
         self._state = ""
         self._complained = False
 
+    def text(self, *, fresh: bool = False) -> str | None:
+        """The contents, None if they can't be read. `fresh`: by a look of this moment."""
+        if self.path is None:
+            return ""
+        now = self._timers.time()
+        if fresh or now - self._looked >= INTERVAL:
+            self._looked = now
+            if (text := self._read(self.path)) != self._text:
+                self._text = text
+                self._message, self._ready_at, self._state = parse_notice(text or "")
+        return self._text
+
     def notice(self, *, fresh: bool = False) -> Notice | None:
         """What is known of what goes on, None when nothing does. `fresh`: by a look of this moment."""
-        if self.path is None:
-            return None
-        if fresh or self._timers.time() - self._looked >= INTERVAL:
-            self._looked = self._timers.time()
-            self._message, self._ready_at, self._state = parse_notice(self._read(self.path))
-        if not self._message:
+        if not self.text(fresh=fresh) or not self._message:
             return None
         left = None if self._ready_at is None else max(0.0, self._ready_at - self._now())
         return Notice(self._message, left, self._state)
@@ -122,34 +137,40 @@ class PrewarmingFile:
         kind = Asleep if notice.asleep else Prewarming
         return kind(text, retry_seconds=min(advice, RETRY_LIMIT))
 
-    def _read(self, path: Path) -> str:
+    def _read(self, path: Path) -> str | None:
         try:
-            with path.open("rb") as file:
-                return file.read(8 * LIMIT).decode("utf-8", "replace").strip()
+            opened = os.open(path, os.O_RDONLY)  # faster than `open`, for a thousand services
+            try:
+                return os.read(opened, MAX_BYTES).decode("utf-8", "replace").strip()
+            finally:
+                os.close(opened)
         except FileNotFoundError:
             return ""
         except OSError as error:
             if not self._complained:
                 self._complained = True
                 log.warning("prewarming file can't be read", extra={"path": str(path), "error": str(error)})
-            return ""
+            return None
 
 
 def parse_notice(text: str) -> tuple[str, float | None, str]:
     """Message, empty when nothing goes on; Unix time of the expected end; its state, empty for a download.
 
-    Text that is not the expected JSON is a message itself: that something goes on is clear from it.
+    Text that is not the expected JSON is a message itself: that something goes on is clear from it. A turn
+    notice, also a broken one, has a state and no message.
     """
     if not text:
         return "", None, ""
     try:
         values = json.loads(text)
     except (ValueError, RecursionError):
-        return text[:LIMIT], None, ""
+        return ("", None, names.NOTICE_TURN) if _BROKEN_TURN.match(text) else (text[:LIMIT], None, "")
     if not isinstance(values, dict):
         return text[:LIMIT], None, ""
     message, ready = values.get("message"), values.get("readyAt")
     state = values.get("state")
+    if state == names.NOTICE_TURN:
+        return "", None, names.NOTICE_TURN
     state = state if isinstance(state, str) and state in _DEFAULTS else ""
     explanation = message[:LIMIT] if isinstance(message, str) and message else _DEFAULTS[state]
     try:
@@ -163,12 +184,11 @@ def parse_notice(text: str) -> tuple[str, float | None, str]:
 
 
 def _about(left: float, *, failed: bool) -> str:
-    return (
-        f"; that is tried again in about {_spoken(left)}" if failed else f", for about {_spoken(left)} more"
-    )
+    return f"; that is tried again in about {spoken(left)}" if failed else f", for about {spoken(left)} more"
 
 
-def _spoken(seconds: float) -> str:
+def spoken(seconds: float) -> str:
+    """A duration in round figures, such as `3 minutes`."""
     if seconds < 90:
         return f"{max(1, math.ceil(seconds))} seconds"
     return f"{math.ceil(seconds / 60)} minutes" if seconds < 5400 else f"{math.ceil(seconds / 3600)} hours"

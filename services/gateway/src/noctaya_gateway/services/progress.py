@@ -19,19 +19,14 @@ class Phase(StrEnum):
     """The weights are being downloaded."""
     ASLEEP = "asleep"
     """The service is kept asleep for a while yet."""
+    QUEUED = "queued"
+    """The service waits for accelerators that another one has, or yields its own."""
     STARTING = "starting"
     """No pod of the backend is known: it is being scaled, scheduled, or its image pulled."""
     LOADING = "loading"
     """A pod is known and not ready: the model is being loaded."""
     RELEASING = "releasing"
     """A backend is ready; the line moves."""
-
-
-def phase_of(*, ready: bool, unready: int) -> Phase:
-    """The phase of a start: is a backend ready, and how many pods are known that are not."""
-    if ready:
-        return Phase.RELEASING
-    return Phase.LOADING if unready else Phase.STARTING
 
 
 def render_progress(phase: Phase, *, waited: float, left: float | None = None, message: str = "") -> bytes:

@@ -1,17 +1,19 @@
 """One model as the requests for it see it: all of its state, and what ties that together.
 
 An exchange asks its service everything that is not bytes: may this client in, is there a slot, is a backend
-ready and which, what does a cold service say, how long to wait. Readiness releases the line and ends the
-activation, the end of a failed activation tells those who wait, every change reaches the demand meter.
+ready and which, what does a cold service say, how long to wait. How the parts react to each other is in
+`transitions`.
 """
 
 from __future__ import annotations
 
 import logging
+import math
 import random
 import ssl
 import time
 from collections.abc import Callable
+from functools import partial
 
 from noctaya_api.demand.signal import DemandSignal, DemandState
 from noctaya_api.externalscaler.sources import ServiceSource
@@ -23,17 +25,13 @@ from noctaya_gateway.backends.endpoint_files import EndpointFiles
 from noctaya_gateway.backends.pool import UpstreamPool
 from noctaya_gateway.client.request import NOTABLE
 from noctaya_gateway.client.responses import Header, Reply
-from noctaya_gateway.errors import (
-    ActivationFailed,
-    ActivationTimeout,
-    GatewayError,
-)
 from noctaya_gateway.keys.admin_routes import admin_routes
 from noctaya_gateway.keys.authenticator import Authenticator
 from noctaya_gateway.keys.cors import Cors
 from noctaya_gateway.keys.limits import Limiter
 from noctaya_gateway.keys.shared_file import shared_engine_file, shared_key_file
-from noctaya_gateway.services.activation import Activation, Outcome
+from noctaya_gateway.services import transitions
+from noctaya_gateway.services.activation import RETRY_AFTER_LIMIT, Activation
 from noctaya_gateway.services.admission import Admission, Slot
 from noctaya_gateway.services.budget import BufferBudget
 from noctaya_gateway.services.counts import Counts
@@ -51,19 +49,16 @@ from noctaya_gateway.services.models import (
 )
 from noctaya_gateway.services.pacing import Pacer
 from noctaya_gateway.services.prewarming import PrewarmingFile
+from noctaya_gateway.services.queue_clock import QueueClock
 from noctaya_gateway.services.settings import ServiceSettings
 from noctaya_gateway.services.timeline import ActivationTimeline, Origin
+from noctaya_gateway.services.turns import TurnWatch
 from noctaya_gateway.services.views import AdmittedView, RequestView
 from noctaya_gateway.services.waiting import WaitingLine
 from noctaya_gateway.services.watch import Watch
 from noctaya_gateway.timers import Timers
 
 log = logging.getLogger(__name__)
-
-LEFTOVER = 1.0
-"""Seconds: a held request whose own deadline is this near when its activation fails is left to time out by
-itself.
-"""
 
 LASTING = 1.0
 """Seconds after which a request on another path than those of inference counts as demand: a scanner's is
@@ -84,10 +79,11 @@ class Service:
 
     # Attributes get slower in CPython when an object has more than 30 outside slots.
     __slots__ = (
-        "__weakref__", "_created", "_logged", "_timers", "_watch", "activation", "admin_routes", "admission",
+        "__weakref__", "_created", "_timers", "_watch", "activation", "admin_routes", "admission",
         "auth", "balancer", "budget", "cors", "cors_enabled", "counts", "delivery", "demand", "failures",
-        "heartbeats", "inference", "key", "leaving", "limits", "line", "models", "name", "names", "namespace",
-        "notable", "pool", "prewarming", "progress", "reject_cold", "settings", "source", "timeline",
+        "heartbeats", "inference", "key", "leaving", "limits", "line", "log_name", "models", "name", "names",
+        "namespace", "notable", "pool", "prewarming", "progress", "reject_cold", "settings", "source",
+        "timeline", "turn",
     )  # fmt: skip
 
     pool: UpstreamPool
@@ -109,7 +105,7 @@ class Service:
         self.name = name
         self.namespace = namespace
         self.key = f"{namespace}/{name}"
-        self._logged = self.key if namespace else ""
+        self.log_name = self.key if namespace else ""
         """What lines of the log call it; nothing where there is only one."""
         self.leaving = False
         """Whether it moves to another gateway and is served here until it has."""
@@ -117,7 +113,8 @@ class Service:
         self._timers = timers
         self.counts = Counts()
         self.balancer = balancer = Balancer()
-        self.admission = Admission(settings.max_queue)
+        self.admission = Admission(settings.max_queue, clock=timers.time)
+        queue = QueueClock(timers.time)
         self.prewarming = PrewarmingFile(settings.prewarming_file, timers=timers, jitter=jitter)
         self.activation = Activation(
             timers=timers,
@@ -128,6 +125,8 @@ class Service:
             called_off=lambda: self.prewarming.sleeps,
             jitter=jitter,
             inherited=0.0 if aggregated else settings.predecessor_drain,
+            withheld=lambda: balancer.withheld,
+            queue=queue,
         )
         self.demand = DemandMeter(
             admission=self.admission,
@@ -135,13 +134,14 @@ class Service:
             signal=DemandSignal(),
             timers=timers,
             in_flight=lambda: sum(map(balancer.in_flight, balancer.addresses)),
+            held=lambda: len(self.line),
         )
         self.delivery = Delivery(
             clock=timers.time,
             demand=lambda: self.demand.effective,
             channel="aggregate scaler" if aggregated else "KEDA",
             patience=0.0 if aggregated else SCALER_PATIENCE,
-            service=self._logged,
+            service=self.log_name,
         )
         self.line = WaitingLine(
             timers=timers,
@@ -149,7 +149,18 @@ class Service:
             pacer=Pacer(settings.release_rate),
             timeout=settings.activation_timeout,
             heartbeat_interval=settings.heartbeat_interval,
-            timeout_error=self._timed_out,
+            timeout_error=partial(transitions.timeout_error, self),
+            queue=queue,
+        )
+        self.turn = TurnWatch(
+            self.prewarming,
+            timers=timers,
+            balancer=balancer,
+            queue=queue,
+            in_use=lambda: self.admission.pending > 0 or self.activation.pending,
+            on_queue=partial(transitions.queue_changed, self),
+            before_release=self._refresh_addresses,
+            service=self.log_name,
         )
         self.timeline = ActivationTimeline()
         self.source = ServiceSource(
@@ -167,10 +178,15 @@ class Service:
         self.activation.subscribe(
             begin=self._activation_begun,
             change=self.demand.update,
-            end=self._activation_ended,
-            resume=self._resume,
+            end=lambda outcome, why: transitions.activation_ended(self, outcome, why, now=timers.time()),
+            resume=partial(transitions.backoff_ended, self),
         )
-        balancer.subscribe(ready=self._backend_ready, cold=self._backend_cold, removed=self.line.forget)
+        balancer.subscribe(
+            ready=partial(transitions.backend_ready, self),
+            cold=partial(transitions.backend_cold, self),
+            drain=partial(transitions.drain_changed, self),
+            removed=self.line.forget,
+        )
 
     def change(self, settings: ServiceSettings, models: ModelNames, *, pool: UpstreamPool) -> None:
         """Go on with other settings; requests that are under way don't notice."""
@@ -187,8 +203,9 @@ class Service:
         self.prewarming.path = settings.prewarming_file
         self.failures.path = settings.activation_failure_file
         if self._watch is not None:
-            with about(self._logged):
+            with about(self.log_name):
                 self._watch.change(settings, tls=pool.tls)
+        self.turn.look()
         self.auth.look()
 
     def _use(self, settings: ServiceSettings, models: ModelNames) -> None:
@@ -251,11 +268,18 @@ class Service:
         While there are no weights, or the service sleeps, for longer than a request may wait none is asked
         for: it could not come.
         """
+        self.turn.look(fresh=False)
         notice = self.prewarming.notice()
         if notice is not None and notice.outlasts(self.activation.timeout):
             raise self.prewarming.refusal(notice)
         with self.timeline.asked_by(origin):
             self.activation.begin(patience=0.0 if self.reject_cold else self.activation.timeout)
+
+    def retry_after(self) -> int:
+        """Whole seconds, 1 to 60, after which a refused client should try again."""
+        if (left := self.turn.seconds_left) is None or self.activation.paused:
+            return self.activation.retry_after()
+        return min(math.ceil(left), RETRY_AFTER_LIMIT)
 
     def preflight(self, request: RequestView) -> Reply | None:
         """The answer to a CORS preflight, given before authentication; None for anything else."""
@@ -305,13 +329,13 @@ class Service:
             tls=tls,
             files=files,
         )
-        with about(self._logged):
+        with about(self.log_name):
             self._watch.start()
 
     def look_at_replicas(self) -> None:
         """What the operator tells of replicas may have changed."""
         if self._watch is not None:
-            with about(self._logged):
+            with about(self.log_name):
                 self._watch.look_at_replicas()
 
     async def stop(self) -> None:
@@ -322,43 +346,24 @@ class Service:
 
     def close(self) -> None:
         """Stop all timers."""
+        self.turn.close()
         self.line.close()
         self.activation.close()
         self.demand.close()
 
     def _keys_changed(self, problem: str) -> None:
-        with about(self._logged):
+        with about(self.log_name):
             if problem:
                 log.error("all requests are refused: %s", problem)
             else:
                 log.info("the API keys can be read again")
 
-    def _timed_out(self, waited: float) -> GatewayError:
-        if (notice := self.prewarming.notice()) is not None:
-            return self.prewarming.refusal(notice, waited=waited)
-        return ActivationTimeout(waited=waited, retry_seconds=self.activation.retry_after())
-
     def _backend_left(self, address: Address) -> None:
         self.pool.drop(address)
 
-    def _backend_ready(self) -> None:
-        self.activation.became_ready()
-        self.line.pump()
-
-    def _backend_cold(self) -> None:
-        with about(self._logged):
-            log.info("no backend is ready any more", extra={"held": len(self.line)})
-        if not self.line:
-            return
-        notice = self.prewarming.notice(fresh=True)
-        if notice is not None and notice.asleep and notice.outlasts(self.activation.timeout):
-            self.line.fail_all(lambda: self.prewarming.refusal(notice))
-        else:
-            self.activation.begin()
-
-    def _resume(self) -> None:
-        if self.line:
-            self.activation.begin()
+    def _refresh_addresses(self) -> None:
+        if self._watch is not None:
+            self._watch.refresh()
 
     def _reported_to_keda(self, state: DemandState) -> None:
         self.delivery.note_reported()
@@ -366,32 +371,10 @@ class Service:
             self.timeline.note_reported(self.timeline.pending)
 
     def _activation_begun(self) -> None:
-        with about(self._logged):
+        with about(self.log_name):
             self.failures.begin(self.timeline.activation_id)
             if self._watch is not None:
                 self._watch.wake()
-
-    def _activation_ended(self, outcome: Outcome, why: str) -> None:
-        self.failures.end()
-        self.counts.activation(outcome.value)
-        if outcome is Outcome.READY:
-            return
-        details = {"reason": why, "failures": self.activation.failures, "held": len(self.line)}
-        with about(self._logged):
-            log.warning("activation failed", extra=details)
-        seconds = self.activation.retry_after()
-        notice = self.prewarming.notice(fresh=True)
-        if notice is not None and outcome is not Outcome.EXPIRED and not notice.asleep:
-            notice = None
-
-        def refusal() -> GatewayError:
-            if notice is not None:
-                return self.prewarming.refusal(notice)
-            return ActivationFailed(f"The model could not be started: {why}.", retry_seconds=seconds)
-
-        self.line.fail_all(
-            refusal, deadline_after=self._timers.time() + LEFTOVER if outcome is Outcome.EXPIRED else 0.0
-        )
 
 
 def _checks(request: AdmittedView) -> bool:

@@ -136,7 +136,7 @@ class ServiceSettings(BaseModel):
     )
 
     prewarming_file: Path | None = Field(
-        None, description="file that holds text while the weights are being downloaded"
+        None, description="file that holds text during a download, a sleep or a turn"
     )
     leaving_replicas_file: Path | None = Field(
         None, description="file with the addresses of backends that are going away, separated by blanks"

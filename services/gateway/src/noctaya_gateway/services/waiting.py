@@ -5,7 +5,7 @@ deadline, the next paced release. There is no task per request. A held request i
 `Waiter`; `hold` gives a `Ticket`, which leaves the line in constant time. Deadlines need no second queue:
 everyone waits the same time, so the line's own order is the order of deadlines. A request that was
 released but could not connect goes back to where it stood, with the deadline it had, and nobody
-overtakes it.
+overtakes it. Time in the queue for accelerators moves all deadlines alike (`QueueClock`).
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from noctaya_gateway.backends.balancer import Address, Balancer
 from noctaya_gateway.errors import GatewayError
 from noctaya_gateway.services.heartbeats import HEARTBEAT_BATCH, Heartbeats
 from noctaya_gateway.services.pacing import Pacer
+from noctaya_gateway.services.queue_clock import QueueClock
 from noctaya_gateway.timers import Timer, Timers
 
 __all__ = ["HEARTBEAT_BATCH", "Ticket", "Waiter", "WaitingLine"]
@@ -44,10 +45,17 @@ class Waiter(Protocol):
 class Ticket:
     """A place in the line."""
 
-    __slots__ = ("_line", "arrived", "deadline", "number", "nxt", "prev", "waiter")
+    __slots__ = ("_line", "arrived", "deadline", "number", "nxt", "prev", "queued_before", "waiter")
 
     def __init__(
-        self, line: WaitingLine, waiter: Waiter, *, number: int, arrived: float, deadline: float
+        self,
+        line: WaitingLine,
+        waiter: Waiter,
+        *,
+        number: int,
+        arrived: float,
+        deadline: float,
+        queued_before: float,
     ) -> None:
         self._line: WaitingLine | None = line
         self.waiter = waiter
@@ -56,6 +64,9 @@ class Ticket:
         self.arrived = arrived
         """Loop time at which the wait began."""
         self.deadline = deadline
+        """Loop time at which the wait ends if the service is never queued for accelerators."""
+        self.queued_before = queued_before
+        """What the service's `QueueClock` showed when the wait began."""
         self.prev: Ticket | None = None
         self.nxt: Ticket | None = None
 
@@ -91,7 +102,9 @@ class WaitingLine:
         timeout: float,
         heartbeat_interval: float,
         timeout_error: Callable[[float], GatewayError],
+        queue: QueueClock | None = None,
     ) -> None:
+        self._queue = queue or QueueClock(timers.time)
         self._timers = timers
         self._balancer = balancer
         self._pacer = pacer
@@ -131,15 +144,20 @@ class WaitingLine:
         now = self._timers.time()
         if again is None:
             self._arrivals += 1
-            number, arrived, deadline = self._arrivals, now, now + self._timeout
+            number, arrived, deadline, queued = self._arrivals, now, now + self._timeout, self._queue.seconds
         else:
-            number, arrived, deadline = again.number, again.arrived, again.deadline
-        ticket = Ticket(self, waiter, number=number, arrived=arrived, deadline=deadline)
+            number, arrived, deadline, queued = (
+                again.number,
+                again.arrived,
+                again.deadline,
+                again.queued_before,
+            )
+        ticket = Ticket(self, waiter, number=number, arrived=arrived, deadline=deadline, queued_before=queued)
         self._insert(ticket)
         if heartbeats:
             self.heartbeats.start(waiter)
         if self._deadline_timer is None or self._head is ticket:
-            self._schedule_deadline()
+            self.reschedule()
         if self._balancer.ready:
             self._schedule_release(now)
         return ticket
@@ -181,7 +199,7 @@ class WaitingLine:
         ticket = self._head
         doomed: list[Ticket] = []
         while ticket is not None:
-            if ticket.deadline > deadline_after:
+            if self._due(ticket) > deadline_after:
                 doomed.append(ticket)
             ticket = ticket.nxt
         for ticket in doomed:
@@ -252,20 +270,24 @@ class WaitingLine:
         self._release_timer = None
         self.pump()
 
-    def _schedule_deadline(self) -> None:
+    def _due(self, ticket: Ticket) -> float:
+        return self._queue.due(ticket.deadline, ticket.queued_before)
+
+    def reschedule(self) -> None:
+        """Set the timer for the next deadline."""
         if self._deadline_timer is not None:
             self._deadline_timer.cancel()
             self._deadline_timer = None
         if self._head is not None:
-            self._deadline_timer = self._timers.call_at(self._head.deadline, self._expire)
+            self._deadline_timer = self._timers.call_at(self._due(self._head), self._expire)
 
     def _expire(self) -> None:
         self._deadline_timer = None
         now = self._timers.time()
-        while (ticket := self._head) is not None and ticket.deadline <= now:
+        while (ticket := self._head) is not None and self._due(ticket) <= now:
             self._fail(ticket, self._timeout_error(now - ticket.arrived))
         if self._deadline_timer is None:
-            self._schedule_deadline()
+            self.reschedule()
 
     def _fail(self, ticket: Ticket, error: GatewayError) -> None:
         self.remove(ticket)

@@ -80,6 +80,11 @@ class Watch:
         """What the operator tells of replicas may have changed."""
         self._discovery.look_at_replicas()
 
+    def refresh(self) -> None:
+        """Read every file that names replicas now."""
+        self._discovery.look()
+        self._discovery.look_at_replicas()
+
     async def close(self) -> None:
         """Stop every task."""
         await asyncio.gather(self._discovery.close(), self._prober.close(), *self._closing)
