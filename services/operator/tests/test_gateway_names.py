@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 
-from noctaya_operator.report.model_names import EMPTY, Claims, summarize
+from noctaya_operator.report.model_names import EMPTY_SHARD, NameClaims, summarize
 
 
 def text(created: str, *models: str, leaving: bool = False) -> str:
@@ -12,7 +12,7 @@ def text(created: str, *models: str, leaving: bool = False) -> str:
 
 
 def test_names_follow_services_that_come_change_and_go() -> None:
-    claims, former = Claims(), EMPTY
+    claims, former = NameClaims(), EMPTY_SHARD
 
     def found(data: dict[str, str], **aliases: str) -> dict[str, str]:
         nonlocal former

@@ -6,7 +6,8 @@ from dataclasses import replace
 from itertools import product
 
 import pytest
-from noctaya_operator.plan.move import ALONE, Facts, Step, Way, next_step
+from noctaya_operator.decide.move import Facts, next_step
+from noctaya_operator.plan.move import ALONE, Step, Way
 
 ALONE_THERE = Facts(
     selected=True,

@@ -14,7 +14,7 @@ from noctaya_operator.kube.objects import Object, deleting
 from noctaya_operator.kube.resources import JOBS
 from noctaya_operator.observe.pruning import keep_pod
 from noctaya_operator.plan.error import PlanError
-from noctaya_operator.plan.pod_templates import parse_chart_template
+from noctaya_operator.pod_templates import parse_chart_template
 from noctaya_operator.settings import load_settings
 from samples import ALL_TEMPLATES, IMAGES, OCI, backend, objects, plan, pod_of, runtime, service
 

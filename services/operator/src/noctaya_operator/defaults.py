@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Final
 
-from noctaya_operator.plan.pod_templates import PodTemplates
+from noctaya_operator.pod_templates import PodTemplates
 
 # Nobody can own a name under `.invalid`, so these are never pulled: they are loaded into the nodes, or the
 # chart names others.

@@ -11,7 +11,7 @@ from noctaya_operator.object_names import ObjectRef
 
 
 class GatewayNames:
-    """Its objects, under the same attributes as those of a service in `ObjectNames`."""
+    """The objects of an LLMGateway, under the attribute names of `ObjectNames`."""
 
     def __init__(self, owner: LLMGateway) -> None:
         name, namespace = owner.name, owner.namespace

@@ -1,4 +1,4 @@
-"""One pass over one LLMGateway: write what its services have to say, keep its objects, deliver, report."""
+"""One pass over one LLMGateway: write its services' documents and its objects, deliver, and report."""
 
 from __future__ import annotations
 
@@ -6,12 +6,10 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import partial
-from typing import Final
 
 from noctaya_api import names
-from noctaya_api.conditions import GatewayConditionType, GatewayReason, StepReason
+from noctaya_api.conditions import StepReason
 from noctaya_api.v1alpha1 import LLMGateway
-from noctaya_api.v1alpha1.base import Condition
 from noctaya_api.v1alpha1.llmgateway import LLMGatewayStatus
 
 from noctaya_operator.apply.courier import Courier
@@ -24,23 +22,17 @@ from noctaya_operator.gateway_names import GatewayNames, shared_labels
 from noctaya_operator.kube.cache import Cache
 from noctaya_operator.kube.controller import DONE, Result
 from noctaya_operator.kube.errors import AlreadyExists, NotFound
-from noctaya_operator.kube.objects import Key, Object, deleting, generation_of, key_of, metadata_of
-from noctaya_operator.kube.pods import is_ready
+from noctaya_operator.kube.objects import Key, Object, deleting, key_of, metadata_of
 from noctaya_operator.observe.documents import loop_time
 from noctaya_operator.observe.live_objects import LiveObjects
-from noctaya_operator.observe.membership import Placements
+from noctaya_operator.observe.shared_gateways import SharedGateways
 from noctaya_operator.ownership import check_ownership
 from noctaya_operator.plan.error import PlanError, StepFailed
 from noctaya_operator.plan.frontend import Obsolete
-from noctaya_operator.plan.keys import key_problems
 from noctaya_operator.render.demand_auth import demand_secret, new_demand_token
 from noctaya_operator.render.shared_gateway import mounted_keys, render_gateway
-from noctaya_operator.report.conditions import Verdict, set_conditions, stored_status
-from noctaya_operator.report.diagnose import diagnose_pod
+from noctaya_operator.report.gateway_status import gateway_status, refused_status
 from noctaya_operator.snapshot import soonest
-
-LISTED: Final = 100
-"""Names at most that the status explains."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -51,31 +43,31 @@ class GatewayReconciler:
     services: Cache
     objects: ObjectWriter
     writer: StatusWriter
-    placements: Placements
+    gateways: SharedGateways
     courier: Courier
     defaults: Defaults
     now: Callable[[], datetime]
     _secret_checks: dict[Key, float] = field(default_factory=dict)
-    """From when a Pending Pod of a gateway is a reason to create its Secret again."""
+    """When a Pending Pod may next cause an attempt to create the Secret, by LLMGateway."""
 
     async def reconcile(self, key: Key) -> Result:
         """One pass. Raises `ApiError` when the API server is to be asked again."""
         stored = self.writer.newest(key)
         if stored is None:
             self._secret_checks.pop(key, None)
-            self.placements.forget_gateway(key)
+            self.gateways.forget_gateway(key)
             return DONE
-        gateway, documents = self.placements.catalog.get(key), self.placements.documents(key)
+        gateway, documents = self.gateways.catalog.get(key), self.gateways.documents(key)
         if gateway is None:
-            why = self.placements.catalog.broken.get(key, "it can't be read")
+            why = self.gateways.catalog.broken.get(key, "it can't be read")
             return await self._refused(stored, StepReason.INVALID_SPEC, why)
         try:
-            if not self._may_go(stored):
-                stored = await self._held(stored, wanted=True)
+            if not self._may_be_deleted(stored):
+                stored = await self._set_finalizer(stored, wanted=True)
                 documents.open(self.services)
                 await documents.flush(partial(self.courier.write, stored))
-            if self._may_go(stored):
-                await self._held(stored, wanted=False)
+            if self._may_be_deleted(stored):
+                await self._set_finalizer(stored, wanted=False)
                 return DONE
             await self._ensure(stored, gateway)
         except PlanError as error:
@@ -84,14 +76,14 @@ class GatewayReconciler:
             if not error.error.transient:
                 await self._refused(stored, error.reason, str(error))
             raise error.error from error
-        wait = await self.courier.deliver(key)
+        next_delivery = await self.courier.deliver(key)
         await self.writer.publish(stored, self._status(stored, gateway).manifest())
         secret = FOREIGN_RETRY if self._starting(key) else SECRET_RECHECK
-        return Result(requeue_after=soonest(wait, documents.wait() or None, secret))
+        return Result(requeue_after=soonest(next_delivery, documents.seconds_until_write() or None, secret))
 
     async def _ensure(self, stored: Object, gateway: LLMGateway) -> None:
         key, refs = key_of(stored), GatewayNames(gateway)
-        needed = {path for summary in self.placements.documents(key).summaries() for path in summary.keys}
+        needed = {path for summary in self.gateways.documents(key).summaries() for path in summary.keys}
         mounted = mounted_keys(self.live.cached(refs.gateway))
         # Only a new Secret is worth a rollout; one that nobody names any more goes with the next.
         objects = render_gateway(gateway, self.defaults, mounted if needed <= mounted else needed)
@@ -127,18 +119,18 @@ class GatewayReconciler:
 
     def _starting(self, gateway: Key) -> bool:
         """Whether a Pod of gateway or scaler is Pending, as one is that can't mount its Secret."""
-        placements = self.placements
-        pods = [*placements.pods(gateway), *placements.pods(gateway, label=names.LABEL_SCALER)]
+        gateways = self.gateways
+        pods = [*gateways.pods(gateway), *gateways.pods(gateway, label=names.LABEL_SCALER)]
         return any(pod["status"].get("phase") == "Pending" for pod in pods)
 
-    def _may_go(self, stored: Object) -> bool:
-        """Whether it is to be deleted, and its services have gateways of their own again."""
+    def _may_be_deleted(self, stored: Object) -> bool:
+        """Whether the LLMGateway is terminating and all its services have left."""
         key = key_of(stored)
-        members = (Key(key.namespace, name) for name in self.placements.documents(key).services())
+        members = (Key(key.namespace, name) for name in self.gateways.documents(key).services())
         return deleting(stored) and not any(map(self.services.get, members))
 
-    async def _held(self, stored: Object, *, wanted: bool) -> Object:
-        """The LLMGateway with its finalizer or without."""
+    async def _set_finalizer(self, stored: Object, *, wanted: bool) -> Object:
+        """Add or remove the finalizer; returns the LLMGateway as stored afterwards."""
         found = list(metadata_of(stored).get("finalizers") or ())
         if (names.FINALIZER_LLMGATEWAY in found) == wanted or (wanted and deleting(stored)):
             return stored
@@ -150,45 +142,19 @@ class GatewayReconciler:
             return stored
 
     async def _refused(self, stored: Object, reason: StepReason, message: str) -> Result:
-        conditions = self._conditions(stored, Verdict(False, reason, message))
-        update = {"observed_generation": generation_of(stored), "conditions": conditions}
-        failed = stored_status(LLMGatewayStatus, stored).model_copy(update=update)
-        await self.writer.publish(stored, failed.manifest())
+        await self.writer.publish(stored, refused_status(stored, reason, message, now=self.now()).manifest())
         return Result(requeue_after=FOREIGN_RETRY)
 
     def _status(self, stored: Object, gateway: LLMGateway) -> LLMGatewayStatus:
         key = key_of(stored)
-        documents, pods = self.placements.documents(key), self.placements.pods(key)
-        services = sum(len(summary.services) for summary in documents.summaries())
-        ready = _ready(pods, self.placements.pods(key, label=names.LABEL_SCALER), services)
-        if problems := key_problems(gateway):
-            ready = Verdict(False, StepReason.INVALID_SPEC, problems)
-        message = "; ".join((ready.message, *self.placements.catalog.overlaps(gateway)))
-        unreachable = sorted(documents.unreachable_names(gateway.spec.aliases).items())
-        return LLMGatewayStatus(
-            observed_generation=generation_of(stored),
-            endpoint_url=names.endpoint_url(key.name, key.namespace),
-            services=services,
-            replicas=len(pods),
-            ready_replicas=sum(map(is_ready, pods)),
-            conditions=self._conditions(stored, ready._replace(message=message)),
-            unreachable_names=dict(unreachable[:LISTED]),
+        documents = self.gateways.documents(key)
+        return gateway_status(
+            stored,
+            gateway,
+            pods=self.gateways.pods(key),
+            scalers=self.gateways.pods(key, label=names.LABEL_SCALER),
+            services=sum(len(summary.services) for summary in documents.summaries()),
+            notes=self.gateways.catalog.overlaps(gateway),
+            unreachable=documents.unreachable_names(gateway.spec.aliases),
+            now=self.now(),
         )
-
-    def _conditions(self, stored: Object, ready: Verdict) -> list[Condition]:
-        before = stored_status(LLMGatewayStatus, stored).conditions
-        return set_conditions(stored, before, {GatewayConditionType.READY: ready}, self.now())
-
-
-def _ready(pods: list[Object], scalers: list[Object], services: int) -> Verdict:
-    ready = sum(map(is_ready, pods))
-    if not ready:
-        why = min((diagnose_pod(pod, container=names.CONTAINER_GATEWAY) for pod in pods), default=None)
-        message = f"no gateway Pod is ready: {why.message if why else 'there is none yet'}"
-        return Verdict(False, GatewayReason.STARTING, message)
-    if not any(map(is_ready, scalers)):
-        message = "no Pod of the scaler is ready, so no request can wake a model that sleeps"
-        return Verdict(False, GatewayReason.SCALER_NOT_READY, message)
-    subject = "1 Pod is" if ready == 1 else f"{ready} Pods are"
-    message = f"{subject} ready for {services} service{'' if services == 1 else 's'}"
-    return Verdict(True, GatewayReason.AVAILABLE, message)

@@ -23,7 +23,6 @@ from noctaya_operator.apply.reporter import Reporter
 from noctaya_operator.apply.writer import ObjectWriter
 from noctaya_operator.defaults import Defaults
 from noctaya_operator.gateway_reconciler import GatewayReconciler
-from noctaya_operator.gateway_routing import route_gateways
 from noctaya_operator.kinds import INFERENCE_RUNTIMES, LLM_GATEWAYS, LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.controller import Controller, Result
@@ -39,18 +38,19 @@ from noctaya_operator.observe.caches import SHARED, WRITTEN, Caches
 from noctaya_operator.observe.gateway_catalog import GatewayCatalog
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.observe.lookups import Lookups
-from noctaya_operator.observe.membership import Placements
 from noctaya_operator.observe.name_survey import NameSurvey
 from noctaya_operator.observe.observer import Observer
 from noctaya_operator.observe.planner import Planner
 from noctaya_operator.observe.poller import Fetch, fetch_from_pod
 from noctaya_operator.observe.progress_poller import ProgressPoller
 from noctaya_operator.observe.runtime_catalog import RuntimeCatalog
+from noctaya_operator.observe.shared_gateways import SharedGateways
 from noctaya_operator.reconciler import ServiceReconciler
 from noctaya_operator.referee import Referee
-from noctaya_operator.routing import OBJECTS, route
-from noctaya_operator.runtime_status import RuntimeReconciler, route_runtimes
+from noctaya_operator.runtime_reconciler import RuntimeReconciler
 from noctaya_operator.settings import identity
+from noctaya_operator.triggers import Triggers
+from noctaya_operator.watches import WATCHES, subscribe
 
 if TYPE_CHECKING:
     from opentelemetry.sdk.trace import TracerProvider
@@ -107,6 +107,7 @@ class Operator:
         metrics.watch_tasks(self._supervisor)
         self.caches = Caches(
             client,
+            WATCHES,
             namespaces=namespaces,
             timing=timing,
             on_failure=self._kube_metrics.reflector_failed,
@@ -125,14 +126,14 @@ class Operator:
         live = LiveObjects(client, written, keep=pruning.keep_written)
         objects = ObjectWriter(client, live, metrics=metrics)
         gateway_catalog = GatewayCatalog(reflectors[LLM_GATEWAYS], reflectors[LLM_SERVICES])
-        placements = Placements(self.caches, live, gateway_catalog, now)
+        self._shared = SharedGateways(self.caches, live, gateway_catalog)
         self._gateways = GatewayReconciler(
             live=live,
             services=reflectors[LLM_SERVICES].cache,
             objects=objects,
             writer=StatusWriter(client, reflectors[LLM_GATEWAYS], LLM_GATEWAYS, metrics=metrics),
-            placements=placements,
-            courier=Courier(client, live, fetch, placements, metrics),
+            gateways=self._shared,
+            courier=Courier(client, live, fetch, self._shared, metrics),
             defaults=defaults,
             now=now,
         )
@@ -152,11 +153,11 @@ class Operator:
                 survey=NameSurvey(client, reflectors[LLM_SERVICES]),
                 progress=self._progress,
                 activations=self._activations,
-                placements=placements,
+                gateways=self._shared,
                 referee=self._referee,
                 now=now,
             ),
-            Executor(writer=objects, reporter=reporter, placements=placements, activations=self._activations),
+            Executor(writer=objects, reporter=reporter, gateways=self._shared, activations=self._activations),
         )
         self._runtimes = RuntimeReconciler(
             self.caches,
@@ -176,15 +177,21 @@ class Operator:
     async def work(self) -> None:
         """Reconcile until cancelled; returns after the last pass has stopped. Once only."""
         await self.caches.synced()
-        services = self._queue(SERVICES)
-        runtimes = self._queue(RUNTIMES)
+        services, runtimes, gateways = map(self._queue, (SERVICES, RUNTIMES, GATEWAYS))
         await self._referee.begin(services.add)
-        route(self.caches, self._catalog, services)
-        route_runtimes(self.caches, runtimes)
-        gateways = self._queue(GATEWAYS)
-        route_gateways(self._gateways.courier, gateways=gateways, services=services)
-        for poller in (self._progress, self._activations):
-            poller.subscribe(lambda service: services.add(service, lane=OBJECTS))
+        triggers = Triggers(
+            services=services,
+            gateways=gateways,
+            runtimes=runtimes,
+            service_cache=self.caches.reflectors[LLM_SERVICES].cache,
+            runtime_catalog=self._catalog,
+            gateway_catalog=self._shared.catalog,
+        )
+        subscribe(self.caches, triggers)
+        self._shared.enqueue = gateways.add_after
+        self._gateways.courier.arrived = triggers.member
+        self._progress.subscribe(triggers.polled_service)
+        self._activations.subscribe(triggers.polled_service)
         controllers = (
             self._controller(SERVICES, self._services.reconcile, services, self._workers),
             self._controller(RUNTIMES, self._runtimes.reconcile, runtimes, 1),

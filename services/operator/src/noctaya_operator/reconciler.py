@@ -10,13 +10,14 @@ from __future__ import annotations
 import logging
 from collections import Counter
 from dataclasses import replace
-from typing import Final
+from typing import Final, TypeVar
 
 from noctaya_api.conditions import StepReason
 
 from noctaya_operator.apply.executor import Executor
 from noctaya_operator.decide.decision import Decision, decide, refuse
 from noctaya_operator.decide.frontend import decide_frontend
+from noctaya_operator.decide.move import decide_move
 from noctaya_operator.kinds import SCALED_OBJECTS
 from noctaya_operator.kube.controller import DONE, Result
 from noctaya_operator.kube.errors import AlreadyExists, ApiError
@@ -24,11 +25,14 @@ from noctaya_operator.kube.objects import Key, Object, deleting, key_of
 from noctaya_operator.observe.observer import Observer
 from noctaya_operator.plan.error import PlanError, StepFailed
 from noctaya_operator.report.status import unforeseen
+from noctaya_operator.snapshot import FrontendSnapshot
 
 log = logging.getLogger(__name__)
 
 MAX_FAILED_PASSES: Final = 3
 """Failed passes in a row before the status reports a transient error or a bug."""
+
+S = TypeVar("S", bound=FrontendSnapshot)
 
 
 class ServiceReconciler:
@@ -55,7 +59,8 @@ class ServiceReconciler:
     async def _pass(self, service: Object) -> Result:
         held = None
         try:
-            decision = decide(await self._observer.observe(service))
+            cached = self._moved(self._observer.from_caches(service))
+            decision = decide(await self._observer.complete(cached))
             held = decision.held
             await (self._executor.write if decision.refused else self._executor.carry_out)(decision)
         except PlanError as error:
@@ -66,6 +71,21 @@ class ServiceReconciler:
             decision = await self._keep_frontend(decision)
         del self._failures[key_of(service)]
         return Result(requeue_after=decision.requeue_after)
+
+    def _moved(self, cached: S) -> S:
+        """The snapshot with the next step between gateways.
+
+        The step is tracked before anything is awaited, so that no delivery of a document goes unnoticed.
+        """
+        move, gateway = decide_move(cached), cached.membership.gateway
+        if gateway is not None:
+            self._executor.gateways.track(
+                key_of(cached.service),
+                gateway.name,
+                servable=move.servable,
+                awaits_delivery=move.awaits_delivery,
+            )
+        return move.snapshot
 
     async def _step_failed(self, service: Object, failure: StepFailed, *, held: bool | None) -> Result:
         error = failure.error
@@ -83,7 +103,8 @@ class ServiceReconciler:
 
     async def _keep_frontend(self, refusal: Decision) -> Decision:
         """Report a refusal, and bring keys, moves, pauses and turns to the service all the same."""
-        decision = decide_frontend(await self._observer.observe_frontend(refusal.service), refusal)
+        cached = self._moved(self._observer.frontend_from_caches(refusal.service))
+        decision = decide_frontend(await self._observer.complete_frontend(cached), refusal)
         await self._executor.carry_out_each(decision)
         return decision
 
@@ -104,6 +125,6 @@ class ServiceReconciler:
     def _forget(self, key: Key) -> Result:
         del self._failures[key]
         observer = self._observer
-        for part in (observer.progress, observer.activations, observer.placements, self._executor.reporter):
+        for part in (observer.progress, observer.activations, observer.gateways, self._executor.reporter):
             part.forget(key)
         return DONE

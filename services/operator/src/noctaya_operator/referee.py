@@ -17,6 +17,7 @@ from typing import Any, Final
 
 from noctaya_api import names
 from noctaya_api.turns import Contender, Decision, Turn, Wait, decide
+from noctaya_api.v1alpha1.llmservice_status import TurnStatus
 
 from noctaya_operator.decide.contenders import contender_of, inactive, lacks_accelerators, takes_accelerators
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
@@ -27,6 +28,7 @@ from noctaya_operator.kube.resources import PODS
 from noctaya_operator.observe.caches import Caches, service_of
 from noctaya_operator.observe.nodes import FRESH, Nodes
 from noctaya_operator.plan.turns import turn_of
+from noctaya_operator.report.turns import turn_status
 
 SETTLE: Final = 0.05
 """Seconds that changes wait for each other."""
@@ -77,6 +79,10 @@ class Referee:
     def wait(self, service: Key) -> Wait | None:
         """How a service waits for accelerators."""
         return self._waits.get(service)
+
+    def status(self, service: Key) -> TurnStatus | None:
+        """The service's `status.turn`."""
+        return turn_status(self.gives(service), self.wait(service), hidden=self.nodes.hidden)
 
     async def begin(self, tell: Callable[[Key], None]) -> None:
         """Take up what is decided already and decide anew; `tell` is called with services that are concerned

@@ -33,7 +33,7 @@ from noctaya_operator.defaults import (
     Defaults,
     Images,
 )
-from noctaya_operator.plan.pod_templates import PodTemplates, parse_chart_template
+from noctaya_operator.pod_templates import PodTemplates, parse_chart_template
 
 PROGRAM: Final = "noctaya-operator"
 OFF: Final = "0"

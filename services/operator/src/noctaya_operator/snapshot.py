@@ -9,7 +9,8 @@ from datetime import datetime
 from noctaya_api import names
 from noctaya_api.gateway_activations import ListedActivation
 from noctaya_api.turns import Turn
-from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus, TurnStatus
+from noctaya_api.v1alpha1 import LLMGateway
+from noctaya_api.v1alpha1.llmservice_status import AuthenticationStatus, LLMServiceStatus, TurnStatus
 
 from noctaya_operator.kube.objects import Object, controlled_by, deleting, labels_of
 from noctaya_operator.kube.pods import active, is_ready
@@ -17,6 +18,32 @@ from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.plan.download import Report
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.service import ServicePlan
+from noctaya_operator.render.shards import Files
+
+
+@dataclass(frozen=True, kw_only=True)
+class Membership:
+    """The facts about a service and its LLMGateway. The defaults describe a service without one."""
+
+    selecting: LLMGateway | None = None
+    """The oldest LLMGateway that selects the service."""
+    documented_keys: AuthenticationStatus | None = None
+    """The client keys in the service's document; read only if the status has no record of keys."""
+    gateway: LLMGateway | None = None
+    """The LLMGateway that the service uses, or else `selecting`. The fields below describe this one."""
+    deployment: Object | None = None
+    pods: Sequence[Object] = ()
+    """Its active gateway Pods."""
+    scalers: Sequence[Object] = ()
+    """Its scaler Pods, in any phase."""
+    files: Files = field(default_factory=dict)
+    """The service's files, including changes that are not written yet."""
+    written: Files = field(default_factory=dict)
+    """The service's files in the ConfigMap."""
+    delivered: bool = False
+    """Whether every ready Pod has the written document."""
+    servable_for: float = 0.0
+    """Seconds since a pass first found that the gateway can serve the joining service."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -47,12 +74,11 @@ class FrontendSnapshot:
     """As the gateways list them."""
     open_activations: Mapping[str, str | None] = field(default_factory=dict)
     """The id of the activation in progress, by the address of the gateway."""
-    shared_scalers: Sequence[Object] = ()
-    """Scaler Pods of the service's LLMGateway."""
+    membership: Membership = field(default_factory=Membership)
     turn: Turn | None = None
     """The turn in which the service gives its accelerators to another."""
     turn_status: TurnStatus | None = None
-    expires: float | None = None
+    requeue_after: float | None = None
     """Seconds after which one of these facts may have changed without an event."""
 
     def active_pods(self, label: str) -> list[Object]:

@@ -8,7 +8,7 @@ from typing import Any
 import alpha
 import pytest
 from noctaya_operator.decide.create_once import judge
-from noctaya_operator.decide.weights import Facts, Replacement, decide
+from noctaya_operator.decide.weights import Replacement, WeightsFacts, decide_weights
 from noctaya_operator.kube.objects import Object, owner_reference
 from noctaya_operator.plan.hashes import spec_hash
 from noctaya_operator.plan.service import PlanError, ServicePlan
@@ -57,8 +57,8 @@ def replaced(
     busy: bool = False,
     growing: frozenset[str] = frozenset(),
 ) -> dict[str, Replacement]:
-    facts = Facts(job=job, claim=claim, growing=growing, busy=busy)
-    return {each.ref.resource.kind: each for each in decide(planned, facts, now=NOW).replaced}
+    facts = WeightsFacts(job=job, claim=claim, growing=growing, busy=busy)
+    return {each.ref.resource.kind: each for each in decide_weights(planned, facts, now=NOW).replaced}
 
 
 def test_nothing_is_replaced_that_is_as_wanted() -> None:
@@ -122,14 +122,14 @@ def test_a_download_that_is_needed_is_tried_again_after_as_long_as_it_tried(
 ) -> None:
     planned = override(strategy="SharedPVC")
     job = failed(made(planned, JOB), tried=tried, ago=ago)
-    assert decide(planned, Facts(job=job), now=NOW).retry == (left or None)
+    assert decide_weights(planned, WeightsFacts(job=job), now=NOW).retry_after == (left or None)
     assert set(replaced(planned, job=job)) == (set() if left else {"Job"})
 
 
 def test_a_failure_that_does_not_say_when_is_not_tried_again_at_once() -> None:
     planned = override(strategy="SharedPVC")
     job = {**made(planned, JOB), "status": {"conditions": [{"type": "Failed", "status": "True"}]}}
-    assert decide(planned, Facts(job=job), now=NOW).retry == 30
+    assert decide_weights(planned, WeightsFacts(job=job), now=NOW).retry_after == 30
     assert replaced(planned, job=job) == {}
 
 

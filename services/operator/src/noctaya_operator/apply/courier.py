@@ -1,8 +1,7 @@
-"""Brings documents to the Pods of shared gateways soon after they were written, and asks whether they came.
+"""Writes the documents of LLMGateways, and checks that their Pods have received them.
 
-A kubelet looks at the volumes of a Pod at once when the Pod itself changes, so its annotation says which
-documents it is to have. The changed ConfigMap may reach the kubelet later than that; then the Pod says so,
-and gets another annotation.
+A kubelet refreshes the volumes of a Pod as soon as the Pod changes, so each Pod is annotated with the current
+revision. If the ConfigMap reaches the kubelet later, the Pod reports an old revision and is annotated again.
 """
 
 from __future__ import annotations
@@ -18,7 +17,6 @@ from noctaya_api._operations_port import operations_port
 from noctaya_api.conditions import StepReason
 from noctaya_api.gateway_services import NotAServiceList, parse_service_list
 
-from noctaya_operator.gateway_names import shared_labels
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.errors import ApiError, NotFound
 from noctaya_operator.kube.objects import (
@@ -26,7 +24,6 @@ from noctaya_operator.kube.objects import (
     Object,
     annotations_of,
     key_of,
-    owner_reference,
     resource_version_of,
     uid_of,
 )
@@ -36,17 +33,17 @@ from noctaya_operator.metrics import OperatorMetrics
 from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.observe.documents import loop_time
 from noctaya_operator.observe.live_objects import LiveObjects
-from noctaya_operator.observe.membership import Placements
 from noctaya_operator.observe.poller import Fetch, Unanswered, pod_url
+from noctaya_operator.observe.shared_gateways import SharedGateways
 from noctaya_operator.ownership import check_ownership
 from noctaya_operator.plan.error import StepFailed
-from noctaya_operator.render.metadata import manifest
 from noctaya_operator.render.shards import digest_of
+from noctaya_operator.render.shared_gateway import render_shard
 
 log = logging.getLogger(__name__)
 
-ANSWER: Final = 0.5
-"""Seconds that a Pod may take to say what it has: notices wait meanwhile."""
+ANSWER_TIMEOUT: Final = 0.5
+"""Seconds in which a Pod must report its revisions; notices wait meanwhile."""
 
 
 @dataclass
@@ -56,15 +53,14 @@ class Courier:
     client: KubeClient
     live: LiveObjects
     fetch: Fetch
-    placements: Placements
+    gateways: SharedGateways
     metrics: OperatorMetrics
     arrived: Callable[[Key], None] = lambda service: None
-    """Called with a service that waited until all Pods know it."""
+    """Called with a waiting service once all Pods have its document."""
 
     async def write(self, gateway: Object, ref: ObjectRef, data: dict[str, str]) -> None:
         """Create or replace one ConfigMap. Raises PlanError and StepFailed."""
-        desired = manifest(ref, labels=shared_labels(key_of(gateway).name)) | {"data": data}
-        desired["metadata"]["ownerReferences"] = [owner_reference(gateway)]
+        desired = render_shard(ref, gateway, data)
         try:
             live = self.live.cached(ref) or await self.live.fetch(ref, StepReason.APPLY_SERVICE_DOCUMENTS)
             check_ownership(live, gateway, ref=ref)
@@ -81,11 +77,11 @@ class Courier:
 
     async def deliver(self, gateway: Key) -> float | None:
         """One round; returns seconds until the next, None when every Pod has everything. Raises ApiError."""
-        documents = self.placements.documents(gateway)
+        documents = self.gateways.documents(gateway)
         revisions, delivery = documents.revisions(), documents.delivery
         if not any(revisions):
             return None
-        pods = {uid_of(pod): pod for pod in self.placements.pods(gateway)}
+        pods = {uid_of(pod): pod for pod in self.gateways.pods(gateway)}
         delivery.keep(pods)
         nudges, digest = delivery.nudges, digest_of(revisions)
         for uid, pod in pods.items():
@@ -111,7 +107,7 @@ class Courier:
             if loop_time() - at >= 2**times:
                 await self._nudge(ready[uid], f"{digest}.{times + 1}")
                 nudges[uid] = (loop_time(), times + 1)
-        return delivery.pause()
+        return delivery.next_poll()
 
     async def _nudge(self, pod: Object, text: str) -> None:
         key, body = key_of(pod), {"metadata": {"annotations": {names.ANNOTATION_SERVICE_DOCUMENTS: text}}}
@@ -124,14 +120,14 @@ class Courier:
         self.metrics.wrote(PODS, "patch")
 
     async def _ask(self, gateway: Key, pods: Sequence[Object]) -> None:
-        """Ask Pods which documents they have; a question about any service is answered with that."""
-        documents = self.placements.documents(gateway)
+        """Ask Pods for their revisions, which the answer about any one service contains."""
+        documents = self.gateways.documents(gateway)
         service, delivery = next(documents.services(), None), documents.delivery
         path = f"{names.PATH_SERVICES}?service={gateway.namespace}/{service}"
 
         async def ask(pod: Object) -> None:
             try:
-                async with asyncio.timeout(ANSWER):
+                async with asyncio.timeout(ANSWER_TIMEOUT):
                     body = await self.fetch(pod_url(address_of(pod), operations_port(pod), path))
                 delivery.heard(uid_of(pod), parse_service_list(body).revisions)
             except (Unanswered, NotAServiceList, TimeoutError) as error:

@@ -8,9 +8,10 @@ from dataclasses import dataclass
 from noctaya_operator.apply.reporter import Reporter
 from noctaya_operator.apply.writer import ObjectWriter
 from noctaya_operator.decide.decision import Decision
-from noctaya_operator.kube.objects import key_of
+from noctaya_operator.decide.document import DocumentUpdate
+from noctaya_operator.kube.objects import Object, key_of
 from noctaya_operator.observe.activation_poller import ActivationPoller
-from noctaya_operator.observe.membership import Placements
+from noctaya_operator.observe.shared_gateways import SharedGateways
 from noctaya_operator.plan.error import PlanError, StepFailed
 
 log = logging.getLogger(__name__)
@@ -22,7 +23,7 @@ class Executor:
 
     writer: ObjectWriter
     reporter: Reporter
-    placements: Placements
+    gateways: SharedGateways
     activations: ActivationPoller
 
     async def carry_out(self, decision: Decision) -> None:
@@ -61,9 +62,9 @@ class Executor:
             raise transient
 
     async def _publish(self, decision: Decision) -> None:
-        notices = decision.notices
-        if notices is not None and notices.plan.placement.keys_pending:
-            self.placements.publish(notices)  # keys don't wait for a status that can't be written
+        notices, document = decision.notices, decision.document
+        if document is not None and document.new_keys:
+            self._put(decision.service, document)  # keys don't wait for a status that can't be written
         try:
             for pod, changes in decision.pod_annotations.items():
                 await self.writer.annotate_pod(pod, changes)
@@ -75,7 +76,11 @@ class Executor:
             key_of(decision.service),
             decision.status.last_activation,
             notices.gateways,
-            shared=self.placements.addresses(notices.plan),
+            shared=document.addresses if document is not None else (),
             watchful=notices.failure is not None,
         )
-        self.placements.publish(notices)
+        if document is not None:
+            self._put(decision.service, document)
+
+    def _put(self, service: Object, update: DocumentUpdate) -> None:
+        self.gateways.documents(update.gateway).put(key_of(service).name, update.files, urgent=update.urgent)

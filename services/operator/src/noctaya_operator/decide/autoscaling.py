@@ -91,4 +91,4 @@ def _scaler_pods(snapshot: FrontendSnapshot) -> list[Object]:
     plan = snapshot.plan
     label = names.LABEL_SCALER if plan.aggregated else names.LABEL_GATEWAY
     own = [pod for pod in snapshot.pods if labels_of(pod).get(label) == plan.names.service]
-    return [*own, *snapshot.shared_scalers]
+    return [*own, *snapshot.membership.scalers]

@@ -1,4 +1,4 @@
-"""From a snapshot to everything that a pass does: writes, status, notices, and when to look again."""
+"""From a snapshot to everything that a pass does: writes, status, notices, and when to requeue."""
 
 from __future__ import annotations
 
@@ -10,9 +10,10 @@ from typing import Final
 from noctaya_api.conditions import StepReason
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 
-from noctaya_operator.decide import weights as machine
 from noctaya_operator.decide.autoscaling import decide_autoscaling
+from noctaya_operator.decide.document import DocumentUpdate, decide_document
 from noctaya_operator.decide.drift import owned_fields
+from noctaya_operator.decide.weights import Backend, WeightsDecision, WeightsFacts, decide_weights
 from noctaya_operator.decide.writes import (
     Verb,
     Write,
@@ -60,6 +61,8 @@ class Decision:
     """For the gateways; None leaves them as they are."""
     pod_annotations: Mapping[Key, Mapping[str, str | None]] = field(default_factory=dict)
     """The changes that bring the notices to the service's own gateway Pods."""
+    document: DocumentUpdate | None = None
+    """The change that brings the service and its notices to its LLMGateway."""
     requeue_after: float | None = None
     refused: bool = False
     """Whether the service can't be as planned. `decide_frontend` then completes the pass and its status."""
@@ -81,7 +84,7 @@ def decide(snapshot: Snapshot) -> Decision:
         weights = _weights(snapshot, backend)
         held = weights.held
         prune = held and plan.cache is not None and not plan.cache.shared and plan.service.spec.cache.replace
-        objects, due = render_pass(snapshot, backend, hold=held, prune=prune)
+        objects, objects_change_in = render_pass(snapshot, backend, hold=held, prune=prune)
         dry_runs = [new for new in objects if needs_dry_run(new, snapshot.objects.get(new.ref), plan)]
         for write in _writes(snapshot, objects, weights):
             writes.append(write)  # noqa: PERF402  those before a refusal still count
@@ -97,7 +100,7 @@ def decide(snapshot: Snapshot) -> Decision:
         replacements=[replacement.note for replacement in weights.replaced],
     )
     new_status = status.succeeded(snapshot, state)
-    notices, notice_due = notices_of(snapshot, state, new_status, retry=weights.retry)
+    notices, notices_change_in = notices_of(snapshot, state, new_status, retry=weights.retry_after)
     return Decision(
         service=snapshot.service,
         dry_runs=dry_runs,
@@ -105,12 +108,13 @@ def decide(snapshot: Snapshot) -> Decision:
         status=new_status,
         notices=notices,
         pod_annotations=annotation_changes(snapshot, notices),
+        document=decide_document(snapshot, notices),
         requeue_after=soonest(
-            snapshot.expires,
-            state.look_again,
-            notice_due,
-            due,
-            weights.retry,
+            snapshot.requeue_after,
+            state.requeue_after,
+            notices_change_in,
+            objects_change_in,
+            weights.retry_after,
             plan.override.wait(now),
             SECRET_RECHECK if plan.aggregated else None,
         ),
@@ -141,9 +145,9 @@ def _check_names(snapshot: Snapshot) -> None:
         check_shared_claim(claim, ref=shared, service=plan.names.service, owner=snapshot.claim_owner)
 
 
-def _weights(snapshot: Snapshot, backend: BackendState) -> machine.Decision:
+def _weights(snapshot: Snapshot, backend: BackendState) -> WeightsDecision:
     job = snapshot.objects.get(snapshot.plan.names.prewarm_job)
-    facts = machine.Facts(
+    facts = WeightsFacts(
         job=job,
         pods=pods_of(job, snapshot.pods),
         claim=backend.claim,
@@ -153,7 +157,7 @@ def _weights(snapshot: Snapshot, backend: BackendState) -> machine.Decision:
         growing=snapshot.growing_classes,
         lost=snapshot.node_lost,
     )
-    return machine.decide(snapshot.plan, facts, now=snapshot.now)
+    return decide_weights(snapshot.plan, facts, now=snapshot.now)
 
 
 def render_pass(
@@ -172,7 +176,7 @@ def render_pass(
     return objects, soonest(requeue_after, grace_left or None)
 
 
-def _writes(snapshot: Snapshot, objects: Sequence[Rendered], weights: machine.Decision) -> Iterator[Write]:
+def _writes(snapshot: Snapshot, objects: Sequence[Rendered], weights: WeightsDecision) -> Iterator[Write]:
     """The writes in their order. Raises PlanError at an object that can't follow the plan.
 
     An existing ScaledObject comes first, so that a service is held before its weights are replaced. A new
@@ -190,7 +194,7 @@ def _writes(snapshot: Snapshot, objects: Sequence[Rendered], weights: machine.De
             yield from create_or_adopt(rendered, snapshot)
         elif rendered.awaits_scaler and live is None:
             last += apply_if_drifted(rendered, service, None) if snapshot.may_attach else ()
-        elif ref != plan.names.backend or weights.backend is not machine.Backend.KEPT:
+        elif ref != plan.names.backend or weights.backend is not Backend.KEPT:
             yield from apply_if_drifted(rendered, service, live, plan)
     yield from deletions(snapshot)
     yield from last

@@ -9,6 +9,7 @@ from noctaya_api import names
 from noctaya_api.v1alpha1.llmservice_status import PrewarmState
 
 from noctaya_operator.decide.decision import Decision, deletions, render_pass, scaled_object_after
+from noctaya_operator.decide.document import decide_document
 from noctaya_operator.decide.writes import Verb, Write, apply_if_drifted, needs_dry_run, owned
 from noctaya_operator.kube.objects import controlled_by, deleting
 from noctaya_operator.plan.download import JobState, job_state
@@ -30,12 +31,12 @@ def decide_frontend(snapshot: FrontendSnapshot, refusal: Decision) -> Decision:
     backend = backend_state(snapshot)
     held = _waits_for_weights(snapshot, backend) if refusal.held is None else refusal.held
     served = snapshot.plan.engine != UNKNOWN_ENGINE
-    objects, due = render_pass(snapshot, backend, hold=held) if served else ((), None)
+    objects, objects_change_in = render_pass(snapshot, backend, hold=held) if served else ((), None)
     writes = [*_writes(snapshot, objects), *deletions(snapshot)] if served else []
     state = frontend_state(snapshot, backend, scaled_object_after(writes, snapshot), held=held)
     status = with_frontend(refusal.status, snapshot, state)
-    notices, notice_due = notices_of(snapshot, state, status, retry=None)
-    override_due = snapshot.plan.override.wait(snapshot.now)
+    notices, notices_change_in = notices_of(snapshot, state, status, retry=None)
+    override_changes_in = snapshot.plan.override.wait(snapshot.now)
     return replace(
         refusal,
         dry_runs=[new for new in objects if needs_dry_run(new, snapshot.objects.get(new.ref))],
@@ -43,7 +44,14 @@ def decide_frontend(snapshot: FrontendSnapshot, refusal: Decision) -> Decision:
         status=status if served else status.model_copy(update={"gateway": None}),
         notices=notices if served else None,
         pod_annotations=annotation_changes(snapshot, notices) if served else {},
-        requeue_after=soonest(refusal.requeue_after, snapshot.expires, due, notice_due, override_due),
+        document=decide_document(snapshot, notices) if served else None,
+        requeue_after=soonest(
+            refusal.requeue_after,
+            snapshot.requeue_after,
+            objects_change_in,
+            notices_change_in,
+            override_changes_in,
+        ),
     )
 
 

@@ -33,7 +33,7 @@ def slow_polling(usual: Autoscaling, snapshot: FrontendSnapshot) -> tuple[Autosc
     live = snapshot.scaled_object
     if live is None or not _may_poll_slowly(snapshot.plan, usual):
         return usual, None
-    started, written = ready_since(snapshot.shared_scalers), _written_start(live)
+    started, written = ready_since(snapshot.membership.scalers), _written_start(live)
     if written:
         remaining = _seconds_until_usual(snapshot, usual)
         # Only a poll clears KEDA's error, and KEDA can't apply a change without a scaler.

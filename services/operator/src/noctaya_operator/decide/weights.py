@@ -1,11 +1,8 @@
-"""How far the weights of a service are, and what follows from it for its backend and for the download.
+"""The state of a service's weights, and what it means for the backend and the download Job.
 
-A backend that starts before its weights would hold an accelerator while it waits. So it is held at no
-replicas until they are there. One that serves is never stopped for them: after a change of the model it goes
-on with the former one.
-
-Nothing is remembered: the state is read from the Job in each pass, and a Job that makes way is what leads
-back to Missing.
+A backend that starts before its weights would hold an accelerator while it waits, so it is held at zero until
+they are there. A serving backend is never stopped for them: after a change of the model it serves the former
+one. The state is read from the Job in each pass.
 """
 
 from __future__ import annotations
@@ -32,8 +29,8 @@ from noctaya_operator.render.pod_templates import with_pod_templates
 from noctaya_operator.render.prewarm import render_prewarm_job
 from noctaya_operator.report.diagnose import diagnose_pod
 
-SHORTEST_PAUSE: Final = 30.0
-LONGEST_PAUSE: Final = 3600.0
+MIN_RETRY_DELAY: Final = 30.0
+MAX_RETRY_DELAY: Final = 3600.0
 """Seconds between two Jobs, at least and at most."""
 
 
@@ -50,17 +47,17 @@ class State(StrEnum):
 
 
 class Backend(StrEnum):
-    """What that means for the backend."""
+    """What the state of the weights allows the backend."""
 
     HELD = "Held"
     """It stays at no replicas."""
     KEPT = "Kept"
-    """It goes on as it is, whatever the plan says."""
+    """It keeps its Deployment, whatever the plan says."""
     FREE = "Free"
     """It starts on demand, and is as planned."""
 
 
-_MEANING: Final[Mapping[State, tuple[Backend, Backend]]] = {
+_BACKEND_BY_STATE: Final[Mapping[State, tuple[Backend, Backend]]] = {
     State.UNPLANNED: (Backend.FREE, Backend.FREE),
     State.MISSING: (Backend.HELD, Backend.KEPT),
     State.COMING: (Backend.HELD, Backend.KEPT),
@@ -73,13 +70,13 @@ _MEANING: Final[Mapping[State, tuple[Backend, Backend]]] = {
 
 
 @dataclass(frozen=True, kw_only=True)
-class Facts:
+class WeightsFacts:
     """What the cluster shows of the weights of one service."""
 
     job: Object | None = None
     """The prewarm Job."""
     pods: Sequence[Object] = ()
-    """Its Pods, those that are over too."""
+    """Its Pods, including finished ones."""
     claim: Object | None = None
     """The claim of the service's own."""
     backend: Object | None = None
@@ -96,24 +93,24 @@ class Facts:
 
 @dataclass(frozen=True, kw_only=True)
 class Replacement:
-    """An object that is not kept, but made anew."""
+    """An object that is deleted and recreated."""
 
     ref: ObjectRef
     waits: bool
     """Whether it can't be deleted now: it is going already, or something still uses it."""
     note: str = ""
-    """What to say about it on the service while it waits; empty for nothing."""
+    """A note for the status while it waits; may be empty."""
 
 
 @dataclass(frozen=True, kw_only=True)
-class Decision:
+class WeightsDecision:
     """What a pass does about the weights."""
 
     state: State
     backend: Backend
     replaced: tuple[Replacement, ...] = ()
     """In the order to delete them."""
-    retry: float | None = None
+    retry_after: float | None = None
     """Seconds until a download that failed is tried again; None when none is."""
 
     @property
@@ -122,20 +119,22 @@ class Decision:
         return self.backend is Backend.HELD
 
 
-def decide(plan: ServicePlan, facts: Facts, *, now: datetime) -> Decision:
-    """What follows from the facts for a service as planned."""
-    retry = _retry_in(plan, facts.job, now=now)
+def decide_weights(plan: ServicePlan, facts: WeightsFacts, *, now: datetime) -> WeightsDecision:
+    """The state of the weights, and the objects to replace."""
+    retry = _retry_after(plan, facts.job, now=now)
     claim = tuple(_claim_replaced(plan, facts))
-    anew = facts.lost or retry == 0 or any(not entry.waits for entry in claim)
+    restart = facts.lost or retry == 0 or any(not entry.waits for entry in claim)
     replaced, job, prewarm = claim, facts.job, plan.prewarm
     # A Job goes only where nothing is lost by it; `create_once` refuses other changes.
-    if prewarm and job and (anew or deleting(job) or _outdated(plan, prewarm, job, facts)):
+    if prewarm and job and (restart or deleting(job) or _outdated(plan, prewarm, job, facts)):
         replaced = (Replacement(ref=plan.names.prewarm_job, waits=deleting(job)), *claim)
     state = State.MISSING if replaced else _state(plan, facts.job)
-    backend = _MEANING[state][facts.serving > 0]
-    if backend is Backend.KEPT and _reads_them(plan, facts.backend):
+    backend = _BACKEND_BY_STATE[state][facts.serving > 0]
+    if backend is Backend.KEPT and _reads_planned_weights(plan, facts.backend):
         backend = Backend.FREE
-    return Decision(state=state, backend=backend, replaced=replaced, retry=None if replaced else retry)
+    return WeightsDecision(
+        state=state, backend=backend, replaced=replaced, retry_after=None if replaced else retry
+    )
 
 
 def _state(plan: ServicePlan, job: Object | None) -> State:
@@ -152,8 +151,8 @@ def _state(plan: ServicePlan, job: Object | None) -> State:
             return State.FAILED if plan.prewarm.required else State.FORGONE
 
 
-def _reads_them(plan: ServicePlan, backend: Object | None) -> bool:
-    """Whether new Pods would read what those that run read already, whatever became of the Job."""
+def _reads_planned_weights(plan: ServicePlan, backend: Object | None) -> bool:
+    """Whether the running Pods already use the weights that new Pods would, whatever the state of the Job."""
     if plan.prewarm is None:
         return True
     if plan.prewarm.way is Way.HUB_CACHE:
@@ -161,9 +160,8 @@ def _reads_them(plan: ServicePlan, backend: Object | None) -> bool:
     return backend is not None and mentions(backend.get("spec"), plan.prewarm.target)
 
 
-def _claim_replaced(plan: ServicePlan, facts: Facts) -> Iterator[Replacement]:
-    """The claim, where the service says so (`cache.replace`) and it can't follow. It goes only while nothing
-    runs that could use it, and the download that filled it goes too."""
+def _claim_replaced(plan: ServicePlan, facts: WeightsFacts) -> Iterator[Replacement]:
+    """The claim, if `cache.replace` is set and it conflicts with the plan. It waits while replicas run."""
     ref, cache = plan.names.cache_claim, plan.service.spec.cache
     if facts.claim is None or plan.cache is None or plan.cache.access_mode is None or not cache.replace:
         return
@@ -176,10 +174,10 @@ def _claim_replaced(plan: ServicePlan, facts: Facts) -> Iterator[Replacement]:
         yield Replacement(ref=ref, waits=facts.busy, note=note)
 
 
-def _outdated(plan: ServicePlan, prewarm: Prewarm, job: Object, facts: Facts) -> bool:
-    """Whether the Job is for something else and may go, or would fare better if it was made now."""
-    done = _moment((job.get("status") or {}).get("completionTime"))
-    claim_made = _moment(metadata_of(facts.claim or {}).get("creationTimestamp"))
+def _outdated(plan: ServicePlan, prewarm: Prewarm, job: Object, facts: WeightsFacts) -> bool:
+    """Whether the Job may go because it is for other weights, or is stuck where a new one would not be."""
+    done = _timestamp((job.get("status") or {}).get("completionTime"))
+    claim_made = _timestamp(metadata_of(facts.claim or {}).get("creationTimestamp"))
     if done is not None and claim_made is not None and done < claim_made:
         return True  # it filled a former claim
     state, replace, pods = job_state(job), plan.service.spec.cache.replace, facts.pods
@@ -199,32 +197,31 @@ def _outdated(plan: ServicePlan, prewarm: Prewarm, job: Object, facts: Facts) ->
 
 
 def _pulls(job: Object) -> tuple[dict[str, str], set[str]]:
-    """What its Pods pull, by container, and with which Secrets."""
+    """A Job's images by container, and its pull Secrets."""
     pod = job["spec"]["template"]["spec"]
     containers = [*(pod.get("initContainers") or ()), *pod["containers"]]
     images = {str(container["name"]): str(container["image"]) for container in containers}
     return images, {str(secret["name"]) for secret in pod.get("imagePullSecrets") or ()}
 
 
-def _retry_in(plan: ServicePlan, job: Object | None, *, now: datetime) -> float | None:
-    """Seconds until a failed Job is made anew, 0 when it is time; None when it is not to be.
+def _retry_after(plan: ServicePlan, job: Object | None, *, now: datetime) -> float | None:
+    """Seconds until a failed Job is recreated, 0 for now; None if it is not retried.
 
-    A Job makes a few attempts, some seconds apart. What made them fail - a hub that is down, a token without
-    access - is often put right where nobody can see it from here. The pause is as long as the Job had tried:
-    what fails at once is looked at often, what ran into the silence of a hub is not.
+    The cause, such as a hub that is down or a token without access, is often fixed where the operator can't
+    see it. The delay equals the Job's running time, so a quick failure is retried often and a timeout rarely.
     """
     if job is None or deleting(job) or _state(plan, job) is not State.FAILED:
         return None
-    failed = _moment(failure_time(job))
+    failed = _timestamp(failure_time(job))
     if failed is None:
-        return SHORTEST_PAUSE
-    started = _moment((job.get("status") or {}).get("startTime"))
-    started = started or _moment(metadata_of(job).get("creationTimestamp")) or failed
-    pause = min(LONGEST_PAUSE, max(SHORTEST_PAUSE, (failed - started).total_seconds()))
+        return MIN_RETRY_DELAY
+    started = _timestamp((job.get("status") or {}).get("startTime"))
+    started = started or _timestamp(metadata_of(job).get("creationTimestamp")) or failed
+    pause = min(MAX_RETRY_DELAY, max(MIN_RETRY_DELAY, (failed - started).total_seconds()))
     return max(0.0, pause - (now - failed).total_seconds())
 
 
-def _moment(text: Any) -> datetime | None:
+def _timestamp(text: Any) -> datetime | None:
     try:
         moment = datetime.fromisoformat(text) if isinstance(text, str) else None
     except ValueError:

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any, Final
 
 from noctaya_api import names
 
-from noctaya_operator.kinds import INFERENCE_RUNTIMES, LLM_GATEWAYS, LLM_SERVICES, SCALED_OBJECTS
+from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.errors import ApiError
 from noctaya_operator.kube.listwatch import Timing
@@ -17,7 +18,6 @@ from noctaya_operator.kube.resources import (
     CONFIGMAPS,
     DEPLOYMENTS,
     ENDPOINT_SLICES,
-    HPAS,
     JOBS,
     NETWORK_POLICIES,
     PDBS,
@@ -27,7 +27,6 @@ from noctaya_operator.kube.resources import (
     STORAGE_CLASSES,
     Resource,
 )
-from noctaya_operator.observe import pruning
 
 OURS: Final = f"{names.LABEL_MANAGED_BY}={names.MANAGED_BY}"
 BY_SERVICE: Final = "service"
@@ -38,28 +37,17 @@ WRITTEN: Final = (DEPLOYMENTS, SERVICES, PVCS, JOBS, PDBS, SCALED_OBJECTS, NETWO
 """Kinds that the operator writes and watches. Secrets are written too, but never listed or watched."""
 SHARED: Final = (CONFIGMAPS,)
 """Kinds that only LLMGateways have."""
-READ: Final = (PODS, ENDPOINT_SLICES, HPAS)
-"""Kinds of which objects of a service are only read."""
-OPTIONAL: Final = frozenset({HPAS, STORAGE_CLASSES, NETWORK_POLICIES})
-"""Kinds whose absence from the operator's rights costs explanations, or fails only services that need one."""
 
-_SELECTORS: Final[Mapping[Resource, str]] = {
-    **dict.fromkeys((*WRITTEN, *SHARED, PODS), OURS),
-    # EndpointSlices carry the labels of their Service; these are the public and the scaler Service.
-    ENDPOINT_SLICES: f"{OURS},{names.LABEL_GATEWAY}",
-    # Whether KEDA's own managed-by or ours ends up on its HPA depends on its version; this label stays.
-    HPAS: names.LABEL_KEDA_SCALED_OBJECT,
-}
-_KEEP: Final[Mapping[Resource, Callable[[Object], Object]]] = {
-    LLM_SERVICES: pruning.keep_custom,
-    LLM_GATEWAYS: pruning.keep_custom,
-    INFERENCE_RUNTIMES: pruning.keep_custom,
-    **dict.fromkeys((*WRITTEN, *SHARED), pruning.keep_written),
-    PODS: pruning.keep_pod,
-    ENDPOINT_SLICES: pruning.keep_slice,
-    HPAS: pruning.keep_hpa,
-    STORAGE_CLASSES: pruning.keep_class,
-}
+
+@dataclass(frozen=True)
+class Cached:
+    """How one kind is cached."""
+
+    keep: Callable[[Object], Object]
+    """Reduces an object to what the operator reads."""
+    selector: str | None = None
+    optional: bool = False
+    """Whether the operator can work without the right to watch it."""
 
 
 class Caches:
@@ -67,6 +55,7 @@ class Caches:
 
     Args:
         client: the API server.
+        kinds: what to cache.
         namespaces: watch these only; None for all.
         timing: of the reflectors.
         on_failure: called with every failed list or watch.
@@ -75,6 +64,7 @@ class Caches:
     def __init__(
         self,
         client: KubeClient,
+        kinds: Mapping[Resource, Cached],
         *,
         namespaces: Iterable[str] | None = None,
         timing: Timing | None = None,
@@ -86,13 +76,14 @@ class Caches:
                 client,
                 resource,
                 namespaces=scopes,
-                label_selector=_SELECTORS.get(resource),
-                keep=keep,
+                label_selector=kind.selector,
+                keep=kind.keep,
                 timing=timing,
                 on_failure=on_failure,
             )
-            for resource, keep in _KEEP.items()
+            for resource, kind in kinds.items()
         }
+        self._required = [resource for resource, kind in kinds.items() if not kind.optional]
         for resource in (PODS, ENDPOINT_SLICES):
             self.reflectors[resource].add_index(BY_SERVICE, _service_index)
         self.reflectors[PODS].add_index(BY_GATEWAY, _gateway_index)
@@ -103,17 +94,12 @@ class Caches:
     @property
     def unsynced(self) -> list[Resource]:
         """Kinds that were not listed yet and that the operator can't do without."""
-        return [
-            resource
-            for resource, reflector in self.reflectors.items()
-            if resource not in OPTIONAL and not reflector.synced.is_set()
-        ]
+        return [resource for resource in self._required if not self.reflectors[resource].synced.is_set()]
 
     async def synced(self) -> None:
         """Wait until everything needed was listed."""
-        for resource, reflector in self.reflectors.items():
-            if resource not in OPTIONAL:
-                await reflector.synced.wait()
+        for resource in self._required:
+            await self.reflectors[resource].synced.wait()
 
     def get(self, resource: Resource, key: Key) -> Object | None:
         """One cached object."""

@@ -9,12 +9,12 @@ from typing import Final
 
 from noctaya_operator.render.shards import SHARDS, shard_of
 
-SILENCE: Final = 60.0
+DELIVERY_TIMEOUT: Final = 60.0
 """Seconds after which documents count as delivered to a Pod that can't be asked; no kubelet needs longer."""
-REMEMBERED: Final = 64
-"""Revisions of a ConfigMap; a Pod that has an older one has none that counts."""
-PAUSES: Final = (0.1, 0.1, 0.2, 0.3, 0.5, 1.0, 2.0, 5.0)
-"""Seconds between questions; the last one goes on."""
+MAX_REVISIONS: Final = 64
+"""Revisions remembered of each ConfigMap; a Pod with an older one counts as having none."""
+POLL_INTERVALS: Final = (0.1, 0.1, 0.2, 0.3, 0.5, 1.0, 2.0, 5.0)
+"""Seconds between polls; the last value repeats."""
 
 
 @dataclass
@@ -29,43 +29,43 @@ class _Shard:
 class _Pod:
     revisions: Mapping[str, str] = field(default_factory=dict)
     silent_since: float | None = None
-    """When it was first asked in vain; None when it answers."""
+    """When a poll first failed; None when it answers."""
 
 
 class Delivery:
-    """What the Pods of one gateway have."""
+    """The revisions that the Pods of one LLMGateway have reported."""
 
     def __init__(self) -> None:
         self._shards = [_Shard() for _ in range(SHARDS)]
         self._since: dict[str, tuple[int, float]] = {}
-        """From which number of its ConfigMap on a service's document is as it is now, and since when."""
+        """The revision number and time of the last change of each service's document."""
         self._pods: dict[str, _Pod] = {}
         self.waiting: set[str] = set()
-        """Services that go on once all Pods know them."""
+        """Services to queue once all Pods have their documents."""
         self.nudges: dict[str, tuple[float, int]] = {}
         """When each Pod was last annotated, and how often for the same documents."""
         self.asked = 0
-        """Questions since the last change."""
+        """Polls since the last change."""
 
     def wrote(self, shard: int, revision: str, services: Iterable[str] = (), *, now: float) -> None:
-        """A ConfigMap has this revision now, and in it other documents of these services."""
+        """Record a ConfigMap's new revision, in which the documents of these services changed."""
         known = self._shards[shard]
         if not known.last or known.numbers.get(revision) != known.last:
             known.last += 1
             known.numbers.pop(revision, None)
             known.numbers[revision] = known.last
-            if len(known.numbers) > REMEMBERED:
+            if len(known.numbers) > MAX_REVISIONS:
                 del known.numbers[next(iter(known.numbers))]
             self.asked = 0
         for service in services:
             self._since[service] = (known.last, now)
 
     def heard(self, pod: str, revisions: Mapping[str, str]) -> None:
-        """A Pod said which revisions it has."""
+        """Record the revisions that a Pod reported."""
         self._pods[pod] = _Pod(revisions)
 
     def silent(self, pod: str, *, now: float) -> None:
-        """A Pod does not say what it has, or somebody else answers for it."""
+        """Record that a Pod gave no valid answer."""
         known = self._pods.setdefault(pod, _Pod())
         known.silent_since = known.silent_since if known.silent_since is not None else now
 
@@ -86,19 +86,21 @@ class Delivery:
                 return False
             if numbers.get(pod.revisions.get(f"services-{shard}", ""), -1) >= least:
                 return True
-            return pod.silent_since is not None and now - max(pod.silent_since, written_at) >= SILENCE
+            return (
+                pod.silent_since is not None and now - max(pod.silent_since, written_at) >= DELIVERY_TIMEOUT
+            )
 
         return all(map(has, pods))
 
     def behind(self, pods: Iterable[str], *, now: float) -> list[str]:
-        """Those of these Pods that lack the last revision of any ConfigMap."""
+        """The Pods that lack the last revision of any ConfigMap."""
         return [uid for uid in pods if not self._is_current(uid, now)]
 
     def _is_current(self, uid: str, now: float) -> bool:
         pod = self._pods.get(uid)
         if pod is None:
             return False
-        if pod.silent_since is not None and now - pod.silent_since >= SILENCE:
+        if pod.silent_since is not None and now - pod.silent_since >= DELIVERY_TIMEOUT:
             return True
         return all(
             shard.numbers.get(pod.revisions.get(f"services-{number}", "")) == shard.last
@@ -106,8 +108,8 @@ class Delivery:
             if shard.last
         )
 
-    def pause(self) -> float:
+    def next_poll(self) -> float:
         """Seconds until Pods that are behind are asked again."""
-        pause = PAUSES[min(self.asked, len(PAUSES) - 1)]
+        pause = POLL_INTERVALS[min(self.asked, len(POLL_INTERVALS) - 1)]
         self.asked += 1
         return pause

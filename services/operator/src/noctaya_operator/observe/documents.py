@@ -1,7 +1,7 @@
-"""What services have to say to shared gateways, until it is written.
+"""The documents of an LLMGateway's services, with the changes that are not written yet.
 
-The pass of a service puts it here, that of the LLMGateway writes it. What is written is remembered by the
-cluster alone: another operator finds it there, and services that it has not looked at yet stay as they are.
+A pass over a service puts its files here, and a pass over the LLMGateway writes them. Only the ConfigMaps
+store what was written, so a new operator leaves a service's files alone until its first pass.
 """
 
 from __future__ import annotations
@@ -26,13 +26,13 @@ from noctaya_operator.render.shards import (
     shard_of,
     with_changes,
 )
-from noctaya_operator.report.model_names import EMPTY, Claims, ShardSummary, summarize
+from noctaya_operator.report.model_names import EMPTY_SHARD, NameClaims, ShardSummary, summarize
 
-SOON: Final = 0.05
+BATCH_DELAY: Final = 0.05
 """Seconds that changes wait for each other."""
-SHORTEST: Final = 0.25
-"""Seconds between two writes, also of what can't wait."""
-LONGEST: Final = 8.0
+MIN_WRITE_INTERVAL: Final = 0.25
+"""Seconds between two writes, even for urgent changes."""
+MAX_WRITE_INTERVAL: Final = 8.0
 """Seconds between two writes while many services come or change."""
 
 
@@ -45,11 +45,11 @@ class Documents:
         self._enqueue = enqueue
         self._changes: dict[str, Files] = {}
         self._urgent: set[str] = set()
-        self._written_at = -LONGEST
-        self._pause = SHORTEST
+        self._written_at = -MAX_WRITE_INTERVAL
+        self._pause = MIN_WRITE_INTERVAL
         self._opened = False
         self._summaries: dict[int, tuple[str, ShardSummary]] = {}
-        self._claims = Claims()
+        self._claims = NameClaims()
         self.delivery = Delivery()
 
     def files(self, service: str) -> Files:
@@ -60,11 +60,6 @@ class Documents:
         """The files of a service in its ConfigMap."""
         data = self._data(shard_of(service))
         return {ending: data[name] for ending in ENDINGS if (name := f"{service}.{ending}") in data}
-
-    def is_written(self, service: str) -> bool:
-        """Whether a service has a document in its ConfigMap that no pending change replaces or removes."""
-        document = self.written(service).get(DOCUMENT)
-        return document is not None and document == self.files(service).get(DOCUMENT)
 
     def services(self) -> Iterator[str]:
         """The services whose documents are written."""
@@ -77,7 +72,7 @@ class Documents:
     def summaries(self) -> list[ShardSummary]:
         """The summary of each ConfigMap. Only changed ones are read again."""
         for shard, revision in enumerate(self.revisions()):
-            former_revision, former = self._summaries.get(shard, ("", EMPTY))
+            former_revision, former = self._summaries.get(shard, ("", EMPTY_SHARD))
             if former_revision != revision:
                 summary = summarize(self._data(shard), former)
                 self._claims.change(former.services, summary.services)
@@ -96,11 +91,11 @@ class Documents:
         self._changes[service] = dict(files)
         if urgent:
             self._urgent.add(service)
-        self._enqueue(self._gateway, max(SOON, self.wait()))
+        self._enqueue(self._gateway, max(BATCH_DELAY, self.seconds_until_write()))
 
-    def wait(self) -> float:
+    def seconds_until_write(self) -> float:
         """Seconds until the next write, 0 for now."""
-        pause = SHORTEST if self._urgent else self._pause
+        pause = MIN_WRITE_INTERVAL if self._urgent else self._pause
         return max(0.0, self._written_at + pause - loop_time()) if self._changes else 0.0
 
     def open(self, services: Cache) -> None:
@@ -117,7 +112,7 @@ class Documents:
 
     async def flush(self, write: Callable[[ObjectRef, dict[str, str]], Awaitable[None]]) -> None:
         """Write the changed ConfigMaps if that is due. The pause doubles while changes keep coming."""
-        if not self._changes or self.wait() > 0:
+        if not self._changes or self.seconds_until_write() > 0:
             return
         pending: dict[int, dict[str, Files]] = {}
         for service, files in self._changes.items():
@@ -136,7 +131,7 @@ class Documents:
                     del self._changes[service]
                     self._urgent.discard(service)
         busy = loop_time() - self._written_at < 2 * self._pause
-        self._pause = min(LONGEST, 2 * self._pause) if busy else SHORTEST
+        self._pause = min(MAX_WRITE_INTERVAL, 2 * self._pause) if busy else MIN_WRITE_INTERVAL
         self._written_at = loop_time()
 
     def _data(self, shard: int) -> Mapping[str, str]:

@@ -38,11 +38,11 @@ class GatewayCatalog:
         return sorted(found.values(), key=lambda item: (item.metadata.creation_timestamp or "", item.name))
 
     def selecting(self, namespace: str, labels: Mapping[str, str]) -> LLMGateway | None:
-        """The one that serves a service with these labels: of several the oldest."""
+        """The oldest LLMGateway that selects a service with these labels."""
         return next((gateway for gateway in self.of_namespace(namespace) if selects(gateway, labels)), None)
 
     def subscribe(self, listener: Callable[[str], None]) -> None:
-        """Call `listener` with the namespace whose services may be served otherwise after a change."""
+        """Call `listener` with the namespace of each LLMGateway that changes."""
         self._listeners.append(listener)
 
     def overlaps(self, gateway: LLMGateway) -> list[str]:

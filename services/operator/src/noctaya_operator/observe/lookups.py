@@ -23,7 +23,7 @@ log = logging.getLogger(__name__)
 
 REMEMBERED: Final = 1024
 """Pods whose pull time is kept."""
-PATIENCE: Final = 10.0
+JOB_START_GRACE: Final = 10.0
 """Seconds that a new Job gets to create its Pod."""
 SHORTEST, LONGEST = 30.0, 600.0
 """Seconds between two looks at a Job without a Pod; the time grows with the Job's age."""
@@ -53,8 +53,8 @@ class Lookups:
             return None, None
         created = metadata_of(job).get("creationTimestamp")
         age = (now - datetime.fromisoformat(created)).total_seconds() if created else 0.0
-        if age < PATIENCE:
-            return None, PATIENCE - age
+        if age < JOB_START_GRACE:
+            return None, JOB_START_GRACE - age
         _, note = await self._last_event(job, "FailedCreate")
         _, why = refusal(note.removeprefix("Error creating: "))
         message = f"Job {key_of(job).name} can't create its Pod: {why}" if note else None

@@ -1,7 +1,8 @@
 """Takes the snapshot that a pass starts from.
 
-The caches are read at one moment. The plan is made on the way, because it says which other facts matter.
-Those are read from the API server. A service at rest with one gateway and its own cache costs no request.
+The caches are read at one moment, and the plan is made on the way. Once the reconciler has added the next
+step between gateways, the plan says which other facts matter; those are read from the API server. A service
+at rest with one gateway and its own cache costs no request.
 """
 
 from __future__ import annotations
@@ -10,11 +11,12 @@ import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
-from typing import TypeVar
+from typing import Protocol, TypeVar
 
 from noctaya_api import names
 from noctaya_api.conditions import StepReason
-from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
+from noctaya_api.turns import Turn
+from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus, TurnStatus
 
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.errors import Forbidden
@@ -26,26 +28,34 @@ from noctaya_operator.observe.activation_poller import ActivationPoller
 from noctaya_operator.observe.caches import Caches
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.observe.lookups import Lookups
-from noctaya_operator.observe.membership import Placements
 from noctaya_operator.observe.name_survey import NameSurvey
 from noctaya_operator.observe.planner import Planner
 from noctaya_operator.observe.progress_poller import ProgressPoller
+from noctaya_operator.observe.shared_gateways import SharedGateways
 from noctaya_operator.operations_addresses import operations_addresses
 from noctaya_operator.ownership import service_of_weights
 from noctaya_operator.plan.download import JobState, Report, job_state
 from noctaya_operator.plan.error import StepFailed
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.refused import UNKNOWN_ENGINE, plan_refused
-from noctaya_operator.referee import Referee
 from noctaya_operator.render.demand_auth import new_demand_token
 from noctaya_operator.report.conditions import stored_status
-from noctaya_operator.report.turns import turn_status
 from noctaya_operator.snapshot import FrontendSnapshot, Snapshot, pods_of, soonest
 
 SLICE_SERVICE = "kubernetes.io/service-name"
 """Label of an EndpointSlice that names its Service."""
 
 S = TypeVar("S", bound=FrontendSnapshot)
+
+
+class Turns(Protocol):
+    """What a snapshot takes from the referee."""
+
+    def turn(self, service: Key) -> Turn | None:
+        """The turn in which a service yields its accelerators."""
+
+    def status(self, service: Key) -> TurnStatus | None:
+        """The service's `status.turn`."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -59,21 +69,22 @@ class Observer:
     survey: NameSurvey
     progress: ProgressPoller
     activations: ActivationPoller
-    placements: Placements
-    referee: Referee
+    gateways: SharedGateways
+    referee: Turns
     now: Callable[[], datetime]
 
-    async def observe(self, service: Object) -> Snapshot:
-        """Every fact about a service.
+    def from_caches(self, service: Object) -> Snapshot:
+        """The cached facts about a service. Raises PlanError when its spec or its runtime can't work."""
+        key, now, status = key_of(service), self.now(), stored_status(LLMServiceStatus, service)
+        job = self.live.cached(ObjectNames(service=key.name, namespace=key.namespace).prewarm_job)
+        plan = self.planner.plan(service, status, job, self.caches.of_service(PODS, key), now)
+        return self._snapshot(Snapshot, service, plan, status, now)
 
-        Raises:
-            PlanError: its spec or its runtime can't work.
-            StepFailed: the API server refused a read.
-        """
-        cached = self._from_caches(service)
+    async def complete(self, cached: Snapshot) -> Snapshot:
+        """The snapshot with the facts that no cache holds. Raises StepFailed when a read is refused."""
         if not cached.keda_installed:
             return cached
-        key, plan, backends = key_of(service), cached.plan, cached.backend_pods
+        key, plan, backends = key_of(cached.service), cached.plan, cached.backend_pods
         objects = {**cached.objects, **await self._uncached(cached)}
         claim = objects.get(plan.shared_claim) if plan.shared_claim else None
         owner = service_of_weights(claim or {})
@@ -89,28 +100,25 @@ class Observer:
             images_pulled=await self.lookups.images_pulled(backends),
             job_refusal=refusal,
             download=self._download(key, downloaders),
-            expires=soonest(ask_again, snapshot.expires),
+            requeue_after=soonest(ask_again, snapshot.requeue_after),
         )
 
-    async def observe_frontend(self, service: Object) -> FrontendSnapshot:
-        """The facts about the frontend of a refused service. What can't be read counts as absent."""
+    def frontend_from_caches(self, service: Object) -> FrontendSnapshot:
+        """The cached facts about the frontend of a refused service."""
         key, now = key_of(service), self.now()
         ours = {ref: obj for ref, obj in self._cached_objects(key).items() if controlled_by(obj, service)}
-        _, document = self.placements.document(service)
+        _, document = self.gateways.document(service)
         plan = plan_refused(service, ours, document, defaults=self.planner.defaults, now=now)
         status = stored_status(LLMServiceStatus, service)
-        cached = self._snapshot(FrontendSnapshot, service, plan, status, now)
-        if plan.engine == UNKNOWN_ENGINE:
-            return cached
+        return self._snapshot(FrontendSnapshot, service, plan, status, now)
+
+    async def complete_frontend(self, cached: FrontendSnapshot) -> FrontendSnapshot:
+        """The snapshot with the facts that no cache holds. What can't be read counts as absent."""
+        if cached.plan.engine == UNKNOWN_ENGINE:
+            return replace(cached, requeue_after=None)  # it gets no objects, so it does not move
         answers = await self._fetch(await self._uncached_refs(cached))
         found = {ref: answer for ref, answer in answers.items() if isinstance(answer, dict)}
         return self._with_gateways(cached, {**cached.objects, **found})
-
-    def _from_caches(self, service: Object) -> Snapshot:
-        key, now, status = key_of(service), self.now(), stored_status(LLMServiceStatus, service)
-        job = self.live.cached(ObjectNames(service=key.name, namespace=key.namespace).prewarm_job)
-        plan = self.planner.plan(service, status, job, self.caches.of_service(PODS, key), now)
-        return self._snapshot(Snapshot, service, plan, status, now)
 
     def _cached_objects(self, service: Key) -> dict[ObjectRef, Object]:
         named = ObjectNames(service=service.name, namespace=service.namespace)
@@ -128,9 +136,7 @@ class Observer:
             and any(port.get("name") == names.GRPC_PORT_NAME for port in endpoints["ports"])
             for endpoints in caches.of_service(ENDPOINT_SLICES, key)
         )
-        plan = self.placements.place(plan, service, status, own_scaler_answers=scaler_answers)
         hpa_name = (objects.get(named.scaled_object, {}).get("status") or {}).get("hpaName")
-        shared = Key(key.namespace, plan.placement.gateway.name if plan.placement.gateway else "")
         return kind(
             now=now,
             service=service,
@@ -143,9 +149,9 @@ class Observer:
             keda_installed=not caches.reflectors[SCALED_OBJECTS].absent,
             scaler_answers=scaler_answers,
             storage_classes=caches.storage_classes(),
-            shared_scalers=caches.of_gateway(PODS, shared, label=names.LABEL_SCALER),
+            membership=self.gateways.membership(service, status),
             turn=referee.turn(key),
-            turn_status=turn_status(referee.gives(key), referee.wait(key), hidden=referee.nodes.hidden),
+            turn_status=referee.status(key),
         )
 
     def _with_gateways(self, cached: S, objects: Mapping[ObjectRef, Object]) -> S:
@@ -156,7 +162,6 @@ class Observer:
             objects=objects,
             activations=self.activations.listed(key),
             open_activations={ip: self.activations.in_progress(key, ip, port) for ip, port in gateways},
-            expires=self.placements.look_again(cached.plan),
         )
 
     async def _uncached(self, cached: Snapshot) -> dict[ObjectRef, Object]:

@@ -1,7 +1,6 @@
-"""How far a download is: what its Job says, and what the agent says over HTTP and in its termination message.
+"""The progress of a download, from its Job and from the agent's HTTP answers and termination message.
 
-The agent has no credentials of the cluster; what it says is read, never trusted: a wrong type is as good as
-silence, texts are cut.
+The agent's output is untrusted: values of the wrong type are ignored, and texts are truncated.
 """
 
 from __future__ import annotations
@@ -21,7 +20,7 @@ from noctaya_operator.kube.pods import INIT, MAIN, container_statuses, state_of
 TEXT_LIMIT: Final = 512
 """Characters of a text that are passed on."""
 _COUNT_LIMIT: Final = 2**63 - 1
-BEFORE: Final = (
+PULL_CONTAINERS: Final = (
     names.CONTAINER_REGISTRY_AUTH,
     names.CONTAINER_FETCH_OCI_MANIFEST,
     names.CONTAINER_PULL_OCI_MODEL,
@@ -67,7 +66,7 @@ def _failure(job: Mapping[str, Any]) -> Mapping[str, Any]:
 
 @dataclass(frozen=True, kw_only=True)
 class Report:
-    """One thing the agent said; what it did not say is None or empty."""
+    """One report of the agent. Missing fields are None or empty."""
 
     bytes_done: int | None = None
     bytes_total: int | None = None
@@ -101,7 +100,7 @@ def parse_report(text: object) -> Report | None:
 
 
 def last_report(pods: Sequence[Object]) -> Report | None:
-    """The newest of what containers of a Job's Pods left when they ended."""
+    """The newest termination message in a Job's Pods."""
     reports = sorted((found for pod in pods for found in _exit_reports(pod)), key=lambda found: found[0])
     return reports[-1][1] if reports else None
 
@@ -118,7 +117,7 @@ def _of_container(name: object, ended: Mapping[str, Any]) -> Report | None:
     code, text = ended.get("exitCode"), ended.get("message")
     if name == names.CONTAINER_PREWARM:
         return parse_report(text)
-    if name not in BEFORE or not isinstance(code, int) or code == 0:
+    if name not in PULL_CONTAINERS or not isinstance(code, int) or code == 0:
         return None
     # The registry client says in the last lines of its log what went wrong.
     lines = [line.strip() for line in str(text or "").splitlines() if line.strip()]

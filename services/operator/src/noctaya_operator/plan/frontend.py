@@ -21,7 +21,7 @@ from noctaya_operator.object_names import ObjectNames, ObjectRef
 from noctaya_operator.plan.keys import ClientKeys
 from noctaya_operator.plan.move import UNPLACED, Placement, Way
 from noctaya_operator.plan.override import Override
-from noctaya_operator.plan.pod_templates import PodTemplates
+from noctaya_operator.pod_templates import PodTemplates
 
 MAX_LIST_BYTES: Final = 128 * 1024
 """Linux starts no process with a longer variable, and a longer document could fill the ConfigMap that it

@@ -1,7 +1,8 @@
-"""What a shared gateway reads of one service: the settings that a gateway of its own would have. Pure."""
+"""The files of one service at an LLMGateway. Its document has the settings of a gateway of its own."""
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterable
 
 from noctaya_api import names
@@ -10,6 +11,7 @@ from noctaya_api.v1alpha1 import LLMGateway, LLMService
 
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.frontend import FrontendPlan
+from noctaya_operator.plan.keys import CLIENT_KEYS_FIELD, ENGINE_KEY_FIELD
 from noctaya_operator.render import shards
 from noctaya_operator.render.gateway import frontend_of, gateway_settings
 
@@ -21,8 +23,38 @@ _NOTICES = {
 }
 
 
-def render_document(plan: FrontendPlan, gateway: LLMGateway, *, addresses: Iterable[str] = ()) -> Object:
-    """The document of a service at an LLMGateway. `addresses` are those of its public Service."""
+def render_files(
+    plan: FrontendPlan,
+    gateway: LLMGateway,
+    *,
+    addresses: Iterable[str],
+    notices: shards.Files,
+    former: shards.Files | None,
+) -> shards.Files:
+    """The document, the list of its keys, and the notices that are not empty.
+
+    `addresses` are those of the public Service. With `former` files the document keeps their key files, for
+    Pods that have not mounted the new ones yet.
+    """
+    document = _document(plan, gateway, addresses)
+    before = json.loads((former or {}).get(shards.DOCUMENT) or "{}")
+    document |= {name: before[name] for name in (CLIENT_KEYS_FIELD, ENGINE_KEY_FIELD) if name in before}
+    files = {
+        shards.DOCUMENT: json.dumps(document, ensure_ascii=False, separators=(",", ":")),
+        shards.KEYS: "\n".join(sorted(set(key_files(plan).values()))),
+        **notices,
+    }
+    return {ending: text for ending, text in files.items() if text}
+
+
+def render_failure(message: str | None, activations: Iterable[str]) -> str:
+    """The file that says why these open activations can't succeed; empty without a message."""
+    if message is None:
+        return ""
+    return json.dumps({"message": message, "activations": sorted(activations)}, ensure_ascii=False)
+
+
+def _document(plan: FrontendPlan, gateway: LLMGateway, addresses: Iterable[str]) -> Object:
     service, own = plan.service, plan.names
     host, files = own.host(own.public_service), f"{names.SERVICE_DOCUMENTS_DIR}/{own.service}"
     document: Object = {
@@ -31,7 +63,7 @@ def render_document(plan: FrontendPlan, gateway: LLMGateway, *, addresses: Itera
         "created": service.metadata.creation_timestamp,
         "models": list(plan.engine.models),
         "aliases": sorted(alias for alias, name in gateway.spec.aliases.items() if name == own.service),
-        # By these a request finds its model without naming it.
+        # A request to one of these hosts need not name its model.
         "hosts": [own.service, f"{own.service}.{own.namespace}", host, f"{host}.cluster.local", *addresses],
         "leaving": plan.placement.step.leaving,
     }
@@ -42,11 +74,11 @@ def render_document(plan: FrontendPlan, gateway: LLMGateway, *, addresses: Itera
         **{variable: f"{files}.{ending}" for variable, ending in _NOTICES.items()},
     }
     settings.pop(names.ENV_PREDECESSOR_DRAIN, None)
-    settings |= {variable: f"{names.SERVICE_KEYS_DIR}/{key}" for variable, key in keys(plan).items()}
+    settings |= {variable: f"{names.SERVICE_KEYS_DIR}/{key}" for variable, key in key_files(plan).items()}
     return {name: value for name, value in (document | document_settings(settings)).items() if value}
 
 
-def keys(plan: FrontendPlan) -> dict[str, str]:
+def key_files(plan: FrontendPlan) -> dict[str, str]:
     """The keys of Secrets, as SECRET/KEY, by the variables that name their files."""
     clients = plan.keys.authentication
     references = {

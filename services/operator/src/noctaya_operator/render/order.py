@@ -12,8 +12,8 @@ from noctaya_operator.kube.objects import Object
 from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.plan.autoscaling import Autoscaling, usual_autoscaling
 from noctaya_operator.plan.frontend import FrontendPlan
-from noctaya_operator.plan.pod_templates import PodTemplates
 from noctaya_operator.plan.service import ServicePlan
+from noctaya_operator.pod_templates import PodTemplates
 from noctaya_operator.render.autoscaling import render_scaled_object
 from noctaya_operator.render.backend import (
     render_backend,

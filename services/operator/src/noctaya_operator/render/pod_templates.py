@@ -13,7 +13,7 @@ from noctaya_api.pod_template.shape import PATCH
 
 from noctaya_operator.kube.objects import Object, annotations_of
 from noctaya_operator.kube.pods import devices_of
-from noctaya_operator.plan.pod_templates import PodTemplates
+from noctaya_operator.pod_templates import PodTemplates
 from noctaya_operator.render.backend import ONE_AT_A_TIME
 from noctaya_operator.render.prewarm import reaches_hub
 

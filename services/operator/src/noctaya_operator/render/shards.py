@@ -1,7 +1,6 @@
 """Where the documents of services are kept: a fixed number of ConfigMaps, each service always in the same.
 
-Each ConfigMap holds some files a service, `NAME.json` first, and a revision by which a gateway tells which of
-them it has. Pure.
+Each ConfigMap holds `NAME.json` and a few more files for each service, and a revision that gateways report.
 """
 
 from __future__ import annotations
@@ -19,12 +18,12 @@ PREWARMING: Final = "prewarming"
 LEAVING_REPLICAS: Final = "leaving"
 RUNNING_REPLICAS: Final = "running"
 LEFT: Final = "left"
-"""When clients were led elsewhere, of a service that leaves the gateway."""
+"""When the clients of a leaving service were sent elsewhere."""
 KEYS: Final = "keys"
 """Which Secrets the service names, one a line as SECRET/KEY; its document may still name the former ones."""
 ENDINGS: Final = (DOCUMENT, FAILURE, PREWARMING, LEAVING_REPLICAS, RUNNING_REPLICAS, LEFT, KEYS)
 URGENT: Final = (FAILURE, LEAVING_REPLICAS, RUNNING_REPLICAS)
-"""What somebody waits for."""
+"""Files that a held request may be waiting for."""
 
 Files = Mapping[str, str]
 """The files of one service by their endings; empty for a service that is not to be served."""

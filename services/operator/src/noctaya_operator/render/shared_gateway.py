@@ -1,4 +1,4 @@
-"""The objects of one LLMGateway: gateway Pods, aggregate scaler, their Services. Pure."""
+"""The objects of one LLMGateway: gateway Pods, aggregate scaler, their Services."""
 
 from __future__ import annotations
 
@@ -13,14 +13,16 @@ from noctaya_api.v1alpha1 import LLMGateway
 
 from noctaya_operator.defaults import Defaults
 from noctaya_operator.gateway_names import GatewayNames, shared_labels, shared_selector
-from noctaya_operator.kube.objects import Object
+from noctaya_operator.kube.objects import Object, key_of, owner_reference
+from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.render import Rendered, mounts, security
 from noctaya_operator.render.frontend import POD_UID, Frontend
+from noctaya_operator.render.metadata import manifest
 from noctaya_operator.render.order import customized
 from noctaya_operator.render.shards import SHARDS
 
-MOST_DEMAND: Final = 100_000
-"""Demand of a service that the scaler believes of a gateway Pod: each has a queue of its own length."""
+MAX_DEMAND: Final = 100_000
+"""The highest demand that the scaler accepts from a Pod; the services' queues differ in length."""
 _KEYS: Final = "keys"
 
 
@@ -41,7 +43,7 @@ def render_gateway(gateway: LLMGateway, defaults: Defaults, keys: Iterable[str])
         aggregated=True,
         operations_port=gateway.spec.operations_port or defaults.gateway_operations_port,
     )
-    scaler = frontend.scaler(gateway.spec.external_scaler, max_demand=MOST_DEMAND)
+    scaler = frontend.scaler(gateway.spec.external_scaler, max_demand=MAX_DEMAND)
     objects = [
         (refs.scaler, scaler, StepReason.APPLY_GATEWAY_SCALER),
         (refs.gateway, _pods(gateway, frontend, sorted(keys)), StepReason.APPLY_GATEWAY),
@@ -56,8 +58,15 @@ def render_gateway(gateway: LLMGateway, defaults: Defaults, keys: Iterable[str])
     )
 
 
+def render_shard(ref: ObjectRef, gateway: Object, data: dict[str, str]) -> Object:
+    """One ConfigMap with the files of services."""
+    shard = manifest(ref, labels=shared_labels(key_of(gateway).name)) | {"data": data}
+    shard["metadata"]["ownerReferences"] = [owner_reference(gateway)]
+    return shard
+
+
 def keys_digest(keys: Iterable[str]) -> str:
-    """What Pods say of the Secrets that they mount."""
+    """The value of the Pod annotation that identifies the mounted keys."""
     return hashlib.sha256("\n".join(sorted(keys)).encode()).hexdigest()[:16]
 
 
@@ -101,7 +110,7 @@ def _pods(gateway: LLMGateway, frontend: Frontend, keys: list[str]) -> Object:
 
 
 def _key_files(keys: Iterable[str]) -> mounts.Mounted:
-    """API keys as files SECRET/KEY. One that is missing refuses the requests of its service only."""
+    """API keys as files SECRET/KEY. A missing one affects only the requests of its service."""
     sources = []
     for path in keys:
         secret, _, key = path.partition("/")

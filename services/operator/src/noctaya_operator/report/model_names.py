@@ -1,4 +1,4 @@
-"""Which names of models lead to which service behind one address, as far as one may expect another."""
+"""Finds model names at an LLMGateway that lead nowhere, or that several services claim."""
 
 from __future__ import annotations
 
@@ -18,21 +18,21 @@ Claimant = tuple[str, tuple[str, ...]]
 
 @dataclass(frozen=True, kw_only=True)
 class ShardSummary:
-    """What an LLMGateway has to know of one ConfigMap, read once for each change of it."""
+    """The services and keys in one ConfigMap, parsed once for each change."""
 
     services: Mapping[str, Claimant]
-    """Those that clients are led to."""
+    """The services that are not leaving."""
     keys: frozenset[str]
     read: Mapping[str, tuple[str, Claimant | None]] = field(default_factory=dict, compare=False)
     """Each service's document and what it says, so that only changed ones are read again."""
 
 
-NAMED: Final = 3
-"""Services at most that are named in one reason."""
-EMPTY: Final = ShardSummary(services={}, keys=frozenset())
+MAX_LISTED_SERVICES: Final = 3
+"""Services that one reason names."""
+EMPTY_SHARD: Final = ShardSummary(services={}, keys=frozenset())
 
 
-def summarize(data: Mapping[str, str], former: ShardSummary = EMPTY) -> ShardSummary:
+def summarize(data: Mapping[str, str], former: ShardSummary = EMPTY_SHARD) -> ShardSummary:
     """The summary of a ConfigMap's data; `former` is the one before its last change."""
     read = {}
     for service in services_of(data):
@@ -49,7 +49,7 @@ def _mountable(path: str) -> bool:
     return secret_reference_problem(secret, key) is None
 
 
-class Claims:
+class NameClaims:
     """The names that the services of one LLMGateway claim. A change costs the same however many there are."""
 
     def __init__(self) -> None:
@@ -57,10 +57,10 @@ class Claims:
         self._claimants: dict[str, set[str]] = {}
         self._contested: set[str] = set()
         self._answer: tuple[Mapping[str, str], Mapping[str, str]] | None = None
-        """Aliases, and what is unreachable with them."""
+        """The last aliases, and the cached unreachable names for them."""
 
     def change(self, before: Mapping[str, Claimant], after: Mapping[str, Claimant]) -> None:
-        """Some services are no longer as they were."""
+        """Replace the claims `before` with those `after`."""
         for service in before.keys() | after.keys():
             old, new = before.get(service), after.get(service)
             if old == new:
@@ -99,14 +99,14 @@ class Claims:
 
     def _reason(self, claimants: set[str]) -> str:
         owner, *others = nsmallest(
-            NAMED + 1, claimants, key=lambda service: (self._services[service][0], service)
+            MAX_LISTED_SERVICES + 1, claimants, key=lambda service: (self._services[service][0], service)
         )
         left = len(claimants) - 1 - len(others)
         more = f" and {left} more" if left else ""
         return f"it leads to {owner}, which is the older service, and not to {', '.join(others)}{more}"
 
     def _count(self, name: str) -> None:
-        """Keep up whether several services claim a name."""
+        """Update whether several services claim a name."""
         claimants = self._claimants[name]
         if len(claimants) > 1:
             self._contested.add(name)
@@ -117,7 +117,7 @@ class Claims:
 
 
 def _claimant(text: str) -> Claimant | None:
-    """What a document says; None while its service leaves the gateway."""
+    """The creation time and model names in a document; None while its service leaves the gateway."""
     document = json.loads(text)
     if document.get("leaving"):
         return None

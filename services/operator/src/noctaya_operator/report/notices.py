@@ -30,7 +30,7 @@ from noctaya_operator.report.state import ServiceState
 from noctaya_operator.report.status import prewarm_failure, size_text
 from noctaya_operator.snapshot import FrontendSnapshot
 
-PATIENCE: Final = 60.0
+FAILURE_DELAY: Final = 60.0
 """Seconds a failure has to last; a fifth of the default activation timeout."""
 LIMIT: Final = 512
 """Characters of a text: it is shown to clients."""
@@ -43,7 +43,6 @@ TOLERANCE: Final = (15.0, 0.2)
 class Notices:
     """What gateways are told of a service."""
 
-    plan: FrontendPlan
     gateways: Sequence[tuple[str, int]]
     """Addresses and operations ports of its own gateway Pods."""
     activations: Sequence[ListedActivation]
@@ -70,7 +69,7 @@ def notices_of(
     if why is not None and not override.asleep:
         degraded = failure_of(status)
         since = datetime.fromisoformat(degraded.last_transition_time) if degraded is not None else now
-        wait = PATIENCE - (now - since).total_seconds()
+        wait = FAILURE_DELAY - (now - since).total_seconds()
     failure = why[:LIMIT].strip() if why is not None and wait <= 0 else None
     if override.asleep:
         prewarming = _notice(override.asleep_message, override.asleep_until, state=names.NOTICE_ASLEEP)
@@ -82,7 +81,6 @@ def notices_of(
         retry_at = None if retry is None else now + timedelta(seconds=retry)
         prewarming = _notice(failure, retry_at, state=names.NOTICE_FAILED)
     notices = Notices(
-        plan=plan,
         gateways=operations_addresses(snapshot.gateway_pods),
         activations=snapshot.activations,
         failure=failure,

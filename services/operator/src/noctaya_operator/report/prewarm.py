@@ -1,7 +1,6 @@
-"""The part of a service's status that tells of its download: from the Job, its Pods and what the agent says.
+"""A service's `status.prewarm`, from the Job, its Pods and the agent's reports.
 
-A Job that failed takes its Pod with it, and with the Pod what the agent said last. So what was known of the
-same Job stays until something newer is.
+A failed Job's Pod is deleted with the agent's last report, so known values stay until newer ones arrive.
 """
 
 from __future__ import annotations
@@ -17,7 +16,7 @@ from noctaya_api.v1alpha1.llmservice_status import PrewarmState, PrewarmStatus
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.pods import active, container_runs, node_of
 from noctaya_operator.plan.download import (
-    BEFORE,
+    PULL_CONTAINERS,
     JobState,
     Report,
     failure_message,
@@ -27,9 +26,9 @@ from noctaya_operator.plan.download import (
 )
 from noctaya_operator.report.diagnose import diagnose_pod
 
-_QUIET: Final = frozenset({ObservationReason.STARTING, ObservationReason.MODEL_LOADING})
-_OF_A_FAILURE: Final = ("code", "reason", "message")
-_OF_NOW: Final = ("bytes_per_second", "current_file", "eta_seconds")
+_NORMAL_REASONS: Final = frozenset({ObservationReason.STARTING, ObservationReason.MODEL_LOADING})
+_FAILURE_FIELDS: Final = ("code", "reason", "message")
+_LIVE_FIELDS: Final = ("bytes_per_second", "current_file", "eta_seconds")
 _ENDED: Final = {JobState.COMPLETE: PrewarmState.COMPLETE, JobState.FAILED: PrewarmState.FAILED}
 
 
@@ -50,17 +49,19 @@ def prewarm_status(
         values["node"] = before.node
         if before.code is None:
             # The message said why the agent could not start, which is diagnosed again below.
-            values |= dict.fromkeys(_OF_A_FAILURE)
-    values |= _fields_of(last_exit) | dict.fromkeys(_OF_NOW) | _fields_of(answer)
+            values |= dict.fromkeys(_FAILURE_FIELDS)
+    values |= _fields_of(last_exit) | dict.fromkeys(_LIVE_FIELDS) | _fields_of(answer)
     if state is not JobState.RUNNING:
-        values |= dict.fromkeys(_OF_NOW)
+        values |= dict.fromkeys(_LIVE_FIELDS)
     if state is JobState.COMPLETE or (last_exit is not None and not last_exit.failure):
-        values |= dict.fromkeys(_OF_A_FAILURE)
+        values |= dict.fromkeys(_FAILURE_FIELDS)
     if not values.get("message") and (why := _obstacle(state, job, running)):
         values["message"] = why
     values["node"] = node_of(pods) or values["node"]
     values.pop("digest", None)
-    works = any(container_runs(pod, name) for pod in running for name in (*BEFORE, names.CONTAINER_PREWARM))
+    works = any(
+        container_runs(pod, name) for pod in running for name in (*PULL_CONTAINERS, names.CONTAINER_PREWARM)
+    )
     failed_at = failure_time(job) if state is JobState.FAILED else None
     return PrewarmStatus(
         state=_ENDED.get(state, PrewarmState.RUNNING if works else PrewarmState.PENDING),
@@ -79,5 +80,5 @@ def _obstacle(state: JobState, job: Object, pods: Sequence[Object]) -> str:
     """Why the download failed or waits, according to Kubernetes."""
     if state is JobState.RUNNING and pods:
         worst = min(diagnose_pod(pod, container=names.CONTAINER_PREWARM) for pod in pods)
-        return "" if worst.reason in _QUIET else worst.message
+        return "" if worst.reason in _NORMAL_REASONS else worst.message
     return failure_message(job) if state is JobState.FAILED else ""

@@ -28,7 +28,7 @@ class ServiceState:
     backend: BackendState
     finding: Finding
     autoscaling: Verdict
-    look_again: float | None
+    requeue_after: float | None
     """Seconds after which KEDA's silence counts as a failure."""
     attached: bool
     """Whether the ScaledObject exists."""
@@ -99,7 +99,7 @@ def frontend_state(
         autoscaling=classify_autoscaling(
             scaled_object, snapshot.hpa, scaler=scaler, held=paused, silence=silence, trouble=trouble
         ),
-        look_again=SILENCE - silence if silence is not None and silence < SILENCE else None,
+        requeue_after=SILENCE - silence if silence is not None and silence < SILENCE else None,
         attached=scaled_object is not None,
         demanded=condition_holds(scaled_object, "Active"),
         prewarm=None,

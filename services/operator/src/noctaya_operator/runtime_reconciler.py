@@ -9,7 +9,6 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 from datetime import datetime
-from typing import Final
 
 from noctaya_api.conditions import RuntimeConditionType, RuntimeReason, StepReason
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
@@ -18,21 +17,16 @@ from pydantic import ValidationError
 
 from noctaya_operator.apply.publish import StatusWriter
 from noctaya_operator.defaults import Defaults
-from noctaya_operator.kinds import INFERENCE_RUNTIMES, LLM_SERVICES
+from noctaya_operator.kinds import LLM_SERVICES
 from noctaya_operator.kube.controller import DONE, Result
 from noctaya_operator.kube.errors import Invalid
-from noctaya_operator.kube.objects import Key, Object, deleting, generation_of, key_of
-from noctaya_operator.kube.workqueue import WorkQueue
+from noctaya_operator.kube.objects import Key, Object, deleting, generation_of
 from noctaya_operator.observe.caches import BY_RUNTIME, Caches
 from noctaya_operator.plan.error import explain
 from noctaya_operator.plan.service import PlanError, plan_service
 from noctaya_operator.report.conditions import Verdict, set_conditions, stored_status
 
 log = logging.getLogger(__name__)
-
-SETTLE: Final = 10.0
-"""Seconds that changes of the number of services wait for each other: while many come or go, each count is
-soon another one."""
 
 
 class RuntimeReconciler:
@@ -95,27 +89,6 @@ def runtime_status(
         services=services,
         conditions=set_conditions(runtime, before, verdicts, now),
     )
-
-
-def route_runtimes(caches: Caches, queue: WorkQueue[Key]) -> None:
-    """Queue a runtime when it changes, or when a service begins or ends to use it."""
-
-    def runtime_changed(old: Object | None, new: Object | None) -> None:
-        if new is not None and (old is None or old.get("spec") != new.get("spec")):
-            queue.add(key_of(new))
-
-    def service_changed(old: Object | None, new: Object | None) -> None:
-        before, after = _used(old), _used(new)
-        if before != after:
-            for name in {before, after} - {""}:
-                queue.add_after(Key("", name), SETTLE)
-
-    caches.reflectors[INFERENCE_RUNTIMES].subscribe(runtime_changed)
-    caches.reflectors[LLM_SERVICES].subscribe(service_changed)
-
-
-def _used(service: Object | None) -> str:
-    return str(((service or {}).get("status") or {}).get("resolvedRuntime") or "")
 
 
 def _anything(runtime: str) -> LLMService:

@@ -1,0 +1,70 @@
+"""Decides which files a service has at its LLMGateway: its document and its notices."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from noctaya_api.keep import time_text
+
+from noctaya_operator.decide.move import keys_mounted
+from noctaya_operator.kube.objects import Key
+from noctaya_operator.operations_addresses import operations_addresses
+from noctaya_operator.render import shards
+from noctaya_operator.render.document import render_failure, render_files
+from noctaya_operator.report.notices import Notices, says_the_same
+from noctaya_operator.snapshot import FrontendSnapshot
+
+
+@dataclass(frozen=True, kw_only=True)
+class DocumentUpdate:
+    """The files that an LLMGateway is to have of one service."""
+
+    gateway: Key
+    files: shards.Files
+    """Empty to remove the service."""
+    urgent: bool = False
+    """Whether a request may be waiting for the change."""
+    new_keys: bool = False
+    """Whether the change protects the service, and so must not wait for the status."""
+    addresses: tuple[tuple[str, int], ...] = ()
+    """The addresses and operations ports of the gateway's Pods."""
+
+
+def decide_document(snapshot: FrontendSnapshot, notices: Notices) -> DocumentUpdate | None:
+    """The update for the service's LLMGateway; None without one."""
+    plan, member, placement = snapshot.plan, snapshot.membership, snapshot.plan.placement
+    if placement.gateway is None:
+        return None
+    files: shards.Files = {}
+    if placement.step.document:
+        public = snapshot.objects.get(plan.names.public_service, {}).get("spec") or {}
+        files = render_files(
+            plan,
+            placement.gateway,
+            addresses=public.get("clusterIPs") or (),
+            notices=_notice_files(snapshot, notices),
+            former=None if keys_mounted(plan, member) else member.files,
+        )
+    changed = any(files.get(ending) != member.files.get(ending) for ending in shards.URGENT)
+    return DocumentUpdate(
+        gateway=Key(plan.names.namespace, placement.gateway.name),
+        files=files,
+        urgent=bool(files) and (changed or placement.keys_pending),
+        new_keys=placement.keys_pending,
+        addresses=tuple(operations_addresses(member.pods)),
+    )
+
+
+def _notice_files(snapshot: FrontendSnapshot, notices: Notices) -> shards.Files:
+    before, now = snapshot.membership.files, snapshot.now
+    former = before.get(shards.PREWARMING)
+    same = says_the_same(former, notices.prewarming, now=now)
+    pending = [activation.id for activation in notices.activations if activation.ended is None]
+    leaving = snapshot.plan.placement.step.leaving
+    return {
+        shards.FAILURE: render_failure(notices.failure, pending),
+        shards.PREWARMING: (former if same else notices.prewarming) or "",
+        shards.LEAVING_REPLICAS: notices.leaving,
+        shards.RUNNING_REPLICAS: notices.running,
+        shards.LEFT: (before.get(shards.LEFT) or time_text(now)) if leaving else "",
+    }

@@ -1,0 +1,73 @@
+"""The status of an LLMGateway."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from datetime import datetime
+from typing import Final
+
+from noctaya_api import names
+from noctaya_api.conditions import GatewayConditionType, GatewayReason, StepReason
+from noctaya_api.v1alpha1 import LLMGateway
+from noctaya_api.v1alpha1.base import Condition
+from noctaya_api.v1alpha1.llmgateway import LLMGatewayStatus
+
+from noctaya_operator.kube.objects import Object, generation_of
+from noctaya_operator.kube.pods import is_ready
+from noctaya_operator.plan.keys import key_problems
+from noctaya_operator.report.conditions import Verdict, set_conditions, stored_status
+from noctaya_operator.report.diagnose import diagnose_pod
+
+MAX_UNREACHABLE_NAMES: Final = 100
+
+
+def gateway_status(
+    stored: Object,
+    gateway: LLMGateway,
+    *,
+    pods: Sequence[Object],
+    scalers: Sequence[Object],
+    services: int,
+    notes: Sequence[str],
+    unreachable: Mapping[str, str],
+    now: datetime,
+) -> LLMGatewayStatus:
+    """The status after a successful pass. `notes` are appended to the message of Ready."""
+    ready = _ready(pods, scalers, services)
+    if problems := key_problems(gateway):
+        ready = Verdict(False, StepReason.INVALID_SPEC, problems)
+    return LLMGatewayStatus(
+        observed_generation=generation_of(stored),
+        endpoint_url=names.endpoint_url(gateway.name, gateway.namespace),
+        services=services,
+        replicas=len(pods),
+        ready_replicas=sum(map(is_ready, pods)),
+        conditions=_conditions(stored, ready._replace(message="; ".join((ready.message, *notes))), now),
+        unreachable_names=dict(sorted(unreachable.items())[:MAX_UNREACHABLE_NAMES]),
+    )
+
+
+def refused_status(stored: Object, reason: StepReason, message: str, *, now: datetime) -> LLMGatewayStatus:
+    """The former status with the step that failed."""
+    conditions = _conditions(stored, Verdict(False, reason, message), now)
+    update = {"observed_generation": generation_of(stored), "conditions": conditions}
+    return stored_status(LLMGatewayStatus, stored).model_copy(update=update)
+
+
+def _conditions(stored: Object, ready: Verdict, now: datetime) -> list[Condition]:
+    before = stored_status(LLMGatewayStatus, stored).conditions
+    return set_conditions(stored, before, {GatewayConditionType.READY: ready}, now)
+
+
+def _ready(pods: Sequence[Object], scalers: Sequence[Object], services: int) -> Verdict:
+    ready = sum(map(is_ready, pods))
+    if not ready:
+        why = min((diagnose_pod(pod, container=names.CONTAINER_GATEWAY) for pod in pods), default=None)
+        message = f"no gateway Pod is ready: {why.message if why else 'there is none yet'}"
+        return Verdict(False, GatewayReason.STARTING, message)
+    if not any(map(is_ready, scalers)):
+        message = "no Pod of the scaler is ready, so no request can wake a model that sleeps"
+        return Verdict(False, GatewayReason.SCALER_NOT_READY, message)
+    subject = "1 Pod is" if ready == 1 else f"{ready} Pods are"
+    message = f"{subject} ready for {services} service{'' if services == 1 else 's'}"
+    return Verdict(True, GatewayReason.AVAILABLE, message)
