@@ -11,7 +11,10 @@
   resources: [storageclasses]
   verbs: [list, watch]
 - apiGroups: [""]
-  resources: [nodes, persistentvolumes]
+  resources: [nodes]
+  verbs: [get, list]
+- apiGroups: [""]
+  resources: [persistentvolumes]
   verbs: [get]
 {{- end -}}
 
@@ -46,6 +49,9 @@
 - apiGroups: [""]
   resources: [pods]
   verbs: [list, watch, patch]
+- apiGroups: [""]
+  resources: [resourcequotas]
+  verbs: [list]
 - apiGroups: ["batch"]
   resources: [jobs]
   verbs: [get, list, watch, create, patch, delete]

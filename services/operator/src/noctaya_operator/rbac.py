@@ -40,7 +40,8 @@ CLUSTER_SCOPED: Final = (
     Rule(group=names.GROUP, resources=("inferenceruntimes",), verbs=READ),
     Rule(group=names.GROUP, resources=("inferenceruntimes/status",), verbs=("update",)),
     Rule(group="storage.k8s.io", resources=("storageclasses",), verbs=("list", "watch")),
-    Rule(group="", resources=("nodes", "persistentvolumes"), verbs=("get",)),
+    Rule(group="", resources=("nodes",), verbs=("get", "list")),
+    Rule(group="", resources=("persistentvolumes",), verbs=("get",)),
 )
 """Always in a ClusterRole."""
 
@@ -58,6 +59,7 @@ NAMESPACED: Final = (
     Rule(group="", resources=("persistentvolumeclaims",), verbs=OWN),
     Rule(group="", resources=("secrets",), verbs=("create",)),
     Rule(group="", resources=("pods",), verbs=("list", "watch", "patch")),
+    Rule(group="", resources=("resourcequotas",), verbs=("list",)),
     Rule(group="batch", resources=("jobs",), verbs=OWN),
     Rule(group="policy", resources=("poddisruptionbudgets",), verbs=OWN),
     Rule(group="networking.k8s.io", resources=("networkpolicies",), verbs=OWN),
@@ -83,8 +85,10 @@ SELDOM: Final[Mapping[Right, str]] = {
     (names.GROUP, "llmgateways/finalizers", "update"): "the same for the objects of an LLMGateway",
     (names.GROUP, "llmgateways", "get"): "a status that somebody else changed first is read anew",
     (names.GROUP, "llmservices", "get"): "a status that somebody else changed first is read anew",
-    ("", "nodes", "get"): "asked for while a replica finds no place",
+    ("", "nodes", "list"): "read while a replica waits for room",
+    ("", "nodes", "get"): "the same, for the nodes of running replicas, when the list fails",
     ("", "persistentvolumes", "get"): "the same, for the nodes that a volume can be mounted on",
+    ("", "resourcequotas", "list"): "read while a quota keeps an engine's Pod from being created",
     (names.GROUP, "inferenceruntimes", "get"): "a status that somebody else changed first is read anew",
 }
 """Rights that a whole life of the operator may pass without, and what each is for. All others are used in it:

@@ -122,9 +122,15 @@ class KubeClient:
         field_selector: str | None = None,
         limit: int | None = None,
         continue_: str | None = None,
+        cached: bool = False,
     ) -> Page:
-        """One page of objects, as of the moment of the first page; `Gone` when `continue_` expired."""
+        """One page of objects, as of the moment of the first page; `Gone` when `continue_` expired.
+
+        With `cached` the server answers from its watch cache, which has Pods indexed by node.
+        """
         query = _selection(label_selector, field_selector)
+        if cached:
+            query["resourceVersion"] = "0"
         if limit:
             query["limit"] = str(limit)
         if continue_:

@@ -71,6 +71,7 @@ class Caches:
         on_failure: Callable[[Resource, ApiError], None] | None = None,
     ) -> None:
         scopes = tuple(namespaces) if namespaces is not None else None
+        self.namespaces = scopes
         self.reflectors: dict[Resource, Reflector] = {
             resource: Reflector(
                 client,

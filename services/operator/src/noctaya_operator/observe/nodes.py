@@ -1,33 +1,232 @@
-"""What nodes can take. They are not watched: some are asked for while a replica waits for accelerators.
+"""Reads the nodes, quotas, volumes and other workloads' Pods that decide whether a turn helps.
 
-Those are the nodes where others have such accelerators, and the volumes that the replica mounts. What the
-operator may not read is unknown, and costs no more than a turn that did not help.
+None of them is watched: they are read only while a replica waits. Where the operator lacks the rights, the
+scheduler's message stands in for the missing facts.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Iterable, Mapping
-from typing import Final
+import math
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import partial
+from typing import Any, Final
 
 from noctaya_api.quantity import parse_quantity
 from noctaya_api.turns import Place
 
 from noctaya_operator.decide.placement import can_run, runs_like
+from noctaya_operator.decide.room import Room
+from noctaya_operator.decide.room_nodes import Candidates, Load, NodePools, load_of
+from noctaya_operator.decide.room_pods import is_replica
+from noctaya_operator.decide.room_quotas import REFUSED_BY, Quota, quota_of
+from noctaya_operator.decide.room_requests import Request, kueue_queue, request_of
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.errors import ApiError, Forbidden, NotFound
-from noctaya_operator.kube.objects import Key, Object
-from noctaya_operator.kube.resources import NODES, PERSISTENT_VOLUMES, PVCS, Resource
-from noctaya_operator.observe.caches import Caches
+from noctaya_operator.kube.objects import Key, Object, key_of
+from noctaya_operator.kube.pods import finished
+from noctaya_operator.kube.resources import (
+    NODES,
+    PERSISTENT_VOLUMES,
+    PODS,
+    PVCS,
+    RESOURCE_QUOTAS,
+    STORAGE_CLASSES,
+    Resource,
+)
+from noctaya_operator.observe import pruning
+from noctaya_operator.observe.caches import Caches, service_of
+from noctaya_operator.observe.read_cache import CONCURRENCY, TIMEOUT, ReadCache
 
 log = logging.getLogger(__name__)
 
-FRESH: Final = 30.0
-"""Seconds after which a node is asked for again."""
-CONCURRENCY: Final = 8
-PATIENCE: Final = 5.0
-"""Seconds for all questions together; what is not answered then is unknown."""
+FRESH: Final = 10.0
+"""Seconds after which the room is to be read again while a replica waits, although no cache has changed."""
+MAX_AGE: Final = 5.0
+"""Seconds for which a read is used; longer where there is much to read, and shorter for a new waiting Pod."""
+REMEMBER_REPLICAS: Final = 60.0
+"""Seconds for which a replica that is gone still shows what its node and its queue allow."""
+
+_Keep = Callable[[Object], Object | None]
+
+
+class RoomReader:
+    """Builds the `Room` for the Pods that wait. Call `read` from one task at a time."""
+
+    def __init__(self, client: KubeClient, caches: Caches) -> None:
+        self._client = client
+        self._caches = caches
+        self._reads = ReadCache()
+        self._room = Room()
+        self._waiting: list[Object] = []
+        self._replicas: list[Object] = []
+        self._read_at = -math.inf
+        self._seen: dict[Key, tuple[float, Object]] = {}
+        """Recent replicas, and when each was last there."""
+        self.hidden = False
+        """Whether the operator may not read nodes."""
+
+    async def read(self, waiting: Sequence[Object], replicas: Sequence[Object]) -> Room:
+        """The room for Pods without a node, or their stand-ins, beside the replicas that have a node."""
+        now = asyncio.get_running_loop().time()
+        waiting, replicas = list(waiting), list(replicas)
+        unchanged = waiting == self._waiting and replicas == self._replicas
+        if not waiting or (unchanged and now < self._read_at + MAX_AGE):
+            return self._room
+        newcomer = any(key_of(pod) not in self._room.requests for pod in waiting)
+        max_age = max(self._reads.min_age, 0.0 if newcomer else MAX_AGE)
+        self._seen = {key: seen for key, seen in self._seen.items() if seen[0] + REMEMBER_REPLICAS > now}
+        self._seen |= {key_of(pod): (now, pod) for pod in replicas}
+        recent = [pod for _, pod in self._seen.values()]
+
+        (nodes, unread), quotas, claims = await asyncio.gather(
+            self._nodes(recent, max_age), self._quotas(waiting, max_age), self._claims(waiting, max_age)
+        )
+        requests = self._requests(waiting, recent, quotas, claims)
+        pools = self._room.nodes
+        candidates = pools.candidates if nodes == pools.candidates.nodes else Candidates(nodes)
+        wanted = set[str]().union(*map(candidates.of, set(requests.values())))
+        loads = await self._loads(wanted, max_age)
+        if (candidates, loads, unread) != (pools.candidates, pools.loads, pools.unread):
+            pools = NodePools(candidates, loads, unread)
+        if (pools, quotas, requests) != (self._room.nodes, self._room.quotas, self._room.requests):
+            self._room = Room(pools, quotas, requests)
+        self._reads.forget_unwanted()
+        self._waiting, self._replicas, self._read_at = waiting, replicas, now
+        return self._room
+
+    async def _nodes(
+        self, replicas: Sequence[Object], max_age: float
+    ) -> tuple[Mapping[str, Object], dict[str, list[Object]]]:
+        """The nodes that can be read, and the specs of the replicas on those that can't."""
+        await self._reads.refresh({"nodes": partial(self._list, NODES, pruning.keep_node)}, max_age=max_age)
+        if (listed := self._reads["nodes"].value) is not None:
+            self.hidden = False
+            return {node["metadata"]["name"]: node for node in listed}, {}
+        specs: defaultdict[str, list[Object]] = defaultdict(list)
+        for pod in replicas:
+            specs[pod["spec"]["nodeName"]].append(pod["spec"])
+        reads = {
+            f"node {name}": partial(self._get, NODES, Key("", name), pruning.keep_node) for name in specs
+        }
+        await self._reads.refresh(reads, max_age=max_age)
+        found = {name: self._reads[f"node {name}"] for name in sorted(specs)}
+        hidden = any(entry.forbidden for entry in found.values()) if found else self._reads["nodes"].forbidden
+        if hidden and not self.hidden:
+            log.warning("nodes can't be read, so turns on accelerators may not help")
+        self.hidden = hidden
+        return (
+            {name: entry.value for name, entry in found.items() if entry.value},
+            {name: specs[name] for name, entry in found.items() if entry.value is None and not entry.missing},
+        )
+
+    async def _loads(self, nodes: Iterable[str], max_age: float) -> dict[str, Load]:
+        """What other workloads take of these nodes, where their Pods can be listed."""
+        if self._caches.namespaces is not None:
+            return {}
+        names = {f"Pods on node {node}": node for node in nodes}
+        reads = {name: partial(self._load, node) for name, node in names.items()}
+        await self._reads.refresh(reads, max_age=max_age)
+        return {node: load for name, node in names.items() if (load := self._reads[name].value) is not None}
+
+    async def _load(self, node: str) -> tuple[Load, int]:
+        page = await self._client.list(PODS, field_selector=f"spec.nodeName={node}", cached=True)
+        # Replicas are left out by what they are, not by name: they come and go faster than this is read.
+        return load_of(pod for pod in page.items if not finished(pod) and not is_replica(pod)), len(
+            page.items
+        )
+
+    async def _quotas(self, waiting: Sequence[Object], max_age: float) -> dict[str, list[Quota]]:
+        """The quotas of the namespaces in which one refuses a Pod, where they can be read."""
+        namespaces = {pod["metadata"]["namespace"] for pod in waiting if REFUSED_BY in pod["spec"]}
+        reads = {f"quotas of {namespace}": partial(self._quotas_of, namespace) for namespace in namespaces}
+        await self._reads.refresh(reads, max_age=max_age)
+        found = {}
+        for namespace in namespaces:
+            if (quotas := self._reads[f"quotas of {namespace}"].value) is not None:
+                # Our Pods that have no node, or have finished, are charged but are nobody's replicas.
+                ours = self._caches.reflectors[PODS].cache.list(namespace)
+                engines = (pod for pod in ours if "devices" in pod["spec"])
+                unplaced = [pod for pod in engines if not pod["spec"].get("nodeName") or finished(pod)]
+                found[namespace] = [quota.without(unplaced) for quota in quotas]
+        return found
+
+    async def _quotas_of(self, namespace: str) -> tuple[list[Quota], int]:
+        quotas = (await self._client.list_all(RESOURCE_QUOTAS, namespace)).items
+        others, count = await self._list(PODS, pruning.keep_charges, namespace)
+        return [quota_of(quota).without(others) for quota in quotas], count
+
+    async def _claims(self, waiting: Sequence[Object], max_age: float) -> dict[Key, Object | None]:
+        """The claims of waiting Pods, with None for those that don't exist. Reads their volumes too."""
+        keys = {key for pod in waiting for key in _claims_of(pod)}
+        claims = {key: claim for key in keys if (claim := self._caches.get(PVCS, key)) is not None}
+        foreign = {f"claim {key}": key for key in keys - claims.keys()}
+        reads = {name: partial(self._get, PVCS, key, pruning.keep_claim) for name, key in foreign.items()}
+        await self._reads.refresh(reads, max_age=max_age)
+        entries = {key: self._reads[name] for name, key in foreign.items()}
+        found = claims | {key: entry.value for key, entry in entries.items() if entry.value or entry.missing}
+        volumes = {name for claim in found.values() if claim and (name := claim["spec"].get("volumeName"))}
+        reads = {
+            f"volume {name}": partial(self._get, PERSISTENT_VOLUMES, Key("", name), pruning.keep_volume)
+            for name in volumes
+        }
+        await self._reads.refresh(reads, max_age=max_age, lasting=True)
+        return found
+
+    def _requests(
+        self,
+        waiting: Sequence[Object],
+        replicas: Sequence[Object],
+        quotas: Mapping[str, Sequence[Quota]],
+        claims: Mapping[Key, Object | None],
+    ) -> dict[Key, Request]:
+        # One replica for each queue and set of tolerations is enough.
+        admitted: defaultdict[object, dict[str, Object]] = defaultdict(dict)
+        for replica in replicas:
+            if (queue := kueue_queue(replica)) is not None:
+                admitted[queue][repr(replica["spec"].get("tolerations"))] = replica
+        requests = {}
+        for pod in waiting:
+            key, service = key_of(pod), service_of(pod)
+            known = {each.name: claims[each] for each in _claims_of(pod) if each in claims}
+            bound = (claim["spec"].get("volumeName") for claim in known.values() if claim)
+            requests[key] = request_of(
+                pod,
+                volumes=[volume for name in bound if (volume := self._reads[f"volume {name}"].value)],
+                unusable_claim=next((name for name, claim in known.items() if self._unusable(claim)), ""),
+                siblings=self._caches.of_service(PODS, service)
+                if service and "affinity" in pod["spec"]
+                else (),
+                admitted=admitted[kueue_queue(pod)].values(),
+                quotas=quotas.get(key.namespace, ()),
+            )
+        return requests
+
+    def _unusable(self, claim: Object | None) -> bool:
+        """Whether a claim keeps its Pod off all nodes: it is missing, or should be bound and is not."""
+        if claim is None or (claim.get("status") or {}).get("phase") != "Pending":
+            return claim is None
+        storage = self._caches.get(STORAGE_CLASSES, Key("", claim["spec"].get("storageClassName") or ""))
+        return storage is None or not storage.get("waitsForPod")
+
+    async def _get(self, resource: Resource, key: Key, keep: _Keep) -> tuple[Object, int]:
+        return keep(await self._client.get(resource, *key)) or {}, 1
+
+    async def _list(self, resource: Resource, keep: _Keep, namespace: str | None = None) -> tuple[Any, int]:
+        count = 0
+
+        def counted(obj: Object) -> Object | None:
+            nonlocal count
+            count += 1
+            return keep(obj)
+
+        return (await self._client.list_all(resource, namespace, keep=counted)).items, count
+
+
+def _claims_of(pod: Object) -> list[Key]:
+    return [Key(pod["metadata"]["namespace"], name) for name in pod["spec"].get("claims") or ()]
 
 
 class Nodes:
@@ -49,7 +248,7 @@ class Nodes:
         wanted = {(NODES, name) for name in nodes}
         wanted |= {(PERSISTENT_VOLUMES, name) for pod in waiting for name in self._volumes(pod)}
         try:
-            async with asyncio.timeout(PATIENCE), asyncio.TaskGroup() as asking:
+            async with asyncio.timeout(TIMEOUT), asyncio.TaskGroup() as asking:
                 for resource, name in sorted(wanted - self._found.keys(), key=str):
                     asking.create_task(self._ask(resource, name, now))
         except TimeoutError:

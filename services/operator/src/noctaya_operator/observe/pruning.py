@@ -13,8 +13,9 @@ from noctaya_api import names
 from noctaya_api.pod_template.merge import container_of
 
 from noctaya_operator.decide.drift import keep_own_fields
-from noctaya_operator.kube.objects import Object
-from noctaya_operator.kube.pods import devices_of
+from noctaya_operator.decide.room_pods import amounts_of, charges_of, is_replica, placement_of
+from noctaya_operator.decide.room_shares import NODE_ANNOTATIONS, POD_ANNOTATIONS
+from noctaya_operator.kube.objects import Object, annotations_of, condition_of
 from noctaya_operator.plan.keys import CLIENT_KEYS_VOLUME
 
 _IDENTITY: Final = (
@@ -71,17 +72,11 @@ def keep_pod(obj: Object) -> Object:
         entry for entry in volumes if isinstance(entry, dict) and entry.get("name") == CLIENT_KEYS_VOLUME
     ]:
         kept["spec"]["volumes"] = keys
-    devices = devices_of(spec or {})
-    if (accelerator := annotations.get(names.ANNOTATION_ACCELERATOR)) is not None:
-        devices = _picked(devices, (accelerator,))
-    if devices:
+    if placement := placement_of(obj):
         drains = bool((container_of(obj, names.CONTAINER_SERVING).get("lifecycle") or {}).get("preStop"))
-        kept["spec"] |= {
-            "devices": devices,
-            "drains": drains,
-            "claims": _claims_of(spec or {}),
-            **_picked(spec, ("nodeSelector", "tolerations", "affinity")),
-        }
+        kept["spec"] |= {"drains": drains, **placement}
+        if scheduling := _picked(annotations, (*POD_ANNOTATIONS, names.ANNOTATION_VOLCANO_QUEUE)):
+            kept["metadata"]["annotations"] = notices | scheduling
     fields = (
         "phase",
         "reason",
@@ -106,9 +101,36 @@ def _container(entry: Object) -> Object:
     return kept | {"ports": ports} if ports else kept
 
 
-def _claims_of(spec: Mapping[str, Any]) -> list[str]:
-    claims = (entry.get("persistentVolumeClaim") for entry in spec.get("volumes") or ())
-    return [str(claim["claimName"]) for claim in claims if claim]
+def keep_charges(obj: Object) -> Object | None:
+    """A Pod of another workload: what ResourceQuotas count of it. None for a replica of ours."""
+    if is_replica(obj):
+        return None
+    return {"spec": charges_of(obj.get("spec") or {}), "status": _picked(obj.get("status"), ("phase",))}
+
+
+def keep_node(obj: Object) -> Object | None:
+    """A Node: what it has and which Pods it admits. None for one without devices."""
+    allocatable = amounts_of((obj.get("status") or {}).get("allocatable"))
+    if not any("/" in resource for resource in allocatable):
+        return None
+    metadata = _picked(obj.get("metadata"), ("name", "labels"))
+    ready = _picked(condition_of(obj, "Ready"), ("type", "status"))
+    return {
+        "metadata": metadata | {"annotations": _picked(annotations_of(obj), NODE_ANNOTATIONS)},
+        "spec": _picked(obj.get("spec"), ("taints", "unschedulable")),
+        "status": {"allocatable": allocatable, "conditions": [ready]},
+    }
+
+
+def keep_claim(obj: Object) -> Object:
+    """A PersistentVolumeClaim of a user: its volume, or why it has none."""
+    spec = _picked(obj.get("spec"), ("volumeName", "storageClassName"))
+    return {"spec": spec, "status": _picked(obj.get("status"), ("phase",))}
+
+
+def keep_volume(obj: Object) -> Object:
+    """A PersistentVolume: the nodes that can mount it."""
+    return {"spec": _picked(obj.get("spec"), ("nodeAffinity",))}
 
 
 def keep_slice(obj: Object) -> Object:
@@ -146,9 +168,10 @@ def keep_hpa(obj: Object) -> Object:
 
 
 def keep_class(obj: Object) -> Object:
-    """A StorageClass: its name, whether it is the default, and whether its volumes can grow."""
+    """A StorageClass: its name, whether it is the default, and when its volumes are bound and can grow."""
     kept = _identity(obj)
     kept["allowVolumeExpansion"] = obj.get("allowVolumeExpansion") is True
+    kept["waitsForPod"] = obj.get("volumeBindingMode") == "WaitForFirstConsumer"
     annotations = (obj.get("metadata") or {}).get("annotations") or {}
     default = "storageclass.kubernetes.io/is-default-class"
     if default in annotations:

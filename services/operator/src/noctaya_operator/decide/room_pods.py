@@ -1,0 +1,210 @@
+"""What a Pod asks of a node and of a ResourceQuota, computed from the full Pod as Kubernetes does.
+
+Amounts are whole numbers: millicores for CPU, and otherwise the resource's own unit.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+import sys
+from collections import Counter
+from collections.abc import Iterable, Mapping
+from functools import lru_cache
+from typing import Any, Final
+
+from noctaya_api import names
+from noctaya_api.quantity import parse_quantity
+
+from noctaya_operator.kube.objects import Object, annotations_of, labels_of, metadata_of
+from noctaya_operator.kube.pods import devices_of
+
+Amounts = Mapping[str, int]
+
+CPU: Final = "cpu"
+MEMORY: Final = "memory"
+STORAGE: Final = "ephemeral-storage"
+POD_COUNT: Final = "pods"
+COMPUTE: Final = (CPU, MEMORY, STORAGE)
+REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
+DEFAULT_SCHEDULER: Final = "default-scheduler"
+
+_ACCELERATOR: Final = re.compile(r"gpu|npu|tpu|/mig-|ascend|gaudi|neuron|accelerator", re.IGNORECASE)
+_SHARE: Final = re.compile(r"mem|core")
+
+
+@lru_cache(maxsize=1024)
+def amount_of(resource: str, quantity: str) -> int:
+    """A quantity as a whole number, rounded up; 0 if it is no quantity."""
+    try:
+        return math.ceil(parse_quantity(quantity) * (1000 if resource == CPU else 1))
+    except ValueError:
+        return 0
+
+
+def amounts_of(quantities: Mapping[str, Any] | None) -> dict[str, int]:
+    """A list of resources in whole numbers."""
+    return {sys.intern(name): amount_of(name, str(value)) for name, value in (quantities or {}).items()}
+
+
+def describe(resource: str, amount: int, *, round_up: bool = False) -> str:
+    """An amount as users write it, such as `62.5Gi`, `0.5` or `2`."""
+    if resource.endswith(CPU):
+        return f"{amount / 1000:g}"
+    if resource.rpartition(".")[2] in {MEMORY, STORAGE} or "hugepages-" in resource:
+        unit, size = ("Gi", 2**30) if amount >= 2**30 else ("Mi", 2**20)
+        tenths = -(-amount * 10 // size) if round_up else amount * 10 // size
+        return f"{tenths / 10:g}{unit}"
+    return str(amount)
+
+
+def requests_of(spec: Mapping[str, Any]) -> dict[str, int]:
+    """What a Pod takes of its node, without zeros."""
+    total = _total(spec, "requests")
+    total.update(amounts_of(spec.get("overhead")))
+    return dict(+total)
+
+
+def limits_of(spec: Mapping[str, Any]) -> dict[str, int]:
+    """The limits of a Pod that a ResourceQuota counts."""
+    total = _total(spec, "limits")
+    overhead = amounts_of(spec.get("overhead"))
+    return {name: total[name] + overhead.get(name, 0) for name in COMPUTE if total[name]}
+
+
+def _total(spec: Mapping[str, Any], field: str) -> Counter[str]:
+    """The larger of what runs together and what any init container needs, unless the Pod states its own."""
+    sidecars, starting = Counter[str](), Counter[str]()
+    for container in spec.get("initContainers") or ():
+        during = sidecars + _of_container(container, field)
+        starting |= during
+        if container.get("restartPolicy") == "Always":
+            sidecars = during
+    total = starting | sum((_of_container(each, field) for each in spec.get("containers") or ()), sidecars)
+    own = spec.get("resources") or {}
+    # In a template, the API server has not yet taken missing requests from the limits.
+    implied = {name: amount for name, amount in amounts_of(own.get("limits")).items() if name not in total}
+    return Counter({**total, **implied, **amounts_of(own.get(field))})
+
+
+def _of_container(container: Mapping[str, Any], field: str) -> Counter[str]:
+    resources = container.get("resources") or {}
+    return Counter(amounts_of({**(resources.get("limits") or {}), **(resources.get(field) or {})}))
+
+
+def scopes_of(spec: Mapping[str, Any]) -> tuple[str, ...]:
+    """Which of the quota scopes Terminating, BestEffort and CrossNamespacePodAffinity a Pod is in."""
+    parts = (spec, *(spec.get("initContainers") or ()), *(spec.get("containers") or ()))
+    stated = (
+        amounts_of((part.get("resources") or {}).get(field))
+        for part in parts
+        for field in ("requests", "limits")
+    )
+    found = {
+        "Terminating": spec.get("activeDeadlineSeconds") is not None,
+        "BestEffort": not any(amounts.get(CPU) or amounts.get(MEMORY) for amounts in stated),
+        "CrossNamespacePodAffinity": any(
+            term.get("namespaces") or term.get("namespaceSelector") is not None for term in _pod_terms(spec)
+        ),
+    }
+    return tuple(scope for scope, holds in found.items() if holds)
+
+
+def _pod_terms(spec: Mapping[str, Any]) -> Iterable[Mapping[str, Any]]:
+    for kind in ("podAffinity", "podAntiAffinity"):
+        affinity = (spec.get("affinity") or {}).get(kind) or {}
+        yield from affinity.get(REQUIRED) or ()
+        for weighted in affinity.get("preferredDuringSchedulingIgnoredDuringExecution") or ():
+            yield weighted.get("podAffinityTerm") or {}
+
+
+def charges_of(spec: Mapping[str, Any]) -> Object:
+    """The fields of a pruned Pod's spec that ResourceQuotas look at."""
+    found = {
+        "requests": requests_of(spec),
+        "limits": limits_of(spec),
+        "scopes": scopes_of(spec),
+        "priorityClassName": spec.get("priorityClassName"),
+    }
+    return {name: value for name, value in found.items() if value}
+
+
+def accelerator_limit(pod: Object) -> dict[str, str]:
+    """The limit that a full Pod has from its runtime, without devices that others added; empty for none."""
+    spec = pod.get("spec")
+    devices = devices_of(spec) if isinstance(spec, dict) else {}
+    if not devices:
+        return {}
+    named = annotations_of(pod).get(names.ANNOTATION_ACCELERATOR)
+    created = {named} - {""} if named is not None else _devices_at_creation(pod)
+    if created is not None and not created:
+        return {}
+    # A webhook may also replace the resource with another.
+    name = likeliest_accelerator(devices.keys() & (created or ()) or devices)
+    return {name: devices[name]}
+
+
+def likeliest_accelerator(resources: Iterable[str]) -> str:
+    """The first resource by name, preferring those named like an accelerator and not like a part of one."""
+    return min(
+        resources, key=lambda name: (_ACCELERATOR.search(name) is None, bool(_SHARE.search(name)), name)
+    )
+
+
+def _devices_at_creation(pod: Object) -> set[str] | None:
+    """The devices in the template that a Pod was made from; None if the Pod doesn't tell.
+
+    The API server records the creator's fields before admission, so what a webhook adds has no manager.
+    """
+    entries = (entry.get("fieldsV1") or {} for entry in metadata_of(pod).get("managedFields") or ())
+    containers = [
+        container
+        for fields in entries
+        for container in ((fields.get("f:spec") or {}).get("f:containers") or {}).values()
+    ]
+    limits = ((container.get("f:resources") or {}).get("f:limits") or {} for container in containers)
+    found = {field.removeprefix("f:") for fields in limits for field in fields if "/" in field}
+    return found if containers else None
+
+
+def is_replica(pod: Object) -> bool:
+    """Whether a full Pod is an engine of ours with accelerators, which is followed in the watch cache."""
+    labels = labels_of(pod)
+    return (
+        labels.get(names.LABEL_MANAGED_BY) == names.MANAGED_BY
+        and names.LABEL_RUNTIME in labels
+        and names.LABEL_LLMSERVICE in labels
+        and bool(accelerator_limit(pod))
+    )
+
+
+def placement_of(pod: Object) -> Object:
+    """The fields of a pruned Pod's spec that decide where it fits; empty if it takes no accelerator."""
+    devices = accelerator_limit(pod)
+    if not devices:
+        return {}
+    spec = pod["spec"]
+    claims = (entry.get("persistentVolumeClaim") for entry in spec.get("volumes") or ())
+    scheduler = spec.get("schedulerName")
+    optional = {
+        **{name: spec.get(name) for name in ("nodeSelector", "tolerations", "affinity", "schedulingGates")},
+        "schedulerName": scheduler if scheduler != DEFAULT_SCHEDULER else None,
+        "unchecked": _unchecked(spec),
+    }
+    return {
+        "devices": devices,
+        "claims": [str(claim["claimName"]) for claim in claims if claim],
+        **charges_of(spec),
+        **{name: value for name, value in optional.items() if value},
+    }
+
+
+def _unchecked(spec: Mapping[str, Any]) -> str:
+    """A requirement of the Pod that turns don't evaluate; empty for none."""
+    spread = spec.get("topologySpreadConstraints") or ()
+    ports = (port for container in spec.get("containers") or () for port in container.get("ports") or ())
+    if spec.get("resourceClaims"):
+        return "a resource claim"
+    if any(constraint.get("whenUnsatisfiable") == "DoNotSchedule" for constraint in spread):
+        return "a topology spread constraint"
+    return "a host port" if any(port.get("hostPort") for port in ports) else ""

@@ -1,0 +1,163 @@
+"""What a waiting Pod asks for, in a form that is equal for Pods with the same choice of nodes."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+
+from noctaya_api import names
+from noctaya_api.turns import Place
+
+from noctaya_operator.decide.room_pods import POD_COUNT, REQUIRED, amount_of, likeliest_accelerator
+from noctaya_operator.decide.room_quotas import REFUSED_BY, Quota
+from noctaya_operator.decide.room_shares import FILTERS
+from noctaya_operator.kube.objects import Object, annotations_of, condition_of, labels_of, metadata_of
+from noctaya_operator.kube.pods import finished
+
+KUEUE_GATE: Final = "kueue.x-k8s.io/admission"
+KUEUE_QUEUE: Final = "kueue.x-k8s.io/queue-name"
+_HOSTNAME: Final = "kubernetes.io/hostname"
+
+
+@dataclass(frozen=True, kw_only=True)
+class Request:
+    """Everything about a waiting Pod that its options depend on."""
+
+    accelerator: str
+    amounts: tuple[tuple[str, int], ...]
+    """Its requests, the accelerator first."""
+    placement: str
+    """JSON of its selectors, node affinity and tolerations, and of its PersistentVolumes."""
+    only: frozenset[str] | None
+    """The nodes that affinity to its service's other Pods allows; None for all."""
+    never: frozenset[str]
+    """The nodes that anti-affinity to them rules out."""
+    gpu_filters: tuple[tuple[str, str], ...]
+    quota: tuple[tuple[Place, int], ...]
+    """What it needs of quotas. A Pod that exists is already charged, and needs nothing."""
+    exists: bool
+    reported: bool
+    """Whether the scheduler says that nodes lack its accelerator. Used only where facts are missing."""
+    unchecked: str
+    """A requirement that turns can't evaluate, and that may be why the Pod waits; empty for none."""
+
+
+def accelerators_of(pod: Object) -> tuple[str, int] | None:
+    """The runtime's resource in a pruned Pod, and its amount."""
+    devices = (pod.get("spec") or {}).get("devices")
+    if not devices:
+        return None
+    name = likeliest_accelerator(devices) if len(devices) > 1 else next(iter(devices))
+    return name, amount_of(name, str(devices[name]))
+
+
+def amounts_on_node(pod: Object) -> dict[str, int]:
+    """What a pruned Pod takes of its node, the accelerator first."""
+    accelerator = accelerators_of(pod)
+    return {**dict([accelerator] if accelerator else []), **pod["spec"].get("requests", {}), POD_COUNT: 1}
+
+
+def gates_of(pod: Object) -> list[str]:
+    """The names of its scheduling gates."""
+    return [str(gate.get("name")) for gate in pod["spec"].get("schedulingGates") or ()]
+
+
+def kueue_queue(pod: Object) -> tuple[str, str] | None:
+    """The namespace and name of its LocalQueue; None without one."""
+    queue = labels_of(pod).get(KUEUE_QUEUE)
+    return (str(metadata_of(pod).get("namespace")), queue) if queue else None
+
+
+def request_of(
+    pod: Object,
+    *,
+    volumes: Sequence[Object] = (),
+    unusable_claim: str = "",
+    siblings: Iterable[Object] = (),
+    admitted: Iterable[Object] = (),
+    quotas: Iterable[Quota] = (),
+) -> Request:
+    """The request of a pruned Pod.
+
+    Args:
+        pod: a Pod without a node, or a stand-in.
+        volumes: the PersistentVolumes of its claims.
+        unusable_claim: the name of a claim that is missing, or that should be bound and is not.
+        siblings: the Pods of its service.
+        admitted: replicas that Kueue has admitted from its queue.
+        quotas: those of its namespace.
+    """
+    spec, annotations = pod["spec"], annotations_of(pod)
+    accelerator = (accelerators_of(pod) or ("", 0))[0]
+    exists = REFUSED_BY not in spec
+    tolerations = list(spec.get("tolerations") or ())
+    if KUEUE_GATE in gates_of(pod) or not exists:
+        # Kueue adds the tolerations of a ResourceFlavor only when it admits the Pod.
+        for replica in admitted:
+            tolerations += [
+                each for each in replica["spec"].get("tolerations", ()) if each not in tolerations
+            ]
+    affinity = spec.get("affinity") or {}
+    placement = {
+        "nodeSelector": spec.get("nodeSelector"),
+        "tolerations": tolerations,
+        "affinity": {"nodeAffinity": affinity.get("nodeAffinity")},
+    }
+    only, never, other_terms = _beside_siblings(pod, siblings)
+    unchecked = spec.get("unchecked") or ("an affinity to other Pods" if other_terms else "")
+    reported = f"Insufficient {accelerator}" in str(condition_of(pod, "PodScheduled").get("message"))
+    if unusable_claim:
+        unchecked = f"the unbound claim {unusable_claim}"
+    needs = () if exists else (quota.pools(quota.charge(pod)) for quota in quotas)
+    return Request(
+        accelerator=accelerator,
+        amounts=tuple(amounts_on_node(pod).items()),
+        placement=json.dumps([placement, volumes]),
+        only=only,
+        never=never,
+        gpu_filters=tuple((name, annotations[name]) for name in FILTERS if name in annotations),
+        quota=tuple(need for pools in needs for need in pools.items()),
+        exists=exists,
+        reported=reported,
+        unchecked=unchecked,
+    )
+
+
+def _beside_siblings(
+    pod: Object, siblings: Iterable[Object]
+) -> tuple[frozenset[str] | None, frozenset[str], bool]:
+    """The only nodes and the excluded nodes by the Pod's terms on its own service, and if it has others."""
+    affinity = pod["spec"].get("affinity") or {}
+    placed = [each for each in siblings if each["spec"].get("nodeName") and not finished(each)]
+    only: frozenset[str] | None = None
+    never: frozenset[str] = frozenset()
+    others = False
+    for kind in ("podAffinity", "podAntiAffinity"):
+        for term in (affinity.get(kind) or {}).get(REQUIRED) or ():
+            if not _selects_siblings(term, pod):
+                others = True
+                continue
+            labels = term["labelSelector"]["matchLabels"].items()
+            nodes = frozenset(
+                each["spec"]["nodeName"] for each in placed if labels <= labels_of(each).items()
+            )
+            if kind == "podAntiAffinity":
+                never |= nodes
+            elif nodes or not labels <= labels_of(pod).items():
+                # The first Pod that matches its own term may go anywhere.
+                only = nodes if only is None else only & nodes
+    return only, never, others
+
+
+def _selects_siblings(term: Mapping[str, Any], pod: Object) -> bool:
+    selector = term.get("labelSelector") or {}
+    service = (selector.get("matchLabels") or {}).get(names.LABEL_LLMSERVICE)
+    return (
+        term.keys() == {"labelSelector", "topologyKey"}
+        and term["topologyKey"] == _HOSTNAME
+        and not selector.get("matchExpressions")
+        and service is not None
+        and service == labels_of(pod).get(names.LABEL_LLMSERVICE)
+    )

@@ -1,0 +1,118 @@
+"""A cache of reads from the API server for objects that are not watched, with limits on time and load."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import dataclass
+from typing import Any, Final
+
+from noctaya_operator.kube.errors import ApiError, Forbidden, NotFound
+
+log = logging.getLogger(__name__)
+
+CONCURRENCY: Final = 8
+TIMEOUT: Final = 5.0
+"""Seconds for all reads of one `refresh` together."""
+RETRY_AFTER: Final = 30.0
+"""Seconds before a read that was forbidden or not answered is tried again."""
+MAX_STALENESS: Final = 120.0
+"""Seconds for which an answer stands in for reads that fail."""
+READS_PER_SECOND: Final = 20.0
+OBJECTS_PER_READ: Final = 50
+"""A list counts as one more read for each so many objects."""
+
+Read = Callable[[], Awaitable[tuple[Any, int]]]
+"""Returns what to keep, and how many objects the API server sent."""
+
+
+@dataclass
+class Entry:
+    """The outcome of the reads of one thing."""
+
+    value: Any = None
+    """None if it is unknown or does not exist."""
+    missing: bool = False
+    forbidden: bool = False
+    answered_at: float = -math.inf
+    asked_at: float = -math.inf
+    not_before: float = -math.inf
+    cost: float = 1.0
+
+
+class ReadCache:
+    """Entries by the name of what was read, such as `Pods on node one`."""
+
+    def __init__(self) -> None:
+        self._entries: dict[str, Entry] = {}
+        self._wanted: set[str] = set()
+        self._slots = asyncio.Semaphore(CONCURRENCY)
+
+    def __getitem__(self, name: str) -> Entry:
+        return self._entries.get(name) or Entry()
+
+    @property
+    def min_age(self) -> float:
+        """The age at which entries can be read again without exceeding `READS_PER_SECOND`."""
+        return sum(entry.cost for entry in self._entries.values()) / READS_PER_SECOND
+
+    async def refresh(self, reads: Mapping[str, Read], *, max_age: float, lasting: bool = False) -> None:
+        """Make those reads that are older than `max_age`. A `lasting` answer is not read again."""
+        now = asyncio.get_running_loop().time()
+        self._wanted.update(reads)
+        entries = {name: self._entries.setdefault(name, Entry()) for name in reads}
+        due = [
+            name
+            for name, entry in entries.items()
+            if entry.cost and entry.asked_at + max_age <= now and entry.not_before <= now
+        ]
+        unanswered = set(due)
+
+        async def ask(name: str) -> None:
+            async with self._slots:
+                await _read(name, reads[name], entries[name], now, lasting=lasting)
+            unanswered.remove(name)
+
+        for name in due:
+            entries[name].asked_at = now
+            if entries[name].answered_at + max(MAX_STALENESS, 2 * max_age) < now:
+                entries[name].value = None
+        try:
+            async with asyncio.timeout(TIMEOUT), asyncio.TaskGroup() as group:
+                # The oldest first, so that a slow server does not leave the same ones unread each time.
+                for name in sorted(due, key=lambda name: entries[name].answered_at):
+                    group.create_task(ask(name))
+        except TimeoutError:
+            log.warning("the API server did not answer %d reads, such as %s", len(unanswered), min(due))
+            for name in unanswered:
+                entries[name].not_before = now + RETRY_AFTER
+
+    def forget_unwanted(self) -> None:
+        """Drop the entries that no `refresh` has asked for since the last call, once they are stale."""
+        oldest = asyncio.get_running_loop().time() - RETRY_AFTER
+        self._entries = {
+            name: entry
+            for name, entry in self._entries.items()
+            if name in self._wanted or entry.asked_at > oldest
+        }
+        self._wanted = set()
+
+
+async def _read(name: str, read: Read, entry: Entry, now: float, *, lasting: bool) -> None:
+    try:
+        value, objects = await read()
+    except NotFound:
+        entry.value, entry.missing, entry.forbidden, entry.answered_at = None, True, False, now
+    except Forbidden as error:
+        if not entry.forbidden:
+            log.info("%s may not be read: %s", name, error)
+        entry.value, entry.forbidden, entry.not_before = None, True, now + RETRY_AFTER
+    except ApiError as error:
+        log.info("%s can't be read: %s", name, error)
+    else:
+        # An equal answer keeps its identity, which makes later comparisons cheap.
+        entry.value = entry.value if value == entry.value else value
+        entry.missing, entry.forbidden, entry.answered_at = False, False, now
+        entry.cost = 0.0 if lasting else 1.0 + objects / OBJECTS_PER_READ
