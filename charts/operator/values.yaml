@@ -71,6 +71,8 @@ operator:
   workers: 4
   # Lets idle services give their accelerators to waiting ones.
   turns: true
+  # Treats all namespaces as one tenant in turns, so that priorities and times count across them.
+  singleTenant: false
   # Log level.
   # @schema {enum: [debug, info, warning, error, critical]}
   logLevel: info

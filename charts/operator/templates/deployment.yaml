@@ -77,6 +77,9 @@ spec:
             {{- end }}
             - --workers={{ int64 $operator.workers }}
             - --turns={{ $operator.turns }}
+            {{- if $operator.singleTenant }}
+            - --single-tenant
+            {{- end }}
             {{- if include "noctaya.platformUsers" . }}
             - --platform-users
             {{- end }}

@@ -14,7 +14,8 @@ from noctaya_api import names
 from noctaya_scenarios import faults
 from noctaya_scenarios.chat import Client
 from noctaya_scenarios.lab import Lab
-from noctaya_scenarios.scarcity import ANSWER_SECONDS, contend, one_accelerator
+from noctaya_scenarios.manifests import LONG, service_spec
+from noctaya_scenarios.scarcity import ANSWER_SECONDS, accelerators, contend, one_accelerator, sleeping_models
 from noctaya_scenarios.scene import WAKE_SECONDS, ZERO_SECONDS, Scene
 from noctaya_scenarios.turns import Turns
 
@@ -60,11 +61,65 @@ def await_no_turn(scene: Scene) -> None:
 
 
 def test_an_idle_model_that_gave_its_accelerator_does_not_come_back_without_a_request(scene: Scene) -> None:
-    with one_accelerator(scene, MODELS, minRunTime="0s", maxWait="1h") as client:
+    with one_accelerator(scene, MODELS) as client:
         for model in MODELS:
             assert client.ask(model=model).status == 200
         await_no_turn(scene)
         assert [scene.replicas(name) for name in MODELS] == [0, 0, 1]
+
+
+def test_a_turn_cuts_no_answer_and_the_higher_priority_gets_the_accelerator(scene: Scene) -> None:
+    eager = {"minRunTime": "0s", "maxWait": "0s", "drainTimeout": "1s"}
+    with accelerators(scene) as runtime:
+        client = sleeping_models(
+            scene, runtime, {"busy": eager, "low": eager, "high": eager | {"priority": 1}}
+        )
+        assert client.ask(model="busy").status == 200
+        replica = scene.replica("busy")
+        scene.stub(replica, tokenDelay="2s")
+        running = client.stream(model="busy", tokens=LONG)
+        running.await_tokens()
+        waiting = {}
+        for name in ("low", "high"):
+            waiting[name] = client.stream(model=name)
+            scene.await_status(lambda status: "turn" in status, name)
+        scene.await_status(
+            lambda status: status.get("turn", {}).get("services") == [f"{scene.namespace}/high"], "busy"
+        )
+        assert scene.ready_pods("backend", "busy") == [replica]
+        scene.hurry(replica)
+        answers = [stream.result(ANSWER_SECONDS) for stream in (running, waiting["high"], waiting["low"])]
+    assert all(answer.whole for answer in answers), answers
+    assert answers[1].first_token_at < answers[2].first_token_at
+
+
+def test_one_replica_of_several_yields_and_only_within_its_namespace_below_its_minimum(
+    lab: Lab, scene: Scene
+) -> None:
+    with accelerators(scene, 3) as runtime, lab.scene("neighbour") as neighbour:
+        eager = {"priority": 1, "maxWait": "0s"}
+        stranger = sleeping_models(neighbour, runtime, {"stranger": eager})
+        client = sleeping_models(scene, runtime, {"urgent": eager})
+        scene.create("wide", **service_spec(runtime, scaling={"min": 3, "max": 3}))
+        scene.until(
+            lambda: len(scene.ready_pods("backend", "wide")) == 3, within=WAKE_SECONDS, what="3 replicas"
+        )
+        before = set(scene.ready_pods("backend", "wide"))
+
+        stream = stranger.stream(model="stranger")
+        neighbour.await_status(lambda status: status.get("turn", {}).get("reason") == "Kept", "stranger")
+        assert set(scene.ready_pods("backend", "wide")) == before
+        stream.leave()
+        neighbour.api.delete(neighbour.path("stranger"))
+
+        assert client.ask(model="urgent", within=ANSWER_SECONDS).status == 200
+        # The minimum takes the accelerator back from the idle model.
+        scene.until(
+            lambda: len(scene.ready_pods("backend", "wide")) == 3 and not scene.replicas("urgent"),
+            within=WAKE_SECONDS,
+            what="the minimum is met again",
+        )
+        assert len(set(scene.ready_pods("backend", "wide")) & before) == 2
 
 
 @pytest.mark.long

@@ -1,4 +1,4 @@
-"""Models take turns on one accelerator, with the real KEDA."""
+"""Models take turns on one accelerator, with the real KEDA and an operator that can't reach the gateways."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ STREAM = {**QUESTION, "stream": True, "max_tokens": 100}
 @pytest.fixture
 def scarce(one_gateway: Fleet) -> Fleet:
     """One accelerator, and a runtime whose engines take it and finish their answers as vLLM does."""
-    one_gateway.node.accelerators = 1
+    one_gateway.node.offer("nvidia.com/gpu", 1)
     one_gateway.plane.client().apply(
         runtime(
             "gpu",

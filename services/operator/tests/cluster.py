@@ -61,6 +61,7 @@ class Cluster:
         keda: bool = True,
         runtime: bool = True,
         turns: bool = True,
+        single_tenant: bool = False,
     ) -> None:
         self.server = FakeApiServer(kinds.ALL)
         if not keda:
@@ -74,7 +75,7 @@ class Cluster:
         self.asked: list[str] = []
         self._defaults = Defaults(images=IMAGES, gateway_replicas=gateways)
         self._namespaces = namespaces
-        self._turns = turns
+        self._turns = {"turns": turns, "single_tenant": single_tenant}
         self._stack = AsyncExitStack()
 
     async def __aenter__(self) -> Self:
@@ -96,7 +97,7 @@ class Cluster:
             namespaces=self._namespaces,
             now=self.now,
             fetch=self._fetch,
-            turns=self._turns,
+            **self._turns,
         )
         tasks = [asyncio.create_task(operator.follow()), asyncio.create_task(operator.work())]
 
@@ -171,7 +172,7 @@ class Cluster:
         self.scaler_endpoints(name, ready=ready)
         await self.settle()
 
-    def scaler_endpoints(self, name: str, *, ready: bool) -> None:
+    def scaler_endpoints(self, name: str, *, ready: bool, namespace: str = NAMESPACE) -> None:
         """Store the EndpointSlice of the scaler's Service."""
         self.server.put(
             {
@@ -179,7 +180,7 @@ class Cluster:
                 "kind": "EndpointSlice",
                 "metadata": {
                     "name": f"{name}-scaler-abc",
-                    "namespace": NAMESPACE,
+                    "namespace": namespace,
                     "labels": {
                         "kubernetes.io/service-name": f"{name}-scaler",
                         "app.kubernetes.io/managed-by": "noctaya",

@@ -11,7 +11,7 @@ from noctaya_api.pod_template.engine import Allow
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_operator.defaults import Defaults, Images
 from noctaya_operator.kube.objects import Object
-from noctaya_operator.plan.autoscaling import Pause, usual_autoscaling
+from noctaya_operator.plan.autoscaling import usual_autoscaling
 from noctaya_operator.plan.prewarm import NO_PRECEDENT, Precedent
 from noctaya_operator.plan.service import ServicePlan, plan_service
 from noctaya_operator.pod_templates import PodTemplates
@@ -94,7 +94,7 @@ FROM_ALPHA = Precedent(hub_cache=True)
 
 def rendered(planned: ServicePlan, *, hold_at_zero: bool = False) -> dict[str, Rendered]:
     """All objects of a plan by `Kind/name`."""
-    held = replace(usual_autoscaling(planned), pause=Pause.AT_ZERO) if hold_at_zero else None
+    held = replace(usual_autoscaling(planned), paused_at=0) if hold_at_zero else None
     found = render_all(planned, demand_token=TOKEN, autoscaling=held)
     return {f"{each.ref.resource.kind}/{each.ref.key.name}": each for each in found}
 

@@ -118,7 +118,7 @@ def test_a_rollout_frees_a_claimed_device_before_it_needs_another() -> None:
     assert surge(resourceClaims=[{"name": "gpu", "resourceClaimTemplateName": "gpu"}]) == 0
 
 
-def test_turns_mistake_neither_a_network_device_for_the_accelerator_nor_a_sidecar_for_the_drain() -> None:
+def test_turns_do_not_mistake_a_network_device_for_the_accelerator() -> None:
     containers = [
         {"name": "serving", "resources": {"limits": {"mellanox.com/rdma": 4}}},
         {"name": "logs", "image": "logs", "lifecycle": {"preStop": {"sleep": {"seconds": 1}}}},
@@ -126,7 +126,6 @@ def test_turns_mistake_neither_a_network_device_for_the_accelerator_nor_a_sideca
     given = service(podTemplate=template(containers=containers, affinity={"nodeAffinity": NODES}))
     pod = keep_pod(backend(plan(given))["spec"]["template"])
     assert accelerators_of(pod) == ("nvidia.com/gpu", 1)
-    assert not pod["spec"]["drains"]
     assert pod["spec"]["affinity"] == {"nodeAffinity": NODES}
 
 

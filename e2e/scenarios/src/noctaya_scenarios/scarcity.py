@@ -1,12 +1,13 @@
 """Models behind one LLMGateway that share a single accelerator."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import partial
 from itertools import groupby
 from typing import Final, NamedTuple
 
 from noctaya_api import names
+from noctaya_kit import Object
 from noctaya_kit.repetition import repeating
 
 from noctaya_scenarios.chat import Client
@@ -25,22 +26,33 @@ class Run(NamedTuple):
 
 
 @contextmanager
-def one_accelerator(scene: Scene, models: Sequence[str], **scaling: str) -> Iterator[Client]:
-    """Create sleeping models. Without turns, each would keep the accelerator for an hour."""
+def accelerators(scene: Scene, count: int = 1) -> Iterator[str]:
+    """Give one node accelerators of a kind that no other scenario uses. Yields a runtime that takes one."""
     resource = f"noctaya.io/{scene.namespace}"
     node = f"/api/v1/nodes/{scene.api.items('/api/v1/nodes')[0]['metadata']['name']}/status"
-    scene.api.merge(node, {"status": {"capacity": {resource: "1"}}})
+    scene.api.merge(node, {"status": {"capacity": {resource: str(count)}}})
     try:
-        scene.apply(names.API_VERSION, names.LLMGATEWAY_KIND, "models", spec={"drainTimeout": "30s"})
-        runtime = scene.runtime(vllm=True, spec={"accelerator": {"resourceName": resource}})
-        times = {"scaleDownStabilization": "1h", "drainTimeout": "30s", "activationTimeout": "5m", **scaling}
-        for name in models:
-            scene.create(name, **service_spec(runtime, scaling=times))
-        for name in models:
-            scene.await_condition("Ready", "True", "ScaledToZero", name)
-        yield scene.await_reach("models")
+        yield scene.runtime(vllm=True, spec={"accelerator": {"resourceName": resource}})
     finally:
         scene.api.merge(node, {"status": {"capacity": {resource: None}}})
+
+
+def sleeping_models(scene: Scene, runtime: str, scaling: Mapping[str, Object]) -> Client:
+    """Create services behind one URL, each with its `scaling`. Without turns, they would run for an hour."""
+    scene.apply(names.API_VERSION, names.LLMGATEWAY_KIND, "models", spec={"drainTimeout": "30s"})
+    times = {"scaleDownStabilization": "1h", "drainTimeout": "30s", "activationTimeout": "5m"}
+    for name, own in scaling.items():
+        scene.create(name, **service_spec(runtime, scaling=times | own))
+    for name in scaling:
+        scene.await_condition("Ready", "True", "ScaledToZero", name)
+    return scene.await_reach("models")
+
+
+@contextmanager
+def one_accelerator(scene: Scene, models: Sequence[str], **scaling: str) -> Iterator[Client]:
+    """Create sleeping models with the same `scaling` that share one accelerator."""
+    with accelerators(scene) as runtime:
+        yield sleeping_models(scene, runtime, dict.fromkeys(models, scaling))
 
 
 def contend(scene: Scene, client: Client, models: Sequence[str], *, runs: int) -> list[Run]:

@@ -42,6 +42,14 @@ class Node(FakeNode):
             for container in self._containers.values():
                 container.child.kill()
 
+    def offer(self, resource: str, count: int) -> None:
+        """Give the node so many accelerators, as a device plugin does."""
+        self.accelerators = count
+        amounts = {resource: str(count), "cpu": "64", "memory": "512Gi", "pods": "110"}
+        self._api.merge(
+            f"/api/v1/nodes/{NODE}/status", {"status": {"capacity": amounts, "allocatable": amounts}}
+        )
+
     def address(self, pod: Object) -> str:
         owners = pod["metadata"].get("ownerReferences") or [{}]
         if self.job_address and owners[0].get("kind") == "Job":

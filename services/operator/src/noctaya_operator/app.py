@@ -85,6 +85,7 @@ async def serve(
         kube_metrics=metrics,
         tracing=tracing,
         turns=settings.turns,
+        single_tenant=settings.single_tenant,
     )
     elector = _elector(settings, client, operator, metrics, now=clock.now)
     servers = [

@@ -34,11 +34,13 @@ from noctaya_operator.kube.workqueue import WorkQueue
 from noctaya_operator.metrics import OperatorMetrics
 from noctaya_operator.observe import pruning
 from noctaya_operator.observe.activation_poller import ActivationPoller
+from noctaya_operator.observe.activity_poller import ActivityPoller
 from noctaya_operator.observe.caches import SHARED, WRITTEN, Caches
 from noctaya_operator.observe.gateway_catalog import GatewayCatalog
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.observe.lookups import Lookups
 from noctaya_operator.observe.name_survey import NameSurvey
+from noctaya_operator.observe.nodes import RoomReader
 from noctaya_operator.observe.observer import Observer
 from noctaya_operator.observe.planner import Planner
 from noctaya_operator.observe.poller import Fetch, fetch_from_pod
@@ -50,7 +52,7 @@ from noctaya_operator.referee import Referee
 from noctaya_operator.runtime_reconciler import RuntimeReconciler
 from noctaya_operator.settings import identity
 from noctaya_operator.triggers import Triggers
-from noctaya_operator.watches import WATCHES, subscribe
+from noctaya_operator.watches import WATCHES, subscribe, subscribe_referee
 
 if TYPE_CHECKING:
     from opentelemetry.sdk.trace import TracerProvider
@@ -82,6 +84,7 @@ class Operator:
         tracing: where traces of activations go; None for nowhere.
         fetch: asks a prewarm agent for its progress, and gateways for their activations.
         turns: whether services take turns on accelerators.
+        single_tenant: whether all namespaces are one tenant in turns.
     """
 
     def __init__(
@@ -98,6 +101,7 @@ class Operator:
         tracing: TracerProvider | None = None,
         fetch: Fetch = fetch_from_pod,
         turns: bool = True,
+        single_tenant: bool = False,
     ) -> None:
         self.identity = identity(str(uuid.uuid4()))
         self._kube_metrics = kube_metrics or KubeMetrics(registry)
@@ -142,7 +146,11 @@ class Operator:
         self._tracer = ActivationTracer(tracing, parent_of=self._activations.parent_of)
         reporter = Reporter(writer, self.recorder, metrics=metrics, tracer=self._tracer)
         self._progress = ProgressPoller(fetch, supervisor=self._supervisor)
-        self._referee = Referee(self.caches, client, now=now, enabled=turns)
+        self._turns = turns
+        self._activity = ActivityPoller(fetch, now=now, supervisor=self._supervisor)
+        self._referee = Referee(
+            self.caches, RoomReader(client, self.caches), self._activity, now=now, single_tenant=single_tenant
+        )
         self._catalog = RuntimeCatalog(reflectors[INFERENCE_RUNTIMES])
         self._services = ServiceReconciler(
             Observer(
@@ -154,7 +162,7 @@ class Operator:
                 progress=self._progress,
                 activations=self._activations,
                 gateways=self._shared,
-                referee=self._referee,
+                turns=self._referee.orders,
                 now=now,
             ),
             Executor(writer=objects, reporter=reporter, gateways=self._shared, activations=self._activations),
@@ -178,7 +186,9 @@ class Operator:
         """Reconcile until cancelled; returns after the last pass has stopped. Once only."""
         await self.caches.synced()
         services, runtimes, gateways = map(self._queue, (SERVICES, RUNTIMES, GATEWAYS))
-        await self._referee.begin(services.add)
+        if self._turns:
+            subscribe_referee(self.caches, self._referee)
+            await self._referee.begin(services.add)
         triggers = Triggers(
             services=services,
             gateways=gateways,
@@ -205,6 +215,7 @@ class Operator:
         finally:
             await self._progress.close()
             await self._activations.close()
+            await self._activity.close()
             self._tracer.close()
 
     def _queue(self, name: str) -> WorkQueue[Key]:

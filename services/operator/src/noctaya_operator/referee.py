@@ -1,238 +1,234 @@
-"""Keeps the decision who gives accelerators to whom up to date, for the operator that leads.
+"""The control loop of turns: it keeps the decision of `noctaya_api.turns` up to date for all services.
 
-Nothing is looked at while no replica waits for accelerators. What was decided is in the annotations of
-ScaledObjects, so that an operator that takes over goes on with it.
+It writes nothing. A service whose orders change is queued, and its own pass carries them out. No node is read
+and no gateway is polled while all replicas have room.
 """
 
 from __future__ import annotations
 
 import asyncio
-import math
-from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
-from dataclasses import replace
 from datetime import datetime
 from typing import Any, Final
 
-from noctaya_api import names
-from noctaya_api.turns import Contender, Decision, Turn, Wait, decide
-from noctaya_api.v1alpha1.llmservice_status import TurnStatus
+from noctaya_api.turns import Decision, Obstacle, Wait
+from noctaya_api.turns._history import History
+from noctaya_api.turns._limits import RENEW_SECONDS
+from noctaya_api.turns._messages import HOPELESS
+from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus, TurnState
 
-from noctaya_operator.decide.contenders import contender_of, inactive, lacks_accelerators, takes_accelerators
+from noctaya_operator.decide.contenders import KEDA_SETTLE, NOTICE_DELAY, Observed, contender_of
+from noctaya_operator.decide.room import Room, why_unplaced
+from noctaya_operator.decide.room_quotas import REFUSED_BY
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
-from noctaya_operator.kube.client import KubeClient
-from noctaya_operator.kube.objects import Key, Object, annotations_of, condition_of
-from noctaya_operator.kube.pods import finished
-from noctaya_operator.kube.resources import PODS
+from noctaya_operator.kube.objects import Key, Object, annotations_of, condition_of, key_of
+from noctaya_operator.observe.activity_poller import ActivityPoller
 from noctaya_operator.observe.caches import Caches, service_of
-from noctaya_operator.observe.nodes import FRESH, Nodes
-from noctaya_operator.plan.turns import turn_of
-from noctaya_operator.report.turns import turn_status
+from noctaya_operator.observe.contenders import Contenders
+from noctaya_operator.observe.nodes import FRESH, RoomReader
+from noctaya_operator.plan.turns import NO_ORDERS, TurnOrders, turn_of
+from noctaya_operator.report.conditions import stored_status
 
-SETTLE: Final = 0.05
-"""Seconds that changes wait for each other."""
-SURE: Final = 0.5
-"""Seconds after which a service that KEDA takes for idle is so. Right after a change of its ScaledObject KEDA
-may take a busy one for idle, until the scaler tells it better."""
-SHARE: Final = 10.0
-"""How much longer than a decision took the next one waits, when there is much to decide."""
-
-
-_Facts = tuple[tuple[object, ...], Contender | None]
-"""What the caches had of a service, and what follows."""
+BATCH_DELAY: Final = 0.01
+"""Seconds for which changes are collected."""
+REST_FACTOR: Final = 5.0
+"""After a decision the loop rests this many times as long as it took, so that passes get their share."""
+POLL_DRAINING: Final = 0.05
+POLL_WAITING: Final = 0.25
+POLL_OTHERWISE: Final = 1.0
+"""Seconds between polls of a gateway: while replicas drain, while a service waits for its turn, and else."""
+HIDDEN: Final = "the operator may not read nodes, so this may be wrong"
 
 
 class Referee:
-    """Knows of each service which accelerators it gives, and which it waits for."""
+    """Knows what turns ask of each service. Only the leading operator runs it."""
 
     def __init__(
-        self, caches: Caches, client: KubeClient, *, now: Callable[[], datetime], enabled: bool = True
+        self,
+        caches: Caches,
+        room: RoomReader,
+        activity: ActivityPoller,
+        *,
+        now: Callable[[], datetime],
+        single_tenant: bool = False,
     ) -> None:
         self._caches = caches
-        self.nodes = Nodes(client, caches)
+        self._room = room
+        self._activity = activity
         self._now = now
-        self._enabled = enabled
-        self._holders: set[Key] = set()
-        """Services with replicas that take accelerators."""
-        self._lacking: set[Key] = set()
-        """Those of them that have a replica for which there are not enough."""
-        self._turns: dict[Key, Turn] = {}
-        self._waits: dict[Key, Wait] = {}
-        self._gone: dict[Key, float] = {}
-        self._facts: dict[Key, _Facts] = {}
-        self._inactive: dict[Key, float] = {}
-        """Since when KEDA is known to find a service idle."""
-        self._look_again: float | None = None
+        self._contenders = Contenders(caches, activity, single_tenant=single_tenant)
+        self._history = History()
+        self._orders: dict[Key, TurnOrders] = {}
+        self._waiting_since: dict[Key, float] = {}
+        self._engaged = False
+        """Whether a replica lacks room or a turn is going on."""
+        self._decide_at: float | None = None
         self._changed = asyncio.Event()
-        self._tell: Callable[[Key], None] = lambda service: None
+        self._enqueue: Callable[[Key], None] = lambda service: None
 
-    def turn(self, service: Key) -> Turn | None:
-        """The turn in which a service gives its accelerators."""
-        return self._turns.get(service)
+    def orders(self, service: Key) -> TurnOrders:
+        """What turns ask of a service now."""
+        return self._orders.get(service, NO_ORDERS)
 
-    def gives(self, service: Key) -> Turn | None:
-        """The same while the other still waits: a giver stays away a little longer."""
-        turn = self._turns.get(service)
-        return turn if turn is not None and _key(turn.taker) in self._waits else None
+    async def begin(self, enqueue: Callable[[Key], None]) -> None:
+        """Take over the recorded turns and make the first decision. Call once, after subscribing.
 
-    def wait(self, service: Key) -> Wait | None:
-        """How a service waits for accelerators."""
-        return self._waits.get(service)
-
-    def status(self, service: Key) -> TurnStatus | None:
-        """The service's `status.turn`."""
-        return turn_status(self.gives(service), self.wait(service), hidden=self.nodes.hidden)
-
-    async def begin(self, tell: Callable[[Key], None]) -> None:
-        """Take up what is decided already and decide anew; `tell` is called with services that are concerned
-        from then on. Once only, when the caches are filled."""
-        if not self._enabled:
-            return
+        `enqueue` is called from then on with each service whose orders change.
+        """
         reflectors = self._caches.reflectors
         for scaled_object in reflectors[SCALED_OBJECTS].cache:
-            service, turn = service_of(scaled_object), turn_of(scaled_object)
-            if service is not None and turn is not None:
-                self._turns[service] = turn
-        reflectors[PODS].subscribe(self._pod_changed)
-        for resource in (LLM_SERVICES, SCALED_OBJECTS):
-            reflectors[resource].subscribe(self._other_changed)
-        await self._look()
-        self._decide()
-        self._tell = tell
+            if (turn := turn_of(scaled_object)) is not None and turn.giver == str(key_of(scaled_object)):
+                self._history.turns[turn.giver] = turn
+        for service in reflectors[LLM_SERVICES].cache:
+            if (service.get("status") or {}).get("turn"):
+                self._restore_wait(service)
+        self._activity.subscribe(lambda _pod: self._changed.set())
+        # Without the gateways' first answers nobody would seem to wait, and every turn would end.
+        self._poll(self._services(self._contenders.unplaced()), interval=POLL_WAITING)
+        with suppress(TimeoutError):
+            async with asyncio.timeout(FRESH):
+                while not self._activity.settled:
+                    self._changed.clear()
+                    await self._changed.wait()
+        await self._decide()
+        self._enqueue = enqueue
 
     async def run(self) -> None:
         """Decide whenever something has changed, until cancelled."""
-        clock = asyncio.get_running_loop().time
         while True:
-            left = FRESH if self._waits else None
-            if self._look_again is not None:
-                left = min(left or math.inf, max(0.0, self._look_again - self._now().timestamp()))
+            left = None if self._decide_at is None else self._decide_at - self._now().timestamp()
             with suppress(TimeoutError):
                 async with asyncio.timeout(left):
                     await self._changed.wait()
-            await asyncio.sleep(SETTLE)
+            await asyncio.sleep(BATCH_DELAY)
             self._changed.clear()
-            await self._look()
-            began = clock()
-            self._decide()
-            await asyncio.sleep(SHARE * (clock() - began))
+            await asyncio.sleep(REST_FACTOR * await self._decide())
 
-    def _pod_changed(self, old: Object | None, new: Object | None) -> None:
-        pod = new if new is not None else old
-        service = service_of(pod) if pod is not None and takes_accelerators(pod) else None
-        if service is None:
-            return
-        pods = self._pods(service)
-        if pods:
-            self._holders.add(service)
-        else:
-            self._holders.discard(service)
-        self._lacking.discard(service)
-        if any(map(lacks_accelerators, pods)):
-            self._lacking.add(service)
-        self._wake()
+    def _restore_wait(self, service: Object) -> None:
+        """Keep a service's place in the queue."""
+        status, key = stored_status(LLMServiceStatus, service), key_of(service)
+        if status.turn is not None and status.turn.state is TurnState.WAITING:
+            self._waiting_since[key] = datetime.fromisoformat(status.turn.since).timestamp()
 
-    def _other_changed(self, old: Object | None, new: Object | None) -> None:
-        if old is None or new is None or _meaning(old) != _meaning(new):
-            self._wake()
-
-    def _wake(self) -> None:
-        if self._lacking or self._turns or self._waits:
+    def workload_changed(self, old: Object | None, new: Object | None) -> None:
+        """Take note of a Pod or a Deployment."""
+        if (service := service_of(new or old or {})) is not None:
+            self._contenders.update(service)
+        if self._engaged or self._contenders.unplaced():
             self._changed.set()
 
-    def _pods(self, service: Key) -> list[Object]:
-        pods = self._caches.of_service(PODS, service)
-        return [pod for pod in pods if takes_accelerators(pod) and not finished(pod)]
+    def policy_changed(self, old: Object | None, new: Object | None) -> None:
+        """Take note of an LLMService or a ScaledObject."""
+        if self._engaged and (old is None or new is None or _meaning(old) != _meaning(new)):
+            self._changed.set()
 
-    async def _look(self) -> None:
-        """Bring what is known of nodes up to date, while somebody waits."""
-        waiting = [pod for service in self._lacking for pod in self._pods(service) if lacks_accelerators(pod)]
-        if waiting:
-            await self.nodes.look(self._running(), waiting)
+    def _services(self, unplaced: Collection[Key]) -> set[Key]:
+        """The services that a decision is about."""
+        yielding = set(map(_key, self._history.turns))
+        return {*unplaced, *yielding, *self._contenders.placed} if unplaced else yielding
 
-    def _decide(self) -> None:
+    def _poll(self, services: Collection[Key], *, interval: float) -> None:
         now = self._now()
-        if self._lacking or self._turns or self._waits:
-            decision = decide(self._contenders(now), now.timestamp(), capacity=self.nodes.capacity())
-        else:
-            decision = Decision()
-            self._facts.clear()
-            self._inactive.clear()
-        turns = {_key(turn.giver): turn for turn in decision.turns}
-        waits = {_key(wait.name): wait for wait in decision.waits}
-        concerned = _changed(self._turns, turns) | _changed(self._waits, waits)
-        concerned |= {giver for giver, turn in turns.items() if _key(turn.taker) in concerned}
-        self._turns, self._waits = turns, waits
-        times = [since + SURE for since in self._inactive.values() if since + SURE > now.timestamp()]
-        times += [decision.look_again] if decision.look_again is not None else []
-        self._look_again = min(times, default=None)
-        for service in sorted(concerned):
-            self._tell(service)
+        pods = (pod for service in services for pod in self._contenders.gateways(service, now))
+        self._activity.follow(pods, interval=interval)
 
-    def _running(self) -> dict[str, list[Object]]:
-        """Replicas with accelerators by their node."""
-        found: defaultdict[str, list[Object]] = defaultdict(list)
-        for service in self._holders:
-            for pod in self._pods(service):
-                if pod["spec"].get("nodeName"):
-                    found[pod["spec"]["nodeName"]].append(pod)
-        return found
-
-    def _contenders(self, now: datetime) -> list[Contender]:
-        services = self._holders | self._turns.keys()
-        gone = {service for service in services if service not in self._holders}
-        self._gone = {service: self._gone.get(service, now.timestamp()) for service in gone}
-        self._facts = {service: self._facts_of(service, now) for service in services}
-        replicas, suitable = self._running(), dict[str, frozenset[str]]()
-        contenders = []
-        for service, (_, contender) in self._facts.items():
-            if contender is None:
-                continue
-            if contender.waiting_since is None:
-                contenders.append(contender)
-                continue
-            waiting = next(filter(lacks_accelerators, self._pods(service)))
-            # Most ask for the same.
-            asked = repr({**waiting["spec"], "containers": None, "namespace": service.namespace})
-            if asked not in suitable:
-                suitable[asked] = self.nodes.suitable(waiting, replicas)
-            contenders.append(replace(contender, nodes=suitable[asked]))
-        return contenders
-
-    def _is_idle(self, service: Key, scaled_object: Object | None, now: float) -> bool:
-        if scaled_object is None or not inactive(scaled_object):
-            self._inactive.pop(service, None)
-            return False
-        return self._inactive.setdefault(service, now) + SURE <= now
-
-    def _facts_of(self, service: Key, now: datetime) -> _Facts:
-        """What is known of a service, read anew only when something about it has changed."""
-        described = self._caches.get(LLM_SERVICES, service)
-        scaled_object = self._caches.get(SCALED_OBJECTS, service)
-        pods, turn, gone_since = self._pods(service), self._turns.get(service), self._gone.get(service)
-        idle = self._is_idle(service, scaled_object, now.timestamp())
-        sources = described, scaled_object, pods, turn, gone_since, idle
-        if described is None or scaled_object is None:
-            return sources, None
-        before = self._facts.get(service)
-        timed = names.ANNOTATION_KEEP in annotations_of(described)
-        if before is not None and before[0] == sources and not timed:
-            return before
-        return sources, contender_of(
-            described, pods, scaled_object, turn=turn, gone_since=gone_since, idle=idle, now=now
+    async def _decide(self) -> float:
+        """Make one decision. Returns the seconds that it kept the event loop busy."""
+        clock, contenders = asyncio.get_running_loop().time, self._contenders
+        unplaced, placed = contenders.unplaced(), dict(contenders.placed)
+        services = self._services(unplaced)
+        if unplaced.keys() - self._orders.keys():
+            self._poll(services, interval=POLL_WAITING)  # the answers come while the room is read
+        room = await self._room.read(
+            list(unplaced.values()), [pod for pods in placed.values() for pod in pods]
         )
+        if (unplaced, placed) != (contenders.unplaced(), contenders.placed):
+            # Rather than wait for a moment without changes, go on with the room as it was read.
+            unplaced = {key: pod for key, pod in contenders.unplaced().items() if key in unplaced}
+            services = self._services(unplaced)
+        began, now = clock(), self._now()
+        observed, time = contenders.observe(services, unplaced, self._history.turns, now), now.timestamp()
+        self._waiting_since = {
+            key: self._waiting_since.get(key, time) for key, each in observed.items() if each.waits
+        }
+        facts = (
+            contender_of(each, room, waiting_since=self._waiting_since.get(key), now=time)
+            for key, each in observed.items()
+        )
+        decision = self._history.decide(facts, time, room.capacity)
+        self._publish(self._orders_of(decision, observed, room, time))
+        self._engaged = bool(unplaced or decision.turns)
+        self._poll(services if unplaced else (), interval=_poll_interval(decision))
+        times = [decision.look_again, time + FRESH if self._engaged else None]
+        for each in observed.values():
+            if each.requests.incomplete and each.inactive_since is not None:
+                times.append(each.inactive_since + KEDA_SETTLE)
+                times += [turn.since + NOTICE_DELAY for turn in decision.turns if turn.giver == each.name]
+        self._decide_at = min((each for each in times if each is not None and each > time), default=None)
+        return clock() - began
+
+    def _orders_of(
+        self, decision: Decision, observed: Mapping[Key, Observed], room: Room, now: float
+    ) -> dict[Key, TurnOrders]:
+        blockers = {
+            name for wait in decision.waits if wait.obstacle is Obstacle.PROTECTED for name in wait.blockers
+        }
+        orders = {}
+        for key, each in observed.items():
+            turn, wait = self._history.turns.get(each.name), self._history.waits.get(each.name)
+            draining = turn is not None and turn.drain and turn.stopped_at is None
+            pod, since = each.unplaced, wait.since if wait else turn.since if turn and turn.drain else now
+            deferred = pod is not None and (each.name in decision.deferred or _awaits_quota(pod, wait))
+            orders[key] = TurnOrders(
+                turn=turn,
+                wait=wait,
+                cause=self._cause(wait, pod, room) if wait is not None and pod is not None else "",
+                deferred_at=self._contenders.defer(key, pod) if pod is not None and deferred else None,
+                watched=each.requests.incomplete and (draining or each.name in blockers),
+                renewal=int((now - since) // RENEW_SECONDS),
+            )
+        return orders
+
+    def _cause(self, wait: Wait, pod: Object, room: Room) -> str:
+        if wait.obstacle is Obstacle.UNPLACED:
+            return why_unplaced(pod)
+        if wait.obstacle is Obstacle.TOO_FEW:
+            return "; ".join(filter(None, (room.shortage(pod), HIDDEN if self._room.hidden else "")))
+        return ""
+
+    def _publish(self, orders: dict[Key, TurnOrders]) -> None:
+        """Queue the services whose orders change; deferred ones first, before the room comes free."""
+        changed = [
+            key
+            for key in orders.keys() | self._orders.keys()
+            if orders.get(key, NO_ORDERS) != self.orders(key)
+        ]
+        self._orders = orders
+        for key in sorted(changed, key=lambda key: (self.orders(key).deferred_at is None, key)):
+            self._enqueue(key)
+
+
+def _awaits_quota(pod: Object, wait: Wait | None) -> bool:
+    """Whether a quota is being freed for a service.
+
+    A ReplicaSet retries a refused Pod after a delay that doubles each time. Holding the service back until
+    the quota is free makes it try at once then.
+    """
+    return REFUSED_BY in pod["spec"] and wait is not None and bool(wait.node) and wait.room_since is None
+
+
+def _poll_interval(decision: Decision) -> float:
+    if any(turn.drain and turn.stopped_at is None and not turn.busy for turn in decision.turns):
+        return POLL_DRAINING
+    return POLL_WAITING if any(wait.obstacle not in HOPELESS for wait in decision.waits) else POLL_OTHERWISE
 
 
 def _meaning(obj: Object) -> tuple[Any, ...]:
-    """What of an LLMService or a ScaledObject bears on a decision."""
+    """The parts of an LLMService or a ScaledObject that a decision reads."""
     return obj.get("spec"), annotations_of(obj), condition_of(obj, "Active").get("status")
 
 
 def _key(name: str) -> Key:
     namespace, _, service = name.partition("/")
     return Key(namespace, service)
-
-
-def _changed(before: dict[Key, Turn] | dict[Key, Wait], after: dict[Key, Turn] | dict[Key, Wait]) -> set[Key]:
-    return {service for service in before.keys() | after.keys() if before.get(service) != after.get(service)}

@@ -145,6 +145,9 @@ class OperatorSettings(BaseSettings):
         default=True,
         description="let idle services give their accelerators to those that wait for some",
     )
+    single_tenant: bool = Field(
+        default=False, description="treat all namespaces as one tenant when services take turns"
+    )
     platform_users: bool = Field(
         default=False,
         description="leave users and groups of Pods to the platform, as OpenShift wants it",

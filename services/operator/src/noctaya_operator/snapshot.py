@@ -8,9 +8,8 @@ from datetime import datetime
 
 from noctaya_api import names
 from noctaya_api.gateway_activations import ListedActivation
-from noctaya_api.turns import Turn
 from noctaya_api.v1alpha1 import LLMGateway
-from noctaya_api.v1alpha1.llmservice_status import AuthenticationStatus, LLMServiceStatus, TurnStatus
+from noctaya_api.v1alpha1.llmservice_status import AuthenticationStatus, LLMServiceStatus
 
 from noctaya_operator.kube.objects import Object, controlled_by, deleting, labels_of
 from noctaya_operator.kube.pods import active, is_ready
@@ -18,6 +17,7 @@ from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.plan.download import Report
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.service import ServicePlan
+from noctaya_operator.plan.turns import NO_ORDERS, TurnOrders
 from noctaya_operator.render.shards import Files
 
 
@@ -75,9 +75,7 @@ class FrontendSnapshot:
     open_activations: Mapping[str, str | None] = field(default_factory=dict)
     """The id of the activation in progress, by the address of the gateway."""
     membership: Membership = field(default_factory=Membership)
-    turn: Turn | None = None
-    """The turn in which the service gives its accelerators to another."""
-    turn_status: TurnStatus | None = None
+    turns: TurnOrders = NO_ORDERS
     requeue_after: float | None = None
     """Seconds after which one of these facts may have changed without an event."""
 

@@ -8,23 +8,23 @@ from typing import Final
 
 from noctaya_api import names
 
-from noctaya_operator.decide.cooldown import giving_cooldown, safe_cooldown
+from noctaya_operator.decide.cooldown import safe_cooldown
 from noctaya_operator.decide.slow_polling import slow_polling
 from noctaya_operator.kube.objects import Object, annotations_of, condition_of, deleting, key_of, labels_of
 from noctaya_operator.kube.pods import is_ready
 from noctaya_operator.plan.autoscaling import (
     DNS_SCHEME,
     Autoscaling,
-    Pause,
     ScalerConnection,
     scaler_addresses,
     usual_autoscaling,
 )
+from noctaya_operator.plan.turns import TurnOrders, turn_text
 from noctaya_operator.report.autoscaling_state import paused_above_zero
 from noctaya_operator.snapshot import FrontendSnapshot
 
-TURN_POLLING_SECONDS: Final = 1
-"""The polling interval of a service that yields its accelerators."""
+WATCHED_POLLING_SECONDS: Final = 1
+"""The polling interval while a turn depends on KEDA to find a service idle."""
 NODE_LOST: Final = "DeletionByTaintManager"
 """The reason with which Kubernetes stops the Pods of an unreachable node."""
 
@@ -38,36 +38,28 @@ def decide_autoscaling(
     """
     plan, live = snapshot.plan, snapshot.scaled_object
     wanted = replace(usual_autoscaling(plan), connection=decide_connection(live, _scaler_pods(snapshot)))
-    wanted = _during_turn(wanted, snapshot)
+    wanted = _during_turn(wanted, snapshot.turns)
     if hold or plan.override.asleep:
-        wanted = replace(wanted, pause=Pause.AT_ZERO)
-    if wanted.pause is None and wanted.min_replicas > 0 and replicas == 0:
+        wanted = replace(wanted, paused_at=0)
+    if wanted.paused_at is None and wanted.min_replicas > 0 and replicas == 0:
         # KEDA does not start the minimum while the scaler does not answer.
         wanted = replace(wanted, force_activation=True)
     wanted = replace(wanted, cooldown=safe_cooldown(plan, wanted, live, snapshot.now))
     wanted, requeue_after = slow_polling(wanted, snapshot)
-    if wanted.pause is Pause.AT_ZERO and live is not None and paused_above_zero(live):
+    if wanted.paused_at is not None and live is not None and paused_above_zero(live):
         # An apply would take the annotation over from its user, and remove it when our pause ends.
-        wanted = replace(wanted, pause=None)
+        wanted = replace(wanted, paused_at=None)
     return wanted, requeue_after
 
 
-def _during_turn(usual: Autoscaling, snapshot: FrontendSnapshot) -> Autoscaling:
-    """The inputs while the service yields: it stops once KEDA finds it idle, or at once if it is to drain."""
-    turn = snapshot.turn
-    if turn is None:
-        return usual
-    if turn.drain:
-        return replace(usual, turn=turn, pause=Pause.AT_ZERO)
-    return replace(
-        usual,
-        turn=turn,
-        pause=Pause.SCALE_OUT,
-        min_replicas=0,
-        cooldown=giving_cooldown(snapshot.scaled_object, snapshot.now, drains=snapshot.plan.engine.drains),
-        polling=TURN_POLLING_SECONDS,
-        linger=0,
-    )
+def _during_turn(usual: Autoscaling, orders: TurnOrders) -> Autoscaling:
+    wanted = replace(usual, turn=turn_text(orders), paused_at=orders.paused_at)
+    if orders.watched:
+        return replace(
+            wanted, polling=WATCHED_POLLING_SECONDS, linger=min(usual.linger, WATCHED_POLLING_SECONDS)
+        )
+    # After the handover, the service's last request must not start it again.
+    return replace(wanted, linger=0) if orders.turn is not None and not orders.turn.drain else wanted
 
 
 def decide_connection(scaled_object: Object | None, pods: Sequence[Object]) -> ScalerConnection:

@@ -1,21 +1,24 @@
-"""What the caches say of a service that has accelerators, waits for some, or has just given them up."""
+"""The facts that the rules of turns need about one service, from its objects and its gateways' reports."""
 
 from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
+from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final
 
 from noctaya_api import names
 from noctaya_api.keep import KeepError, keep_of
-from noctaya_api.quantity import parse_quantity
 from noctaya_api.schedules import ScheduleError, agenda_at, parse_schedules
-from noctaya_api.turns import Contender, Turn
+from noctaya_api.turns import Contender, Place, Replica, Turn
+from noctaya_api.turns._limits import YIELD_TIMEOUT
+from noctaya_api.turns._messages import turn_id
 from noctaya_api.v1alpha1.llmservice_scaling import Scaling
 from pydantic import ValidationError
 
+from noctaya_operator.decide.room import Room, accelerators_of
 from noctaya_operator.kube.objects import (
     Object,
     annotations_of,
@@ -25,10 +28,78 @@ from noctaya_operator.kube.objects import (
     key_of,
     labels_of,
 )
-from noctaya_operator.report.autoscaling_state import paused_by
+from noctaya_operator.kube.pods import ip_of
+from noctaya_operator.plan.turns import FIRST_TO_STOP
+from noctaya_operator.report.autoscaling_state import paused_by_user
 
-LATE: Final = 30.0
-"""Seconds after its grace in which a Pod must be gone; later its node is taken for lost."""
+LOST_AFTER: Final = 30.0
+"""Seconds after its grace period at which a Pod that is still there counts as being on a lost node."""
+KEDA_SETTLE: Final = 1.0
+"""Seconds for which KEDA must find a service idle. After a ScaledObject changes it may do so wrongly."""
+NOTICE_DELAY: Final = 2.0
+"""Seconds in which a notice is taken to reach a gateway that can't confirm it."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Policy:
+    """How a service takes turns at present."""
+
+    scaling: Scaling
+    awake: int
+    """The replicas that a pin or a schedule keeps."""
+
+
+NO_TURNS: Final = Policy(scaling=Scaling(turns=False), awake=0)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Requests:
+    """What the gateways of a service report together."""
+
+    wanted: bool = False
+    """Whether a client waits for a replica."""
+    busy: bool = False
+    idle_since: float = -math.inf
+    """When the last request ended."""
+    drained: str | None = None
+    """The id of the turn that all of them have drained for."""
+    incomplete: bool = False
+    """Whether one of them can't be asked, so that KEDA's view must stand in for it."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Observed:
+    """Everything that is known of a service that has, wants or has just yielded accelerators."""
+
+    name: str
+    tenant: str
+    policy: Policy
+    scaled_object: Object
+    placed: Sequence[Object]
+    """Its unfinished Pods on nodes, terminating ones too."""
+    unplaced: Object | None
+    """The Pod that it has no room for."""
+    requests: Requests
+    inactive_since: float | None
+    """Since when KEDA has found no demand."""
+    turn: Turn | None
+
+    @property
+    def live(self) -> list[Object]:
+        """Its placed Pods that are not terminating."""
+        return [pod for pod in self.placed if not deleting(pod)]
+
+    @property
+    def asked(self) -> bool:
+        """Whether a request, a pin or a schedule needs another replica."""
+        wanted = self.requests.wanted or (self.requests.incomplete and self.inactive_since is None)
+        return len(self.live) < max(wanted, self.policy.awake)
+
+    @property
+    def waits(self) -> bool:
+        """Whether others are to yield to it. Demand that no client is behind does not count."""
+        scaling = self.policy.scaling
+        return scaling.turns and self.unplaced is not None and (self.asked or len(self.live) < scaling.min)
 
 
 def takes_accelerators(pod: Object) -> bool:
@@ -36,118 +107,115 @@ def takes_accelerators(pod: Object) -> bool:
     return bool(pod["spec"].get("devices")) and names.LABEL_RUNTIME in labels_of(pod)
 
 
-def lacks_accelerators(pod: Object) -> bool:
-    """Whether no node has enough of them for a Pod."""
-    scheduled = condition_of(pod, "PodScheduled")
-    unschedulable = scheduled.get("status") == "False" and scheduled.get("reason") == "Unschedulable"
-    wanted = accelerators_of(pod)
-    return (
-        unschedulable
-        and not deleting(pod)
-        and wanted is not None
-        and f"Insufficient {wanted[0]}" in str(scheduled.get("message"))
-    )
-
-
-def inactive(scaled_object: Object) -> bool:
-    """Whether KEDA found no demand at its last look."""
-    return condition_of(scaled_object, "Active").get("status") == "False"
-
-
-def contender_of(
-    service: Object,
-    pods: Sequence[Object],
-    scaled_object: Object,
-    *,
-    turn: Turn | None,
-    gone_since: float | None,
-    idle: bool,
-    now: datetime,
-) -> Contender | None:
-    """The facts about one service; None when its spec can't be read.
-
-    `pods` are its unfinished replicas with accelerators. `idle` says that KEDA has found it idle for a while.
-    """
+def policy_of(service: Object, now: datetime) -> Policy | None:
+    """The policy of an LLMService; None if its `scaling` is invalid."""
     try:
         scaling = Scaling.model_validate((service.get("spec") or {}).get("scaling") or {})
     except ValidationError:
         return None
-    resource, amount = next((wanted for pod in pods if (wanted := accelerators_of(pod))), ("", 1))
-    placed = [pod for pod in pods if pod["spec"].get("nodeName") and not deleting(pod)]
-    demanded = not inactive(scaled_object)
-    awake = _kept_awake(service, now) or _scheduled_awake(scaling, now)
-    lacking = [pod for pod in pods if lacks_accelerators(pod)]
-    waits = scaling.turns and (demanded or awake) and not placed and bool(lacking)
-    ending = [pod for pod in pods if deleting(pod)]
-    held = [_time(pod, "PodScheduled") for pod in placed]
-    ready = [_time(pod, "Ready") for pod in placed if condition_holds(pod, "Ready")]
-    held_since = min(held, default=now.timestamp())
-    last_active = (scaled_object.get("status") or {}).get("lastActiveTime")
-    idle_since = _timestamp(last_active, held_since) if idle else None
-    return Contender(
-        name=str(key_of(service)),
-        resource=resource,
-        amount=amount,
-        priority=scaling.priority,
-        waiting_since=min(_time(pod, "PodScheduled") for pod in lacking) if waits else None,
-        holds=_by_node(placed),
-        frees=_by_node(ending),
-        frees_until=max((_gone_by(pod) for pod in ending), default=math.inf),
-        held_since=held_since,
-        serving_since=min(ready, default=None),
-        idle_since=idle_since,
-        pinned=not scaling.turns or awake or (turn is None and bool(paused_by(scaled_object))),
-        always_on=scaling.min > 0,
-        drains=all(pod["spec"].get("drains") for pod in placed),
-        min_run=scaling.min_run_time.seconds,
-        max_wait=scaling.max_wait.seconds,
-        start_limit=scaling.activation_timeout.seconds,
-        turn=turn,
-        gone_since=gone_since,
-    )
-
-
-def _kept_awake(service: Object, now: datetime) -> bool:
     try:
         keep = keep_of(annotations_of(service))
     except KeepError:
-        return False
-    return keep is not None and not keep.asleep and keep.holds(now)
-
-
-def _scheduled_awake(scaling: Scaling, now: datetime) -> bool:
+        keep = None
+    if keep is not None and keep.holds(now) and keep.asleep:
+        return Policy(scaling=scaling, awake=0)
     try:
-        return agenda_at(parse_schedules(scaling.schedules), now).minimum > 0
+        scheduled = agenda_at(parse_schedules(scaling.schedules), now).minimum
     except ScheduleError:
-        return False
+        scheduled = 0
+    pinned = keep.replicas if keep is not None and keep.holds(now) else 0
+    return Policy(scaling=scaling, awake=max(pinned, scheduled))
 
 
-def accelerators_of(pod: Object) -> tuple[str, int] | None:
-    """Kind and number of those that a Pod takes. Of several devices the first by name counts: the others,
-    such as network adapters, are what a webhook of the cluster has added."""
-    devices = (pod.get("spec") or {}).get("devices") or {}
-    if not devices:
+def contender_of(observed: Observed, room: Room, *, waiting_since: float | None, now: float) -> Contender:
+    """The input of the rules for one service."""
+    scaling, live, unplaced, turn = observed.policy.scaling, observed.live, observed.unplaced, observed.turn
+    pods = [*([unplaced] if unplaced else []), *observed.placed]
+    resource, amount = next(filter(None, map(accelerators_of, pods)), (turn.resource if turn else "", 1))
+    held_since = min((_changed_at(pod, "PodScheduled") for pod in live), default=now)
+    ready = [_changed_at(pod, "Ready") for pod in live if condition_holds(pod, "Ready")]
+    return Contender(
+        name=observed.name,
+        resource=resource,
+        amount=amount,
+        priority=scaling.priority,
+        tenant=observed.tenant,
+        waiting_since=waiting_since,
+        asked=observed.asked,
+        pending=scaling.turns and unplaced is not None,
+        replicas=_replicas(observed, room),
+        options=() if unplaced is None else room.options(unplaced),
+        held_since=held_since,
+        serving_since=min(ready, default=None),
+        idle_since=_idle_since(observed, held_since, now) if live else now,
+        drained=_drained(observed, now),
+        pinned=not scaling.turns or observed.policy.awake > 0 or paused_by_user(observed.scaled_object),
+        minimum=scaling.min,
+        min_run=scaling.min_run_time.seconds,
+        yield_after_idle=None if scaling.yield_after_idle is None else scaling.yield_after_idle.seconds,
+        yield_timeout=YIELD_TIMEOUT if scaling.yield_timeout is None else scaling.yield_timeout.seconds,
+        max_wait=scaling.max_wait.seconds,
+        start_limit=scaling.activation_timeout.seconds,
+    )
+
+
+def gone_by(pod: Object) -> float | None:
+    """When a terminating Pod must be gone; None for any other. `deletionTimestamp` includes its grace."""
+    return _timestamp(pod["metadata"]["deletionTimestamp"], math.inf) + LOST_AFTER if deleting(pod) else None
+
+
+def _replicas(observed: Observed, room: Room) -> list[Replica]:
+    replicas = [
+        Replica(
+            name=key_of(pod).name,
+            node=pod["spec"]["nodeName"],
+            uses=room.uses(pod),
+            ready=condition_holds(pod, "Ready"),
+            gone_by=gone_by(pod),
+        )
+        for pod in observed.placed
+    ]
+    if len({labels_of(pod).get("pod-template-hash") for pod in observed.live}) <= 1:
+        return replicas
+    # During a rollout Kubernetes chooses the ReplicaSet that shrinks, so only all replicas can stop.
+    live, uses = [replica for replica in replicas if replica.gone_by is None], Counter[Place]()
+    for replica in live:
+        uses.update(replica.uses)
+    whole = Replica(name="", node=live[0].node, uses=uses)
+    return [whole, *(replica for replica in replicas if replica.gone_by is not None)]
+
+
+def _idle_since(observed: Observed, held_since: float, now: float) -> float | None:
+    requests = observed.requests
+    if requests.busy or (requests.incomplete and not _keda_finds_idle(observed, now)):
         return None
-    name = min(devices)
-    amount = str(devices[name])
-    return name, int(amount) if amount.isdecimal() else int(parse_quantity(amount))
+    last_active = (observed.scaled_object.get("status") or {}).get("lastActiveTime")
+    return max(held_since, requests.idle_since, _timestamp(last_active, 0.0) if requests.incomplete else 0.0)
 
 
-def _gone_by(pod: Object) -> float:
-    """When a Pod that ends must be gone; its `deletionTimestamp` has the grace in it."""
-    return _timestamp(pod["metadata"].get("deletionTimestamp"), math.inf) + LATE
+def _drained(observed: Observed, now: float) -> bool:
+    """Whether the replicas of a service's turn can stop without cutting an answer."""
+    turn = observed.turn
+    if turn is None or not turn.drain:
+        return False
+    if turn.keeps:
+        pods = [pod for pod in observed.live if key_of(pod).name in turn.replicas]
+        if any(annotations_of(pod).get(names.ANNOTATION_POD_DELETION_COST) != FIRST_TO_STOP for pod in pods):
+            return False
+        if not any(map(ip_of, pods)):
+            return True
+    if observed.requests.incomplete:
+        # While all replicas drain, gateways report only running answers as demand.
+        return now >= turn.since + NOTICE_DELAY and _keda_finds_idle(observed, now)
+    return observed.requests.drained == turn_id(turn)
 
 
-def _by_node(pods: Iterable[Object]) -> dict[str, int]:
-    found: Counter[str] = Counter()
-    for pod in pods:
-        if pod["spec"].get("nodeName") and (taken := accelerators_of(pod)):
-            found[pod["spec"]["nodeName"]] += taken[1]
-    return dict(found)
+def _keda_finds_idle(observed: Observed, now: float) -> bool:
+    return observed.inactive_since is not None and now >= observed.inactive_since + KEDA_SETTLE
 
 
-def _time(pod: Object, condition: str) -> float:
-    """When a condition changed last; the Pod's creation where it does not say."""
+def _changed_at(pod: Object, condition: str) -> float:
+    """When a condition last changed; the Pod's creation if it does not say."""
     created = _timestamp(pod["metadata"].get("creationTimestamp"), 0.0)
     return _timestamp(condition_of(pod, condition).get("lastTransitionTime"), created)
 

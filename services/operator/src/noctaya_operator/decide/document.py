@@ -45,7 +45,10 @@ def decide_document(snapshot: FrontendSnapshot, notices: Notices) -> DocumentUpd
             notices=_notice_files(snapshot, notices),
             former=None if keys_mounted(plan, member) else member.files,
         )
-    changed = any(files.get(ending) != member.files.get(ending) for ending in shards.URGENT)
+    # A turn waits for its notice, and held requests wait for the end of one.
+    in_turn = snapshot.turns.turn is not None or snapshot.status.turn is not None
+    urgent = (*shards.URGENT, shards.PREWARMING) if in_turn else shards.URGENT
+    changed = any(files.get(ending) != member.files.get(ending) for ending in urgent)
     return DocumentUpdate(
         gateway=Key(plan.names.namespace, placement.gateway.name),
         files=files,

@@ -70,7 +70,7 @@ def _may_poll_slowly(plan: FrontendPlan, usual: Autoscaling) -> bool:
         and "authenticationRef" not in trigger
         and usual.min_replicas == 0
         and usual.cooldown >= MIN_COOLDOWN
-        and usual.pause is None
+        and usual.paused_at is None
         and usual.turn is None
         and plan.scaling.activation_timeout.seconds > SLOW_POLLING_SECONDS
     )

@@ -11,12 +11,11 @@ import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
-from typing import Protocol, TypeVar
+from typing import TypeVar
 
 from noctaya_api import names
 from noctaya_api.conditions import StepReason
-from noctaya_api.turns import Turn
-from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus, TurnStatus
+from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.errors import Forbidden
@@ -38,6 +37,7 @@ from noctaya_operator.plan.download import JobState, Report, job_state
 from noctaya_operator.plan.error import StepFailed
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.refused import UNKNOWN_ENGINE, plan_refused
+from noctaya_operator.plan.turns import TurnOrders
 from noctaya_operator.render.demand_auth import new_demand_token
 from noctaya_operator.report.conditions import stored_status
 from noctaya_operator.snapshot import FrontendSnapshot, Snapshot, pods_of, soonest
@@ -46,16 +46,6 @@ SLICE_SERVICE = "kubernetes.io/service-name"
 """Label of an EndpointSlice that names its Service."""
 
 S = TypeVar("S", bound=FrontendSnapshot)
-
-
-class Turns(Protocol):
-    """What a snapshot takes from the referee."""
-
-    def turn(self, service: Key) -> Turn | None:
-        """The turn in which a service yields its accelerators."""
-
-    def status(self, service: Key) -> TurnStatus | None:
-        """The service's `status.turn`."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -70,7 +60,7 @@ class Observer:
     progress: ProgressPoller
     activations: ActivationPoller
     gateways: SharedGateways
-    referee: Turns
+    turns: Callable[[Key], TurnOrders]
     now: Callable[[], datetime]
 
     def from_caches(self, service: Object) -> Snapshot:
@@ -128,7 +118,7 @@ class Observer:
         self, kind: type[S], service: Object, plan: FrontendPlan, status: LLMServiceStatus, now: datetime
     ) -> S:
         """The facts in the caches that every pass needs."""
-        key, named, caches, referee = key_of(service), plan.names, self.caches, self.referee
+        key, named, caches = key_of(service), plan.names, self.caches
         objects = self._cached_objects(key)
         scaler_answers = any(
             endpoints["readyEndpoints"]
@@ -150,8 +140,7 @@ class Observer:
             scaler_answers=scaler_answers,
             storage_classes=caches.storage_classes(),
             membership=self.gateways.membership(service, status),
-            turn=referee.turn(key),
-            turn_status=referee.status(key),
+            turns=self.turns(key),
         )
 
     def _with_gateways(self, cached: S, objects: Mapping[ObjectRef, Object]) -> S:

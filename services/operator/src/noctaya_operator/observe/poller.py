@@ -20,8 +20,8 @@ TIMEOUT: Final = 2.0
 """Seconds that an answer may take."""
 CONCURRENCY: Final = 8
 """Requests of one poller at a time."""
-ANSWER_LIMIT: Final = 16 * 1024
-"""Bytes of an answer that are read."""
+ANSWER_LIMIT: Final = 256 * 1024
+"""Bytes of an answer that are read; enough for the activity of 2,000 services."""
 
 Fetch = Callable[[str], Awaitable[bytes]]
 """Gets a URL; raises `Unanswered`."""

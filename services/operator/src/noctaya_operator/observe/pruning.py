@@ -10,7 +10,6 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_api.pod_template.merge import container_of
 
 from noctaya_operator.decide.drift import keep_own_fields
 from noctaya_operator.decide.room_pods import amounts_of, charges_of, is_replica, placement_of
@@ -73,8 +72,7 @@ def keep_pod(obj: Object) -> Object:
     ]:
         kept["spec"]["volumes"] = keys
     if placement := placement_of(obj):
-        drains = bool((container_of(obj, names.CONTAINER_SERVING).get("lifecycle") or {}).get("preStop"))
-        kept["spec"] |= {"drains": drains, **placement}
+        kept["spec"] |= placement
         if scheduling := _picked(annotations, (*POD_ANNOTATIONS, names.ANNOTATION_VOLCANO_QUEUE)):
             kept["metadata"]["annotations"] = notices | scheduling
     fields = (
@@ -187,6 +185,7 @@ _NOTICES: Final = (
     names.ANNOTATION_RUNNING_REPLICAS,
     names.ANNOTATION_SERVICE_DOCUMENTS,
     names.ANNOTATION_KEY_FILES,
+    names.ANNOTATION_POD_DELETION_COST,
 )
 _STATUS: Final[Mapping[str, tuple[str, ...]]] = {
     "Deployment": ("replicas", "readyReplicas", "updatedReplicas", "conditions"),

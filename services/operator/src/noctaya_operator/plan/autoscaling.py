@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from enum import Enum
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api.turns import Turn
 
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.frontend import FrontendPlan
@@ -17,15 +15,6 @@ MAX_POLLING_SECONDS: Final = 30
 POLLS_PER_COOLDOWN: Final = 10
 DNS_SCHEME: Final = "dns:///"
 """gRPC resolves an address in the same way with and without this prefix."""
-
-
-class Pause(Enum):
-    """How KEDA is paused."""
-
-    AT_ZERO = "at zero"
-    """No replicas, whatever the demand."""
-    SCALE_OUT = "scale out"
-    """No further replicas; KEDA still stops idle ones."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -50,12 +39,13 @@ class Autoscaling:
     polling: int
     linger: int
     """How long the scaler reports a finished request, so that a poll can't miss a short one."""
-    pause: Pause | None = None
+    paused_at: int | None = None
+    """The replicas that KEDA keeps whatever the demand; None for no pause."""
     force_activation: bool = False
     """Whether KEDA starts the minimum without an answer from the scaler."""
     connection: ScalerConnection = ScalerConnection()
-    turn: Turn | None = None
-    """The turn in which the service yields. The ScaledObject records it for the next operator."""
+    turn: str | None = None
+    """The record of a turn, for the next operator."""
     scaler_started: str = ""
     """When the shared scaler started; set only during slow polling. A new value ends KEDA's reconnect
     backoff, which grows to a minute."""
@@ -75,7 +65,7 @@ def usual_autoscaling(plan: FrontendPlan) -> Autoscaling:
         cooldown=cooldown,
         polling=polling,
         linger=min(polling, cooldown),
-        pause=Pause.AT_ZERO if plan.override.asleep else None,
+        paused_at=0 if plan.override.asleep else None,
     )
 
 

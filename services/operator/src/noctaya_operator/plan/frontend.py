@@ -51,8 +51,6 @@ class EngineInterface:
     """The names that it serves."""
     variables: Mapping[str, str] = field(default_factory=dict)
     """The gateway's settings that come from the runtime."""
-    drains: bool = False
-    """Whether a replica finishes its requests before it stops."""
     ready_by_probe: bool = False
     """Whether a replica is ready as soon as it answers the gateway's probe."""
 
@@ -64,7 +62,6 @@ class EngineInterface:
             health_path=health_path(runtime),
             models=tuple(serving.models),
             variables=optional_environment(Endpoint(), runtime.spec),
-            drains=serving.drain is not None,
             ready_by_probe=gateway_judges(runtime),
         )
 

@@ -154,13 +154,11 @@ def _running_engine(settings: Object, backend: Object) -> EngineInterface:
         (field,) = document_settings({variable: ""})
         return str(settings.get(field, ""))
 
-    lifecycle = container_of(backend, names.CONTAINER_SERVING).get("lifecycle") or {}
     return EngineInterface(
         endpoints=value(names.ENV_BACKEND_ENDPOINTS),
         health_path=value(names.ENV_HEALTH_PATH),
         models=tuple(settings.get("models", ())),
         variables={variable: value(variable) for variable in RUNTIME_VARIABLES if value(variable)},
-        drains="preStop" in lifecycle,
     )
 
 

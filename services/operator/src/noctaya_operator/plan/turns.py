@@ -1,39 +1,83 @@
-"""The annotation of the ScaledObject by which a turn outlives the operator."""
+"""What turns ask of one service, and the annotation of its ScaledObject that records it."""
 
 from __future__ import annotations
 
 import json
+from dataclasses import dataclass, replace
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api.turns import Turn
+from noctaya_api.turns import Turn, Wait
+from pydantic import TypeAdapter, ValidationError
 
 from noctaya_operator.kube.objects import Object, annotations_of
 
-_FIELDS: Final = {
-    "giver": str,
-    "taker": str,
-    "resource": str,
-    "node": str,
-    "amount": int,
-    "since": float,
-    "drain": bool,
-    "busy": bool,
-}
+FIRST_TO_STOP: Final = "-2147483647"
+"""The deletion cost of a replica that yields, so that its ReplicaSet removes it and no other."""
+_PAUSED_AT: Final = "pausedAt"
+_TURN: Final = TypeAdapter(Turn)
 
 
-def turn_text(turn: Turn) -> str:
-    """The value of the annotation."""
-    return json.dumps({name: getattr(turn, name) for name in _FIELDS})
+@dataclass(frozen=True, kw_only=True)
+class TurnOrders:
+    """The referee's decision for one service."""
+
+    turn: Turn | None = None
+    """The turn in which it yields."""
+    wait: Wait | None = None
+    cause: str = ""
+    """What nodes, quotas or the scheduler say about its wait."""
+    deferred_at: int | None = None
+    """The replicas that it is held at, so that its next Pod does not take room reserved for another."""
+    watched: bool = False
+    """Whether only KEDA can tell when it is idle, because its gateways don't answer the operator."""
+    renewal: int = 0
+    """Changes when the notice to its gateways must be renewed."""
+
+    @property
+    def draining(self) -> Turn | None:
+        """Its turn while its replicas drain, stop or hand over."""
+        return self.turn if self.turn is not None and self.turn.drain else None
+
+    @property
+    def paused_at(self) -> int | None:
+        """The replicas at which KEDA is to be paused; None for no pause."""
+        turn = self.draining
+        return turn.keeps if turn is not None and turn.stopped_at is not None else self.deferred_at
+
+
+NO_ORDERS: Final = TurnOrders()
+
+
+def turn_text(orders: TurnOrders) -> str | None:
+    """The value of the annotation; None if there is nothing to record."""
+    if orders.turn is None and orders.paused_at is None:
+        return None
+    fields = {} if orders.turn is None else _TURN.dump_python(orders.turn, mode="json")
+    return json.dumps(fields | {_PAUSED_AT: orders.paused_at})
 
 
 def turn_of(scaled_object: Object) -> Turn | None:
-    """What a ScaledObject says; None when it says nothing, or nothing that can be read."""
-    text = annotations_of(scaled_object).get(names.ANNOTATION_TURN)
+    """The turn that a ScaledObject records; None if it has none that can be read."""
+    recorded = _recorded(scaled_object)
     try:
-        found = json.loads(text) if text is not None else None
-    except ValueError:
+        turn = _TURN.validate_python(recorded)
+    except ValidationError:
         return None
-    if not isinstance(found, dict) or found.keys() != _FIELDS.keys():
-        return None
-    return Turn(**found) if all(isinstance(found[name], kind) for name, kind in _FIELDS.items()) else None
+    if _PAUSED_AT in recorded or not turn.drain:
+        return turn
+    # Without this field, a turn that drains has stopped its replicas already.
+    return replace(turn, stopped_at=turn.since)
+
+
+def own_pause(scaled_object: Object) -> str:
+    """The value of `paused-replicas` that the operator may have written: 0, unless a turn says otherwise."""
+    return str(_recorded(scaled_object).get(_PAUSED_AT) or 0)
+
+
+def _recorded(scaled_object: Object) -> Object:
+    try:
+        found = json.loads(annotations_of(scaled_object).get(names.ANNOTATION_TURN, "{}"))
+    except (ValueError, RecursionError):
+        return {}
+    return found if isinstance(found, dict) else {}

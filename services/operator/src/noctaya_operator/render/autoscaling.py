@@ -3,21 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from typing import Final
 
 from noctaya_api import names
 from noctaya_api.v1alpha1.llmservice_schedule import Schedule
 
 from noctaya_operator.kube.objects import Object
-from noctaya_operator.plan.autoscaling import Autoscaling, Pause
+from noctaya_operator.plan.autoscaling import Autoscaling
 from noctaya_operator.plan.frontend import FrontendPlan
-from noctaya_operator.plan.turns import turn_text
 from noctaya_operator.render.metadata import backend_selector, manifest
-
-_PAUSE_ANNOTATIONS: Final = {
-    Pause.AT_ZERO: {names.ANNOTATION_KEDA_PAUSED_REPLICAS: "0"},
-    Pause.SCALE_OUT: {names.ANNOTATION_KEDA_PAUSED_SCALE_OUT: "true"},
-}
 
 
 def render_scaled_object(plan: FrontendPlan, autoscaling: Autoscaling) -> Object:
@@ -50,9 +43,9 @@ def _annotations(autoscaling: Autoscaling) -> dict[str, str]:
     if autoscaling.connection.lost:
         annotations[names.ANNOTATION_LOST_SCALER] = autoscaling.connection.lost
     if autoscaling.turn is not None:
-        annotations[names.ANNOTATION_TURN] = turn_text(autoscaling.turn)
-    if autoscaling.pause is not None:
-        annotations |= _PAUSE_ANNOTATIONS[autoscaling.pause]
+        annotations[names.ANNOTATION_TURN] = autoscaling.turn
+    if autoscaling.paused_at is not None:
+        annotations[names.ANNOTATION_KEDA_PAUSED_REPLICAS] = str(autoscaling.paused_at)
     if autoscaling.force_activation:
         annotations[names.ANNOTATION_KEDA_FORCE_ACTIVATION] = "true"
     return annotations

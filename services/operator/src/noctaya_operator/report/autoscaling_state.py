@@ -11,6 +11,7 @@ from noctaya_api import names
 from noctaya_api.conditions import Reason
 
 from noctaya_operator.kube.objects import Object, annotations_of, condition_of, key_of
+from noctaya_operator.plan.turns import own_pause
 from noctaya_operator.report.conditions import Verdict
 
 SILENCE: Final = 60.0
@@ -79,8 +80,15 @@ def _hpa_faults(hpa: Object | None) -> Iterator[tuple[Reason, str]]:
 
 
 def paused_above_zero(scaled_object: Object) -> bool:
-    """Whether a user holds it at some replicas. The operator only ever pauses at zero."""
-    return annotations_of(scaled_object).get(names.ANNOTATION_KEDA_PAUSED_REPLICAS, "0") != "0"
+    """Whether a user holds it at some replicas. The operator does so only in a turn."""
+    replicas = annotations_of(scaled_object).get(names.ANNOTATION_KEDA_PAUSED_REPLICAS, "0")
+    return replicas not in {"0", own_pause(scaled_object)}
+
+
+def paused_by_user(scaled_object: Object) -> bool:
+    """Whether a ScaledObject is paused for another reason than a turn."""
+    in_turn = names.ANNOTATION_TURN in annotations_of(scaled_object)
+    return paused_above_zero(scaled_object) if in_turn else bool(paused_by(scaled_object))
 
 
 def paused_by(scaled_object: Object) -> str:

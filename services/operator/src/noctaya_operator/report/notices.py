@@ -4,6 +4,7 @@
   believes only a failure that was written after its activation began, so each activation gets it again.
 * The weights are being downloaded. The estimate is updated only when it changes by much.
 * The service is asleep.
+* The service yields its accelerators, or waits for some.
 * The addresses of running and terminating replicas, which DNS shows seconds later.
 """
 
@@ -28,6 +29,7 @@ from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.report.conditions import failure_of
 from noctaya_operator.report.state import ServiceState
 from noctaya_operator.report.status import prewarm_failure, size_text
+from noctaya_operator.report.turns import deletion_costs, turn_notice
 from noctaya_operator.snapshot import FrontendSnapshot
 
 FAILURE_DELAY: Final = 60.0
@@ -50,7 +52,7 @@ class Notices:
     failure: str | None
     """Why its activations can't succeed."""
     prewarming: str | None
-    """The notice of a download or a sleep."""
+    """The notice of a download, a sleep or a turn."""
     leaving: str
     """Addresses of replicas that go away."""
     running: str
@@ -80,6 +82,8 @@ def notices_of(
     elif state.held and failure is not None:
         retry_at = None if retry is None else now + timedelta(seconds=retry)
         prewarming = _notice(failure, retry_at, state=names.NOTICE_FAILED)
+    else:
+        prewarming = turn_notice(snapshot)
     notices = Notices(
         gateways=operations_addresses(snapshot.gateway_pods),
         activations=snapshot.activations,
@@ -92,12 +96,12 @@ def notices_of(
 
 
 def annotation_changes(snapshot: FrontendSnapshot, notices: Notices) -> dict[Key, dict[str, str | None]]:
-    """The annotations to change on each gateway Pod that lacks a notice; None removes one."""
+    """The annotations to change on gateway Pods that lack a notice, and on replicas; None removes one."""
     replicas = {
         names.ANNOTATION_LEAVING_REPLICAS: notices.leaving or None,
         names.ANNOTATION_RUNNING_REPLICAS: notices.running or None,
     }
-    changes = {}
+    changes = deletion_costs(snapshot)
     for pod in snapshot.gateway_pods:
         present = annotations_of(pod)
         change = failure_change(present, notices.failure, of=snapshot.open_activations.get(address_of(pod)))
@@ -157,6 +161,8 @@ def says_the_same(current: str | None, wanted: str | None, *, now: datetime) -> 
         return current == wanted
     before, after = _parsed(current), _parsed(wanted)
     if before is None or after is None or any(before[name] != after[name] for name in ("message", "state")):
+        return False
+    if after["state"] == names.NOTICE_TURN:
         return False
     if after["state"] == names.NOTICE_ASLEEP:
         # No estimate: somebody has set this time.

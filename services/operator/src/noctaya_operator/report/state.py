@@ -14,8 +14,9 @@ from noctaya_operator.kube.pods import container_status, finished
 from noctaya_operator.plan.download import JobState, job_state
 from noctaya_operator.report.autoscaling_state import SILENCE, classify_autoscaling, silence_of
 from noctaya_operator.report.conditions import Verdict
-from noctaya_operator.report.diagnose import BackendState, Finding, diagnose_backend, image_trouble
+from noctaya_operator.report.diagnose import BackendState, Finding, diagnose_backend, finding, image_trouble
 from noctaya_operator.report.prewarm import prewarm_status
+from noctaya_operator.report.turns import is_queued
 from noctaya_operator.snapshot import FrontendSnapshot, Snapshot, pods_of
 
 UNRESOLVED = "the download did not report the tag's digest; delete the Job to resolve it again"
@@ -67,13 +68,12 @@ def service_state(
     """The state after this pass. `replacements` has a note, maybe empty, for a claim or Job that goes."""
     plan, job = snapshot.plan, None if replacements else snapshot.job
     state = frontend_state(snapshot, backend, scaled_object, held=held)
-    finding = state.finding
-    if plan.node and finding.reason is ObservationReason.SCHEDULING_DELAYED:
-        message = f"{finding.message}; its weights are in a directory of node {plan.node}"
-        finding = finding._replace(message=message)
+    found = state.finding
+    if plan.node and found.reason is ObservationReason.SCHEDULING_DELAYED:
+        found = found._replace(message=f"{found.message}; its weights are in a directory of node {plan.node}")
     return replace(
         state,
-        finding=finding,
+        finding=found,
         prewarm=_prewarm(snapshot, job) if plan.prewarm is not None else None,
         job=job_state(job),
         notes=(*state.notes, *filter(None, replacements)),
@@ -95,19 +95,27 @@ def frontend_state(
     engines = [pod for pod in snapshot.pods if names.LABEL_RUNTIME in labels_of(pod)]
     return ServiceState(
         backend=backend,
-        finding=diagnose_backend(backend),
+        finding=_finding(snapshot, backend),
         autoscaling=classify_autoscaling(
             scaled_object, snapshot.hpa, scaler=scaler, held=paused, silence=silence, trouble=trouble
         ),
         requeue_after=SILENCE - silence if silence is not None and silence < SILENCE else None,
         attached=scaled_object is not None,
-        demanded=condition_holds(scaled_object, "Active"),
+        demanded=condition_holds(scaled_object, "Active") or snapshot.turns.wait is not None,
         prewarm=None,
         job=job_state(snapshot.job),
         held=held,
         terminating=[pod for pod in engines if deleting(pod) and not finished(pod)],
         notes=(trouble,) if trouble and scaled_object is not None else (),
     )
+
+
+def _finding(snapshot: FrontendSnapshot, backend: BackendState) -> Finding:
+    """The backend's observation. A quota that a turn is going to free is no failure."""
+    found = diagnose_backend(backend)
+    if found.reason is ObservationReason.QUOTA_EXCEEDED and is_queued(snapshot.turns):
+        return finding(ObservationReason.SCHEDULING_DELAYED, found.message)
+    return found
 
 
 def _prewarm(snapshot: Snapshot, job: Object | None) -> PrewarmStatus:

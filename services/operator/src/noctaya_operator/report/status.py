@@ -30,6 +30,7 @@ from noctaya_operator.report.activation_record import ActivationFacts, follow_ac
 from noctaya_operator.report.conditions import Verdict, find_condition, set_conditions, stored_status
 from noctaya_operator.report.protection import protection
 from noctaya_operator.report.state import ServiceState
+from noctaya_operator.report.turns import turn_status
 from noctaya_operator.snapshot import FrontendSnapshot, Snapshot
 
 KEDA_ABSENT: Final = (
@@ -84,7 +85,7 @@ def with_frontend(
         "replicas": state.backend.ready,
         "keep": _keep(plan),
         "schedule": plan.override.schedule_status,
-        "turn": snapshot.turn_status,
+        "turn": turn_status(snapshot.turns, snapshot.status),
         "gateway": plan.placement.name,
         "authentication": plan.keys.authentication,
     }

@@ -1,57 +1,96 @@
-"""A turn in the status of a service."""
+"""A turn as the status shows it, and as the service's gateways are told of it."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import UTC, datetime
-from typing import Final
 
+from noctaya_api import names
 from noctaya_api.keep import time_text
-from noctaya_api.turns import Obstacle, Turn, Wait
-from noctaya_api.v1alpha1.llmservice_status import TURN_SERVICES, TurnState, TurnStatus
+from noctaya_api.turns._messages import (
+    HOPELESS,
+    describe_turn,
+    describe_wait,
+    expected_at,
+    waiting_notice,
+    yielding_notice,
+)
+from noctaya_api.v1alpha1.llmservice_status import TURN_SERVICES, LLMServiceStatus, TurnState, TurnStatus
 
-_WHY_NOBODY: Final = {
-    Obstacle.TOO_FEW: "no suitable node has enough accelerators, even if all its services stopped",
-    Obstacle.KEPT: "the services that hold the accelerators are kept awake, take no turns, or have "
-    "minimum replicas and no lower scaling.priority",
-    Obstacle.PROTECTED: "the services that hold the accelerators are starting, or have not served "
-    "for long enough",
-    Obstacle.TAKEN: "the services that hold the accelerators are yielding them to others",
-}
+from noctaya_operator.kube.objects import Key, Object, annotations_of, key_of, labels_of
+from noctaya_operator.kube.pods import finished, ip_of
+from noctaya_operator.plan.turns import FIRST_TO_STOP, TurnOrders
+from noctaya_operator.snapshot import FrontendSnapshot
 
 
-_HIDDEN: Final = " (the operator may not read nodes, so this may be wrong)"
+def is_queued(orders: TurnOrders) -> bool:
+    """Whether a service waits for a turn that it will get."""
+    return orders.wait is not None and orders.wait.obstacle not in HOPELESS
 
 
-def turn_status(turn: Turn | None, wait: Wait | None, *, hidden: bool = False) -> TurnStatus | None:
-    """What a service gives, or else what it waits for; None when it does neither. `hidden`: nobody may read
-    nodes."""
+def turn_status(orders: TurnOrders, before: LLMServiceStatus) -> TurnStatus | None:
+    """The value of `status.turn`; None for a service that neither yields nor waits."""
+    turn, wait = orders.draining, orders.wait
     if turn is not None:
-        how = "it ends at once" if turn.drain else "it ends as soon as it is idle"
-        if turn.busy:
-            how = "it finishes its answers and holds new requests: the other has waited for scaling.maxWait"
+        message = f"it {describe_turn(turn)}"
         return TurnStatus(
-            state=TurnState.GIVING,
-            services=[turn.taker],
-            since=_text(turn.since),
-            message=f"{turn.taker} waits for its accelerators on node {turn.node}; {how}",
+            state=TurnState.GIVING, services=[turn.taker], since=_text(turn.since), message=message
         )
     if wait is None:
         return None
-    if wait.obstacle is not None:
-        message = _WHY_NOBODY[wait.obstacle]
-        if hidden and wait.obstacle is Obstacle.TOO_FEW:
-            message += _HIDDEN
-    elif wait.givers:
-        message = f"{', '.join(wait.givers[:TURN_SERVICES])} gives up accelerators for it"
-    else:
-        message = "enough accelerators are about to be free"
+    expected = expected_at(wait, start_seconds=_start_seconds(before))
     return TurnStatus(
         state=TurnState.WAITING,
-        services=list(wait.givers[:TURN_SERVICES]),
+        services=list((wait.givers or wait.blockers)[:TURN_SERVICES]),
         since=_text(wait.since),
-        message=message,
+        message=f"it {describe_wait(wait)}{_cause(orders)}",
+        reason=wait.obstacle and wait.obstacle.value,
+        expected_at=None if expected is None else _text(expected),
     )
 
 
-def _text(since: float) -> str:
-    return time_text(datetime.fromtimestamp(since, UTC))
+def turn_notice(snapshot: FrontendSnapshot) -> str | None:
+    """The text for the gateways of a service that yields or waits; None for any other."""
+    orders, now = snapshot.turns, snapshot.now.timestamp()
+    if (turn := orders.draining) is not None:
+        addresses = sorted(filter(None, map(ip_of, _yielding(snapshot))))
+        # Without addresses the notice would be about all replicas.
+        return yielding_notice(turn, now, addresses=addresses).text() if addresses or not turn.keeps else None
+    if orders.wait is None:
+        return None
+    notice = waiting_notice(orders.wait, now, start_seconds=_start_seconds(snapshot.status))
+    return notice.model_copy(update={"message": notice.message + _cause(orders)}).text()
+
+
+def deletion_costs(snapshot: FrontendSnapshot) -> dict[Key, dict[str, str | None]]:
+    """The annotations that mark the replicas which stop while others stay, and that remove such marks."""
+    yielding, changes = set(map(key_of, _yielding(snapshot))), dict[Key, dict[str, str | None]]()
+    for pod in snapshot.active_pods(names.LABEL_LLMSERVICE):
+        marked = annotations_of(pod).get(names.ANNOTATION_POD_DELETION_COST) == FIRST_TO_STOP
+        if marked != (key_of(pod) in yielding):
+            changes[key_of(pod)] = {names.ANNOTATION_POD_DELETION_COST: None if marked else FIRST_TO_STOP}
+    return changes
+
+
+def _yielding(snapshot: FrontendSnapshot) -> Sequence[Object]:
+    turn = snapshot.turns.draining
+    engines = (pod for pod in snapshot.pods if names.LABEL_RUNTIME in labels_of(pod) and not finished(pod))
+    return [pod for pod in engines if turn is not None and key_of(pod).name in turn.replicas]
+
+
+def _start_seconds(status: LLMServiceStatus) -> float | None:
+    """How long the last successful start took once its Pod had a node."""
+    for record in (status.last_activation, *status.recent_activations):
+        if record is not None and record.scheduled and record.ready:
+            return (
+                datetime.fromisoformat(record.ready) - datetime.fromisoformat(record.scheduled)
+            ).total_seconds()
+    return None
+
+
+def _cause(orders: TurnOrders) -> str:
+    return f": {orders.cause}" if orders.cause else ""
+
+
+def _text(time: float) -> str:
+    return time_text(datetime.fromtimestamp(time, UTC))

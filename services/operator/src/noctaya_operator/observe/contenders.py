@@ -1,0 +1,148 @@
+"""Follows the services that have, want or have just yielded accelerators."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Final
+
+from noctaya_api import names
+from noctaya_api.turns import Turn
+from noctaya_api.turns._messages import turn_id
+
+from noctaya_operator.decide.contenders import (
+    NO_TURNS,
+    Observed,
+    Policy,
+    gone_by,
+    policy_of,
+    takes_accelerators,
+)
+from noctaya_operator.decide.room import lacks_room, pod_of_template
+from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
+from noctaya_operator.kube.objects import Key, Object, annotations_of, condition_of, deleting, labels_of
+from noctaya_operator.kube.pods import finished
+from noctaya_operator.kube.resources import DEPLOYMENTS, PODS
+from noctaya_operator.observe.activity_poller import ActivityPoller
+from noctaya_operator.observe.caches import Caches
+from noctaya_operator.plan.autoscaling import asked_gateway
+
+RECREATION_SECONDS: Final = 15.0
+"""Seconds in which a service gets its Pod again after it was deferred. It keeps its place meanwhile."""
+
+
+@dataclass(frozen=True)
+class _Removed:
+    """The unplaced Pod that a deferral has removed."""
+
+    pod: Object
+    replicas: int
+    """The placed replicas that the service had then."""
+    expires: float
+
+
+class Contenders:
+    """The Pods, policies and requests of these services, from the caches and their gateways."""
+
+    def __init__(self, caches: Caches, activity: ActivityPoller, *, single_tenant: bool) -> None:
+        self._caches = caches
+        self._activity = activity
+        self._single_tenant = single_tenant
+        self.placed: dict[Key, list[Object]] = {}
+        """Unfinished Pods with accelerators on nodes, by service."""
+        self._unplaced: dict[Key, Object] = {}
+        self._removed: dict[Key, _Removed] = {}
+        self._policies: dict[Key, tuple[Object, Policy | None]] = {}
+        self._inactive_since: dict[Key, float] = {}
+
+    def update(self, service: Key) -> None:
+        """Read a service's Pods and Deployment again."""
+        pods = self._caches.of_service(PODS, service)
+        pods = [pod for pod in pods if takes_accelerators(pod) and not finished(pod)]
+        deployment = self._caches.get(DEPLOYMENTS, service) or {}
+        self.placed.pop(service, None)
+        self._unplaced.pop(service, None)
+        if placed := [pod for pod in pods if pod["spec"].get("nodeName")]:
+            self.placed[service] = placed
+        if service in self._removed and self._live(service) > self._removed[service].replicas:
+            del self._removed[service]
+        # The extra Pod of a rollout starts no turn.
+        if self._live(service) < max(1, (deployment.get("spec") or {}).get("replicas") or 0):
+            unplaced = next(filter(lacks_room, pods), None) or pod_of_template(deployment)
+            if unplaced is not None:
+                self._unplaced[service] = unplaced
+
+    def unplaced(self) -> dict[Key, Object]:
+        """The Pod of each service that lacks room for one, also where a deferral has removed it."""
+        now = asyncio.get_running_loop().time()
+        self._removed = {service: each for service, each in self._removed.items() if now < each.expires}
+        return {service: each.pod for service, each in self._removed.items()} | self._unplaced
+
+    def defer(self, service: Key, pod: Object) -> int:
+        """Remember a Pod that is about to be removed. Returns the replicas that the service keeps."""
+        expires = asyncio.get_running_loop().time() + RECREATION_SECONDS
+        self._removed[service] = _Removed(pod, self._live(service), expires)
+        return self._live(service)
+
+    def gateways(self, service: Key, now: datetime) -> list[Object]:
+        """The gateway Pods that may have requests of a service."""
+        status = (self._caches.get(LLM_SERVICES, service) or {}).get("status") or {}
+        shared = {status.get("gateway"), asked_gateway(self._caches.get(SCALED_OBJECTS, service))}
+        pods = [
+            pod
+            for pod in self._caches.of_service(PODS, service)
+            if labels_of(pod).get(names.LABEL_GATEWAY) == service.name
+        ]
+        for name in filter(None, shared):
+            pods += self._caches.of_gateway(PODS, Key(service.namespace, name), label=names.LABEL_GATEWAY)
+        present = (pod for pod in pods if (lost := gone_by(pod)) is None or now.timestamp() < lost)
+        return [pod for pod in present if not finished(pod)]
+
+    def observe(
+        self,
+        services: Collection[Key],
+        unplaced: Mapping[Key, Object],
+        turns: Mapping[str, Turn],
+        now: datetime,
+    ) -> dict[Key, Observed]:
+        """The facts about these services. Others are forgotten."""
+        self._policies = {key: entry for key, entry in self._policies.items() if key in services}
+        self._inactive_since = {key: since for key, since in self._inactive_since.items() if key in services}
+        return {key: self._observe(key, unplaced.get(key), turns.get(str(key)), now) for key in services}
+
+    def _observe(self, service: Key, unplaced: Object | None, turn: Turn | None, now: datetime) -> Observed:
+        scaled_object = self._caches.get(SCALED_OBJECTS, service)
+        if condition_of(scaled_object, "Active").get("status") == "False":
+            self._inactive_since.setdefault(service, now.timestamp())
+        else:
+            self._inactive_since.pop(service, None)
+        policy = self._policy(service, now) if scaled_object is not None else None
+        gateways = self.gateways(service, now)
+        return Observed(
+            name=str(service),
+            tenant="" if self._single_tenant else service.namespace,
+            # Replicas that the operator can't stop still use their room.
+            policy=policy or NO_TURNS,
+            scaled_object=scaled_object or {},
+            placed=self.placed.get(service, ()),
+            unplaced=unplaced,
+            requests=self._activity.requests(service, gateways, turn_id=turn_id(turn) if turn else None),
+            inactive_since=self._inactive_since.get(service),
+            turn=turn,
+        )
+
+    def _policy(self, key: Key, now: datetime) -> Policy | None:
+        service = self._caches.get(LLM_SERVICES, key)
+        if service is None:
+            return None
+        parsed_from, policy = self._policies.get(key, (None, None))
+        timed = names.ANNOTATION_KEEP in annotations_of(service) or (policy and policy.scaling.schedules)
+        if parsed_from is not service or timed:
+            policy = policy_of(service, now)
+            self._policies[key] = service, policy
+        return policy
+
+    def _live(self, service: Key) -> int:
+        return sum(not deleting(pod) for pod in self.placed.get(service, ()))
