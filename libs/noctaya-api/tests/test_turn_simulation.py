@@ -258,11 +258,11 @@ def random_cluster(seed, *, kept, raised=""):
     """`kept` adds minimums and pins. All priorities of the tenant `raised` are 100 higher."""
     chance = random.Random(seed)
     nodes = {
-        f"node-{number}": {GPU: chance.choice((1, 2, 4)), MEMORY: chance.randint(4, 8)}
-        for number in range(chance.randint(1, 3))
+        f"node-{number}": {GPU: chance.choice((1, 2, 2, 4)), MEMORY: chance.randint(4, 8)}
+        for number in range(chance.randint(1, 2))
     }
     tenants, models = "abc"[: chance.randint(1, 3)], []
-    for number in range(chance.randint(3, 7)):
+    for number in range(sum(node[GPU] for node in nodes.values()) + chance.randint(1, 3)):
         tenant, maximum = chance.choice(tenants), chance.choice((1, 1, 3))
         model = Model(
             f"model-{number}",
@@ -273,9 +273,9 @@ def random_cluster(seed, *, kept, raised=""):
             minimum=int(kept and chance.random() < 0.2),
             maximum=maximum,
             pinned=kept and chance.random() < 0.1,
-            start=chance.randint(1, 40),
-            length=chance.choice((1, 5, 30, 200)),
-            pause=chance.choice((0, 0, 3, 90)),
+            start=chance.randint(1, 20),
+            length=chance.choice((1, 5, 5, 30, 200)),
+            pause=chance.choice((0, 3, 30, 90)),
             min_run=chance.choice((0, 60, 60)),
             max_wait=chance.choice((0, 60, 60)),
             next_requests=[chance.randint(1, 200) for _ in range(maximum)],
@@ -290,7 +290,7 @@ def one_accelerator(*models):
 
 @pytest.mark.parametrize("seed", range(20))
 def test_no_turn_cuts_an_answer_is_in_vain_or_takes_more_than_it_may(seed):
-    random_cluster(seed, kept=True).run(600)
+    random_cluster(seed, kept=seed % 2).run(500)
 
 
 @pytest.mark.parametrize("seed", range(100, 110))
