@@ -143,7 +143,7 @@ class Service:
             patience=0.0 if aggregated else SCALER_PATIENCE,
             service=self.log_name,
         )
-        self.line = WaitingLine(
+        self.line: WaitingLine = WaitingLine(
             timers=timers,
             balancer=balancer,
             pacer=Pacer(settings.release_rate),
