@@ -12,7 +12,7 @@ pytestmark = pytest.mark.long
 
 def test_e1_e2_g3_e8_an_idle_service_wakes_for_a_held_stream_and_goes_back_to_zero(scene: Scene) -> None:
     client = scene.deploy(
-        runtime=scene.runtime(STUB_STARTUP_DELAY="3s"), scaling={"scaleDownStabilization": "15s"}
+        runtime=scene.runtime(STUB_STARTUP_DELAY="3s"), scaling={"scaleDownStabilization": "25s"}
     )
     assert_idle_and_whole(scene, client)
     assert_keda_listens_to_the_scaler(scene)
@@ -86,7 +86,7 @@ def assert_looking_never_wakes(scene: Scene, client: Client) -> None:
 
 def test_demand_outlives_the_client_that_caused_it_but_not_for_ever(scene: Scene) -> None:
     client = scene.deploy(
-        runtime=scene.runtime(STUB_STARTUP_DELAY="4s"), scaling={"scaleDownStabilization": "20s"}
+        runtime=scene.runtime(STUB_STARTUP_DELAY="4s"), scaling={"scaleDownStabilization": "30s"}
     )
     stream = client.stream()
     stream.await_heartbeats()

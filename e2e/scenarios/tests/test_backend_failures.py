@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from noctaya_scenarios.delivery import STAYS
 from noctaya_scenarios.manifests import LONG, MISSING_IMAGE, SLOW
 from noctaya_scenarios.scene import WAKE_SECONDS, Scene
 
@@ -12,7 +13,7 @@ pytestmark = [pytest.mark.long, pytest.mark.fault]
 def test_e9_g2_a_stream_whose_backend_dies_ends_with_an_error_event_and_another_replica_serves(
     scene: Scene,
 ) -> None:
-    client = scene.deploy(runtime=scene.runtime(drain=False, **SLOW))
+    client = scene.deploy(runtime=scene.runtime(drain=False, **SLOW), scaling=STAYS)
     stream = client.stream(tokens=LONG)
     stream.await_tokens(within=WAKE_SECONDS)
     old = scene.replica()
@@ -27,7 +28,9 @@ def test_e9_g2_a_stream_whose_backend_dies_ends_with_an_error_event_and_another_
 
 
 def test_e14_a_missing_image_is_reported_and_the_held_stream_survives_its_repair(scene: Scene) -> None:
-    client = scene.deploy(runtime=scene.runtime(image=MISSING_IMAGE), scaling={"activationTimeout": "10m"})
+    client = scene.deploy(
+        runtime=scene.runtime(image=MISSING_IMAGE), scaling={"activationTimeout": "10m", **STAYS}
+    )
     stream = client.stream(tokens=5)
     scene.await_condition("Degraded", "True", "ImagePullFailed")
     scene.await_event("ImagePullFailed")

@@ -58,7 +58,7 @@ def test_t1_gateway_and_scaler_with_wrong_clocks_keep_a_busy_model_and_tell_the_
 def test_t1_an_operator_with_a_wrong_clock_leads_on_and_takes_no_lease_that_holds(
     lab: Lab, scene: Scene, turns: Turns
 ) -> None:
-    client = scene.deploy()
+    client = scene.deploy(scaling={"scaleDownStabilization": "20s"})  # until the operator has seen it ready
     with turns.alone(), shiftable_clocks(lab, NAMESPACE, OPERATOR) as shift:
         leader = lab.await_operators()
         (other,) = set(lab.operators()) - {leader}

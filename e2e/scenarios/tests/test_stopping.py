@@ -10,7 +10,7 @@ from noctaya_scenarios.scene import WAKE_SECONDS, ZERO_SECONDS, Scene
 
 GONE_SECONDS = 15.0
 """5 s are promised; the rest is for a machine on which two clusters of tests run."""
-DRAIN = {"drainTimeout": "120s"}
+DRAIN = {"drainTimeout": "120s", "scaleDownStabilization": "20s"}
 TOKENS = 20
 """Of a stream that goes on, a token a second, after its replica was stopped."""
 

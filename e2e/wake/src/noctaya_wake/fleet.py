@@ -93,7 +93,7 @@ class Fleet:
 
     def create(self, name: str, namespace: str = MODELS, **spec: Any) -> None:
         """Make a service that goes back to zero soon."""
-        scaling = {"scaleDownStabilization": "1s", "drainTimeout": "2s", **spec.pop("scaling", {})}
+        scaling = {"scaleDownStabilization": "2s", "drainTimeout": "2s", **spec.pop("scaling", {})}
         self.world(namespace).create(name, cache={"strategy": "None"}, scaling=scaling, **spec)
 
     def gateways(self, name: str, namespace: str = MODELS) -> list[str]:

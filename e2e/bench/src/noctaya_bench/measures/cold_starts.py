@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import time
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import ExitStack, asynccontextmanager, closing, contextmanager
@@ -35,19 +34,15 @@ PHASES: Final = (
     ("container started to first byte", "all", "started", "first byte"),
     ("request to first byte; plain: `kubectl scale` to Ready", "all", "begin", "end"),
 )
-GRACE: Final = {"name": names.ENV_READY_GRACE, "value": "5s"}
-"""Shortens the wait for zero after a start. It still outlasts the plain start that follows."""
-GATEWAY_TEMPLATE: Final = {"spec": {"containers": [{"name": "gateway", "env": [GRACE]}]}}
 Moments = dict[str, float]
 
 
 def measure(lab: Lab) -> None:
     lab.finding.columns = ("gateways", "phase", "whose", "p50 ms", "p90 ms", "max ms", "plain p50 ms")
     cluster = start_cluster(lab)
-    values = [f"--set-json=podTemplates.gateway={json.dumps(GATEWAY_TEMPLATE)}"]
     for gateways in (1, 2):
         with (
-            open_lab(cluster, gateways=gateways, values=values, report=say) as opened,
+            open_lab(cluster, gateways=gateways, report=say) as opened,
             opened.scene("bench") as scene,
         ):
             lab.versions["Kubernetes"] = scene.api.get("/version")["gitVersion"].removeprefix("v")
@@ -69,11 +64,11 @@ def start_cluster(lab: Lab) -> Cluster:
 
 
 def deploy(scene: Scene) -> None:
-    # No pause before zero, so that cycles are short; the first heartbeat comes later than any answer.
+    # The model outlasts the plain start that follows; the first heartbeat comes later than any answer.
     scene.deploy(
         SERVICE,
         runtime=scene.runtime(drain=False, STUB_TOKEN_DELAY="0s"),
-        scaling={"scaleDownStabilization": "0s"},
+        scaling={"scaleDownStabilization": "5s"},
         endpoint={"coldStart": {"heartbeatInterval": "60s"}},
     )
     engine = scene.api.get(f"/apis/apps/v1/namespaces/{scene.namespace}/deployments/{SERVICE}")
