@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import random
 from datetime import UTC, datetime, timedelta
@@ -12,13 +13,21 @@ import pytest
 from noctaya_api.turns._gateways import RENEW_SECONDS, STALE_SECONDS, Activity, Drain, TurnNotice
 from noctaya_gateway.client.frames import FrameBoundaries, close_frame
 from noctaya_gateway.errors import ActivationFailed, ActivationTimeout, Asleep
-from noctaya_gateway.reports.activity import activity_of
+from noctaya_gateway.exchange.exchange import Exchange
+from noctaya_gateway.reports.activity import activity_of, report_activity
 from noctaya_gateway.services.cold import cold_error, progress_comment
 from noctaya_gateway.services.models import State
+from noctaya_gateway.services.prewarming import PrewarmingFile
 from noctaya_gateway.services.queue_clock import QUEUE_LIMIT
+from noctaya_gateway.services.service import Service
+from noctaya_gateway.services.settings import ServiceSettings
 from noctaya_gateway.services.turns import INTERVAL
+from noctaya_kit import eventually
 
+from .clock import ManualTimers
+from .conftest import MakeBackend, MakeStage
 from .notices import notice
+from .stage import ok, post, read_request, replying
 from .test_service import TIMEOUT, Rig
 from .waiters import A, B, Held
 
@@ -233,6 +242,52 @@ def test_g13_a_sleeping_service_is_not_reported_and_has_no_timer(rig: TurnRig) -
     rig.timers.advance(1)
     rig.turn.look()
     assert (activity_of(rig.service), rig.timers.armed) == (None, 0)
+
+
+async def test_g13_a_report_on_many_services_reads_only_the_notices_that_exist(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    services = []
+    for name in map(str, range(200)):
+        settings = ServiceSettings(backend_url="http://h", prewarming_file=tmp_path / name)
+        services.append(Service(settings, timers=ManualTimers(), name=name, namespace="team"))
+    read, text = [], PrewarmingFile.text
+
+    def counted(file: PrewarmingFile, *, fresh: bool = False) -> str | None:
+        read.append(file.path)
+        return text(file, fresh=fresh)
+
+    monkeypatch.setattr(PrewarmingFile, "text", counted)
+    file = tmp_path / "150"
+    file.write_text(TurnNotice(message=WHY, drain=ALL).text())
+    (found,) = json.loads(await report_activity(services))["services"].items()
+    assert found == ("team/150", {"running": 0, "waiting": 0, "retryExpected": False, "drained": "7"})
+    file.unlink()
+    assert await report_activity(services) == b'{"services":{}}'
+    assert set(read) == {file}
+
+
+async def test_g13_a_request_that_did_not_arrive_is_not_repeated_at_a_drained_replica(
+    stage: MakeStage, backend: MakeBackend
+) -> None:
+    seen = []
+
+    async def silent(reader: asyncio.StreamReader, _writer: asyncio.StreamWriter) -> None:
+        seen.append(await read_request(reader))
+        await reader.read()
+
+    gateway, drained, other = await stage(), backend(silent), backend(replying(ok(b"other")))
+    gateway.warm(drained)
+    answer = asyncio.create_task(gateway.ask(post()))
+    await eventually(lambda: seen)
+    gateway.balancer.drain(frozenset({str(drained.address)}))
+    (exchange,) = gateway.front.exchanges
+    assert isinstance(exchange, Exchange)
+    exchange.upstream_lost("an idle connection had ended", arrived=False)
+    assert (len(gateway.line), gateway.balancer.draining_requests) == (1, 0)
+    gateway.warm(drained, other)
+    assert (await answer).endswith(b"other")
+    assert drained.accepted == 1
 
 
 def test_g13_frame_boundaries_are_found_however_the_bytes_are_split() -> None:
