@@ -83,7 +83,7 @@ def _charge(spec: Mapping[str, Any], limited: str) -> int:
 
 
 def _in_scope(spec: Mapping[str, Any], scope: Mapping[str, Any]) -> bool:
-    name, operator = str(scope.get("scopeName")), scope.get("operator")
+    name, operator = str(scope.get("scopeName")), str(scope.get("operator"))
     if name != "PriorityClass":
         return (name.removeprefix("Not") in spec.get("scopes", ())) != name.startswith("Not")
     priority = spec.get("priorityClassName")
