@@ -79,3 +79,8 @@ def test_a_reader_without_a_cluster_installs_runs_and_asks(
 def test_what_is_not_run_is_there() -> None:
     text = "".join(fence.content for page in PAGES for fence in fences(page))
     assert [start for start in NOT_RUN if start not in text] == []
+
+
+def test_a_command_that_hangs_fails_in_time(tmp_path: Path) -> None:
+    with pytest.raises(AssertionError, match=r"^still ran after 0\.1 s and printed \d+ bytes"):
+        Shell(tmp_path).run("echo begun; exec sleep 600", within=0.1)

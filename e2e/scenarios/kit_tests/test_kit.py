@@ -17,7 +17,7 @@ def test_traffic_tells_what_each_request_came_to(stub: Stub, client: Client) -> 
         until(lambda: traffic.outcomes.get("200", 0) >= 5, what="answers")
         stub.behaviour.fail_status = 503
         until(lambda: traffic.outcomes.get("503 None", 0) >= 2, what="refusals")
-    with pytest.raises(AssertionError, match=r"503.*first:\n  sent \d\d:\d\d:\d\d\.\d+, .* later: 503"):
+    with pytest.raises(AssertionError, match=r"503.*first: sent \d\d:\d\d:\d\d\.\d+, .* later: 503"):
         traffic.stop_and_check(at_least=1)
 
 

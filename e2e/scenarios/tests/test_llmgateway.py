@@ -96,7 +96,7 @@ def only_new_pods(scene: Scene) -> bool:
     selector = f"{names.LABEL_LLMGATEWAY}=models,{names.LABEL_GATEWAY}"
     pods = scene.api.items(f"/api/v1/namespaces/{scene.namespace}/pods", labelSelector=selector)
     return bool(pods) and all(
-        names.ANNOTATION_OPERATIONS_PORT in pod["metadata"]["annotations"] for pod in pods
+        names.ANNOTATION_OPERATIONS_PORT in pod["metadata"].get("annotations", {}) for pod in pods
     )
 
 

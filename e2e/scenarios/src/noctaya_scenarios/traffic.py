@@ -60,7 +60,8 @@ class Traffic:
         """Stop after enough requests, and assert that none failed."""
         with self._running, suppress(NotYet):
             until(lambda: len(self._results) >= at_least, within=within, what=f"{at_least} requests")
-        assert not self.first_failures, "\n  ".join([f"{dict(self.outcomes)}, first:", *self.first_failures])
+        # pytest's summary shows only the first line of a message.
+        assert not self.first_failures, f"{dict(self.outcomes)}, first: " + "\n  ".join(self.first_failures)
         count, slowest = len(self._results), max(seconds for _, seconds in self._results)
         assert count >= at_least, f"only {count} requests were made, the slowest in {slowest:.1f} s"
 
