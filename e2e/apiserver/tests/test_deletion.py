@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import pytest
-from noctaya_apiserver.world import World
-from noctaya_kit import until
+from noctaya_apiserver.world import API, World
+from noctaya_kit import Object, path_of, until
 
 pytestmark = pytest.mark.slow
 
@@ -25,6 +25,56 @@ def test_o3_a_foreground_deletion_ends(world: World) -> None:
     world.delete(propagation="Foreground")
     until(lambda: world.api.find(world.path()) is None, what="the service gone")
     await_empty(world)
+
+
+def test_an_llmgateway_deleted_in_the_foreground_keeps_its_objects_for_its_members(world: World) -> None:
+    metadata = {"name": "models", "namespace": world.namespace}
+    gateway = world.api.create({"apiVersion": API, "kind": "LLMGateway", "metadata": metadata, "spec": {}})
+    world.await_object("apps/v1/deployments", "models-llmgateway")
+    world.create()
+
+    def shared() -> dict[str, Object]:
+        config_maps = world.api.items(f"/api/v1/namespaces/{world.namespace}/configmaps")
+        found = (obj["metadata"] for obj in (*world.objects().values(), *config_maps))
+        return {entry["uid"]: entry for entry in found if entry["name"].startswith("models")}
+
+    def co_owned() -> bool:
+        found = shared().values()
+        documented = any("-services-" in entry["name"] for entry in found)
+        return documented and all(len(entry["ownerReferences"]) == 2 for entry in found)
+
+    until(co_owned, what="a second owner for each object", seen=shared)
+    before = set(shared())
+    # These Pods can't be asked for their documents, so the operator would create this only after a minute.
+    selector = {"serving.noctaya.io/llmgateway": "models"}
+    owner = world.api.get(world.path())["metadata"]
+    reference = {
+        "apiVersion": API,
+        "kind": "LLMService",
+        "name": "chat",
+        "uid": owner["uid"],
+        "controller": True,
+    }
+    labels = {"app.kubernetes.io/managed-by": "noctaya", "serving.noctaya.io/llmservice": "chat"}
+    public = {"name": "chat", "namespace": world.namespace, "labels": labels, "ownerReferences": [reference]}
+    spec = {"selector": selector, "ports": [{"name": "http", "port": 80}]}
+    world.api.apply(
+        {"apiVersion": "v1", "kind": "Service", "metadata": public, "spec": spec}, manager="noctaya-operator"
+    )
+    world.await_object("keda.sh/v1alpha1/scaledobjects", "chat")
+
+    path = path_of(gateway)
+    world.api.delete(path, propagation="Foreground")
+    until(
+        lambda: "foregroundDeletion" not in world.api.get(path)["metadata"]["finalizers"],
+        what="the collector",
+    )
+    until(lambda: world.status().get("gateway") is None, what="the member moved", seen=world.status)
+    assert set(shared()) == before
+    assert not any("deletionTimestamp" in entry for entry in shared().values())
+
+    world.delete()
+    until(lambda: world.api.find(path) is None and not shared(), what="everything gone", seen=shared)
 
 
 def test_o3_an_orphaning_deletion_leaves_the_objects_without_an_owner(world: World) -> None:

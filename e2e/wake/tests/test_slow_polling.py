@@ -5,6 +5,7 @@ from __future__ import annotations
 import httpx
 import pytest
 from noctaya_api import names
+from noctaya_apiserver.nodes import now
 from noctaya_kit import Object, until
 from noctaya_operator.decide.slow_polling import SLOW_POLLING_SECONDS
 from noctaya_wake import Fleet, container
@@ -44,6 +45,7 @@ def test_pushes_replace_polls_across_restarts(one_gateway: Fleet, monkeypatch: p
     # Unlike a kubelet, this node does not report restarts by itself.
     pod = api.get(f"/api/v1/namespaces/models/pods/{scaler.pod}")
     pod["status"]["conditions"] = [{**old, "status": "False"} for old in pod["status"]["conditions"]]
+    pod["status"]["containerStatuses"][0]["state"] = {"running": {"startedAt": now()}}
     fleet.node.loaded(pod)
     until(lambda: scaled()["spec"] != before, within=BEFORE_A_POLL, what="a reason to reconnect")
 

@@ -204,7 +204,7 @@ class Cluster:
         await self.user.patch_merge(
             DEPLOYMENTS, NAMESPACE, name, {"spec": {"replicas": replicas}}, field_manager="keda"
         )
-        status: Object = {"replicas": replicas, "conditions": list(conditions)}
+        status: Object = {"replicas": replicas, "updatedReplicas": replicas, "conditions": list(conditions)}
         if ready:
             status["readyReplicas"] = ready
         self.server.set_status(DEPLOYMENTS, NAMESPACE, name, status)

@@ -107,15 +107,14 @@ def test_the_grace_period_has_to_cover_the_drain() -> None:
         plan(service(podTemplate=template(terminationGracePeriodSeconds=needed - 1)), on=engine)
 
 
-def test_a_rollout_frees_a_claimed_device_before_it_needs_another() -> None:
+def test_a_rollout_does_not_surge_where_the_scheduler_would_give_two_pods_one_device() -> None:
     def surge(**spec: Any) -> object:
-        given = service(
-            resources={"accelerators": 0}, cache={"strategy": "None"}, podTemplate=template(**spec)
-        )
+        given = service(podTemplate=template(**spec))
         return backend(plan(given))["spec"]["strategy"]["rollingUpdate"]["maxSurge"]
 
-    assert surge() == "25%"
-    assert surge(resourceClaims=[{"name": "gpu", "resourceClaimTemplateName": "gpu"}]) == 0
+    assert surge(resourceClaims=[{"name": "gpu", "resourceClaimTemplateName": "gpu"}]) == 1
+    assert surge(resourceClaims=[{"name": "gpu", "resourceClaimName": "gpu"}]) == 0
+    assert surge(nodeName="one") == 0
 
 
 def test_turns_do_not_mistake_a_network_device_for_the_accelerator() -> None:

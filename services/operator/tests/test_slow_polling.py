@@ -34,10 +34,13 @@ def keda_reports(cluster: Cluster, *, ready: bool = True, active: bool = False, 
     )
 
 
-async def scaler_turns(cluster: Cluster, *, ready: bool) -> None:
-    condition = {"type": "Ready", "status": str(ready), "lastTransitionTime": cluster.now().isoformat()}
+async def scaler_turns(cluster: Cluster, *, ready: bool, restarted: bool = False) -> None:
+    now = cluster.now().isoformat()
     labels = SCALER | {"serving.noctaya.io/llmgateway": "models"}
-    status = {"phase": "Running", "conditions": [condition]}
+    status = running(ready=ready, container="scaler") | {"phase": "Running"}
+    status["conditions"] = [{"type": "Ready", "status": str(ready), "lastTransitionTime": now}]
+    if restarted:
+        status["containerStatuses"][0]["state"]["running"]["startedAt"] = now
     await cluster.pod(status, name="models-llmgateway-scaler-1", labels=labels)
 
 
@@ -88,9 +91,18 @@ async def test_the_scaled_object_changes_once_a_restarted_scaler_is_ready() -> N
         assert spec(cluster) == before
         keda_reports(cluster)
         await cluster.settle(100)
-        await scaler_turns(cluster, ready=True)
+        await scaler_turns(cluster, ready=True, restarted=True)
         assert await interval_after(cluster, 1) == SLOW
         assert spec(cluster) != before
+
+
+async def test_a_failed_readiness_probe_of_the_scaler_changes_nothing() -> None:
+    async with sleeping() as cluster:
+        cluster.forget_requests()
+        await scaler_turns(cluster, ready=False)
+        await scaler_turns(cluster, ready=True)
+        await cluster.settle(100)
+        assert [write for write in cluster.writes() if write.resource == SCALED_OBJECTS] == []
 
 
 async def test_a_failed_poll_restores_the_usual_interval_without_flapping() -> None:

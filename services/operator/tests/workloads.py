@@ -15,9 +15,10 @@ from random import Random
 from typing import Any
 
 from cluster import NAMESPACE, Cluster, running
+from fake_apiserver.writes import FOREGROUND
 from noctaya_api import names
 from noctaya_operator.kinds import LLM_GATEWAYS, LLM_SERVICES
-from noctaya_operator.kube.objects import Object
+from noctaya_operator.kube.objects import Object, uid_of
 from noctaya_operator.kube.resources import CONFIGMAPS, DEPLOYMENTS, PODS, SERVICES, Resource
 from shared import raw_gateway
 
@@ -102,14 +103,23 @@ class Workloads:
         return [obj for resource, _, obj in self.cluster.server.api.store.everything() if resource == kind]
 
     def _collect_garbage(self) -> None:
+        """An owner that is being deleted in the foreground keeps no dependent, and waits for its own."""
         server = self.cluster.server
-        owners = {
-            entry["metadata"]["uid"] for kind in (LLM_GATEWAYS, LLM_SERVICES) for entry in self._stored(kind)
-        }
-        for kind in (DEPLOYMENTS, SERVICES, CONFIGMAPS):
-            for entry in self._stored(kind):
-                if entry["metadata"]["ownerReferences"][0]["uid"] not in owners:
-                    server.remove(kind, NAMESPACE, entry["metadata"]["name"])
+        stored = [(kind, obj) for kind, _, obj in server.api.store.everything()]
+        waiting = [obj for _, obj in stored if FOREGROUND in obj["metadata"].get("finalizers", ())]
+        solid = {uid_of(obj) for _, obj in stored} - set(map(uid_of, waiting))
+        for kind, obj in stored:
+            references = obj["metadata"].get("ownerReferences", [])
+            kept = [reference for reference in references if reference["uid"] in solid]
+            if references and not kept:
+                server.remove(kind, NAMESPACE, obj["metadata"]["name"])
+            elif kept != references:
+                server.put({**obj, "metadata": {**obj["metadata"], "ownerReferences": kept}})
+        for obj in waiting:
+            if others := [name for name in obj["metadata"]["finalizers"] if name != FOREGROUND]:
+                server.put({**obj, "metadata": {**obj["metadata"], "finalizers": others}})
+            else:
+                server.remove(server.resource_of(obj), NAMESPACE, obj["metadata"]["name"])
 
     def _roll(self, name: str, spec: Object | None, now: float) -> None:
         pods = [pod for pod in self.pods if pod.deployment == name and pod.gone_at is None]

@@ -15,12 +15,17 @@ class GatewayNames:
 
     def __init__(self, owner: LLMGateway) -> None:
         name, namespace = owner.name, owner.namespace
-        self.gateway = ObjectRef(DEPLOYMENTS, Key(namespace, names.shared_gateway_name(name)))
+        self.gateway = deployment_ref(Key(namespace, name))
         self.gateway_pdb = ObjectRef(PDBS, self.gateway.key)
         self.public_service = ObjectRef(SERVICES, Key(namespace, name))
         self.scaler = ObjectRef(DEPLOYMENTS, Key(namespace, names.shared_scaler_name(name)))
         self.scaler_service = ObjectRef(SERVICES, self.scaler.key)
         self.demand_secret = ObjectRef(SECRETS, Key(namespace, names.shared_demand_auth_secret_name(name)))
+
+
+def deployment_ref(gateway: Key) -> ObjectRef:
+    """The Deployment of the gateway Pods."""
+    return ObjectRef(DEPLOYMENTS, Key(gateway.namespace, names.shared_gateway_name(gateway.name)))
 
 
 def documents_ref(gateway: Key, shard: int) -> ObjectRef:

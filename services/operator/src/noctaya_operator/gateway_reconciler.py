@@ -16,9 +16,15 @@ from noctaya_operator.apply.courier import Courier
 from noctaya_operator.apply.publish import StatusWriter
 from noctaya_operator.apply.writer import ObjectWriter
 from noctaya_operator.decide.decision import FOREIGN_RETRY, SECRET_RECHECK
+from noctaya_operator.decide.gateway_owners import (
+    check_gateway_ownership,
+    is_co_owned,
+    owner_references,
+    owning_services,
+)
 from noctaya_operator.decide.writes import Verb, Write, apply_if_drifted, delete_if_ours, needs_dry_run, owned
 from noctaya_operator.defaults import Defaults
-from noctaya_operator.gateway_names import GatewayNames, shared_labels
+from noctaya_operator.gateway_names import GatewayNames, deployment_ref, shared_labels
 from noctaya_operator.kube.cache import Cache
 from noctaya_operator.kube.controller import DONE, Result
 from noctaya_operator.kube.errors import AlreadyExists, NotFound
@@ -26,7 +32,6 @@ from noctaya_operator.kube.objects import Key, Object, deleting, key_of, metadat
 from noctaya_operator.observe.documents import loop_time
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.observe.shared_gateways import SharedGateways
-from noctaya_operator.ownership import check_ownership
 from noctaya_operator.plan.error import PlanError, StepFailed
 from noctaya_operator.plan.frontend import Obsolete
 from noctaya_operator.render.demand_auth import demand_secret, new_demand_token
@@ -56,6 +61,7 @@ class GatewayReconciler:
         if stored is None:
             self._secret_checks.pop(key, None)
             self.gateways.forget_gateway(key)
+            await self._delete_leftover(key)
             return DONE
         gateway, documents = self.gateways.catalog.get(key), self.gateways.documents(key)
         if gateway is None:
@@ -67,9 +73,11 @@ class GatewayReconciler:
                 documents.open(self.services)
                 await documents.flush(partial(self.courier.write, stored))
             if self._may_be_deleted(stored):
+                await self._delete_deployment(key)
                 await self._set_finalizer(stored, wanted=False)
                 return DONE
             await self._ensure(stored, gateway)
+            await self.courier.update_owners(stored)
         except PlanError as error:
             return await self._refused(stored, error.reason, error.message)
         except StepFailed as error:
@@ -87,13 +95,20 @@ class GatewayReconciler:
         mounted = mounted_keys(self.live.cached(refs.gateway))
         # Only a new Secret is worth a rollout; one that nobody names any more goes with the next.
         objects = render_gateway(gateway, self.defaults, mounted if needed <= mounted else needed)
+        services = owning_services(
+            self.live.cached(refs.gateway),
+            self.gateways.documents(key).services(),
+            lambda name: self.services.get(Key(key.namespace, name)),
+        )
         writes: list[Write] = []
         for rendered in objects:
             live = self.live.cached(rendered.ref) or await self.live.fetch(rendered.ref, rendered.step)
-            check_ownership(live, stored, ref=rendered.ref)
+            check_gateway_ownership(live, stored, ref=rendered.ref)
             if needs_dry_run(rendered, live):
                 await self.objects.dry_run.check([rendered])
-            writes += apply_if_drifted(rendered, stored, live)
+            co_owners = services if rendered.ref == refs.gateway else self.gateways.deployment_owner(key)
+            references = owner_references(stored, co_owners, live)
+            writes += apply_if_drifted(rendered, stored, live, references=references)
         if all(rendered.ref != refs.gateway_pdb for rendered in objects):
             budget = Obsolete(ref=refs.gateway_pdb, step=StepReason.DELETE_GATEWAY_PDB)
             writes += delete_if_ours([budget], stored, {budget.ref: self.live.cached(budget.ref)})
@@ -108,6 +123,9 @@ class GatewayReconciler:
         await self.objects.write(writes)
         clock = loop_time()
         if new or (self._starting(key) and clock >= self._secret_checks.get(key, 0.0)):
+            secret = owned(
+                secret, stored, owner_references(stored, self.gateways.deployment_owner(key), None)
+            )
             try:
                 await self.objects.write(
                     [Write(Verb.CREATE, ref, StepReason.APPLY_DEMAND_AUTHENTICATION, secret)]
@@ -116,6 +134,20 @@ class GatewayReconciler:
                 if not isinstance(failure.error, AlreadyExists):
                     raise
             self._secret_checks[key] = clock + FOREIGN_RETRY
+
+    async def _delete_deployment(self, gateway: Key) -> None:
+        """Delete the Deployment if services keep it from the garbage collector, which then takes the rest."""
+        ref = deployment_ref(gateway)
+        live = self.live.cached(ref)
+        if live is not None and not deleting(live) and is_co_owned(live, gateway):
+            await self.objects.write([Write(Verb.DELETE, ref, StepReason.DELETE_GATEWAY, live)])
+
+    async def _delete_leftover(self, gateway: Key) -> None:
+        """Clean up after an LLMGateway whose finalizer somebody else has removed."""
+        try:
+            await self._delete_deployment(gateway)
+        except StepFailed as failure:
+            raise failure.error from failure
 
     def _starting(self, gateway: Key) -> bool:
         """Whether a Pod of gateway or scaler is Pending, as one is that can't mount its Secret."""

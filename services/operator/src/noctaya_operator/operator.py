@@ -30,6 +30,7 @@ from noctaya_operator.kube.events import EventRecorder
 from noctaya_operator.kube.listwatch import Timing
 from noctaya_operator.kube.metrics import KubeMetrics
 from noctaya_operator.kube.objects import Key
+from noctaya_operator.kube.resources import PODS
 from noctaya_operator.kube.workqueue import WorkQueue
 from noctaya_operator.metrics import OperatorMetrics
 from noctaya_operator.observe import pruning
@@ -45,6 +46,7 @@ from noctaya_operator.observe.observer import Observer
 from noctaya_operator.observe.planner import Planner
 from noctaya_operator.observe.poller import Fetch, fetch_from_pod
 from noctaya_operator.observe.progress_poller import ProgressPoller
+from noctaya_operator.observe.removals import Removals
 from noctaya_operator.observe.runtime_catalog import RuntimeCatalog
 from noctaya_operator.observe.shared_gateways import SharedGateways
 from noctaya_operator.reconciler import ServiceReconciler
@@ -158,6 +160,7 @@ class Operator:
                 live=live,
                 planner=Planner(self._catalog, defaults),
                 lookups=Lookups(client),
+                removals=Removals(reflectors[PODS], now),
                 survey=NameSurvey(client, reflectors[LLM_SERVICES]),
                 progress=self._progress,
                 activations=self._activations,

@@ -55,7 +55,7 @@ NAMESPACED: Final = (
     Rule(group=names.GROUP, resources=("llmgateways/status", "llmgateways/finalizers"), verbs=("update",)),
     Rule(group="apps", resources=("deployments",), verbs=OWN),
     Rule(group="", resources=("services",), verbs=OWN),
-    Rule(group="", resources=("configmaps",), verbs=(*READ, "create", "update")),
+    Rule(group="", resources=("configmaps",), verbs=(*READ, "create", "update", "delete")),
     Rule(group="", resources=("persistentvolumeclaims",), verbs=OWN),
     Rule(group="", resources=("secrets",), verbs=("create",)),
     Rule(group="", resources=("pods",), verbs=("list", "watch", "patch")),
@@ -81,6 +81,7 @@ SELDOM: Final[Mapping[Right, str]] = {
         "never asked for by itself: the plugin OwnerReferencesPermissionEnforcement wants it of whoever sets "
         "blockOwnerDeletion"
     ),
+    ("", "configmaps", "delete"): "the same plugin wants it of whoever changes the owners of an object",
     ("", "services", "delete"): "the scaler's Service of an LLMService that an LLMGateway takes over",
     (names.GROUP, "llmgateways/finalizers", "update"): "the same for the objects of an LLMGateway",
     (names.GROUP, "llmgateways", "get"): "a status that somebody else changed first is read anew",

@@ -131,6 +131,10 @@ class Snapshot(FrontendSnapshot):
     job_refusal: str | None = None
     """Why the prewarm Job can't create its Pod."""
 
+    replica_removed: datetime | None = None
+    """When a Pod of the backend may last have gone."""
+    volume_contested: bool = False
+    """Whether a rollout has put Pods on several nodes, with a volume that only one node can mount."""
     images_pulled: Mapping[str, str] = field(default_factory=dict)
     """When the images of a Pod were on its node, by the Pod's name."""
 

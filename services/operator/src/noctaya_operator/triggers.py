@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from noctaya_api import names
 
-from noctaya_operator.decide.slow_polling import ready_since
+from noctaya_operator.decide.slow_polling import started_at
 from noctaya_operator.kube.cache import Cache
 from noctaya_operator.kube.objects import Key, Object, annotations_of, key_of, labels_of, metadata_of
 from noctaya_operator.kube.workqueue import WorkQueue
@@ -100,7 +100,7 @@ class Triggers:
         """Queue the services of a shared scaler that has become ready, so that KEDA connects to it."""
         if new is None or names.LABEL_SCALER not in labels_of(new) or gateway_of(new) is None:
             return
-        if ready_since([new]) not in {"", ready_since([old] if old else [])}:
+        if started_at([new]) not in {"", started_at([old] if old else [])}:
             self.services_of_namespace(key_of(new).namespace)
 
     def all_services(self) -> None:

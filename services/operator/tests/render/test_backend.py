@@ -139,22 +139,6 @@ def test_r14_every_pod_gets_the_pull_secrets_once() -> None:
         assert pod_of(found[name])["imagePullSecrets"] == [{"name": "a"}, {"name": "b"}]
 
 
-@pytest.mark.parametrize(
-    ("vendor", "strategy", "surges"),
-    [
-        ("nvidia", "None", False),
-        ("nvidia", "SharedPVC", False),
-        ("cpu", "NodeLocalPVC", False),
-        ("cpu", "None", True),
-        ("cpu", "HostPath", True),
-    ],
-)
-def test_o8_a_rollout_needs_no_hardware_that_is_not_there(vendor: str, strategy: str, surges: bool) -> None:
-    planned = plan(service(cache={"strategy": strategy}), on=runtime(vendor=vendor))
-    surge = {"maxSurge": "25%", "maxUnavailable": "25%"} if surges else {"maxSurge": 0, "maxUnavailable": 1}
-    assert backend(planned)["spec"]["strategy"] == {"type": "RollingUpdate", "rollingUpdate": surge}
-
-
 def test_o11_replicas_stay_beside_a_claim_only_one_node_can_mount() -> None:
     apart = plan(service(scaling={"max": 2}, cache={"strategy": "SharedPVC"}))
     assert "affinity" not in pod_of(backend(apart))

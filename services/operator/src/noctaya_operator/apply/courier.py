@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -17,6 +17,9 @@ from noctaya_api._operations_port import operations_port
 from noctaya_api.conditions import StepReason
 from noctaya_api.gateway_services import NotAServiceList, parse_service_list
 
+from noctaya_operator.decide.gateway_owners import check_gateway_ownership, owner_references
+from noctaya_operator.decide.writes import owned
+from noctaya_operator.gateway_names import documents_ref
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.errors import ApiError, NotFound
 from noctaya_operator.kube.objects import (
@@ -24,6 +27,7 @@ from noctaya_operator.kube.objects import (
     Object,
     annotations_of,
     key_of,
+    owner_references_of,
     resource_version_of,
     uid_of,
 )
@@ -35,9 +39,8 @@ from noctaya_operator.observe.documents import loop_time
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.observe.poller import Fetch, Unanswered, pod_url
 from noctaya_operator.observe.shared_gateways import SharedGateways
-from noctaya_operator.ownership import check_ownership
 from noctaya_operator.plan.error import StepFailed
-from noctaya_operator.render.shards import digest_of
+from noctaya_operator.render.shards import SHARDS, digest_of
 from noctaya_operator.render.shared_gateway import render_shard
 
 log = logging.getLogger(__name__)
@@ -58,12 +61,13 @@ class Courier:
     arrived: Callable[[Key], None] = lambda service: None
     """Called with a waiting service once all Pods have its document."""
 
-    async def write(self, gateway: Object, ref: ObjectRef, data: dict[str, str]) -> None:
+    async def write(self, gateway: Object, ref: ObjectRef, data: Mapping[str, str]) -> None:
         """Create or replace one ConfigMap. Raises PlanError and StepFailed."""
-        desired = render_shard(ref, gateway, data)
         try:
             live = self.live.cached(ref) or await self.live.fetch(ref, StepReason.APPLY_SERVICE_DOCUMENTS)
-            check_ownership(live, gateway, ref=ref)
+            check_gateway_ownership(live, gateway, ref=ref)
+            owners = self._references(gateway, live)
+            desired = owned(render_shard(ref, key_of(gateway).name, data), gateway, owners)
             if live is None:
                 answer = await self.client.create(desired, field_manager=names.FIELD_MANAGER)
             else:
@@ -74,6 +78,16 @@ class Courier:
             raise StepFailed(StepReason.APPLY_SERVICE_DOCUMENTS, ref, error) from error
         self.live.wrote(ref, answer)
         self.metrics.wrote(ref.resource, "create" if live is None else "update")
+
+    async def update_owners(self, gateway: Object) -> None:
+        """Write the ConfigMaps whose owners have changed. Raises as `write`."""
+        for shard in range(SHARDS):
+            live = self.live.cached(ref := documents_ref(key_of(gateway), shard))
+            if live is not None and list(owner_references_of(live)) != self._references(gateway, live):
+                await self.write(gateway, ref, live.get("data") or {})
+
+    def _references(self, gateway: Object, live: Object | None) -> list[Object]:
+        return owner_references(gateway, self.gateways.deployment_owner(key_of(gateway)), live)
 
     async def deliver(self, gateway: Key) -> float | None:
         """One round; returns seconds until the next, None when every Pod has everything. Raises ApiError."""

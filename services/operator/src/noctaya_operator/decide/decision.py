@@ -13,6 +13,7 @@ from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 from noctaya_operator.decide.autoscaling import decide_autoscaling
 from noctaya_operator.decide.document import DocumentUpdate, decide_document
 from noctaya_operator.decide.drift import owned_fields
+from noctaya_operator.decide.rollout import decide_rollout
 from noctaya_operator.decide.weights import Backend, WeightsDecision, WeightsFacts, decide_weights
 from noctaya_operator.decide.writes import (
     Verb,
@@ -84,7 +85,10 @@ def decide(snapshot: Snapshot) -> Decision:
         weights = _weights(snapshot, backend)
         held = weights.held
         prune = held and plan.cache is not None and not plan.cache.shared and plan.service.spec.cache.replace
-        objects, objects_change_in = render_pass(snapshot, backend, hold=held, prune=prune)
+        rollout = decide_rollout(snapshot, backend)
+        objects, objects_change_in = render_pass(
+            snapshot, backend, hold=held, prune=prune, surge=rollout.surge
+        )
         dry_runs = [new for new in objects if needs_dry_run(new, snapshot.objects.get(new.ref), plan)]
         for write in _writes(snapshot, objects, weights):
             writes.append(write)  # noqa: PERF402  those before a refusal still count
@@ -114,6 +118,7 @@ def decide(snapshot: Snapshot) -> Decision:
             state.requeue_after,
             notices_change_in,
             objects_change_in,
+            rollout.requeue_after,
             weights.retry_after,
             plan.override.wait(now),
             SECRET_RECHECK if plan.aggregated else None,
@@ -161,7 +166,7 @@ def _weights(snapshot: Snapshot, backend: BackendState) -> WeightsDecision:
 
 
 def render_pass(
-    snapshot: FrontendSnapshot, backend: BackendState, *, hold: bool, prune: bool = False
+    snapshot: FrontendSnapshot, backend: BackendState, *, hold: bool, prune: bool = False, surge: bool = True
 ) -> tuple[Sequence[Rendered], float | None]:
     """The objects of the snapshot's plan, and the seconds after which time alone changes one of them."""
     autoscaling, requeue_after = decide_autoscaling(snapshot, hold=hold, replicas=backend.desired)
@@ -171,6 +176,7 @@ def render_pass(
         demand_token=snapshot.demand_token,
         autoscaling=autoscaling,
         prune=prune,
+        surge=surge,
         stop_open_gateways=grace_left == 0,
     )
     return objects, soonest(requeue_after, grace_left or None)

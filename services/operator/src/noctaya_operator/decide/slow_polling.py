@@ -15,7 +15,7 @@ from noctaya_api import names
 from noctaya_api.conditions import ConditionType
 
 from noctaya_operator.kube.objects import Object, condition_of, metadata_of
-from noctaya_operator.kube.pods import is_ready
+from noctaya_operator.kube.pods import MAIN, container_statuses, is_ready, state_of
 from noctaya_operator.plan.autoscaling import Autoscaling, trigger_metadata
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.render.autoscaling import render_triggers
@@ -33,7 +33,7 @@ def slow_polling(usual: Autoscaling, snapshot: FrontendSnapshot) -> tuple[Autosc
     live = snapshot.scaled_object
     if live is None or not _may_poll_slowly(snapshot.plan, usual):
         return usual, None
-    started, written = ready_since(snapshot.membership.scalers), _written_start(live)
+    started, written = started_at(snapshot.membership.scalers), _written_start(live)
     if written:
         remaining = _seconds_until_usual(snapshot, usual)
         # Only a poll clears KEDA's error, and KEDA can't apply a change without a scaler.
@@ -46,16 +46,17 @@ def slow_polling(usual: Autoscaling, snapshot: FrontendSnapshot) -> tuple[Autosc
     return slowed if slow else usual, remaining or None
 
 
-def ready_since(pods: Iterable[Object]) -> str:
-    """When the last of these Pods became ready or restarted its container; empty when none is ready."""
+def started_at(pods: Iterable[Object]) -> str:
+    """When the youngest process in the ready Pods started; empty when none is ready.
+
+    A failed readiness probe does not count, because it leaves KEDA's streams open.
+    """
     times = []
     for pod in filter(is_ready, pods):
+        times.append(metadata_of(pod).get("creationTimestamp"))
         times += [
-            metadata_of(pod).get("creationTimestamp"),
-            condition_of(pod, "Ready").get("lastTransitionTime"),
+            (state_of(entry, "running") or {}).get("startedAt") for entry in container_statuses(pod, MAIN)
         ]
-        for container in pod["status"].get("containerStatuses") or ():
-            times.append(((container.get("state") or {}).get("running") or {}).get("startedAt"))
     return str(max(filter(None, times), default=""))
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
@@ -49,13 +49,18 @@ class Write:
 
 
 def apply_if_drifted(
-    rendered: Rendered, owner: Object, live: Object | None, plan: ServicePlan | None = None
+    rendered: Rendered,
+    owner: Object,
+    live: Object | None,
+    plan: ServicePlan | None = None,
+    *,
+    references: Sequence[Object] = (),
 ) -> Iterator[Write]:
     """The write for an object that follows its plan. Raises PlanError while the object is terminating.
 
-    `plan` is None for an LLMGateway.
+    `plan` is None for an LLMGateway. `references` replace the controller reference to `owner`.
     """
-    ref, desired = rendered.ref, owned(rendered.object, owner)
+    ref, desired = rendered.ref, owned(rendered.object, owner, references)
     backend = rendered.mode is WriteMode.CREATE_AT_ZERO
     if live is None:
         yield Write(Verb.CREATE_AT_ZERO if backend else Verb.APPLY, ref, rendered.step, desired)
@@ -88,9 +93,10 @@ def delete_if_ours(
             yield Write(Verb.DELETE, unused.ref, unused.step, live)
 
 
-def owned(obj: Object, owner: Object) -> Object:
-    """The object with a controller reference."""
-    return {**obj, "metadata": {**obj["metadata"], "ownerReferences": [owner_reference(owner)]}}
+def owned(obj: Object, owner: Object, references: Sequence[Object] = ()) -> Object:
+    """The object with these owner references, by default a controller reference to `owner`."""
+    owners = list(references) or [owner_reference(owner)]
+    return {**obj, "metadata": {**obj["metadata"], "ownerReferences": owners}}
 
 
 def needs_dry_run(rendered: Rendered, live: Object | None, plan: ServicePlan | None = None) -> bool:

@@ -20,8 +20,8 @@ from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.errors import Forbidden
 from noctaya_operator.kube.objects import Key, Object, controlled_by, key_of, labels_of
-from noctaya_operator.kube.pods import active, address_of, container_runs, ip_of
-from noctaya_operator.kube.resources import ENDPOINT_SLICES, HPAS, PODS
+from noctaya_operator.kube.pods import active, address_of, container_runs, ip_of, node_of
+from noctaya_operator.kube.resources import ENDPOINT_SLICES, HPAS, PODS, PVCS
 from noctaya_operator.object_names import ObjectNames, ObjectRef
 from noctaya_operator.observe.activation_poller import ActivationPoller
 from noctaya_operator.observe.caches import Caches
@@ -30,6 +30,7 @@ from noctaya_operator.observe.lookups import Lookups
 from noctaya_operator.observe.name_survey import NameSurvey
 from noctaya_operator.observe.planner import Planner
 from noctaya_operator.observe.progress_poller import ProgressPoller
+from noctaya_operator.observe.removals import Removals
 from noctaya_operator.observe.shared_gateways import SharedGateways
 from noctaya_operator.operations_addresses import operations_addresses
 from noctaya_operator.ownership import service_of_weights
@@ -40,10 +41,13 @@ from noctaya_operator.plan.refused import UNKNOWN_ENGINE, plan_refused
 from noctaya_operator.plan.turns import TurnOrders
 from noctaya_operator.render.demand_auth import new_demand_token
 from noctaya_operator.report.conditions import stored_status
+from noctaya_operator.report.state import backend_state
 from noctaya_operator.snapshot import FrontendSnapshot, Snapshot, pods_of, soonest
 
 SLICE_SERVICE = "kubernetes.io/service-name"
 """Label of an EndpointSlice that names its Service."""
+
+MULTI_NODE_MODES = frozenset({"ReadWriteMany", "ReadOnlyMany"})
 
 S = TypeVar("S", bound=FrontendSnapshot)
 
@@ -56,6 +60,7 @@ class Observer:
     live: LiveObjects
     planner: Planner
     lookups: Lookups
+    removals: Removals
     survey: NameSurvey
     progress: ProgressPoller
     activations: ActivationPoller
@@ -89,6 +94,8 @@ class Observer:
             node_lost=await self.lookups.node_lost(plan.node, backends),
             images_pulled=await self.lookups.images_pulled(backends),
             job_refusal=refusal,
+            replica_removed=self.removals.last(key),
+            volume_contested=await self._volume_contested(cached),
             download=self._download(key, downloaders),
             requeue_after=soonest(ask_again, snapshot.requeue_after),
         )
@@ -183,6 +190,26 @@ class Observer:
     ) -> dict[ObjectRef, Object | BaseException | None]:
         answers = await asyncio.gather(*map(self.live.fetch, steps, steps.values()), return_exceptions=True)
         return dict(zip(steps, answers, strict=True))
+
+    async def _volume_contested(self, cached: Snapshot) -> bool:
+        """Whether a rollout's Pods are on several nodes and mount a claim that allows only one."""
+        backend = backend_state(cached)
+        pods = [
+            pod for pod in cached.active_pods(names.LABEL_LLMSERVICE) if names.LABEL_RUNTIME in labels_of(pod)
+        ]
+        if (
+            backend.deployment is None
+            or not backend.rolling
+            or len({node_of([pod]) for pod in pods} - {""}) < 2
+        ):
+            return False
+        for volume in backend.deployment["spec"]["template"]["spec"].get("volumes") or ():
+            if name := (volume.get("persistentVolumeClaim") or {}).get("claimName"):
+                ref = ObjectRef(PVCS, Key(cached.plan.names.namespace, name))
+                claim = self.live.cached(ref) or await self.live.fetch(ref, StepReason.APPLY_DEPLOYMENT)
+                if claim and not MULTI_NODE_MODES.intersection(claim["spec"].get("accessModes") or ()):
+                    return True
+        return False
 
     def _download(self, service: Key, pods: Sequence[Object]) -> Report | None:
         """The last answer of the prewarm agent that runs in one of these Pods."""

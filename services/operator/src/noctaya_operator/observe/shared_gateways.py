@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 from noctaya_api import names
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 
-from noctaya_operator.gateway_names import GatewayNames
-from noctaya_operator.kube.objects import Key, Object, key_of, labels_of, metadata_of, uid_of
+from noctaya_operator.gateway_names import deployment_ref
+from noctaya_operator.kube.objects import Key, Object, deleting, key_of, labels_of, metadata_of, uid_of
 from noctaya_operator.kube.pods import active, is_ready
 from noctaya_operator.kube.resources import PODS
 from noctaya_operator.object_names import ObjectNames
@@ -47,6 +47,11 @@ class SharedGateways:
         """The active gateway Pods of an LLMGateway, or with `LABEL_SCALER` those of its scaler."""
         return list(filter(active, self.caches.of_gateway(PODS, gateway, label=label)))
 
+    def deployment_owner(self, gateway: Key) -> list[Object]:
+        """The gateway's Deployment as the co-owner of its other objects; empty while it can't be."""
+        deployment = self.live.cached(deployment_ref(gateway))
+        return [deployment] if deployment is not None and not deleting(deployment) else []
+
     def document(self, service: Object) -> tuple[str, Object]:
         """The LLMGateway that has a document of the service, and that document; both empty if none has."""
         key, created = key_of(service), metadata_of(service).get("creationTimestamp")
@@ -72,7 +77,7 @@ class SharedGateways:
             selecting=selecting,
             documented_keys=documented_keys,
             gateway=gateway,
-            deployment=self.live.cached(GatewayNames(gateway).gateway),
+            deployment=self.live.cached(deployment_ref(shared)),
             pods=pods,
             scalers=self.caches.of_gateway(PODS, shared, label=names.LABEL_SCALER),
             files=documents.files(key.name),

@@ -1,7 +1,6 @@
 """The Deployment of the engine, its two Services and the claim of its cache.
 
-Nothing sets `spec.replicas`: KEDA owns them. A rollout fits the hardware: without a spare accelerator, or
-with a cache that only one node can mount, the old Pod goes before the new one comes.
+Nothing sets `spec.replicas`: KEDA owns them.
 """
 
 from __future__ import annotations
@@ -36,7 +35,8 @@ from noctaya_operator.render.pod_parts import (
     volume_mount,
 )
 
-ONE_AT_A_TIME: Final[Object] = {"maxSurge": 0, "maxUnavailable": 1}
+SURGE: Final[Object] = {"maxSurge": 1, "maxUnavailable": 0}
+REPLACE: Final[Object] = {"maxSurge": 0, "maxUnavailable": 1}
 BEFORE_START: Final = 600
 """Seconds a Pod may take to be scheduled and to pull its image; Kubernetes' default progress deadline."""
 BACKEND_PODS_PORT: Final = "backend"
@@ -48,20 +48,23 @@ WAIT_TIMEOUT: Final = "10m"
 """After this the init container fails, so that the status reports the missing weights."""
 
 
-def render_backend(plan: ServicePlan) -> Object:
-    """The backend's Deployment, without replicas."""
+def render_backend(plan: ServicePlan, *, surge: bool = True) -> Object:
+    """The backend's Deployment, without replicas. For `surge` see `decide.rollout`."""
     selector = backend_selector(plan)
     labels = {**selector, names.LABEL_RUNTIME: plan.runtime.name}
-    alone = plan.devices or (plan.cache is not None and plan.cache.one_node)
-    rolling = ONE_AT_A_TIME if alone else {"maxSurge": "25%", "maxUnavailable": "25%"}
     metadata = non_empty(labels=labels, annotations=queue_annotations(plan))
     spec = {
         "selector": {"matchLabels": selector},
-        "strategy": {"type": "RollingUpdate", "rollingUpdate": rolling},
+        "strategy": {"type": "RollingUpdate", "rollingUpdate": dict(SURGE if surge else REPLACE)},
         "progressDeadlineSeconds": min(BEFORE_START + startup_budget(plan.runtime), MAX_INT32),
         "template": {"metadata": metadata, "spec": _pod(plan)},
     }
     return manifest(plan.names.backend, labels=labels, spec=spec)
+
+
+def surges(deployment: Object) -> bool:
+    """Whether a Deployment starts a new Pod before it stops an old one."""
+    return bool(((deployment["spec"].get("strategy") or {}).get("rollingUpdate") or {}).get("maxSurge"))
 
 
 def render_backend_service(plan: ServicePlan) -> Object:

@@ -63,13 +63,14 @@ def render_all(
     demand_token: str,
     autoscaling: Autoscaling | None = None,
     prune: bool = False,
+    surge: bool = True,
     stop_open_gateways: bool = False,
 ) -> tuple[Rendered, ...]:
     """Every object of the plan, in apply order.
 
     `demand_token` is used only if the Secret doesn't exist yet. `autoscaling` defaults to what the plan alone
     says. `prune` makes a new download remove former weights. `stop_open_gateways` ends gateway Pods that lack
-    the keys, though no other is ready.
+    the keys, though no other is ready. `surge` lets a rollout start a new replica before it stops one.
     """
     names, wanted, frontend = plan.names, plan.wanted(), frontend_of(plan)
     objects = {
@@ -87,7 +88,7 @@ def render_all(
         objects[names.gateway_pdb] = frontend.budget()
         objects[names.scaler] = frontend.scaler(plan.scaling.external_scaler, max_demand=queue)
     if isinstance(plan, ServicePlan):
-        objects |= _engine_objects(plan, prune=prune)
+        objects |= _engine_objects(plan, prune=prune, surge=surge)
     modes = dict.fromkeys((names.demand_secret, names.cache_claim, names.prewarm_job), WriteMode.CREATE_ONCE)
     modes[names.backend] = WriteMode.CREATE_AT_ZERO
     return tuple(
@@ -103,10 +104,10 @@ def render_all(
     )
 
 
-def _engine_objects(plan: ServicePlan, *, prune: bool) -> dict[ObjectRef, Object]:
+def _engine_objects(plan: ServicePlan, *, prune: bool, surge: bool) -> dict[ObjectRef, Object]:
     names = plan.names
     objects = {
-        names.backend: render_backend(plan),
+        names.backend: render_backend(plan, surge=surge),
         names.backend_service: render_backend_service(plan),
         names.backend_pods: render_backend_pods_service(plan),
     }

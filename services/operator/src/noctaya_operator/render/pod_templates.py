@@ -14,7 +14,7 @@ from noctaya_api.pod_template.shape import PATCH
 from noctaya_operator.kube.objects import Object, annotations_of
 from noctaya_operator.kube.pods import devices_of
 from noctaya_operator.pod_templates import PodTemplates
-from noctaya_operator.render.backend import ONE_AT_A_TIME
+from noctaya_operator.render.backend import REPLACE
 from noctaya_operator.render.prewarm import reaches_hub
 
 _INHERITED: Final = (
@@ -56,9 +56,15 @@ def _engine(deployment: Object, layers: Sequence[Layer]) -> Object:
     if other_devices:
         annotations = template["metadata"].setdefault("annotations", {})
         annotations[names.ANNOTATION_ACCELERATOR] = next(iter(accelerators), "")
-    if other_devices or template["spec"].get("resourceClaims"):
-        merged["spec"]["strategy"] = {"type": "RollingUpdate", "rollingUpdate": dict(ONE_AT_A_TIME)}
+    if _hides_lack_of_room(template["spec"]):
+        merged["spec"]["strategy"] = {"type": "RollingUpdate", "rollingUpdate": dict(REPLACE)}
     return merged
+
+
+def _hides_lack_of_room(pod: Object) -> bool:
+    """Whether a second Pod would get a node although the first has its devices, so that it can't start."""
+    shared_claim = any(claim.get("resourceClaimName") for claim in pod.get("resourceClaims") or ())
+    return shared_claim or bool(pod.get("nodeName") and devices_of(pod))
 
 
 def _merged(obj: Object, layers: Sequence[Layer]) -> Object:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Final
 
 from noctaya_api import names
@@ -13,7 +13,7 @@ from noctaya_api.v1alpha1 import LLMGateway
 
 from noctaya_operator.defaults import Defaults
 from noctaya_operator.gateway_names import GatewayNames, shared_labels, shared_selector
-from noctaya_operator.kube.objects import Object, key_of, owner_reference
+from noctaya_operator.kube.objects import Object
 from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.render import Rendered, mounts, security
 from noctaya_operator.render.frontend import POD_UID, Frontend
@@ -58,11 +58,9 @@ def render_gateway(gateway: LLMGateway, defaults: Defaults, keys: Iterable[str])
     )
 
 
-def render_shard(ref: ObjectRef, gateway: Object, data: dict[str, str]) -> Object:
+def render_shard(ref: ObjectRef, gateway: str, data: Mapping[str, str]) -> Object:
     """One ConfigMap with the files of services."""
-    shard = manifest(ref, labels=shared_labels(key_of(gateway).name)) | {"data": data}
-    shard["metadata"]["ownerReferences"] = [owner_reference(gateway)]
-    return shard
+    return manifest(ref, labels=shared_labels(gateway)) | {"data": dict(data)}
 
 
 def keys_digest(keys: Iterable[str]) -> str:

@@ -90,6 +90,11 @@ class BackendState:
         return _count(self.deployment, "status", "readyReplicas")
 
     @property
+    def rolling(self) -> bool:
+        """Whether it still has Pods of a former template."""
+        return self.replicas > _count(self.deployment, "status", "updatedReplicas")
+
+    @property
     def serving(self) -> int:
         """Replicas that must not be stopped for something that can wait."""
         return max(self.ready, self.started)
@@ -167,7 +172,9 @@ def image_trouble(pods: Iterable[Object]) -> str:
 
 def _of_deployment(state: BackendState) -> Iterator[Finding]:
     failure = condition_of(state.deployment, "ReplicaFailure")
-    if failure.get("status") != "True" or state.desired == 0 or state.ready >= state.desired:
+    if failure.get("status") != "True" or state.desired == 0:
+        return
+    if state.ready >= state.desired and not state.rolling:
         return
     cause = str(failure.get("message") or failure.get("reason") or "the API server refused its Pods")
     reason, message = refusal(cause)
