@@ -24,11 +24,13 @@ kube-apiserver: >
   --service-account-key-file=$pki/server.key --service-account-signing-key-file=$pki/server.key
 
 # Each node has a fixed Pod network. Tests need a quick autoscaler.
+# A drain must reach the EndpointSlices within the 5 s for which a stopping gateway still accepts requests.
 kube-controller-manager: >
   --kubeconfig=$state/kubeconfig --leader-elect=false
   --root-ca-file=$pki/ca.crt --service-account-private-key-file=$pki/server.key
   --use-service-account-credentials=true --allocate-node-cidrs=false
   --horizontal-pod-autoscaler-sync-period=5s
+  --kube-api-qps=200 --kube-api-burst=300 --concurrent-service-endpoint-syncs=20
 
 kube-scheduler: >
   --kubeconfig=$state/kubeconfig --leader-elect=false
