@@ -37,7 +37,8 @@ spec:
   model: {{source: {{uri: "pvc://models/{name}"}}}}
   runtime: {{name: {name}}}
   scaling:
-    {{max: {maximum}, target: 1, scaleDownStabilization: {idle}, activationTimeout: 60s, drainTimeout: 30s}}
+    {{max: {maximum}, target: 1, scaleDownStabilization: {idle}, activationTimeout: 60s, drainTimeout: 30s,
+      {scaling}}}
   endpoint: {{coldStart: {{heartbeatInterval: 100ms}}}}
 ---
 """
@@ -52,10 +53,10 @@ class Run:
     family: list[psutil.Process] = field(default_factory=list)
     process: Child | None = None
 
-    def add(self, name: str, *arguments: str, maximum: int = 1, idle: str = "1s") -> None:
+    def add(self, name: str, *arguments: str, maximum: int = 1, idle: str = "1s", scaling: str = "") -> None:
         quoted = ", ".join(json.dumps(argument) for argument in ("--stub-token-count", "1", *arguments))
         self.manifests += RUNTIME.format(
-            name=name, python=sys.executable, arguments=quoted, maximum=maximum, idle=idle
+            name=name, python=sys.executable, arguments=quoted, maximum=maximum, idle=idle, scaling=scaling
         )
         (self.directory / "models" / name).mkdir(parents=True)
 

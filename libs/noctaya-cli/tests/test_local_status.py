@@ -3,10 +3,14 @@
 import asyncio
 import json
 import os
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
 from kubernetes.config import kube_config
+from noctaya_api.keep import time_text
+from noctaya_api.v1alpha1.llmservice_status import TurnState, TurnStatus
 from noctaya_cli.machine import make_run_directory, state_directory
 from noctaya_cli.main import app
 from noctaya_cli.run_file import RunFile
@@ -88,6 +92,23 @@ async def test_programs_get_them_in_the_form_of_a_clusters_services() -> None:
     assert found["name"] == "qwen"
     assert found["address"] == URL
     assert found["replicas"] == {"ready": 1, "max": 2}
+
+
+async def test_a_wait_for_a_turn_is_explained_and_is_no_failure() -> None:
+    expected = time_text(datetime.now(UTC) + timedelta(minutes=10))
+    turn = TurnStatus(
+        state=TurnState.WAITING,
+        since=expected,
+        message="waits for phi",
+        reason="Protected",
+        expected_at=expected,
+    )
+    await start_run(replace(service("qwen", Phase.PENDING, reason="waits for phi"), turn=turn))
+    *_, row, remark = (await asyncio.to_thread(status)).stdout.splitlines()
+    assert row.endswith(" -")
+    assert remark == "Turn of qwen (Protected): waits for phi; ready in about 10 min"
+    (found,) = json.loads((await asyncio.to_thread(status, "-o", "json")).stdout)
+    assert (found["turn"]["expectedAt"], found["problems"]) == (expected, [])
 
 
 async def test_beside_a_cluster_both_are_shown_and_programs_get_the_clusters(home: Path) -> None:

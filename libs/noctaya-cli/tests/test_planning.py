@@ -262,6 +262,19 @@ def test_accelerators_that_are_counted_are_shared_and_more_than_there_are_is_ref
     assert message.endswith("spec.resources.accelerators: a replica takes 2, and --accelerators is 1")
 
 
+def test_a_service_on_the_cpu_takes_an_accelerator_only_if_no_other_names_one(here: Surroundings) -> None:
+    gpu = runtime(vendor="nvidia", accelerator={"resourceName": "nvidia.com/gpu"})
+    gpu = gpu.model_copy(update={"metadata": gpu.metadata.model_copy(update={"name": "gpu"})})
+    embedder, chat = service(), service(runtime={"name": "gpu"})
+
+    def taken(*services: LLMService) -> list[int]:
+        plans = plan_services(list(services), [runtime(), gpu], replace(here, accelerators=1))
+        return [each.turns.accelerators for each in plans]
+
+    assert taken(embedder, chat) == [0, 1]
+    assert taken(embedder, embedder) == [1, 1]
+
+
 def test_a_missing_runtime_names_the_field(here: Surroundings) -> None:
     assert refusal(here, service(runtime={"name": "none"})).startswith("LLMService/tiny: spec.runtime.name: ")
     message = refusal(here, service(runtime={"selector": {"vendor": ["nvidia"]}}))

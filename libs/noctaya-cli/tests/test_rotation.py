@@ -1,187 +1,295 @@
-"""Services take turns on the accelerators of a machine, on a fake clock: the rules themselves have their own
-tests in noctaya-api."""
+"""Services take turns on the accelerators of a machine, in virtual time."""
 
 import asyncio
 from collections import Counter
-from dataclasses import replace
+from collections.abc import Callable, Coroutine
+from functools import wraps
+from typing import Any, ParamSpec
 
 import looptime
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from noctaya_cli.accelerators import Accelerators, Share, TooFewVisible
-from noctaya_cli.claim import Claim
-from noctaya_cli.events import EventLog
-from noctaya_cli.plan import ContainerPlan, TurnPolicy
-from noctaya_cli.ports import PortPool
-from noctaya_cli.probes import HttpGet, Probe, Probes
-from noctaya_cli.replica_set import ReplicaSet
-from noctaya_cli.rotation import Rotation
-from noctaya_cli.scaling import Scaling, ScalingPolicy
+from noctaya_cli.accelerators import Accelerators, TooFewVisible
+from noctaya_cli.events import EventKind
+from noctaya_cli.sentences import describe
 
-from .fakes import FakeMachine
+from .turn_simulation import AnswerCut, Model, now, simulation
 
-PROBES = Probes(startup=Probe(HttpGet(), failure_threshold=60), readiness=Probe(HttpGet(), period=1))
-POLICY = TurnPolicy(vendor="nvidia", min_run=10, max_wait=30)
+Arguments = ParamSpec("Arguments")
 
 
-class Model:
-    """One service; what KEDA and clients would do to it, a test does."""
+def virtual_time(test: Callable[Arguments, Coroutine[Any, Any, None]]) -> Callable[Arguments, None]:
+    """Run a test on a clock of its own that skips all waiting."""
 
-    def __init__(self, name: str, rotation: Rotation, policy: TurnPolicy) -> None:
-        self.machine = FakeMachine()
-        container = ContainerPlan(command=("model",), probes=PROBES, drain=300, grace=310)
-        share = Share(accelerators=rotation.accelerators, amount=policy.accelerators, vendor=policy.vendor)
-        self.replicas = ReplicaSet(
-            container,
-            service=name,
-            host=self.machine.host(),
-            ports=PortPool(),
-            changed=rotation.changed,
-            share=share,
-        )
-        scaling = self.scaling = Scaling(ScalingPolicy(minimum=0, maximum=9, target=1, stabilization=300))
-        self.claim = Claim(
-            name,
-            policy,
-            always_on=False,
-            drains=True,
-            scaling=scaling,
-            replicas=self.replicas,
-            changed=rotation.changed,
-        )
-        rotation.join(self.claim)
+    @wraps(test)
+    def run(*args: Arguments.args, **options: Arguments.kwargs) -> None:
+        with asyncio.Runner(loop_factory=lambda: looptime.new_event_loop(start=0, noop_cycles=0)) as runner:
+            runner.run(test(*args, **options))
 
-    @property
-    def runs(self) -> int:
-        for child in self.machine.running:
-            child.healthy = True
-        return len(self.machine.running)
-
-    def ask(self, replicas: int = 1) -> None:
-        """A request comes, for which KEDA wants so many."""
-        self.machine.idle.clear()
-        self.claim.used(1)
-        self.claim.scale(replicas)
-
-    def finish(self) -> None:
-        """It is answered."""
-        self.machine.idle.set()
-        self.claim.used(0)
+    return run
 
 
-def rotation_of(count: int) -> Rotation:
-    return Rotation(Accelerators(count, environment={}), events=EventLog())
-
-
-async def wait_for(model: Model, *, runs: int, within: float) -> float:
-    """Seconds until it has so many processes."""
-    clock = asyncio.get_running_loop().time
-    began = clock()
-    while model.runs != runs:
-        assert clock() - began < within, "it took too long"
-        await asyncio.sleep(0.25)
-    return clock() - began
-
-
-@pytest.mark.looptime
-async def test_a_service_keeps_its_accelerator_until_its_window_ends() -> None:
-    rotation = rotation_of(1)
-    first, second = (Model(name, rotation, POLICY) for name in ("first", "second"))
-    running = asyncio.create_task(rotation.run())
-    first.claim.scale(first.scaling.schedule(1, asleep=False))
-    await wait_for(first, runs=1, within=1)
-    first.finish()
-    second.ask()
-    await asyncio.sleep(100)
-    assert (first.runs, second.runs) == (1, 0)
-    first.claim.scale(first.scaling.schedule(0, asleep=False))
-    await wait_for(second, runs=1, within=3)
-    running.cancel()
-
-
-@pytest.mark.looptime
-async def test_an_idle_service_gives_its_accelerator_up_at_once_and_a_busy_one_after_max_wait() -> None:
-    rotation = rotation_of(1)
-    first, second = (Model(name, rotation, POLICY) for name in ("first", "second"))
-    running = asyncio.create_task(rotation.run())
-    first.ask()
-    assert await wait_for(first, runs=1, within=1) < 0.5
-    await asyncio.sleep(20)
-    first.finish()
-    second.ask()
-    assert await wait_for(second, runs=1, within=3)
-    assert not first.runs
-    await asyncio.sleep(20)
-
-    first.ask()
-    await asyncio.sleep(25)
-    assert (first.runs, second.runs) == (0, 1), "a busy one is left alone"
-    assert "second" in rotation.why_waiting("first")
-    await asyncio.sleep(10)
-    assert [child.signals for child in second.machine.running] == [[]], "it finishes its answer first"
-    second.finish()
-    await wait_for(first, runs=1, within=3)
-    assert not second.runs
-    running.cancel()
-    await asyncio.gather(first.replicas.close(), second.replicas.close())
-
-
-@pytest.mark.looptime
-async def test_more_replicas_get_only_what_nobody_waits_for() -> None:
-    rotation = rotation_of(3)
-    wide, large = Model("wide", rotation, POLICY), Model("large", rotation, replace(POLICY, accelerators=2))
-    running = asyncio.create_task(rotation.run())
-    wide.ask(2)
-    await wait_for(wide, runs=2, within=1)
-    large.ask()
-    wide.ask(3)
-    await asyncio.sleep(5)
-    assert (wide.runs, large.runs) == (2, 0)
-    wide.claim.scale(1)
-    wide.finish()
-    await wait_for(large, runs=1, within=3)
-    assert wide.runs == 1
-    running.cancel()
-    await asyncio.gather(wide.replicas.close(), large.replicas.close())
-
-
-@settings(max_examples=8)
-@given(
-    amounts=st.lists(st.integers(1, 2), min_size=2, max_size=4),
-    steps=st.lists(st.tuples(st.integers(0, 3), st.booleans(), st.floats(0, 40)), max_size=12),
-)
-def test_whoever_is_asked_gets_accelerators_and_never_more_than_there_are(
-    amounts: list[int], steps: list[tuple[int, bool, float]]
-) -> None:
-    async def play() -> None:
-        rotation = rotation_of(2)
-        models = [
-            Model(f"m{index}", rotation, replace(POLICY, accelerators=amount))
-            for index, amount in enumerate(amounts)
-        ]
-        running = asyncio.create_task(rotation.run())
-        for index, asked, pause in steps:
-            model = models[index % len(models)]
-            model.ask() if asked else model.finish()
+@pytest.mark.parametrize("pause", [0, 0.3, 10, 100])
+@virtual_time
+async def test_a_lone_user_waits_only_for_the_engines_and_half_a_second_of_idleness(pause: float) -> None:
+    async with simulation() as run:
+        one, two = run.add("one", load=2), run.add("two", load=2)
+        await one.ask()
+        for model in (two, one, two, one):
             await asyncio.sleep(pause)
-            taken = sum(model.runs * model.claim.amount for model in models)
-            assert taken <= 2
-        for model in models:
-            model.finish()
-        for model in models:
-            model.ask()
-            await wait_for(model, runs=1, within=60)
-            await asyncio.sleep(0.1)
-            model.finish()
-        running.cancel()
-        await asyncio.gather(*(model.replicas.close() for model in models))
+            assert await model.ask() < 2 + max(0.5 - pause, 0.25) + 0.05
+        assert (one.starts, two.starts) == (3, 2)
+        assert EventKind.REPLICA_DRAINING not in one.machine.kinds
 
-    loop = looptime.new_event_loop(start=0, noop_cycles=0)
-    try:
-        loop.run_until_complete(play())
-    finally:
-        loop.close()
+
+@virtual_time
+async def test_yield_after_idle_keeps_an_idle_model() -> None:
+    async with simulation() as run:
+        one, two = run.add("one", yield_after_idle=30), run.add("two")
+        await one.ask()
+        assert await two.ask() == pytest.approx(31, abs=0.1)
+
+
+@virtual_time
+async def test_two_answers_of_200_seconds_both_arrive_in_about_400() -> None:
+    async with simulation() as run:
+        one, two = run.add("one"), run.add("two")
+        assert await asyncio.gather(one.ask(200), two.ask(200)) == pytest.approx([201, 402], abs=1)
+        assert (one.starts, two.starts) == (1, 1)
+
+
+@virtual_time
+async def test_a_busy_model_holds_new_requests_after_max_wait_and_gets_the_next_turn() -> None:
+    async with simulation() as run:
+        one, two = run.add("one"), run.add("two")
+        long = one.ask(200)
+        await asyncio.sleep(10)
+        other = two.ask(5)
+        await asyncio.sleep(50)
+        assert await one.ask() == 0
+        await asyncio.sleep(20)
+        held = one.ask()
+        await asyncio.gather(long, other)
+        assert not held.done()
+        assert await held == pytest.approx(201 + 6 + 0.5 + 1 - 80, abs=0.5)
+
+
+@virtual_time
+async def test_an_answer_is_ended_only_at_yield_timeout() -> None:
+    async with simulation() as run:
+        one, two = run.add("one", yield_timeout=100), run.add("two")
+        endless = one.ask(3000)
+        await asyncio.sleep(10)
+        assert await two.ask() == pytest.approx(60 + 100 + 1, abs=0.5)
+        with pytest.raises(AnswerCut, match="turn_timeout"):
+            await endless
+
+
+@virtual_time
+async def test_a_model_that_yielded_does_not_start_again_for_nobody() -> None:
+    async with simulation() as run:
+        one, two = run.add("one"), run.add("two")
+        await asyncio.gather(one.ask(100), two.ask())
+        await asyncio.sleep(200)
+        assert (one.runs, two.runs) == (0, 1)
+        await asyncio.sleep(400)
+        assert (one.starts, two.starts, two.runs) == (1, 1, 0)
+
+
+@virtual_time
+async def test_a_client_that_leaves_calls_its_turn_off() -> None:
+    async with simulation() as run:
+        one, two = run.add("one"), run.add("two")
+        long, left = one.ask(200), two.ask()
+        await asyncio.sleep(100)
+        held = one.ask()
+        await asyncio.sleep(1)
+        assert not held.done()
+        left.cancel()
+        assert await held < 1.5
+        await long
+        await asyncio.sleep(600)
+        assert (one.starts, two.starts) == (1, 0)
+
+
+@virtual_time
+async def test_only_as_many_replicas_stop_as_the_waiting_one_needs() -> None:
+    async with simulation(3) as run:
+        wide, other = run.add("wide", maximum=3), run.add("other")
+        await asyncio.gather(*(wide.ask(20) for _ in range(3)))
+        assert wide.runs == 3
+        await other.ask()
+        assert await wide.ask() == 0
+        await asyncio.sleep(100)
+        assert (wide.runs, wide.starts, other.runs) == (2, 3, 1)
+
+
+@virtual_time
+async def test_the_other_replicas_serve_while_one_drains_and_stops() -> None:
+    async with simulation(2) as run:
+        wide, other = run.add("wide", maximum=2), run.add("other")
+        answers = [wide.ask(100), wide.ask(10)]
+        await asyncio.sleep(8)
+        answers += [wide.ask(100), wide.ask(100)]
+        waiting = other.ask()
+        while not waiting.done():
+            assert await wide.ask() == 0
+            await asyncio.sleep(1)
+        await asyncio.gather(*answers)
+        assert (wide.runs, wide.starts) == (1, 2)
+
+
+@virtual_time
+async def test_more_replicas_do_not_take_room_that_is_reserved() -> None:
+    async with simulation(3) as run:
+        holder, wide = run.add("holder", min_run=0), run.add("wide", maximum=3, takes_turns=False)
+        large = run.add("large", accelerators=2, max_wait=0)
+        holder.ask(60), wide.ask(200)
+        await asyncio.sleep(5)
+        waiting = large.ask(100)
+        await asyncio.sleep(5)
+        wide.ask(200)
+        assert await waiting == pytest.approx(157, abs=1)
+        assert wide.starts == 1
+
+
+@virtual_time
+async def test_of_two_waiting_services_the_higher_priority_starts_first() -> None:
+    async with simulation() as run:
+        holder, low, high = run.add("holder"), run.add("low"), run.add("high", priority=1)
+        holder.ask(20)
+        await asyncio.sleep(5)
+        first = low.ask()
+        await asyncio.sleep(5)
+        await high.ask()
+        assert low.starts == 0
+        await first
+
+
+@virtual_time
+async def test_a_minimum_gets_its_accelerator_back_without_a_request() -> None:
+    async with simulation() as run:
+        kept, urgent, equal = run.add("kept", minimum=1), run.add("urgent", priority=1), run.add("equal")
+        await asyncio.sleep(5)
+        await urgent.ask(100)
+        await asyncio.sleep(3)
+        assert (kept.runs, kept.starts, urgent.runs) == (1, 2, 0)
+        equal.ask()
+        await asyncio.sleep(200)
+        assert equal.starts == 0
+        assert "kept, kept by" in equal.claim.explanation()
+        assert equal.notice is not None
+        assert not equal.notice.queued
+
+
+@virtual_time
+async def test_two_busy_models_that_load_slowly_serve_half_of_the_time_and_stay_queued() -> None:
+    async def keep_asking(model: Model) -> None:
+        while True:
+            await model.ask(5)
+            served[model.claim.name] += 5
+
+    served = Counter[str]()
+    async with simulation() as run:
+        one, two = run.add("one", load=100), run.add("two", load=100)
+        run.start(keep_asking(one)), run.start(keep_asking(two))
+        renewals = set()
+        while now() < 900:
+            await asyncio.sleep(10)
+            for model in (one, two):
+                if not model.runs:
+                    assert model.notice is not None
+                    assert model.notice.queued
+                    renewals.add(model.notice.renewal)
+        assert renewals == {0, 1, 2, 3}
+        assert min(served.values()) >= 900 / 4
+
+
+@virtual_time
+async def test_a_service_keeps_its_accelerator_until_its_window_ends() -> None:
+    async with simulation() as run:
+        first, second = run.add("first"), run.add("second")
+        first.claim.scale(first.scaling.schedule(1, asleep=False))
+        await asyncio.sleep(5)
+        waiting = second.ask()
+        await asyncio.sleep(100)
+        assert (first.runs, second.runs) == (1, 0)
+        first.claim.scale(first.scaling.schedule(0, asleep=False))
+        assert await waiting < 102
+
+
+@virtual_time
+async def test_a_service_that_takes_no_turns_says_so_and_starts_in_free_room() -> None:
+    async with simulation() as run:
+        holder, apart = run.add("holder"), run.add("apart", takes_turns=False)
+        await holder.ask()
+        waiting = apart.ask()
+        await asyncio.sleep(100)
+        assert "takes no turns" in apart.claim.explanation()
+        assert await waiting > 300
+
+
+@virtual_time
+async def test_no_replica_stops_while_the_gateway_does_not_say_that_it_is_idle() -> None:
+    async with simulation() as run:
+        one, two = run.add("one"), run.add("two")
+        await one.ask()
+        waiting = two.ask()
+        await asyncio.sleep(0.1)
+        run.gateway_answers = False
+        await one.ask(20)
+        run.gateway_answers = True
+        assert await waiting < 22
+
+
+@virtual_time
+async def test_the_gateway_is_not_polled_while_nobody_waits() -> None:
+    async with simulation() as run:
+        one, two = run.add("one"), run.add("two")
+        await one.ask()
+        await two.ask()
+        await asyncio.sleep(40)
+        readings = run.readings
+        await two.ask(100)
+        await asyncio.sleep(100)
+        assert run.readings == readings
+
+
+@virtual_time
+async def test_events_say_for_whom_why_and_about_how_long() -> None:
+    async with simulation() as run:
+        one, two = run.add("one"), run.add("two")
+        one.ask(100)
+        await asyncio.sleep(10)
+        await two.ask()
+        waits, gives, drains = run.events
+        assert (waits.kind, waits.service, waits.details["givers"]) == ("awaits_accelerators", "two", [])
+        assert "accelerators of one, still starting or in use; ready in about " in str(describe(waits))
+        assert (gives.service, gives.details["taker"], gives.details["drain"]) == ("one", "two", True)
+        assert "two has waited for scaling.maxWait" in str(describe(gives))
+        assert drains.details["givers"] == ["one"]
+
+
+@settings(max_examples=6)
+@given(
+    services=st.lists(st.tuples(st.integers(1, 2), st.integers(0, 1)), min_size=2, max_size=4),
+    requests=st.lists(st.tuples(st.integers(0, 3), st.integers(0, 30), st.integers(0, 20)), max_size=10),
+)
+@virtual_time
+async def test_every_request_gets_its_whole_answer(
+    services: list[tuple[int, int]], requests: list[tuple[int, int, int]]
+) -> None:
+    async with simulation(2) as run:
+        models = [
+            run.add(f"m{index}", accelerators=amount, priority=priority, maximum=2, min_run=5, max_wait=10)
+            for index, (amount, priority) in enumerate(services)
+        ]
+        answers = []
+        for index, seconds, pause in requests:
+            answers.append(models[index % len(models)].ask(seconds))
+            await asyncio.sleep(pause)
+        await asyncio.gather(*answers)
 
 
 def test_each_replica_learns_which_accelerators_are_its_own() -> None:

@@ -13,6 +13,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from noctaya_api import names
+from noctaya_api.turns._gateways import Activity
 
 from noctaya_cli.events import EventKind, EventLog
 from noctaya_cli.gateway_plan import (
@@ -160,6 +161,13 @@ class Gateway:
             self._reading = asyncio.create_task(self._read())
         found = await asyncio.shield(self._reading)
         return None if found is None else found.get(service)
+
+    async def activity(self) -> Mapping[str, Activity] | None:
+        """The requests of each service; None when the gateway runs but doesn't answer."""
+        found = await self._probe.activity()
+        if found is None and self._process.phase is not ReplicaPhase.READY and not self.stopping:
+            return {}  # it has crashed, and its requests have ended with it
+        return found
 
     async def _check_documents(self) -> None:
         """Raise GatewayFailed for a service that the gateway can't serve, if it can be asked."""

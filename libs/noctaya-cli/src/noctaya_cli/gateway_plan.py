@@ -52,7 +52,7 @@ def failure_file(directory: Path, service: str) -> Path:
 
 
 def notice_file(directory: Path, service: str) -> Path:
-    """Where a gateway reads that a schedule keeps a service asleep."""
+    """Where a gateway reads that a service is asleep by a schedule, or yields or waits in a turn."""
     return directory / f"{service}.notice"
 
 
@@ -147,7 +147,7 @@ def service_settings(service: ServicePlan, *, endpoints_file: Path, failure_file
         names.ENV_HEARTBEAT_INTERVAL: format_duration(endpoint.heartbeat_interval),
         names.ENV_ACTIVATION_FAILURE_FILE: str(failure_file),
     }
-    if service.schedules:
+    if service.schedules or service.turns.accelerators:
         settings[names.ENV_PREWARMING_FILE] = str(notice_file(failure_file.parent, service.name))
     if endpoint.api_key_file is not None:
         settings[names.ENV_CLIENT_API_KEY_FILE] = str(endpoint.api_key_file)

@@ -8,6 +8,8 @@ from dataclasses import dataclass, field
 import httpx
 from noctaya_api import names
 from noctaya_api.gateway_services import NotAServiceList, ServiceList, parse_service_list
+from noctaya_api.turns._gateways import Activity, ActivityReport
+from pydantic import ValidationError
 
 SAMPLE = re.compile(r"^noctaya_gateway_(pending|demand|held) (\S+)", re.MULTILINE)
 MOMENT = re.compile(
@@ -58,6 +60,15 @@ class GatewayProbe:
             return stats_of(parse_service_list(response.content))
         except NotAServiceList:
             return None
+
+    async def activity(self) -> dict[str, Activity] | None:
+        """The requests of this moment by the service's name; None when the gateway doesn't answer."""
+        try:
+            response = await self._client.get(names.PATH_ACTIVITY)
+            report = ActivityReport.model_validate_json(response.raise_for_status().content)
+        except (httpx.HTTPError, ValidationError):
+            return None
+        return {self._only or key.rpartition("/")[2]: each for key, each in report.services.items()}
 
     async def close(self) -> None:
         """Release the client."""

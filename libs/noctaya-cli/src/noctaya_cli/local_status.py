@@ -5,12 +5,14 @@ from __future__ import annotations
 import textwrap
 import time
 from collections.abc import Iterator, Sequence
+from datetime import UTC, datetime
 from typing import Any, Final
 
 from noctaya_cli.cluster.table import draw_table
 from noctaya_cli.machine import state_directory
 from noctaya_cli.run_file import RunningService, RunningServices, runs_here
 from noctaya_cli.schedule_text import schedule_lines
+from noctaya_cli.turn_text import turn_line
 
 HEADER: Final = ("NAME", "PHASE", "REPLICAS", "DEMAND", "QUEUE", "LAST COLD START", "URL", "PROBLEM")
 SPARE: Final = ("LAST COLD START", "QUEUE", "DEMAND", "REPLICAS", "URL")
@@ -34,9 +36,21 @@ def draw_runs(runs: Sequence[RunningServices], *, width: int | None) -> Iterator
         rows = [row_of(service, now=now) for service in run.services]
         yield from draw_table(HEADER, rows, width=width, spare=SPARE)
         for service in run.services:
-            if service.schedule:
-                line = f"Schedules of {service.name}: {'; '.join(schedule_lines(service.schedule))}"
+            for line in remarks_on(service):
                 yield from textwrap.wrap(line, width=width or len(line), subsequent_indent="  ")
+
+
+def remarks_on(service: RunningService) -> Iterator[str]:
+    """The lines below the table about a service's schedules and its turn."""
+    if service.schedule:
+        yield f"Schedules of {service.name}: {'; '.join(schedule_lines(service.schedule))}"
+    if service.turn:
+        yield turn_line(service.name, service.turn, datetime.now(UTC))
+
+
+def problem_of(service: RunningService) -> str:
+    """What is wrong with a service; empty if nothing is. A turn is no problem."""
+    return "" if service.turn and service.phase != "Degraded" else service.reason
 
 
 def row_of(service: RunningService, *, now: float) -> tuple[str, ...]:
@@ -49,7 +63,7 @@ def row_of(service: RunningService, *, now: float) -> tuple[str, ...]:
         "-" if service.held is None else str(service.held),
         service.cold_start(now),
         service.url,
-        " ".join(service.reason.split()) or "-",
+        " ".join(problem_of(service).split()) or "-",
     )
 
 
@@ -72,8 +86,9 @@ def json_of(runs: Sequence[RunningServices]) -> list[dict[str, Any]]:
             "keep": None,
             "schedule": service.schedule,
             "lastColdStart": None if service.cold_start_begun is None else service.cold_start(now),
+            "turn": service.turn,
             "problems": [{"condition": "Degraded", "reason": "ReplicaFailed", "message": service.reason}]
-            if service.reason
+            if service.phase == "Degraded"
             else [],
         }
         for run in runs

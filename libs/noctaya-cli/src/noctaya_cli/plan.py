@@ -6,6 +6,7 @@ from itertools import pairwise
 from pathlib import Path
 
 from noctaya_api.schedules import Window
+from noctaya_api.turns._limits import YIELD_TIMEOUT
 
 from noctaya_cli.expansion import expand, expand_environment
 from noctaya_cli.probes import Probes
@@ -92,13 +93,16 @@ class EndpointPlan:
 class TurnPolicy:
     """How a service takes turns on accelerators. Durations are seconds."""
 
-    accelerators: int = 1
-    """What a replica takes."""
+    accelerators: int = 0
+    """What a replica takes; 0 for a service that has no part in turns."""
     vendor: str = "cpu"
     takes_turns: bool = True
     priority: int = 0
     min_run: float = 60.0
     max_wait: float = 60.0
+    yield_after_idle: float | None = None
+    """None for a share of its last start."""
+    yield_timeout: float = YIELD_TIMEOUT
     start_limit: float = 300.0
 
 

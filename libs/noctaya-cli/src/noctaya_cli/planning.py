@@ -19,6 +19,7 @@ from noctaya_api.gateway_environment import model_environment, optional_environm
 from noctaya_api.model_source import ModelSource, Scheme
 from noctaya_api.names import ANNOTATION_KEEP, MODEL_TOKEN_KEY
 from noctaya_api.schedules import parse_schedules
+from noctaya_api.turns._limits import YIELD_TIMEOUT
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.core import Probe as ApiProbe
 from noctaya_api.v1alpha1.llmservice_scaling import EngineKeyRef, SecretKeyRef
@@ -61,11 +62,15 @@ def plan_services(
     services: list[LLMService], runtimes: list[InferenceRuntime], surroundings: Surroundings
 ) -> list[ServicePlan]:
     """Plan every service, in order. Raises PlanError for the first that can't be run."""
-    return [plan_service(service, resolve_runtime(service, runtimes), surroundings) for service in services]
+    pairs = [(service, resolve_runtime(service, runtimes)) for service in services]
+    only_cpus = all(runtime.spec.vendor == "cpu" for _, runtime in pairs)
+    return [plan_service(service, runtime, surroundings, only_cpus=only_cpus) for service, runtime in pairs]
 
 
-def plan_service(service: LLMService, runtime: InferenceRuntime, surroundings: Surroundings) -> ServicePlan:
-    """Plan one service on its runtime; raises PlanError."""
+def plan_service(
+    service: LLMService, runtime: InferenceRuntime, surroundings: Surroundings, *, only_cpus: bool = True
+) -> ServicePlan:
+    """Plan one service on its runtime; raises PlanError. `only_cpus`: the run names no accelerator."""
     source = resolve_source(service)
     notes: list[str] = []
     storage = locate_model(service, source, surroundings, note=notes.append)
@@ -80,7 +85,7 @@ def plan_service(service: LLMService, runtime: InferenceRuntime, surroundings: S
         notes.append(f"argument {container.fixed_port} becomes each replica's own port")
     elif not container.refers_to_port:
         notes.append(f"no argument names the port: the program has to read the variable {PORT_VARIABLE}")
-    turns = plan_turns(service, runtime, surroundings)
+    turns = plan_turns(service, runtime, surroundings, only_cpus=only_cpus)
     if runtime.spec.vendor != "cpu" and surroundings.accelerators is None:
         notes.append(
             f"accelerators ({runtime.spec.accelerator.resource_name}) are not reserved or limited here"
@@ -116,15 +121,20 @@ def plan_service(service: LLMService, runtime: InferenceRuntime, surroundings: S
     )
 
 
-def plan_turns(service: LLMService, runtime: InferenceRuntime, surroundings: Surroundings) -> TurnPolicy:
+def plan_turns(
+    service: LLMService, runtime: InferenceRuntime, surroundings: Surroundings, *, only_cpus: bool
+) -> TurnPolicy:
     """How the service shares accelerators; raises PlanError when there are fewer than it takes.
 
-    Every replica takes one at least, also on a CPU: memory is scarce too.
+    A replica on a CPU takes none, as in a cluster. But if `only_cpus`, `--accelerators` can only be meant to
+    limit how many models are in memory, so it takes one.
     """
+    if surroundings.accelerators is None:
+        return TurnPolicy()
     amount, scaling = max(1, service.spec.resources.accelerators), service.spec.scaling
     if runtime.spec.vendor == "cpu":
-        amount = 1
-    if surroundings.accelerators is not None and amount > surroundings.accelerators:
+        amount = 1 if only_cpus else 0
+    if amount > surroundings.accelerators:
         raise PlanError(
             subject_of(service),
             "spec.resources.accelerators",
@@ -137,6 +147,8 @@ def plan_turns(service: LLMService, runtime: InferenceRuntime, surroundings: Sur
         priority=scaling.priority,
         min_run=scaling.min_run_time.seconds,
         max_wait=scaling.max_wait.seconds,
+        yield_after_idle=None if scaling.yield_after_idle is None else scaling.yield_after_idle.seconds,
+        yield_timeout=YIELD_TIMEOUT if scaling.yield_timeout is None else scaling.yield_timeout.seconds,
         start_limit=scaling.activation_timeout.seconds,
     )
 

@@ -26,6 +26,8 @@ from noctaya_cli.probes import Health
 
 LEAST_GRACE = 2.0
 """Seconds a process gets after SIGTERM even when the drain used up the whole grace, as in the kubelet."""
+KILL_ALLOWANCE = 30.0
+"""Seconds after SIGKILL by which a process is expected to be gone; freeing a model's memory takes a while."""
 
 
 class ReplicaPhase(StrEnum):
@@ -77,6 +79,8 @@ class Replica:
         self.phase = ReplicaPhase.STARTING
         self.reason = ""
         self.pid: int | None = None
+        self.gone_by: float | None = None
+        """Once it was told to stop: when it should be gone, on the event loop's clock."""
         self.log = host.log_directory / f"{name}.log"
         self._plan = plan
         self._host = host
@@ -86,6 +90,7 @@ class Replica:
         self._kill = asyncio.Event()
         self._was_ready = False
         self._hopeless = False
+        self._drained = False
 
     @property
     def restarts(self) -> int:
@@ -109,16 +114,21 @@ class Replica:
         """True from the moment `stop` was called; a stopping replica gets no new requests."""
         return self._stop.is_set()
 
-    def stop(self) -> None:
-        """Drain, then SIGTERM, then after the grace SIGKILL."""
+    def stop(self, *, drained: bool = False) -> None:
+        """Drain unless it is `drained` already, then SIGTERM, then after the grace SIGKILL."""
         if not self._stop.is_set():
-            self._stop.set()
+            self._drained = drained
+            self._begin_stop()
             self._changed()
 
     def kill(self) -> None:
         """SIGKILL now."""
-        self._stop.set()
+        self._begin_stop()
         self._kill.set()
+
+    def _begin_stop(self) -> None:
+        self._stop.set()
+        self.gone_by = asyncio.get_running_loop().time() + self._plan.grace + KILL_ALLOWANCE
 
     async def run(self) -> None:
         """The whole life; returns when the replica is gone."""
@@ -191,7 +201,7 @@ class Replica:
         clock = asyncio.get_running_loop().time
         deadline = clock() + self._plan.grace
         probing.cancel()
-        if self._was_ready and self._plan.drain > 0:
+        if self._was_ready and self._plan.drain > 0 and not self._drained:
             self._become(ReplicaPhase.DRAINING)
             self._emit(EventKind.REPLICA_DRAINING, seconds=self._plan.drain)
             drained = asyncio.ensure_future(self._host.drained())

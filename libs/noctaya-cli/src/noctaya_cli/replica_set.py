@@ -5,7 +5,7 @@ until it is gone, and doesn't count: a scale-out during a drain starts a new one
 """
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import replace
 
 from noctaya_cli.accelerators import Share
@@ -62,6 +62,17 @@ class ReplicaSet:
     def endpoints(self) -> list[str]:
         """`host:port` of the replicas that may get requests once they answer; never one that is going."""
         return [f"{LOOPBACK}:{replica.port}" for replica in self._running if replica.routable]
+
+    def addresses(self, names: Collection[str]) -> list[str]:
+        """`host:port` of those of these replicas that are not gone."""
+        return [f"{LOOPBACK}:{replica.port}" for replica in self._running if replica.name in names]
+
+    def stop_drained(self, replicas: Collection[Replica]) -> None:
+        """Stop live replicas at once, since the gateway has confirmed that they have no requests."""
+        live = len(self.live)
+        self._host.emit(EventKind.SCALED, "", {"from": live, "to": live - len(replicas)})
+        for replica in replicas:
+            replica.stop(drained=True)
 
     def scale(self, wanted: int) -> None:
         """Start or stop replicas until `wanted` are live. Raises PortUnavailable when no port is left."""

@@ -1,125 +1,121 @@
-"""Services take turns on the accelerators of this machine, by the rules of a cluster."""
+"""Services take turns on the accelerators of this machine, by the rules of a cluster.
+
+Each decision follows a fresh reading of the gateway's activity. A decision is made when KEDA or a replica
+reports a change and when the rules ask for one. The gateway is polled only while a service waits or yields.
+"""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+import contextlib
+import math
+from collections.abc import Awaitable, Callable, Mapping
 from typing import Final
 
-from noctaya_api.turns import Obstacle, Turn, Wait, decide
+from noctaya_api.turns import Decision, Turn, Wait
+from noctaya_api.turns._gateways import Activity
+from noctaya_api.turns._history import History
+from noctaya_api.turns._messages import describe_turn, describe_wait
 
 from noctaya_cli.accelerators import Accelerators
-from noctaya_cli.claim import HERE, RESOURCE, Claim
+from noctaya_cli.claim import POOL, Claim
 from noctaya_cli.events import EventKind, EventLog
 
-LEAST: Final = 0.01
-"""Seconds between two decisions, since timers may be early by their resolution."""
-WHY_NOBODY: Final = {
-    Obstacle.TOO_FEW: "there are not enough",
-    Obstacle.KEPT: "their holders take no turns, or keep replicas and have no lower scaling.priority",
-    Obstacle.PROTECTED: "their holders are starting, or have not served for scaling.minRunTime",
-    Obstacle.TAKEN: "their holders are yielding to others",
-}
+ReadActivity = Callable[[], Awaitable[Mapping[str, Activity] | None]]
+"""Returns the activity by the service's name; None if the gateway does not answer."""
+
+MIN_INTERVAL: Final = 0.005
+"""Seconds between two timed decisions, since a timer may fire early by its resolution."""
+POLL_INTERVAL: Final = 0.25
+"""Less than the shortest default idle time, so that the end of an answer is known before it matters."""
+DRAIN_POLL_INTERVAL: Final = 0.1
+"""The longest pause during a drain. The first ones are shorter, since an idle service drains at once."""
 
 
 class Rotation:
-    """Decides who has accelerators, whenever something has changed."""
+    """Decides which services have accelerators, and carries that out."""
 
-    def __init__(self, accelerators: Accelerators, *, events: EventLog) -> None:
+    def __init__(self, accelerators: Accelerators, *, activity: ReadActivity, events: EventLog) -> None:
         self.accelerators = accelerators
+        self._activity = activity
         self._events = events
         self._claims: dict[str, Claim] = {}
-        self._turns: dict[str, Turn] = {}
-        self._waits: dict[str, Wait] = {}
+        self._history = History()
         self._changed = asyncio.Event()
 
     def join(self, claim: Claim) -> None:
-        """One more service takes part."""
+        """Add a service."""
         self._claims[claim.name] = claim
 
     def changed(self) -> None:
-        """Decide anew, soon."""
+        """Ask for a new decision."""
         self._changed.set()
-
-    def why_waiting(self, service: str) -> str:
-        """What a service waits for; empty when it does not wait for accelerators."""
-        wait = self._waits.get(service)
-        return "" if wait is None else describe(wait)
 
     async def run(self) -> None:
         """Decide until cancelled. Raises PortUnavailable when a replica can't have a port."""
         clock = asyncio.get_running_loop().time
         while True:
             self._changed.clear()
+            activity = await self._activity()
             now = clock()
-            look_again = self._decide(now)
-            try:
-                async with asyncio.timeout_at(look_again and max(look_again, now + LEAST)):
+            decision = self._decide(activity, now)
+            due = min(decision.look_again or math.inf, now + self._poll_interval(now))
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout_at(max(due, now + MIN_INTERVAL) if due < math.inf else None):
                     await self._changed.wait()
-            except TimeoutError:
-                continue
 
-    def _decide(self, now: float) -> float | None:
-        """Returns when to decide again although nothing has changed."""
-        contenders = [claim.contender(self._turns.get(name), now) for name, claim in self._claims.items()]
-        decision = decide(contenders, now, capacity={(RESOURCE, HERE): self.accelerators.count})
-        turns = {turn.giver: turn for turn in decision.turns}
-        waits = {wait.name: wait for wait in decision.waits}
-        self._report(turns, waits)
-        if turns.keys() != self._turns.keys():
-            self._changed.set()  # who gives nothing any more may wait itself
-        self._turns, self._waits = turns, waits
-        for name, turn in turns.items():
-            giver = self._claims[name]
-            if giver.live and (turn.drain or giver.idle):
-                giver.give_up()
-        self._grant(decision.waits)
-        return decision.look_again
+    def _poll_interval(self, now: float) -> float:
+        claims = self._claims.values()
+        if drains := [claim.turn.since for claim in claims if claim.turn is not None and claim.draining]:
+            return min(DRAIN_POLL_INTERVAL, (now - max(drains)) / 2)
+        return POLL_INTERVAL if any(claim.needs_polling for claim in claims) else math.inf
 
-    def _grant(self, waits: Sequence[Wait]) -> None:
-        """Give what is free: to those that wait, in their order; what is left to those that want more."""
-        left = self.accelerators.free
-        wanting = [claim for claim in self._claims.values() if claim.name not in self._turns]
-        served = [self._claims[wait.name] for wait in waits if wait.name not in self._turns]
-        others = [claim for claim in wanting if claim not in served]
-        lacking = False
-        for claim in [*served, *others]:
-            if claim.live or not claim.wanted:
-                continue
-            if claim.amount <= left:
-                claim.grant(1)
-                left -= claim.amount
-                continue
-            lacking = True
-            wait = self._waits.get(claim.name)
-            if wait is not None and wait.obstacle is None:
-                left -= claim.amount  # they come free for this one
-        for claim in wanting:
-            more = min(claim.wanted - claim.live, left // claim.amount)
-            if claim.live and more > 0 and not lacking:
-                claim.grant(claim.live + more)
-                left -= more * claim.amount
+    def _decide(self, activity: Mapping[str, Activity] | None, now: float) -> Decision:
+        quiet = Activity()
+        contenders = [
+            claim.contender(None if activity is None else activity.get(name, quiet), now)
+            for name, claim in self._claims.items()
+        ]
+        decision = self._history.decide(contenders, now, {POOL: self.accelerators.count})
+        granted = [wait.name for wait in decision.waits if wait.room_since is not None]
+        for name in granted:
+            self._claims[name].start_replica()
+        for name, claim in self._claims.items():
+            turn, waited = self._history.turns.get(name), claim.wait
+            wait = None if name in granted else self._history.waits.get(name)
+            self._report_turn(claim, turn)
+            claim.follow(turn, wait, now)
+            if wait is not None and (waited is None or describe_wait(waited) != describe_wait(wait)):
+                self._report_wait(claim, wait)
+        if not granted:
+            self._fill_spare_room(decision)
+        return decision
 
-    def _report(self, turns: dict[str, Turn], waits: dict[str, Wait]) -> None:
-        for name, turn in turns.items():
-            before = self._turns.get(name)
-            if before is None or before.taker != turn.taker or (turn.drain and not before.drain):
-                how = "finishes its answers and ends" if turn.drain else "ends as soon as it is idle"
-                details = {"taker": turn.taker, "drain": turn.drain, "how": how}
-                self._events.emit(EventKind.GIVES_ACCELERATORS, details, service=name)
-        for name, wait in waits.items():
-            if name not in self._waits or describe(self._waits[name]) != describe(wait):
-                self._events.emit(
-                    EventKind.AWAITS_ACCELERATORS,
-                    {"givers": list(wait.givers), "reason": describe(wait)},
-                    service=name,
-                )
+    def _fill_spare_room(self, decision: Decision) -> None:
+        """Start one pending replica in room that is not reserved. Its start asks for the next decision."""
+        claims = self._claims
+        taken = sum(claim.staying * claim.amount for claim in claims.values())
+        reserved = sum(claims[wait.name].amount for wait in decision.waits if wait.node)
+        spare = min(self.accelerators.free, self.accelerators.count - taken - reserved)
+        pending = [
+            claim
+            for name, claim in claims.items()
+            if claim.pending and claim.amount <= spare and name not in decision.deferred
+        ]
+        if pending:
+            min(pending, key=lambda claim: claim.live).start_replica()
 
+    def _report_turn(self, claim: Claim, turn: Turn | None) -> None:
+        before = claim.turn
+        if turn is not None and turn.drain and not (before and before.drain and before.taker == turn.taker):
+            details = {"taker": turn.taker, "drain": turn.drain, "how": describe_turn(turn)}
+            self._events.emit(EventKind.GIVES_ACCELERATORS, details, service=claim.name)
 
-def describe(wait: Wait) -> str:
-    """What a service waits for, in a line."""
-    if wait.obstacle is not None:
-        return f"waits for accelerators: {WHY_NOBODY[wait.obstacle]}"
-    if wait.givers:
-        return f"waits for the accelerators of {', '.join(wait.givers)}"
-    return "waits for accelerators that are about to be free"
+    def _report_wait(self, claim: Claim, wait: Wait) -> None:
+        details = {
+            "givers": list(wait.givers),
+            "blockers": list(wait.blockers),
+            "obstacle": wait.obstacle,
+            "reason": claim.explanation(),
+        }
+        self._events.emit(EventKind.AWAITS_ACCELERATORS, details, service=claim.name)

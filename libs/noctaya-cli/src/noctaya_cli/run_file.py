@@ -46,6 +46,8 @@ class RunningService(_Document):
     """None while it goes on."""
     schedule: dict[str, Any] | None = None
     """Like `status.schedule` in a cluster."""
+    turn: dict[str, Any] | None = None
+    """Like `status.turn` in a cluster."""
 
     def cold_start(self, now: float) -> str:
         """The last cold start in a few characters: `12.3s`, `12.3s so far`, or a dash."""
@@ -103,6 +105,7 @@ def service_of(status: ServiceStatus) -> RunningService:
         demand=status.demand,
         held=status.held,
         schedule=status.schedule.manifest() if status.schedule else None,
+        turn=status.turn.manifest() if status.turn else None,
         cold_start_begun=min(marks.values()) if marks else None,
         cold_start_seconds=activation.elapsed(time.monotonic())
         if activation is not None and activation.ready

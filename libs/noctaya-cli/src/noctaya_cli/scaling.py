@@ -39,7 +39,10 @@ class Scaling:
         self.replicas = policy.minimum
         self.scheduled = 0
         """Replicas that an open window keeps."""
+        self.active = False
+        """What the scaler said last."""
         self._asleep = False
+        self._yielded = False
 
     @property
     def minimum(self) -> int:
@@ -56,12 +59,14 @@ class Scaling:
 
     def pushed(self, active: bool, *, now: float) -> int:
         """StreamIsActive sent `active`. True activates at once; false is ignored, as KEDA does."""
+        self.active = active
         if active:
             self._seen_active(now)
         return self.replicas
 
     def polled(self, active: bool, *, demand: float, now: float) -> int:
         """IsActive and GetMetrics answered. Returns the replicas wanted from now on."""
+        self.active = active
         active = active or self.scheduled > 0  # like KEDA's cron trigger: the cooldown follows the window
         if active:
             self._seen_active(now)
@@ -79,13 +84,28 @@ class Scaling:
         self.replicas = self.minimum
         return self.replicas
 
+    def yielded(self, *, keeps: int) -> int:
+        """A turn stopped all replicas but `keeps`. Returns the replicas wanted from now on.
+
+        Past demand does not bring them back, and nothing activates the service until `resume`: the scaler
+        may still be reporting its last request.
+        """
+        self._yielded = True
+        self.replicas = max(keeps, self.minimum)
+        self._recommendations = deque((at, min(count, keeps)) for at, count in self._recommendations)
+        return self.replicas
+
+    def resume(self) -> None:
+        """Let demand activate the service again after `yielded`."""
+        self._yielded = False
+
     def unavailable(self) -> int:
         """The scaler said UNAVAILABLE or can't be reached: unknown demand keeps what is there."""
         return self.replicas
 
     def _seen_active(self, now: float) -> None:
         self._last_active = now
-        if self.replicas == 0 and not self._asleep:
+        if self.replicas == 0 and not self._asleep and not self._yielded:
             self.replicas = max(1, self.minimum)
 
     def _cooled_down(self, now: float) -> bool:

@@ -24,7 +24,7 @@ SENTENCES = {
     EventKind.SCHEDULE: "{text}",
     EventKind.PHASE: "{phase}",
     EventKind.AWAITS_ACCELERATORS: "{reason}",
-    EventKind.GIVES_ACCELERATORS: "{taker} waits for its accelerators: it {how}",
+    EventKind.GIVES_ACCELERATORS: "{how}",
 }
 """Events that are not here matter to programs only."""
 

@@ -69,6 +69,7 @@ class LocalService:
         self._unreachable: set[str] = set()
         self._phase = Phase.PENDING
         self._endpoints: list[str] | None = None
+        self._turn_notice = ""
         self._stats_wanted = asyncio.Event()
         self._endpoints_file = ControlFile(
             endpoints_file(machine.directory, plan.name), failed=self._control_failed
@@ -110,11 +111,11 @@ class LocalService:
             self._claim = Claim(
                 plan.name,
                 plan.turns,
-                always_on=plan.scaling.minimum > 0,
-                drains=plan.container.drain > 0,
                 scaling=self._scaling,
                 replicas=self._replicas,
                 changed=rotation.changed,
+                activated=lambda: self._keda_event(EventKind.ACTIVATED, by="poll"),
+                announce=self._announce_turn,
             )
             rotation.join(self._claim)
         self._scale = self._replicas.scale if self._claim is None else self._claim.scale
@@ -128,7 +129,7 @@ class LocalService:
         """Write what the gateway reads at its start."""
         self._publish_endpoints()
         if self.plan.schedules:
-            self._notice_file.tell(gateway_notice(self._schedules.agenda))
+            self._publish_notice()
 
     def open(self) -> None:
         """The gateway serves."""
@@ -195,6 +196,7 @@ class LocalService:
             held=stats.held if stats is not None else None,
             activation=self._activation,
             schedule=self._schedules.agenda.status(),
+            turn=None if self._claim is None else self._claim.status(),
         )
 
     @property
@@ -217,7 +219,7 @@ class LocalService:
             self._stats_wanted.set()
 
     def _follow_schedule(self, agenda: Agenda) -> None:
-        self._notice_file.tell(gateway_notice(agenda))
+        self._publish_notice()
         # The failure file ends the wait of requests that the gateway holds already.
         in_vain = agenda.sleeps_beyond(datetime.now(UTC), self.plan.endpoint.activation_timeout)
         self._failure_file.tell(agenda.message if in_vain else "")
@@ -230,16 +232,28 @@ class LocalService:
         self._publish_endpoints()
         if self._rotation is not None:
             self._rotation.changed()
+        self._publish_phase()
+
+    def _announce_turn(self, notice: str) -> None:
+        self._turn_notice = notice
+        self._publish_notice()
+        self._publish_phase()
+
+    def _publish_notice(self) -> None:
+        """A schedule's sleep comes first: no turn would wake the service."""
+        self._notice_file.tell(gateway_notice(self._schedules.agenda) or self._turn_notice)
+
+    def _publish_phase(self) -> None:
         phase, reason = self._current_phase()
         if phase is not self._phase and not self._gateway.stopping:
             self._phase = phase
             self._emit(EventKind.PHASE, phase=phase, reason=reason)
 
     def _current_phase(self) -> tuple[Phase, str]:
-        waits = self._rotation.why_waiting(self.plan.name) if self._rotation is not None else ""
-        if waits:
-            return Phase.PENDING, waits
-        return classify_phase(self._replicas.live, minimum=self._scaling.minimum)
+        phase, reason = classify_phase(self._replicas.live, minimum=self._scaling.minimum)
+        if reason or self._claim is None or not (turn := self._claim.explanation()):
+            return phase, reason
+        return Phase.PENDING if not self._claim.live and self._claim.turn is None else phase, turn
 
     def _publish_endpoints(self) -> None:
         endpoints = self._replicas.endpoints
@@ -281,8 +295,6 @@ class LocalService:
     def _report(self, stats: GatewayStats) -> None:
         """Publish what is new since the last look."""
         before = self._stats
-        if self._claim is not None:
-            self._claim.used(stats.pending)
         if before is None or (stats.demand, stats.pending) != (before.demand, before.pending):
             self._emit(EventKind.DEMAND, demand=stats.demand, pending=stats.pending)
         for name, reason in stats.unreachable.items():

@@ -119,13 +119,13 @@ async def run_plans(
             gateway_program=program,
             gateway_overrides=options.gateway_settings,
         )
-        rotation = None
-        if options.accelerators is not None:
-            accelerators = Accelerators(options.accelerators, environment=environment)
-            rotation = Rotation(accelerators, events=events)
         gateway = make_gateway(
             plans, host=options.host, ports=ports, machine=machine, events=events, operations=operations
         )
+        rotation = None
+        if options.accelerators is not None:
+            accelerators = Accelerators(options.accelerators, environment=environment)
+            rotation = Rotation(accelerators, activity=gateway.activity, events=events)
         services = [
             LocalService(
                 plan,
@@ -134,7 +134,7 @@ async def run_plans(
                 machine=machine,
                 events=events,
                 timelines=timelines,
-                rotation=rotation,
+                rotation=rotation if plan.turns.accelerators else None,
             )
             for plan, port in zip(plans, ports, strict=True)
         ]

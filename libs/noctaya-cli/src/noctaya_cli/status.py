@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from noctaya_api.v1alpha1.llmservice_schedule import ScheduleStatus
+from noctaya_api.v1alpha1.llmservice_status import TurnStatus
 
 from noctaya_cli.replica import Replica, ReplicaPhase
 from noctaya_cli.timeline import Activation
@@ -47,6 +48,7 @@ class ServiceStatus:
     held: int | None
     activation: Activation | None
     schedule: ScheduleStatus | None = None
+    turn: TurnStatus | None = None
 
 
 def classify_phase(replicas: list[Replica], *, minimum: int) -> tuple[Phase, str]:

@@ -141,7 +141,9 @@ def render_service(status: ServiceStatus, *, now: float) -> RenderableType:
     head.append(f"  demand {unknown(status.demand)}  queue {unknown(status.pending)}")
     body: list[RenderableType] = [head, Text(f"  {status.url}", style="underline")]
     if status.reason:
-        body.append(Text(f"  {plain(status.reason)}", style="red"))
+        body.append(
+            Text(f"  {plain(status.reason)}", style="red" if status.phase is Phase.DEGRADED else "yellow")
+        )
     if status.activation is not None and status.activation.marks:
         body.append(render_activation(status.activation, now=now))
     return Group(*body)

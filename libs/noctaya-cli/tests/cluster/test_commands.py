@@ -2,6 +2,7 @@
 
 import json
 import re
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
@@ -137,6 +138,23 @@ def test_explain_says_who_waits_for_whose_accelerators(api: FakeApi, call: Any) 
     text = " ".join(call("explain", "chat").stdout.split())
     assert re.search(r"turn giving for \S+: team/code waits for its accelerators", text), text
     assert json.loads(call("explain", "chat", "-o", "json").stdout)["turn"] == turn
+
+
+@pytest.mark.parametrize(
+    ("seconds", "estimate"),
+    [(600, "; ready in about 10 min"), (7200, "; ready in about 2 h"), (-5, "; ready soon"), (None, "")],
+)
+def test_explain_and_status_say_why_a_service_waits_and_about_how_long(
+    api: FakeApi, call: Any, seconds: int | None, estimate: str
+) -> None:
+    turn = {"state": "Waiting", "reason": "Protected", "message": "waits for team/code"}
+    if seconds is not None:
+        turn["expectedAt"] = (datetime.now(UTC) + timedelta(seconds=seconds)).isoformat()
+    service = api.objects[f"{objects.OWN_SERVICES}/chat"] = objects.llm_service(turn=turn)
+    api.collections[objects.OWN_SERVICES] = [service]
+    for command in (("explain", "chat"), ("status",)):
+        assert f" (Protected): waits for team/code{estimate}\n" in call(*command).stdout
+    assert json.loads(call("status", "-o", "json").stdout)[0]["turn"] == turn
 
 
 def test_explain_tells_of_the_cold_starts_before_and_of_what_the_service_is_kept(

@@ -104,19 +104,19 @@ def _numbers_of(cluster: Reader, pod: Object) -> dict[Key, GatewayNumbers] | Non
     """What a gateway says of each of its services; None when it doesn't answer."""
     if llmgateway_of(pod):
         return _listed(cluster, pod)
-    if (told := _ask(cluster, pod, operations_port(pod))) is None:
+    if (metrics := _ask(cluster, pod, operations_port(pod))) is None:
         return None
-    pending = told.get("pending", 0)
+    pending = metrics.get("pending", 0)
     numbers = GatewayNumbers(
-        told.get("demand", 0),
-        told.get("held", 0),
+        metrics.get("demand", 0),
+        metrics.get("held", 0),
         pending,
         1,
         fullest=pending,
-        refused=told.get("refused", 0),
-        streams=told.get("streams", 0),
-        unreadable_keys=UNREADABLE if told.get("unavailable") else "",
-        malformed_keys=bool(told.get("malformed")),
+        refused=metrics.get("refused", 0),
+        streams=metrics.get("streams", 0),
+        unreadable_keys=UNREADABLE if metrics.get("unavailable") else "",
+        malformed_keys=bool(metrics.get("malformed")),
     )
     return {(_meta(pod, "namespace"), service_of(pod)): numbers}
 

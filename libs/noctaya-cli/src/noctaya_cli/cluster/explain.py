@@ -40,6 +40,7 @@ from noctaya_cli.cluster.service_advice import advice_for
 from noctaya_cli.cluster.service_view import ServiceView, view_of
 from noctaya_cli.cluster.waterfall import Waterfall, age, draw_svg, draw_text, waterfall_of
 from noctaya_cli.schedule_text import schedule_lines
+from noctaya_cli.turn_text import turn_reason, turn_text
 
 EVENTS_SHOWN: Final = 6
 """Recent Events of the service; older ones repeat what the status says."""
@@ -262,9 +263,9 @@ def _schedule(service: ServiceView, *, width: int) -> Iterator[str]:
 
 
 def _turn(service: ServiceView, now: datetime, *, width: int) -> Iterator[str]:
-    """Who waits for whose accelerators, since when and why."""
+    """Who waits for whose accelerators, since when, why, and about how long."""
     state, since = str(service.turn.get("state") or "?").lower(), str(service.turn.get("since") or "")
-    text = f"{state} for {_age_of(since, now)}: {' '.join(str(service.turn.get('message') or '').split())}"
+    text = f"{state} for {_age_of(since, now)}{turn_reason(service.turn)}: {turn_text(service.turn, now)}"
     yield from textwrap.wrap(
         text, width=max(width, 30), initial_indent="  turn     ", subsequent_indent=" " * 11
     )

@@ -29,6 +29,7 @@ from noctaya_cli.cluster.gateway_view import GatewayView, draw_gateways, gateway
 from noctaya_cli.cluster.hint import DEFAULT, Target
 from noctaya_cli.cluster.service_view import ServiceView, view_of
 from noctaya_cli.cluster.table import draw_table
+from noctaya_cli.turn_text import turn_line
 
 HEADER = ("NAME", "PHASE", "REPLICAS", "DEMAND", "QUEUE", "KEPT", "LAST COLD START", "PROBLEM")
 GATEWAY = "GATEWAY"
@@ -70,12 +71,12 @@ def read_fleet(cluster: Reader, namespace: str | None) -> Fleet:
     if services:
         try:
             numbers = read_demand(cluster, gateway_pods(cluster, namespace), shared=shared)
-            for key, told in numbers.items():
+            for key, reported in numbers.items():
                 # Few are in this state, and only briefly: no request more for the others.
-                if told.demand and any(
+                if reported.demand and any(
                     key == (each.namespace, each.name) and not each.ready for each in services
                 ):
-                    streams[key] = streams_of(cluster, *key, told, gateway=shared.get(key, ""))
+                    streams[key] = streams_of(cluster, *key, reported, gateway=shared.get(key, ""))
         except ProxyForbidden:
             remark = "demand and queue are not shown: they need permission to get pods/proxy"
         except ClusterError as error:
@@ -106,9 +107,14 @@ def read_gateways(cluster: Reader, namespace: str | None) -> tuple[GatewayView, 
 
 
 def draw_fleet(fleet: Fleet, *, now: datetime, everywhere: bool, width: int | None) -> Iterator[str]:
-    """The table of services, and that of the gateways that they share, if there are any."""
+    """The table of services, their turns, and the table of the gateways that they share."""
     if fleet.services:
         yield from _draw_services(fleet, now=now, everywhere=everywhere, width=width)
+    for service in fleet.services:
+        if service.turn:
+            name = f"{service.namespace}/{service.name}" if everywhere else service.name
+            line = turn_line(name, service.turn, now)
+            yield from textwrap.wrap(line, width=width or len(line), subsequent_indent="  ")
     if fleet.services and fleet.gateways:
         yield ""
     if fleet.gateways:
@@ -191,6 +197,7 @@ def json_of(fleet: Fleet, *, now: datetime) -> list[dict[str, Any]]:
                 "model": each.model,
                 "keep": dict(each.keep) or None,
                 "schedule": dict(each.schedule) or None,
+                "turn": dict(each.turn) or None,
                 "gateway": each.gateway or None,
                 "lastColdStart": each.cold_start(now) if record else None,
                 "problems": [

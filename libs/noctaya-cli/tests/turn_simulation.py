@@ -1,0 +1,238 @@
+"""Turns in virtual time: the real rotation, KEDA and replicas, with fake processes and a fake gateway."""
+
+import asyncio
+import contextlib
+from collections import Counter
+from collections.abc import AsyncGenerator, AsyncIterator, Coroutine
+from dataclasses import replace
+from typing import Any
+
+from noctaya_api.turns._gateways import Activity, TurnNotice
+from noctaya_cli.accelerators import Accelerators, Share
+from noctaya_cli.claim import Claim
+from noctaya_cli.events import Event, EventLog
+from noctaya_cli.keda import Keda
+from noctaya_cli.plan import ContainerPlan, TurnPolicy
+from noctaya_cli.ports import PortPool
+from noctaya_cli.probes import HttpGet, Probe, Probes
+from noctaya_cli.replica_set import ReplicaSet
+from noctaya_cli.rotation import Rotation
+from noctaya_cli.scaling import Scaling, ScalingPolicy
+
+from .fakes import FakeChild, FakeMachine
+
+PROBES = Probes(startup=Probe(HttpGet(), failure_threshold=60))
+LEASE = 15.0
+"""Seconds for which the scaler stays active after a request, as it does for a lease."""
+
+
+class AnswerCut(Exception):
+    """An answer did not arrive whole. The argument is the code of the client's error."""
+
+
+def now() -> float:
+    return asyncio.get_running_loop().time()
+
+
+class Engines(FakeMachine):
+    """Processes that answer after `load` seconds."""
+
+    def __init__(self, model: "Model", load: float) -> None:
+        super().__init__()
+        self._model, self._load = model, load
+
+    async def spawn(self, *args: Any, **options: Any) -> FakeChild:
+        child = await super().spawn(*args, **options)
+
+        def loaded() -> None:
+            child.healthy = child.running
+            self._model.wake()
+
+        asyncio.get_running_loop().call_later(self._load, loaded)
+        self._model.run.check_capacity()
+        return child
+
+
+class Model:
+    """One service, and its part of the gateway: it routes, holds and drains, and is KEDA's scaler."""
+
+    def __init__(
+        self, name: str, run: "Simulation", policy: TurnPolicy, scaling: Scaling, load: float
+    ) -> None:
+        self.run, self.scaling = run, scaling
+        self.machine = Engines(self, load)
+        self.notice: TurnNotice | None = None
+        self._running = Counter[str]()
+        self._waiting = 0
+        self._ended: float | None = None
+        self._changed = asyncio.Event()
+        self.replicas = ReplicaSet(
+            ContainerPlan(command=("model",), probes=PROBES, drain=120, grace=130),
+            service=name,
+            host=replace(self.machine.host(), drained=lambda: asyncio.sleep(1)),
+            ports=PortPool(),
+            changed=run.rotation.changed,
+            share=Share(accelerators=run.rotation.accelerators, amount=policy.accelerators, vendor="nvidia"),
+        )
+        self.claim = Claim(
+            name,
+            policy,
+            scaling=scaling,
+            replicas=self.replicas,
+            changed=run.rotation.changed,
+            activated=lambda: None,
+            announce=self._read_notice,
+        )
+
+    @property
+    def runs(self) -> int:
+        """Its processes now."""
+        return len(self.machine.running)
+
+    @property
+    def starts(self) -> int:
+        """Its processes so far."""
+        return len(self.machine.children)
+
+    def ask(self, seconds: float = 0.0) -> asyncio.Task[float]:
+        """Send a request whose answer takes so long. The task returns how long the client waited for all."""
+        return self.run.start(self._request(seconds))
+
+    def wake(self) -> None:
+        """Let requests and the scaler's stream see a change."""
+        self._changed.set()
+        self._changed = asyncio.Event()
+
+    def activity(self) -> Activity:
+        drain = self.notice and self.notice.drain
+        drained = not any(self._running[address] for address in self._running if self._drains(address))
+        idle = not self._demand and self._ended is not None
+        return Activity(
+            running=self._running.total(),
+            waiting=self._waiting,
+            idle_seconds=now() - self._ended if idle and self._ended is not None else None,
+            drained=drain.id if drain and drained else None,
+        )
+
+    async def stream_is_active(self) -> AsyncGenerator[bool, None]:
+        pushed = None
+        while True:
+            changed = self._changed
+            if (active := await self.is_active()) != pushed:
+                pushed = active
+                yield active
+            await changed.wait()
+
+    async def is_active(self) -> bool:
+        return await self.metric() > 0
+
+    async def metric(self) -> float:
+        return self._demand or int(self._ended is not None and now() < self._ended + LEASE)
+
+    @property
+    def _demand(self) -> int:
+        return self._waiting + self._running.total()
+
+    def _read_notice(self, text: str) -> None:
+        self.notice = TurnNotice.model_validate_json(text) if text else None
+        self.wake()
+
+    def _drains(self, address: str) -> bool:
+        drain = self.notice and self.notice.drain
+        return bool(drain and (not drain.replicas or address in drain.replicas))
+
+    def _open_engines(self) -> dict[str, FakeChild]:
+        engines = {f"127.0.0.1:{child.port}": child for child in self.machine.running if child.healthy}
+        return {
+            each: engines[each]
+            for each in self.replicas.endpoints
+            if each in engines and not self._drains(each)
+        }
+
+    async def _request(self, seconds: float) -> float:
+        began = now()
+        self._waiting += 1
+        self.wake()
+        try:
+            while not (engines := self._open_engines()):
+                await self._changed.wait()
+        finally:
+            self._waiting -= 1
+            self._ended = now()
+        address = min(engines, key=self._running.__getitem__)
+        self._running[address] += 1
+        try:
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(seconds):
+                    while not (self._drains(address) and self._expired):
+                        await self._changed.wait()
+                    raise AnswerCut("turn_timeout")
+            if engines[address].signals:
+                raise AnswerCut("upstream_error")
+        finally:
+            self._running[address] -= 1
+            self._ended = now()
+            asyncio.get_running_loop().call_later(LEASE + 0.01, self.wake)
+        return now() - began
+
+    @property
+    def _expired(self) -> bool:
+        return bool(self.notice and self.notice.drain and self.notice.drain.expired)
+
+
+class Simulation:
+    """A run with some accelerators."""
+
+    def __init__(self, accelerators: int) -> None:
+        log = EventLog()
+        self.events: list[Event] = []
+        log.subscribe(self.events.append)
+        self.models: dict[str, Model] = {}
+        self.readings = 0
+        """How often the gateway was asked for its activity."""
+        self.gateway_answers = True
+        self.overbooked = False
+        self.rotation = Rotation(Accelerators(accelerators, environment={}), activity=self._read, events=log)
+        self.tasks: list[asyncio.Task[Any]] = []
+
+    def add(
+        self, name: str, *, load: float = 1.0, minimum: int = 0, maximum: int = 1, **policy: Any
+    ) -> Model:
+        """A service with default settings but for those given."""
+        scaling = Scaling(ScalingPolicy(minimum=minimum, maximum=maximum, target=1, stabilization=300))
+        model = self.models[name] = Model(
+            name, self, TurnPolicy(**{"accelerators": 1, **policy}), scaling, load
+        )
+        self.rotation.join(model.claim)
+        self.start(Keda(model, scaling=scaling, scale=model.claim.scale, emit=lambda *_, **__: None).run())
+        return model
+
+    def start(self, job: Coroutine[Any, Any, Any]) -> asyncio.Task[Any]:
+        self.tasks.append(asyncio.create_task(job))
+        return self.tasks[-1]
+
+    def check_capacity(self) -> None:
+        taken = sum(model.runs * model.claim.amount for model in self.models.values())
+        self.overbooked |= taken > self.rotation.accelerators.count
+
+    async def _read(self) -> dict[str, Activity] | None:
+        self.readings += 1
+        return {name: each.activity() for name, each in self.models.items()} if self.gateway_answers else None
+
+
+@contextlib.asynccontextmanager
+async def simulation(accelerators: int = 1) -> AsyncIterator[Simulation]:
+    """A run that fails if it takes an hour, or ever uses more accelerators than it has."""
+    run = Simulation(accelerators)
+    deciding = run.start(run.rotation.run())
+    try:
+        async with asyncio.timeout(3600):
+            yield run
+    finally:
+        if deciding.done():
+            deciding.result()
+        for task in run.tasks:
+            task.cancel()
+        await asyncio.gather(*run.tasks, return_exceptions=True)
+        await asyncio.gather(*(model.replicas.close() for model in run.models.values()))
+    assert not run.overbooked
