@@ -69,6 +69,8 @@ def test_an_error_is_no_measurement(url: str) -> None:
         (["cold", "--url", "http://a"], "takes the subject cold, --url and --deployment"),
         (["cluster", "--url", "http://a", "--deployment", "a/b"], "takes the subject cold"),
         (["cold", "--url", "http://a", "--deployment", "b"], "expected NAMESPACE/NAME"),
+        (["swap", "--url", "http://a", "--deployment", "a/b"], "or swap and --url"),
+        (["swap", "--url", "a"], "expected http://"),
         (["cold", "--url", "a", "--deployment", "a/b"], "expected http://"),
     ],
 )

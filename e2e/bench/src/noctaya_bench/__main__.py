@@ -29,6 +29,7 @@ from .peers import REPOSITORY
 MEASURES: Final = {
     "C1": "cold_starts:measure",
     "C2": "turns:measure",
+    "S1": "swaps:measure",
     "P1": "json_requests:cost",
     "P2": "event_streams:cost",
     "P3": "json_requests:latency",
@@ -56,6 +57,7 @@ SUBJECTS: Final = {
     "prewarm": "D",
     "cluster": "C",
     "cold": "C1",
+    "swap": "S",
     "all": "",
 }
 """How the names of a subject's measures begin."""
@@ -86,19 +88,21 @@ def parse_arguments(argv: Sequence[str] | None) -> argparse.Namespace:
     parser.add_argument("--write", type=Path, metavar="FILE", help="replace these measures' results there")
     parser.add_argument("--python", default=sys.executable, metavar="PATH", help="runs gateway and operator")
     parser.add_argument("--baseline", default="", metavar="COMMIT", help="P1, P2, P11 compare with it")
-    other = parser.add_argument_group("another system on the cluster, for `cold`")
+    other = parser.add_argument_group("another system, for `cold` on the cluster or for `swap`")
     other.add_argument("--url", help="where it takes chat completions")
-    other.add_argument("--deployment", metavar="NAMESPACE/NAME", help="what it scales to zero")
+    other.add_argument(
+        "--deployment", default="", metavar="NAMESPACE/NAME", help="for `cold`: what it scales to zero"
+    )
     other.add_argument("--host", default="", help="Host header by which it finds the model")
     options = parser.parse_args(argv)
     compares = options.url or options.deployment
-    if compares and not (options.subject == "cold" and options.url and options.deployment):
-        parser.error("another system takes the subject cold, --url and --deployment")
+    if compares and not (options.url and options.subject == ("cold" if options.deployment else "swap")):
+        parser.error("another system takes the subject cold, --url and --deployment, or swap and --url")
     if options.only and options.subject:
         parser.error("either a subject or --only")
     if not options.only:
         # A cluster takes root, minutes and memory, so it is not the default.
-        prefix = SUBJECTS[options.subject] if options.subject else ("P", "K", "O", "D")
+        prefix = SUBJECTS[options.subject] if options.subject else ("S", "P", "K", "O", "D")
         options.only = [name for name in MEASURES if name.startswith(prefix)]
     try:
         options.another = Another(options.url, options.deployment, options.host) if compares else None

@@ -1,4 +1,4 @@
-"""Cold starts of another system that somebody has installed on the cluster, beside ours."""
+"""Another system that somebody has started beside ours, and its cold starts on the cluster."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ QUESTION: Final = {"model": "chat", "stream": True, "max_tokens": 1, "messages":
 @dataclass(frozen=True)
 class Another:
     url: str
-    deployment: str
+    deployment: str = ""
     host: str = ""
 
     def __post_init__(self) -> None:
-        if not re.fullmatch("[^/]+/[^/]+", self.deployment):
+        if self.deployment and not re.fullmatch("[^/]+/[^/]+", self.deployment):
             raise ValueError(f"--deployment {self.deployment}: expected NAMESPACE/NAME")
         if not self.url.startswith(("http://", "https://")):
             raise ValueError(f"--url {self.url}: expected http://... or https://...")

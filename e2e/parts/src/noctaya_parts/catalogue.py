@@ -38,6 +38,7 @@ PROGRAMS = {
         Program("promtool", debian_package("prometheus"), "usr/bin/promtool"),
         Program("nginx", conda_forge("nginx"), "bin/nginx"),
         Program("wrk", conda_forge("wrk"), "bin/wrk"),
+        Program("llama-server", conda_forge("llama.cpp=9222"), "bin/llama-server"),
         Program("litellm", python_package("litellm[proxy]==1.108.22"), "bin/litellm", use_path=False),
         GO,
         go_program("keda-operator", KEDA_MODULE, KEDA, "./cmd/operator", "version.Version", keda.prune),

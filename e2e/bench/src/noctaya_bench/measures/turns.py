@@ -14,24 +14,24 @@ from ..lab import Lab, say
 from .cold_starts import History, start_cluster
 
 MODELS: Final = ("red", "green")
-IDLE_AFTER: Final = 17
-"""Seconds; for 15 s after a start the gateway reports demand for clients that retry."""
+PAUSE: Final = 2.0
+"""Seconds between an answer and the request for the other model; more than a tenth of a Pod's start."""
 PHASES: Final = ("request to the idle Pod's stop signal", "that Pod ends", "to the next Pod's node", "start")
 
 
 def measure(lab: Lab) -> None:
-    """Ask the sleeping model while the other one is idle; then ask both all the time."""
+    """Ask the sleeping model while the other is idle, with default settings; then ask both all the time."""
     lab.finding.columns = ("phase", "p50 ms", "max ms")
     turns = []
     with (
         open_lab(start_cluster(lab), report=say) as opened,
         opened.scene("bench") as scene,
-        one_accelerator(scene, MODELS, minRunTime="10s", maxWait="5s") as client,
+        one_accelerator(scene, MODELS) as client,
         History().record(scene) as history,
     ):
         assert client.ask(model=MODELS[1]).status == 200
         for number in range(lab.pick(quick=2, full=5)):
-            time.sleep(IDLE_AFTER)
+            time.sleep(PAUSE)
             answer = client.stream(model=MODELS[number % 2], tokens=1).result(ANSWER_SECONDS)
             assert answer.whole, answer
             asked = answer.sent_at
@@ -41,13 +41,15 @@ def measure(lab: Lab) -> None:
             )
             placed = history.pod_start(MODELS[number % 2], asked)["scheduled"]
             turns.append((stopped - asked, ended - stopped, placed - ended, answer.first_token_at - placed))
+        for model in MODELS:  # with the default of a minute each, the runs would take long
+            scene.change(model, scaling={"minRunTime": "10s", "maxWait": "5s"})
         # The first run began before both models were asked.
         first, *runs = contend(scene, client, MODELS, runs=3)
     for phase, seconds in zip(PHASES, zip(*turns, strict=True), strict=True):
         lab.finding.rows.append((phase, *milliseconds(seconds, 50, 100)))
     longest = max(decision + placement for decision, _, placement, _ in turns)
-    condition = "one accelerator; the other model is idle and past a `minRunTime` of 10 s"
-    headline = Headline("A turn, beyond the Pods' stop and start, slowest", condition)
+    condition = f"default: one accelerator; the other model has been idle for {PAUSE:g} s"
+    headline = Headline("From one idle model to another, beyond the Pods' stop and start, slowest", condition)
     target = "a turn takes at most 1.5 s beyond the Pods' stop and start"
     lab.at_most(target, longest, 1.5, "s", headline=headline)
     whole = runs[-1].ended - first.ended
