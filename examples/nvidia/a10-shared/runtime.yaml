@@ -1,0 +1,32 @@
+# vLLM on one share of a time-sliced NVIDIA A10 (24 GB). The device plugin must offer the GPU twice, as
+# nvidia.com/gpu.shared: see "Small models beside a large one" in docs/accelerators.md.
+apiVersion: serving.noctaya.io/v1alpha1
+kind: InferenceRuntime
+metadata:
+  name: vllm-nvidia-a10-shared
+spec:
+  family: vllm
+  vendor: nvidia
+  priority: -1                     # services that select by vendor keep a whole GPU
+  container:
+    image: vllm/vllm-openai:v0.35.0
+    args:                          # the image's entrypoint is "vllm serve"
+      - "{{ .Model.Path }}"
+      - --served-model-name
+      - "{{ .Service.Name }}"
+      - --port
+      - "8000"
+    port:
+      name: http
+      containerPort: 8000
+  accelerator:
+    resourceName: nvidia.com/gpu.shared
+    nodeSelector:
+      nvidia.com/gpu.product: NVIDIA-A10
+  health:
+    startup:                       # 20 minutes to load the model
+      httpGet: { path: /health, port: http }
+      periodSeconds: 1
+      failureThreshold: 1200
+  lifecycle:
+    preStopDrain: true
