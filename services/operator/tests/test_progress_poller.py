@@ -44,7 +44,7 @@ async def test_an_answer_is_read_whole() -> None:
         b"HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n",
         b"HTTP/1.1 200 OK\r\ncontent-length: 99\r\n\r\nshort",
         b"no HTTP at all\r\n\r\n",
-        OK % (20_000, b"x" * 20_000),
+        pytest.param(OK % (300_000, b"x" * 300_000), id="too long"),
     ],
 )
 async def test_an_agent_that_answers_oddly_is_not_believed(answer: bytes) -> None:

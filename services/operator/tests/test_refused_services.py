@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable
 from types import SimpleNamespace
 
 import pytest
+from accelerators import sharing
 from cluster import NAMESPACE, Cluster, raw_runtime
 from noctaya_api import names
 from noctaya_api.gateway_environment import optional_environment
@@ -18,7 +19,6 @@ from noctaya_operator.kube.resources import DEPLOYMENTS, JOBS, PODS
 from noctaya_operator.plan.refused import RUNTIME_VARIABLES
 from shared import document, leads_to
 from test_scheduled_services import REPAIRS, advance_to, keep
-from test_turns import demand, node, replica
 from workloads import edit_gateway, gateway, keys, label, playing
 
 pytestmark = pytest.mark.looptime
@@ -190,18 +190,11 @@ async def test_the_target_of_a_refused_metric_does_not_reach_keda() -> None:
 
 
 async def test_a_refused_service_yields_its_accelerator() -> None:
-    async with Cluster() as cluster:
-        node(cluster, "one")
-        await cluster.idle_service(name="first")
-        await cluster.idle_service(name="second")
+    async with sharing() as (cluster, shared):
+        first, second = await shared.add("first"), await shared.add("second")
+        await shared.answered(shared.ask(first))
         await cluster.change("first", runtime=TYPO)
-        await demand(cluster, "first", active=False)
-        await replica(cluster, "first", node="one", ready_for=100)
-        await demand(cluster, "second", active=True)
-        await replica(cluster, "second")
-        assert names.ANNOTATION_TURN in annotations_of(cluster.the(SCALED_OBJECTS, "first"))
-        assert cluster.status("first")["turn"]["state"] == "Giving"
-        cluster.server.remove(PODS, NAMESPACE, "first-abc")
-        await replica(cluster, "second", node="one")
-        await cluster.settle(60)
+        await shared.answered(shared.ask(second), within=15)
+        assert first.stops == ["one"]
+        await cluster.settle(35)
         assert names.ANNOTATION_TURN not in annotations_of(cluster.the(SCALED_OBJECTS, "first"))
