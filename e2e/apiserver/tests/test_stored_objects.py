@@ -47,6 +47,11 @@ def _status(world: World, kind: str, name: str) -> Object:
     return world.await_object(kind, name).get("status") or {}
 
 
+def _but_strategy(obj: Object) -> Object:
+    """The spec without a Deployment's strategy, whose change restarts no Pod."""
+    return {name: value for name, value in obj["spec"].items() if name != "strategy"}
+
+
 def test_a_running_service_is_taken_over_without_a_restart_or_a_download(
     bench: World, start_operator: Callable[..., OperatorProcess]
 ) -> None:
@@ -63,7 +68,7 @@ def test_a_running_service_is_taken_over_without_a_restart_or_a_download(
         name: obj["metadata"]["uid"] for name, obj in before.items()
     }
     for name in ("deployments/chat", "persistentvolumeclaims/chat-cache", "jobs/chat-prewarm"):
-        assert after[name]["spec"] == before[name]["spec"]
+        assert _but_strategy(after[name]) == _but_strategy(before[name])
     assert after["secrets/chat-demand-auth"]["data"] == before["secrets/chat-demand-auth"]["data"]
 
 
@@ -146,7 +151,7 @@ def test_an_llmgateway_is_taken_over_without_a_restart_and_its_members_keep_thei
         elif old["kind"] == "Secret":
             assert new["data"] == old["data"]
         elif (old["kind"], old["metadata"]["name"]) == ("Deployment", "chat"):
-            assert new["spec"] == old["spec"]
+            assert _but_strategy(new) == _but_strategy(old)
     pod = bench.await_object("apps/v1/deployments", "models-llmgateway")["spec"]["template"]["spec"]
     sources = (
         source for volume in pod["volumes"] for source in volume.get("projected", {}).get("sources", ())
