@@ -12,7 +12,7 @@ from fake_apiserver import FakeApiServer
 from noctaya_operator import kinds
 from noctaya_operator.apply.publish import StatusWriter
 from noctaya_operator.kinds import LLM_SERVICES
-from noctaya_operator.kube.answers import PATIENCE, Answers
+from noctaya_operator.kube.answers import MAX_AGE, Answers
 from noctaya_operator.kube.objects import Key, Object
 from noctaya_operator.kube.reflector import Reflector
 from noctaya_operator.kube.resources import SERVICES, Resource
@@ -107,7 +107,7 @@ def test_an_answer_that_the_watch_never_shows_is_believed_for_a_while() -> None:
     answer = {"metadata": {"uid": "1", "resourceVersion": "7"}}
     answers.keep("chat", answer, shown=None)
     assert answers.get("chat") is answer
-    now = PATIENCE + 1
+    now = MAX_AGE + 1
     assert answers.get("chat") is None
 
 

@@ -13,7 +13,7 @@ from typing import Final, Generic, TypeVar
 
 from noctaya_operator.kube.objects import Object, resource_version_of, uid_of
 
-PATIENCE: Final = 60.0
+MAX_AGE: Final = 60.0
 """Seconds an answer is believed that the watch never shows: the object came and went between two lists."""
 
 K = TypeVar("K", bound=Hashable)
@@ -37,7 +37,7 @@ class Answers(Generic[K]):
         if kept is None:
             return None
         answer, since = kept
-        if self._clock() - since <= PATIENCE:
+        if self._clock() - since <= MAX_AGE:
             return answer
         del self._answers[key]
         return None
@@ -68,7 +68,7 @@ class Answers(Generic[K]):
 
     def _remember_end(self, uid: str) -> None:
         now = self._clock()
-        while self._gone and now - self._gone[oldest := next(iter(self._gone))] > PATIENCE:
+        while self._gone and now - self._gone[oldest := next(iter(self._gone))] > MAX_AGE:
             del self._gone[oldest]
         self._gone[uid] = now
 
