@@ -8,9 +8,9 @@ from itertools import combinations
 
 import pytest
 from noctaya_api.turns import Contender, Decision, Obstacle, Option, Replica, _cover, _victims, decide
-from noctaya_api.turns._gateways import Activity, TurnNotice, combined
+from noctaya_api.turns._gateways import TurnNotice
 from noctaya_api.turns._history import History
-from noctaya_api.turns._messages import describe_wait, turn_id, waiting_notice, yielding_notice
+from noctaya_api.turns._messages import describe_wait, waiting_notice, yielding_notice
 
 GPU = "nvidia.com/gpu"
 NOW = 10_000.0
@@ -225,15 +225,44 @@ def test_whoever_waits_is_told_for_whom_why_and_how_long():
     assert (notice.queued, notice.expected_at) == (False, None)
 
 
-def test_a_drain_counts_when_all_gateways_confirm_it():
-    (turn,) = decide([holder("a"), waiter()], NOW).turns
-    done = Activity(drained=turn_id(turn), idle_seconds=7)
-    assert combined([done, replace_activity(done, idle_seconds=2)]) == replace_activity(done, idle_seconds=2)
-    assert combined([done, Activity(running=1)]) == Activity(running=1)
+def test_the_minimum_holds_while_another_replica_starts():
+    wide = holder("wide", nodes=["one", "two"], minimum=1)
+    wide = replace(wide, replicas=[wide.replicas[0], replace(wide.replicas[1], ready=False)])
+    assert not victims(wide, waiter()), "Kubernetes would stop the starting replica too"
 
 
-def replace_activity(activity, **changes):
-    return activity.model_copy(update=changes)
+def test_a_replica_that_became_ready_again_after_days_gains_no_more_than_a_start():
+    flapped = holder("a", held_since=NOW - 259_200, serving_since=NOW, idle_since=NOW)
+    assert victims(flapped, waiter(), now=NOW + 30) == ["a"]
+    assert victims(replace(flapped, idle_since=None), waiter(), now=NOW + 375) == ["a"]
+
+
+def test_a_start_that_never_ends_is_protected_from_another_tenant_for_half_an_hour():
+    stuck = holder("a", held_since=NOW, serving_since=None, idle_since=None, start_limit=3e7, tenant="other")
+    assert [victims(stuck, waiter(), now=NOW + later) for later in (1799, 1800)] == [[], ["a"]]
+
+
+def test_an_estimate_does_not_follow_another_tenants_run_time():
+    ahead = waiter("ahead", waited=1, min_run=3e7, tenant="other")
+    assert decide([holder("a", idle_since=None), ahead, waiter()], NOW).waits[1].until < NOW + 700
+
+
+def test_another_service_yields_after_one_did_not_stop():
+    history, capacity = History(), {(GPU, "one"): 2}
+    contenders = [holder("stuck", drained=True), holder("other", idle_since=2000), waiter()]
+    turns = [history.decide(contenders, NOW + later, capacity).turns for later in (0, 1, 61, 121)]
+    assert [[turn.giver for turn in some] for some in turns] == [["stuck"], ["stuck"], [], ["other"]]
+
+
+def test_a_client_that_times_out_and_retries_keeps_its_place_and_its_drain():
+    history, busy, left = History(), holder("a", idle_since=None), waiter(waiting_since=None)
+    history.decide([busy, waiter()], NOW, ONE)
+    assert not history.decide([busy, left], NOW + 50, ONE).waits
+    (turn,) = history.decide([busy, waiter(waiting_since=NOW + 58)], NOW + 60, ONE).turns
+    assert history.decide([busy, left], NOW + 110, ONE).turns[0].since == turn.since
+    assert history.decide([busy, waiter(waiting_since=NOW + 118)], NOW + 118, ONE).turns == (turn,)
+    history.decide([busy, left], NOW + 170, ONE)
+    assert history.decide([busy, left], NOW + 185, ONE) == Decision()
 
 
 def test_a_long_queue_costs_no_search_for_each_service(monkeypatch):

@@ -323,6 +323,14 @@ def test_models_in_use_all_get_turns_and_serve_half_of_the_time(starts, prioriti
     assert min(shares) >= 0.2 / len(models)
 
 
+@pytest.mark.parametrize(("gpus", "small"), [(2, 3), (4, 5)])
+def test_a_model_that_needs_a_whole_node_gets_turns_among_small_ones(gpus, small):
+    models = [Model(f"small-{n}", start=5 + 7 * n, next_requests=[1 + 20 * n]) for n in range(small)]
+    large = Model("large", gpus=gpus, next_requests=[150])
+    cluster = Cluster({"node": {GPU: gpus}}, [*models, large]).run(900)
+    assert all(max(model.answered, default=0) > cluster.now - 450 for model in (*models, large))
+
+
 def test_a_lone_user_waits_only_for_the_engines():
     models = [Model(name, start=4) for name in "abc"]
     cluster = one_accelerator(*models)

@@ -10,6 +10,7 @@ import looptime
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from noctaya_api.turns._limits import RETRY_GAP
 from noctaya_cli.accelerators import Accelerators, TooFewVisible
 from noctaya_cli.events import EventKind
 from noctaya_cli.sentences import describe
@@ -107,7 +108,7 @@ async def test_a_client_that_leaves_calls_its_turn_off() -> None:
         await asyncio.sleep(1)
         assert not held.done()
         left.cancel()
-        assert await held < 1.5
+        assert await held < RETRY_GAP + 1.5
         await long
         await asyncio.sleep(600)
         assert (one.starts, two.starts) == (1, 0)

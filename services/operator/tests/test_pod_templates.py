@@ -117,6 +117,20 @@ def test_a_rollout_does_not_surge_where_the_scheduler_would_give_two_pods_one_de
     assert surge(nodeName="one") == 0
 
 
+@pytest.mark.parametrize(
+    ("accelerator", "surge"),
+    [
+        ({}, 1),
+        ({"resourceName": "nvidia.com/gpu.shared"}, 0),
+        ({"sharing": {"timeSliced": True}}, 0),
+        ({"resourceName": "nvidia.com/gpu.shared", "sharing": {"timeSliced": False}}, 1),
+    ],
+)
+def test_a_rollout_does_not_surge_on_a_time_sliced_device(accelerator: Object, surge: int) -> None:
+    rendered = backend(plan(service(), runtime(accelerator=accelerator)))
+    assert rendered["spec"]["strategy"]["rollingUpdate"]["maxSurge"] == surge
+
+
 def test_turns_do_not_mistake_a_network_device_for_the_accelerator() -> None:
     containers = [
         {"name": "serving", "resources": {"limits": {"mellanox.com/rdma": 4}}},

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections import Counter
 
 import pytest
 from accelerators import START, STOP, sharing
@@ -214,6 +215,46 @@ async def test_a_model_that_keda_does_not_stop_serves_again() -> None:
         assert shared.status(second)["turn"]["reason"] == "Backoff"
 
 
+async def test_a_failed_poll_of_keda_is_not_taken_for_the_end_of_an_answer() -> None:
+    async with sharing(reachable=False) as (cluster, shared):
+        second = await shared.add("second", maxWait="0s")
+        first, answer = await serving(cluster, shared, seconds=40, minRunTime="0s")
+        other = shared.ask(second)
+        await cluster.settle(15)
+        assert shared.notice(first).drain
+        shared.keda_runs = False
+        failed = [{"type": kind, "status": "False"} for kind in ("Ready", "Active")]
+        cluster.server.set_status(SCALED_OBJECTS, NAMESPACE, "first", {"conditions": failed})
+        await cluster.settle(5)
+        shared.keda_runs = True
+        await shared.answered(answer, other)
+        assert answer.outcome == "whole"
+
+
+async def test_a_replica_that_is_ready_again_after_a_failed_probe_has_not_started_anew() -> None:
+    async with sharing() as (cluster, shared):
+        second = await shared.add("second")
+        first, _ = await serving(cluster, shared)
+        await cluster.settle(600)
+        status = cluster.the(PODS, first.engines[0].name)["status"]
+        status["conditions"][-1]["lastTransitionTime"] = cluster.now().isoformat()
+        cluster.server.set_status(PODS, NAMESPACE, first.engines[0].name, status)
+        await shared.answered(shared.ask(first))
+        await shared.answered(shared.ask(second), within=10)
+
+
+async def test_only_the_gateways_that_a_turn_waits_for_are_polled_often() -> None:
+    async with sharing({"one": 3}) as (cluster, shared):
+        for name in ("a", "b", "c"):
+            await serving(cluster, shared, name, seconds=1000)
+        shared.ask(await shared.add("waiter"))
+        await cluster.settle(2)
+        cluster.asked.clear()
+        await cluster.settle(10)
+        polls = sorted(Counter(url for url in cluster.asked if url.endswith(names.PATH_ACTIVITY)).values())
+        assert [round(count / 10) for count in polls] == [2, 2, 4, 4]
+
+
 async def test_a_turn_outlives_the_operator() -> None:
     async with sharing() as (cluster, shared):
         second = await shared.add("second")
@@ -253,6 +294,8 @@ def test_a_recorded_turn_is_read_back_also_in_the_format_without_replicas() -> N
     assert read(json.dumps(fields | {"drain": True, "busy": False})) == Turn(
         **fields, drain=True, stopped_at=5.5
     )
+    for since in (float("nan"), float("inf"), -1e300):
+        assert read(json.dumps(fields | {"since": since})) is None
     for turn in (Turn(**fields), Turn(**fields, drain=True, replicas=("b-1",), keeps=2, deadline=905.5)):
         assert read(turn_text(TurnOrders(turn=turn))) == turn
     assert [read(text) for text in ("", "[]", "{}", "[" * 10**5, turn_text(TurnOrders(deferred_at=0)))] == [

@@ -80,6 +80,11 @@ spec:
                       supported:
                         description: For information only.
                         type: boolean
+                      timeSliced:
+                        description: Whether Pods share a device's memory unknown to the scheduler, so
+                          that a rollout must stop the old replica first. If absent, whether resourceName
+                          ends in .shared.
+                        type: boolean
                     type: object
                   tolerations:
                     description: Tolerations for the accelerator nodes.

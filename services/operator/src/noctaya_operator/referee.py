@@ -7,7 +7,8 @@ and no gateway is polled while all replicas have room.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection, Mapping
+import logging
+from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
 from datetime import datetime
 from typing import Any, Final
@@ -30,13 +31,15 @@ from noctaya_operator.observe.nodes import FRESH, RoomReader
 from noctaya_operator.plan.turns import NO_ORDERS, TurnOrders, turn_of
 from noctaya_operator.report.conditions import stored_status
 
+log = logging.getLogger(__name__)
+
 BATCH_DELAY: Final = 0.01
 """Seconds for which changes are collected."""
 REST_FACTOR: Final = 5.0
 """After a decision the loop rests this many times as long as it took, so that passes get their share."""
 POLL_DRAINING: Final = 0.05
 POLL_WAITING: Final = 0.25
-POLL_OTHERWISE: Final = 1.0
+POLL_OTHERWISE: Final = 0.5
 """Seconds between polls of a gateway: while replicas drain, while a service waits for its turn, and else."""
 HIDDEN: Final = "the operator may not read nodes, so this may be wrong"
 
@@ -85,13 +88,17 @@ class Referee:
                 self._restore_wait(service)
         self._activity.subscribe(lambda _pod: self._changed.set())
         # Without the gateways' first answers nobody would seem to wait, and every turn would end.
-        self._poll(self._services(self._contenders.unplaced()), interval=POLL_WAITING)
+        self._poll(self._services(self._contenders.unplaced()), (), interval=POLL_WAITING)
         with suppress(TimeoutError):
             async with asyncio.timeout(FRESH):
                 while not self._activity.settled:
                     self._changed.clear()
                     await self._changed.wait()
-        await self._decide()
+        try:
+            await self._decide()
+        except Exception:  # the supervised loop tries again, and services are reconciled meanwhile
+            log.exception("the first decision about turns failed")
+            self._changed.set()
         self._enqueue = enqueue
 
     async def run(self) -> None:
@@ -128,18 +135,33 @@ class Referee:
         yielding = set(map(_key, self._history.turns))
         return {*unplaced, *yielding, *self._contenders.placed} if unplaced else yielding
 
-    def _poll(self, services: Collection[Key], *, interval: float) -> None:
+    def _poll(self, urgent: Iterable[Key], others: Iterable[Key], *, interval: float) -> None:
         now = self._now()
-        pods = (pod for service in services for pod in self._contenders.gateways(service, now))
-        self._activity.follow(pods, interval=interval)
+
+        def gateways(services: Iterable[Key]) -> list[Object]:
+            return [pod for service in services for pod in self._contenders.gateways(service, now)]
+
+        self._activity.follow(gateways(urgent), gateways(others), interval=interval)
+
+    def _poll_for(self, decision: Decision, unplaced: Collection[Key], services: Collection[Key]) -> None:
+        """Poll those that the next step depends on often, and the rest only if somebody could yield."""
+        urgent = {turn.giver for turn in decision.turns if turn.drain}
+        for wait in decision.waits:
+            if wait.obstacle in {None, Obstacle.PROTECTED}:
+                urgent |= {wait.name, *wait.blockers}
+        # A Pod that no client is behind starts a turn as soon as one comes.
+        urgent |= {str(key) for key in unplaced} - self._history.waits.keys()
+        possible = any(wait.obstacle is not Obstacle.TOO_FEW for wait in decision.waits)
+        others = services if possible or not self._activity.settled else unplaced
+        self._poll(map(_key, urgent), others, interval=_poll_interval(decision))
 
     async def _decide(self) -> float:
         """Make one decision. Returns the seconds that it kept the event loop busy."""
         clock, contenders = asyncio.get_running_loop().time, self._contenders
         unplaced, placed = contenders.unplaced(), dict(contenders.placed)
         services = self._services(unplaced)
-        if unplaced.keys() - self._orders.keys():
-            self._poll(services, interval=POLL_WAITING)  # the answers come while the room is read
+        if new := unplaced.keys() - self._orders.keys():
+            self._poll(new, services, interval=POLL_WAITING)  # the answers come while the room is read
         room = await self._room.read(
             list(unplaced.values()), [pod for pods in placed.values() for pod in pods]
         )
@@ -159,7 +181,7 @@ class Referee:
         decision = self._history.decide(facts, time, room.capacity)
         self._publish(self._orders_of(decision, observed, room, time))
         self._engaged = bool(unplaced or decision.turns)
-        self._poll(services if unplaced else (), interval=_poll_interval(decision))
+        self._poll_for(decision, unplaced, services if unplaced else ())
         times = [decision.look_again, time + FRESH if self._engaged else None]
         for each in observed.values():
             if each.requests.incomplete and each.inactive_since is not None:
@@ -226,7 +248,8 @@ def _poll_interval(decision: Decision) -> float:
 
 def _meaning(obj: Object) -> tuple[Any, ...]:
     """The parts of an LLMService or a ScaledObject that a decision reads."""
-    return obj.get("spec"), annotations_of(obj), condition_of(obj, "Active").get("status")
+    conditions = (condition_of(obj, kind).get("status") for kind in ("Ready", "Active"))
+    return obj.get("spec"), annotations_of(obj), *conditions
 
 
 def _key(name: str) -> Key:

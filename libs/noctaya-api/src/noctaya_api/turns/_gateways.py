@@ -6,7 +6,6 @@ The notice travels in a service's `PREWARMING_FILE`. The report is the body of `
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable
 from typing import Annotated, Final, Literal
 
 from pydantic import AwareDatetime, BaseModel, ConfigDict, Field
@@ -88,18 +87,4 @@ class ActivityReport(_Message):
 
     services: dict[str, Activity] = Field(
         description="By NAMESPACE/NAME. A gateway for a single service uses the empty name."
-    )
-
-
-def combined(activities: Iterable[Activity]) -> Activity:
-    """The activity of a service over all its gateways."""
-    parts = list(activities)
-    idle = [part.idle_seconds for part in parts if part.idle_seconds is not None]
-    drained = {part.drained for part in parts}
-    return Activity(
-        running=sum(part.running for part in parts),
-        waiting=sum(part.waiting for part in parts),
-        retry_expected=any(part.retry_expected for part in parts),
-        idle_seconds=None if any(part.busy for part in parts) else min(idle, default=None),
-        drained=drained.pop() if len(drained) == 1 else None,
     )

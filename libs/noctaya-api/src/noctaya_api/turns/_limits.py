@@ -14,6 +14,12 @@ FOREIGN_MIN_WAIT: Final = 60.0
 """The least `max_wait` before a service in use yields to another tenant."""
 FOREIGN_MAX_PROTECTION: Final = 600.0
 """The most that `min_run` and `yield_after_idle` count against another tenant."""
+FOREIGN_MAX_START: Final = 1800.0
+"""The most that a start counts against another tenant."""
+RESERVE_AHEAD: Final = 900.0
+"""How long before its last holder must yield a node is kept for a service that needs several of them."""
+RETRY_GAP: Final = 15.0
+"""Time for which a wait and its drain outlast their client, which may be about to retry."""
 
 DRAIN_MARGIN: Final = 30.0
 """Time after the deadline at which replicas stop although no gateway has confirmed their drain."""
@@ -23,6 +29,8 @@ BACKOFFS: Final = (60.0, 240.0, 960.0, 1800.0)
 """Delays of a service's next turn after its first, second, third and each further failure."""
 BACKOFF_MEMORY: Final = 3600.0
 """Time after its delay for which a failure is remembered."""
+ANSWER_ESTIMATE: Final = 10.0
+"""How long a running answer is expected to go on when a drain begins."""
 ESTIMATE_TOLERANCE: Final = (15.0, 0.2)
 """The time, and the share of the time left, by which an estimate may be off before it is corrected."""
 RENEW_SECONDS: Final = 60.0

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from noctaya_api.turns import _limits
 from noctaya_api.turns._cover import covers, smallest_cover
@@ -38,7 +38,8 @@ class Holder:
         if service.idle_since is None:
             return math.inf
         started = service.idle_since if service.serving_since is None else service.serving_since
-        seconds = _limits.idle_seconds(service.yield_after_idle, start=started - service.held_since)
+        start = min(started - service.held_since, service.start_limit)
+        seconds = _limits.idle_seconds(service.yield_after_idle, start=start)
         if service.tenant != preemptor.tenant:
             seconds = min(seconds, _limits.FOREIGN_MAX_PROTECTION)
         return service.idle_since + seconds
@@ -50,12 +51,16 @@ class Holder:
         outranks = not foreign and not preemptor.asked and service.priority > preemptor.priority
         if outranks or not service.drains:
             return math.inf
-        protected = service.protected_until
-        if foreign and service.serving_since is not None:
-            start = service.serving_since - service.held_since
-            longest = _limits.run_seconds(_limits.FOREIGN_MAX_PROTECTION, start=start)
-            protected = min(protected, service.serving_since + longest)
-        return max(protected, waiting_since(preemptor) + max_wait(preemptor, foreign=foreign))
+        if foreign and (
+            service.min_run > _limits.FOREIGN_MAX_PROTECTION
+            or service.start_limit > _limits.FOREIGN_MAX_START
+        ):
+            service = replace(
+                service,
+                min_run=min(service.min_run, _limits.FOREIGN_MAX_PROTECTION),
+                start_limit=min(service.start_limit, _limits.FOREIGN_MAX_START),
+            )
+        return max(service.protected_until, waiting_since(preemptor) + max_wait(preemptor, foreign=foreign))
 
     def yields_at(self, preemptor: Contender) -> float:
         """When it yields, if nothing changes."""
@@ -91,6 +96,15 @@ class Choice:
 
     option: Option
     victims: Sequence[tuple[Holder, Sequence[Replica]]]
+
+
+@dataclass(frozen=True)
+class Prospect:
+    """An option that will have room once its `blockers` can all yield, which is at the time `due`."""
+
+    lack: Lack
+    blockers: Sequence[Holder]
+    due: float
 
 
 class Holders:
@@ -131,22 +145,24 @@ class Holders:
                 best = cost, choice
         return None if best is None else best[1]
 
-    def soonest(self, preemptor: Contender, lacks: Sequence[Lack], able: Sequence[Holder]) -> list[Holder]:
-        """Those of `able` that will be the first to have yielded enough; empty if they never hold enough."""
+    def soonest(self, preemptor: Contender, lacks: Sequence[Lack], able: Sequence[Holder]) -> Prospect | None:
+        """The option for which enough of `able` can yield first; None if they never hold enough."""
         times = {holder.service.name: holder.yields_at(preemptor) for holder in able}
-        best: tuple[float, list[Holder]] | None = None
+        best: Prospect | None = None
         for lack in lacks:
             found = self.of(lack[1])
             taken: list[Holder] = []
             uses: list[Mapping[Place, int]] = []
             for name in sorted(found.keys() & times.keys(), key=lambda name: (times[name], name)):
+                if not (candidates := found[name].candidates(lack, preemptor)):
+                    continue
                 taken.append(found[name])
-                uses += [replica.uses for replica in found[name].candidates(lack, preemptor)]
+                uses += [replica.uses for replica in candidates]
                 if covers(uses, lack[1]):
-                    if best is None or times[name] < best[0]:
-                        best = times[name], taken
+                    if best is None or times[name] < best.due:
+                        best = Prospect(lack, taken, times[name])
                     break
-        return [] if best is None else best[1]
+        return best
 
 
 def _choose(preemptor: Contender, lack: Lack, holders: Sequence[Holder]) -> Choice | None:

@@ -66,6 +66,8 @@ class Turn:
     """Whether the deadline has passed."""
     stopped_at: float | None = None
     """When the replicas had drained and were told to stop; None before."""
+    lapsed_at: float | None = None
+    """When the taker's last client left, if the drain goes on in case it retries."""
 
     def stops(self, replica: Replica) -> bool:
         """Whether a replica of the giver is among those that stop."""
@@ -117,6 +119,8 @@ class Backoff:
     failures: int
     until: float
     """No service yields to it before this time."""
+    avoid: frozenset[str] = frozenset()
+    """Services that did not stop when they were told to. Others yield first."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -198,7 +202,8 @@ class Contender:
         """The time before which it does not yield to its own tenant while it is in use."""
         if self.serving_since is None:
             return self.held_since + self.start_limit
-        return self.serving_since + run_seconds(self.min_run, start=self.serving_since - self.held_since)
+        start = min(self.serving_since - self.held_since, self.start_limit)
+        return self.serving_since + run_seconds(self.min_run, start=start)
 
 
 @dataclass(frozen=True, kw_only=True)

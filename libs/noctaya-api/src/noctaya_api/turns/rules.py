@@ -16,7 +16,7 @@ from noctaya_api.turns._obstacles import Finding, lasting_obstacle, protection
 from noctaya_api.turns._order import queue, waiting_since
 from noctaya_api.turns._pools import Availability, Pools
 from noctaya_api.turns._shorthand import spelled_out
-from noctaya_api.turns._victims import Choice, Holder, Holders, max_wait
+from noctaya_api.turns._victims import Choice, Holder, Holders, Prospect, max_wait
 from noctaya_api.turns.facts import Backoff, Contender, Decision, Obstacle, Option, Place, Replica, Turn, Wait
 
 SETTLE: Final = 0.3
@@ -74,6 +74,9 @@ class _Round:
         """The ids of the lists of options of which none has room."""
         self._findings: dict[tuple[object, ...], Finding] = {}
         """The obstacle by request: whoever asks for the same later in the queue gets no more."""
+        self._awaited: set[str] = set()
+        """Holders that are kept for an overdue service, until it can take all that it needs at once."""
+        self._reserved: set[Place] = set()
         self._last_in_queue: dict[str, Wait] = {}
         """By resource: the last wait so far that will get a turn."""
 
@@ -118,7 +121,7 @@ class _Round:
             elif turn is None or turn.stopped_at is None or not turn.drain or not turn.stops(replica):
                 live.append(replica)
             elif self._reached(turn.stopped_at + _limits.VICTIM_TIMEOUT):
-                self._back_off(turn.taker)
+                self._back_off(turn.taker, avoid={contender.name})
                 live.append(replica)
             else:
                 self._pools.add(replica, Availability.STOPPING)
@@ -137,11 +140,12 @@ class _Round:
         ):
             self._pools.release(place, turn.amount)
 
-    def _back_off(self, name: str) -> None:
-        before = self._backoffs.get(name, Backoff(failures=0, until=self._now))
-        if before.until <= self._now:
-            delay = _limits.BACKOFFS[min(before.failures, len(_limits.BACKOFFS) - 1)]
-            self._backoffs[name] = Backoff(failures=before.failures + 1, until=self._now + delay)
+    def _back_off(self, name: str, *, avoid: Iterable[str] = ()) -> None:
+        backoff = self._backoffs.get(name, Backoff(failures=0, until=self._now))
+        if backoff.until <= self._now:
+            delay = _limits.BACKOFFS[min(backoff.failures, len(_limits.BACKOFFS) - 1)]
+            backoff = replace(backoff, failures=backoff.failures + 1, until=self._now + delay)
+        self._backoffs[name] = replace(backoff, avoid=backoff.avoid.union(avoid))
 
     def _overtaken(self, preemptor: Contender) -> bool:
         """Whether a higher priority or another tenant has been placed while a request waited."""
@@ -182,6 +186,7 @@ class _Round:
             stuck = backoff is not None or self._reached(room_since + PATIENCE)
             wait = replace(wait, room_since=room_since, obstacle=Obstacle.UNPLACED if stuck else None)
         self._pools.reserve(reservation.option, reservation.availability)
+        self._reserved.update(reservation.option.needs)
         self._reservations[name] = reservation
         givers = {giver for giver, turn in self._turns.items() if turn.taker == name}
         givers |= {giver for giver in (before.givers if before else ()) if self._is_handing_over(giver)}
@@ -223,24 +228,40 @@ class _Round:
             return known if known.obstacle in {Obstacle.TOO_FEW, Obstacle.KEPT} else self._queued(preemptor)
         lacks = [(option, self._pools.lacking(option, Availability.DRAINING)) for option in options]
         holders = self._holders.of({place for _, lacking in lacks for place in lacking})
-        able = [each for name, each in holders.items() if name not in self._turns and each.spare(preemptor)]
+        taken = self._turns.keys() | self._awaited
+        able = [each for name, each in holders.items() if name not in taken and each.spare(preemptor)]
         due = [holder for holder in able if self._reached(holder.yields_at(preemptor))]
-        if due and (choice := self._holders.fewest(preemptor, lacks, due, now)) is not None:
-            return choice
-        if blockers := self._holders.soonest(preemptor, lacks, able):
-            finding = protection(preemptor, blockers, now)
+        avoid = self._backoffs[preemptor.name].avoid if preemptor.name in self._backoffs else ()
+        for some in ([holder for holder in due if holder.service.name not in avoid] if avoid else (), due):
+            if some and (choice := self._holders.fewest(preemptor, lacks, some, now)) is not None:
+                return choice
+        if (prospect := self._holders.soonest(preemptor, lacks, able)) is not None:
+            self._keep_for(preemptor, prospect)
+            finding = protection(preemptor, prospect.blockers, now)
         else:
             alone = [(option, self._unreserved.lacking(option, Availability.STOPPING)) for option in options]
             finding = lasting_obstacle(preemptor, alone, self._holders) or self._queued(preemptor)
         self._findings[request] = finding
         return finding
 
+    def _keep_for(self, preemptor: Contender, prospect: Prospect) -> None:
+        """Keep holders and free room from later services, or smaller ones would take them one by one."""
+        foreign = any(holder.service.tenant != preemptor.tenant for holder in prospect.blockers)
+        overdue = self._now >= waiting_since(preemptor) + max_wait(preemptor, foreign=foreign)
+        if overdue and self._reached(prospect.due - _limits.RESERVE_AHEAD):
+            option, lacking = prospect.lack
+            there = {place: max(0, need - lacking.get(place, 0)) for place, need in option.needs.items()}
+            self._pools.reserve(replace(option, needs=there), Availability.DRAINING)
+            self._reserved.update(there)
+            self._awaited.update(holder.service.name for holder in prospect.blockers)
+
     def _queued(self, preemptor: Contender) -> Finding:
         """The obstacle of a service behind another, which will then serve for its `min_run`."""
         ahead = self._last_in_queue.get(preemptor.resource)
         if ahead is None:
             return Finding(Obstacle.TAKEN)
-        share = self._contenders[ahead.name].min_run / max(1, len(preemptor.options or ()))
+        run = min(self._contenders[ahead.name].min_run, _limits.FOREIGN_MAX_PROTECTION)
+        share = run / max(1, len(preemptor.options or ()))
         return Finding(Obstacle.TAKEN, (ahead.name,), max(self._now, ahead.until or self._now) + share)
 
     def _begin_turns(self, preemptor: Contender, choice: Choice) -> float:
@@ -255,7 +276,11 @@ class _Round:
             self._pools.add(replica, Availability.DRAINING)
         self._full.clear()
         # Nobody knows how long an answer takes. One that has run for a while is taken to run as long again.
-        ends = (min(each.deadline, 2 * self._now - each.since + PATIENCE) for each in draining if each.busy)
+        ends = (
+            min(each.deadline, 2 * self._now - each.since + _limits.ANSWER_ESTIMATE)
+            for each in draining
+            if each.busy
+        )
         return max(ends, default=self._now)
 
     def _turn(
@@ -316,7 +341,7 @@ class _Round:
             if takers:
                 return turn if turn.taker in takers else replace(turn, taker=takers[0])
         if any(replica.gone_by is None for replica in replicas):
-            return None
+            return self._lapsed(victim, turn)
         rest = replace(turn, drain=False, busy=False, since=self._now) if turn.drain else turn
         if victim.waiting_since is not None:
             # It was left out of the queue while it drained, and joins it in the next decision.
@@ -327,17 +352,24 @@ class _Round:
         seconds = CONFIRM if victim.idle_since is None else REST
         return None if self._reached(max(victim.gone_since, rest.since) + seconds) else rest
 
+    def _lapsed(self, victim: Contender, turn: Turn) -> Turn | None:
+        """A long drain goes on for a while without its client. Each retry would else restart its limit."""
+        taker, lapsed_at = self._contenders.get(turn.taker), turn.lapsed_at or self._now
+        left = taker is not None and taker.waiting_since is None and not taker.replicas
+        draining = turn.drain and turn.stopped_at is None and not (victim.drained or victim.pinned)
+        if not (left and draining and turn.since + _limits.RETRY_GAP <= lapsed_at):
+            return None
+        return None if self._reached(lapsed_at + _limits.RETRY_GAP) else replace(turn, lapsed_at=lapsed_at)
+
     def _deferred(self) -> frozenset[str]:
         """The services whose unplaced replicas a scheduler could put into room that is reserved."""
         soon = {
-            name: each
-            for name, each in self._reservations.items()
-            if each.availability <= Availability.STOPPING
+            name for name, each in self._reservations.items() if each.availability <= Availability.STOPPING
         }
-        reserved = {place for each in soon.values() for place in each.option.needs}
+        reserved = self._reserved
         competes: dict[int, bool] = {}
         deferred = set()
-        for name, contender in self._contenders.items() if soon else ():
+        for name, contender in self._contenders.items() if reserved else ():
             if name in soon or not (contender.pending or name in self._waits):
                 continue
             options = contender.options or ()

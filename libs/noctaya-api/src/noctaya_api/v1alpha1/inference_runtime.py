@@ -71,6 +71,11 @@ class Sharing(KubeModel):
     """Whether accelerators can be shared."""
 
     supported: Bool | None = Field(default=None, description="For information only.")
+    time_sliced: Bool | None = Field(
+        default=None,
+        description="Whether Pods share a device's memory unknown to the scheduler, so that a rollout must "
+        "stop the old replica first. If absent, whether resourceName ends in .shared.",
+    )
 
 
 class Scheduler(KubeModel):

@@ -62,7 +62,7 @@ class Requests:
     idle_since: float = -math.inf
     """When the last request ended."""
     drained: str | None = None
-    """The id of the turn that all of them have drained for."""
+    """The id of the turn that all of those that answer have drained for."""
     incomplete: bool = False
     """Whether one of them can't be asked, so that KEDA's view must stand in for it."""
 
@@ -79,6 +79,8 @@ class Observed:
     """Its unfinished Pods on nodes, terminating ones too."""
     unplaced: Object | None
     """The Pod that it has no room for."""
+    serving_since: float | None
+    """When the first of its present replicas was first ready. A failed probe does not make a new start."""
     requests: Requests
     inactive_since: float | None
     """Since when KEDA has found no demand."""
@@ -132,8 +134,7 @@ def contender_of(observed: Observed, room: Room, *, waiting_since: float | None,
     scaling, live, unplaced, turn = observed.policy.scaling, observed.live, observed.unplaced, observed.turn
     pods = [*([unplaced] if unplaced else []), *observed.placed]
     resource, amount = next(filter(None, map(accelerators_of, pods)), (turn.resource if turn else "", 1))
-    held_since = min((_changed_at(pod, "PodScheduled") for pod in live), default=now)
-    ready = [_changed_at(pod, "Ready") for pod in live if condition_holds(pod, "Ready")]
+    held_since = min((changed_at(pod, "PodScheduled") for pod in live), default=now)
     return Contender(
         name=observed.name,
         resource=resource,
@@ -146,7 +147,7 @@ def contender_of(observed: Observed, room: Room, *, waiting_since: float | None,
         replicas=_replicas(observed, room),
         options=() if unplaced is None else room.options(unplaced),
         held_since=held_since,
-        serving_since=min(ready, default=None),
+        serving_since=observed.serving_since,
         idle_since=_idle_since(observed, held_since, now) if live else now,
         drained=_drained(observed, now),
         pinned=not scaling.turns or observed.policy.awake > 0 or paused_by_user(observed.scaled_object),
@@ -164,6 +165,12 @@ def gone_by(pod: Object) -> float | None:
     return _timestamp(pod["metadata"]["deletionTimestamp"], math.inf) + LOST_AFTER if deleting(pod) else None
 
 
+def _expected_gone(pod: Object) -> float | None:
+    """Until when others wait for the room of a terminating Pod, however long its owner lets it drain."""
+    latest, grace = gone_by(pod), pod["metadata"].get("deletionGracePeriodSeconds") or 0
+    return None if latest is None else latest - max(0.0, grace - YIELD_TIMEOUT)
+
+
 def _replicas(observed: Observed, room: Room) -> list[Replica]:
     replicas = [
         Replica(
@@ -171,7 +178,7 @@ def _replicas(observed: Observed, room: Room) -> list[Replica]:
             node=pod["spec"]["nodeName"],
             uses=room.uses(pod),
             ready=condition_holds(pod, "Ready"),
-            gone_by=gone_by(pod),
+            gone_by=_expected_gone(pod),
         )
         for pod in observed.placed
     ]
@@ -204,17 +211,16 @@ def _drained(observed: Observed, now: float) -> bool:
             return False
         if not any(map(ip_of, pods)):
             return True
-    if observed.requests.incomplete:
-        # While all replicas drain, gateways report only running answers as demand.
-        return now >= turn.since + NOTICE_DELAY and _keda_finds_idle(observed, now)
-    return observed.requests.drained == turn_id(turn)
+    # While all replicas drain, gateways report only running answers as demand.
+    others_idle = now >= turn.since + NOTICE_DELAY and _keda_finds_idle(observed, now)
+    return observed.requests.drained == turn_id(turn) and (others_idle or not observed.requests.incomplete)
 
 
 def _keda_finds_idle(observed: Observed, now: float) -> bool:
     return observed.inactive_since is not None and now >= observed.inactive_since + KEDA_SETTLE
 
 
-def _changed_at(pod: Object, condition: str) -> float:
+def changed_at(pod: Object, condition: str) -> float:
     """When a condition last changed; the Pod's creation if it does not say."""
     created = _timestamp(pod["metadata"].get("creationTimestamp"), 0.0)
     return _timestamp(condition_of(pod, condition).get("lastTransitionTime"), created)

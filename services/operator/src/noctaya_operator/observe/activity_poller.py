@@ -20,12 +20,14 @@ from pydantic import ValidationError
 from noctaya_operator.decide.contenders import Requests
 from noctaya_operator.kube.objects import Key, Object, deleting, key_of, labels_of
 from noctaya_operator.kube.pods import address_of, is_ready
-from noctaya_operator.observe.poller import Fetch, Poller, Unanswered, pod_url
+from noctaya_operator.observe.poller import CONCURRENCY, Fetch, Poller, Unanswered, pod_url
 
 log = logging.getLogger(__name__)
 
 MAX_RATE: Final = 50.0
-"""Requests a second to all gateways together."""
+"""Requests a second to the gateways that turns wait for, and again to all others."""
+BACKGROUND_INTERVAL: Final = 0.5
+"""Seconds between polls of the other gateways, one of whose models may become idle."""
 SILENT_AFTER: Final = 3.0
 """Seconds of failed requests after which a gateway counts as out of reach."""
 JITTER: Final = 0.1
@@ -35,6 +37,8 @@ JITTER: Final = 0.1
 @dataclass
 class _Gateway:
     url: str
+    interval: float = math.inf
+    urgent: bool = False
     services: Mapping[str, Requests] | None = None
     """Its last answer; None before the first."""
     silent: bool = False
@@ -49,29 +53,27 @@ class ActivityPoller(Poller[_Gateway]):
     ) -> None:
         super().__init__(fetch, supervisor=supervisor)
         self._now = now
-        self._interval = math.inf
+        self._urgent_slots = asyncio.Semaphore(CONCURRENCY)
 
     @property
     def settled(self) -> bool:
         """Whether every gateway has answered, or counts as out of reach."""
         return all(gateway.silent or gateway.services is not None for gateway in self._targets.values())
 
-    def follow(self, pods: Iterable[Object], *, interval: float) -> None:
-        """Poll these gateway Pods and no others, each about every `interval` seconds."""
-        urls = {
-            key_of(pod): pod_url(address_of(pod), operations_port(pod), names.PATH_ACTIVITY)
-            for pod in pods
-            if address_of(pod)
-        }
-        interval = max(interval, len(urls) / MAX_RATE)
-        sooner, self._interval = interval < self._interval, interval
-        for key in self._targets.keys() - urls.keys():
+    def follow(self, urgent: Iterable[Object], others: Iterable[Object], *, interval: float) -> None:
+        """Poll these gateway Pods only; the `urgent` ones about every `interval` seconds."""
+        first, rest = _urls(urgent), _urls(others)
+        for key in self._targets.keys() - first.keys() - rest.keys():
             self.forget(key)
-        for key, url in urls.items():
+        fast = max(interval, len(first) / MAX_RATE)
+        slow = max(interval, BACKGROUND_INTERVAL, len(rest) / MAX_RATE)
+        for key, url in (rest | first).items():
             if key not in self._targets or self._targets[key].url != url:
                 self._start("activity", self._poll, key, _Gateway(url))
-            elif sooner:
-                self._targets[key].hurry.set()
+            gateway, wanted = self._targets[key], fast if key in first else slow
+            if wanted < gateway.interval:
+                gateway.hurry.set()
+            gateway.interval, gateway.urgent = wanted, key in first
 
     def requests(self, service: Key, pods: Iterable[Object], *, turn_id: str | None) -> Requests:
         """What these gateway Pods report of a service together. `turn_id` names the turn it drains for."""
@@ -91,7 +93,9 @@ class ActivityPoller(Poller[_Gateway]):
             wanted=any(part.wanted for part in parts),
             busy=any(part.busy for part in parts),
             idle_since=max((part.idle_since for part in parts), default=-math.inf),
-            drained=turn_id if all(part.drained == turn_id for part in parts) else None,
+            drained=turn_id
+            if all(part.drained == turn_id for part in parts if not part.incomplete)
+            else None,
             incomplete=not parts or any(part.incomplete for part in parts),
         )
 
@@ -101,7 +105,8 @@ class ActivityPoller(Poller[_Gateway]):
             gateway.hurry.clear()
             before, asked = (gateway.services, gateway.silent), clock()
             try:
-                report = ActivityReport.model_validate_json(await self._get(gateway.url))
+                async with self._urgent_slots if gateway.urgent and not gateway.silent else self._slots:
+                    report = ActivityReport.model_validate_json(await self._fetch(gateway.url))
             except (Unanswered, ValidationError) as error:
                 failing_since = min(failing_since, asked)
                 if not gateway.silent and clock() >= failing_since + SILENT_AFTER:
@@ -117,8 +122,15 @@ class ActivityPoller(Poller[_Gateway]):
             if before != (gateway.services, gateway.silent):
                 self._changed(pod)
             with suppress(TimeoutError):
-                async with asyncio.timeout(max(self._interval, SILENT_AFTER * gateway.silent)):
+                async with asyncio.timeout(max(gateway.interval, SILENT_AFTER * gateway.silent)):
                     await gateway.hurry.wait()
+
+
+def _urls(pods: Iterable[Object]) -> dict[Key, str]:
+    running = (pod for pod in pods if address_of(pod))
+    return {
+        key_of(pod): pod_url(address_of(pod), operations_port(pod), names.PATH_ACTIVITY) for pod in running
+    }
 
 
 def _requests(activity: Activity, former: Requests | None, now: float) -> Requests:

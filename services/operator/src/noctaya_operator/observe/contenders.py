@@ -16,14 +16,23 @@ from noctaya_operator.decide.contenders import (
     NO_TURNS,
     Observed,
     Policy,
+    changed_at,
     gone_by,
     policy_of,
     takes_accelerators,
 )
 from noctaya_operator.decide.room import lacks_room, pod_of_template
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
-from noctaya_operator.kube.objects import Key, Object, annotations_of, condition_of, deleting, labels_of
-from noctaya_operator.kube.pods import finished
+from noctaya_operator.kube.objects import (
+    Key,
+    Object,
+    annotations_of,
+    condition_of,
+    deleting,
+    key_of,
+    labels_of,
+)
+from noctaya_operator.kube.pods import finished, is_ready
 from noctaya_operator.kube.resources import DEPLOYMENTS, PODS
 from noctaya_operator.observe.activity_poller import ActivityPoller
 from noctaya_operator.observe.caches import Caches
@@ -52,6 +61,8 @@ class Contenders:
         self._single_tenant = single_tenant
         self.placed: dict[Key, list[Object]] = {}
         """Unfinished Pods with accelerators on nodes, by service."""
+        self._first_ready: dict[Key, dict[str, float]] = {}
+        """By service and Pod name: when each replica that is not terminating was first seen ready."""
         self._unplaced: dict[Key, Object] = {}
         self._removed: dict[Key, _Removed] = {}
         self._policies: dict[Key, tuple[Object, Policy | None]] = {}
@@ -66,6 +77,13 @@ class Contenders:
         self._unplaced.pop(service, None)
         if placed := [pod for pod in pods if pod["spec"].get("nodeName")]:
             self.placed[service] = placed
+        known, live = (
+            self._first_ready.pop(service, {}),
+            {key_of(pod).name: pod for pod in placed if not deleting(pod)},
+        )
+        ready = {name: changed_at(pod, "Ready") for name, pod in live.items() if is_ready(pod)}
+        if first_ready := ready | {name: time for name, time in known.items() if name in live}:
+            self._first_ready[service] = first_ready
         if service in self._removed and self._live(service) > self._removed[service].replicas:
             del self._removed[service]
         # The extra Pod of a rollout starts no turn.
@@ -114,7 +132,9 @@ class Contenders:
 
     def _observe(self, service: Key, unplaced: Object | None, turn: Turn | None, now: datetime) -> Observed:
         scaled_object = self._caches.get(SCALED_OBJECTS, service)
-        if condition_of(scaled_object, "Active").get("status") == "False":
+        ready, active = (condition_of(scaled_object, kind).get("status") for kind in ("Ready", "Active"))
+        # KEDA also finds no demand when it can't ask the scaler.
+        if active == "False" and ready != "False":
             self._inactive_since.setdefault(service, now.timestamp())
         else:
             self._inactive_since.pop(service, None)
@@ -128,6 +148,7 @@ class Contenders:
             scaled_object=scaled_object or {},
             placed=self.placed.get(service, ()),
             unplaced=unplaced,
+            serving_since=min(self._first_ready.get(service, {}).values(), default=None),
             requests=self._activity.requests(service, gateways, turn_id=turn_id(turn) if turn else None),
             inactive_since=self._inactive_since.get(service),
             turn=turn,

@@ -24,6 +24,7 @@ _IDENTITY: Final = (
     "labels",
     "creationTimestamp",
     "deletionTimestamp",
+    "deletionGracePeriodSeconds",
     "ownerReferences",
 )
 

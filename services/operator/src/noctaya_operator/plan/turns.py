@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -15,6 +16,8 @@ from noctaya_operator.kube.objects import Object, annotations_of
 FIRST_TO_STOP: Final = "-2147483647"
 """The deletion cost of a replica that yields, so that its ReplicaSet removes it and no other."""
 _PAUSED_AT: Final = "pausedAt"
+_LATEST: Final = 1e11
+"""A Unix time that `datetime` can still hold."""
 _TURN: Final = TypeAdapter(Turn)
 
 
@@ -63,6 +66,9 @@ def turn_of(scaled_object: Object) -> Turn | None:
     try:
         turn = _TURN.validate_python(recorded)
     except ValidationError:
+        return None
+    times = turn.since, turn.stopped_at or 0.0, turn.lapsed_at or 0.0
+    if not all(0 <= time < _LATEST for time in times) or math.isnan(turn.deadline) or turn.keeps < 0:
         return None
     if _PAUSED_AT in recorded or not turn.drain:
         return turn

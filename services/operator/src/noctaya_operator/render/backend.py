@@ -50,7 +50,7 @@ WAIT_TIMEOUT: Final = "10m"
 
 def render_backend(plan: ServicePlan, *, surge: bool = True) -> Object:
     """The backend's Deployment, without replicas. For `surge` see `decide.rollout`."""
-    selector = backend_selector(plan)
+    selector, surge = backend_selector(plan), surge and not _time_sliced(plan)
     labels = {**selector, names.LABEL_RUNTIME: plan.runtime.name}
     metadata = non_empty(labels=labels, annotations=queue_annotations(plan))
     spec = {
@@ -60,6 +60,13 @@ def render_backend(plan: ServicePlan, *, surge: bool = True) -> Object:
         "template": {"metadata": metadata, "spec": _pod(plan)},
     }
     return manifest(plan.names.backend, labels=labels, spec=spec)
+
+
+def _time_sliced(plan: ServicePlan) -> bool:
+    """Whether a second Pod would be placed on the first one's device, and find its memory taken."""
+    accelerator = plan.runtime.spec.accelerator
+    declared = accelerator.sharing.time_sliced if accelerator.sharing else None
+    return (accelerator.resource_name or "").endswith(".shared") if declared is None else declared
 
 
 def surges(deployment: Object) -> bool:
