@@ -113,6 +113,23 @@ async def test_a_gateway_crash_during_a_drain_leaves_no_model_held_and_starts_no
     assert run.end(signal.SIGTERM) == 0
 
 
+async def test_a_request_that_waits_for_a_turn_is_refused_when_the_run_stops(
+    run: Run, client: httpx.AsyncClient
+) -> None:
+    for name in ("one", "two"):
+        run.add(name, idle="300s", scaling=IMPATIENT)
+    address = await start(run)
+    reply, tokens = await stream(client, address, tokens=ENDLESS, model="one")
+    other = asyncio.create_task(ask(client, address, "two"))
+    await eventually(lambda: run.events("gives_accelerators"))
+    ending = asyncio.create_task(asyncio.to_thread(run.end, signal.SIGINT))
+    assert "noctaya run is stopping" in (await other).json()["error"]["message"]
+    assert "error" not in await anext(tokens)
+    await reply.aclose()
+    assert await ending == 0
+    assert started(run) == ["one"]
+
+
 async def test_one_of_two_replicas_yields(run: Run, client: httpx.AsyncClient) -> None:
     run.add("wide", maximum=2, idle="300s", scaling=f"min: 2, {IMPATIENT}")
     run.add("urgent", idle="300s", scaling=f"priority: 1, yieldAfterIdle: 1h, {IMPATIENT}")

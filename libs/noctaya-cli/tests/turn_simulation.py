@@ -82,6 +82,7 @@ class Model:
             changed=run.rotation.changed,
             activated=lambda: None,
             announce=self._read_notice,
+            refuse=lambda reason: None,
         )
 
     @property

@@ -127,7 +127,7 @@ def test_a_rollout_does_not_surge_where_the_scheduler_would_give_two_pods_one_de
     ],
 )
 def test_a_rollout_does_not_surge_on_a_time_sliced_device(accelerator: Object, surge: int) -> None:
-    rendered = backend(plan(service(), runtime(accelerator=accelerator)))
+    rendered = backend(plan(on=runtime(accelerator=accelerator)))
     assert rendered["spec"]["strategy"]["rollingUpdate"]["maxSurge"] == surge
 
 

@@ -58,9 +58,15 @@ class ListedService(_Document):
         default="", description="why all requests for it are refused: its API keys can't be read"
     )
     key_file_malformed: bool = Field(default=False, description="whether a line of its key file is invalid")
-    turn: str = Field(default="", description="for whom and why it yields its accelerators or waits for some")
+    turn: str = Field(
+        default="",
+        exclude_if=lambda value: not value,
+        description="for whom and why it yields its accelerators or waits for some",
+    )
     turn_seconds_left: NonNegativeInt | None = Field(
-        default=None, description="time until it is expected to answer after the turn, if known"
+        default=None,
+        exclude_if=lambda value: value is None,
+        description="time until it is expected to answer after the turn, if known",
     )
 
 

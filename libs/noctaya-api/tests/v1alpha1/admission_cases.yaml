@@ -98,6 +98,9 @@ LLMService:
   - {name: turns as text, set: {spec.scaling: {turns: "no"}}, accepted: false, at: spec.scaling.turns}
   - {name: negative minRunTime, set: {spec.scaling: {minRunTime: -1s}}, accepted: false, at: spec.scaling}
   - {name: negative maxWait, set: {spec.scaling: {maxWait: -1s}}, accepted: false, at: spec.scaling}
+  - {name: times of a turn, set: {spec.scaling: {yieldAfterIdle: 0s, yieldTimeout: 1h}}, accepted: true}
+  - {name: negative yieldAfterIdle, set: {spec.scaling: {yieldAfterIdle: -1s}}, accepted: false, at: spec.scaling}
+  - {name: negative yieldTimeout, set: {spec.scaling: {yieldTimeout: -1s}}, accepted: false, at: spec.scaling}
   - {name: a schedule with replicas, set: {spec.scaling: {schedules: [{name: day, start: "0 8 * * 1-5", end: "0 18 * * 1-5", timeZone: UTC, min: 1}]}}, accepted: true}
   - {name: a schedule at zero, set: {spec.scaling: {schedules: [{name: day, start: "0 8 * * 1-5", end: "0 18 * * 1-5", timeZone: UTC, asleep: true}]}}, accepted: true}
   - {name: a schedule without an effect, set: {spec.scaling: {schedules: [{name: day, start: "0 8 * * 1-5", end: "0 18 * * 1-5", timeZone: UTC}]}}, accepted: false, at: "spec.scaling.schedules[0]"}

@@ -45,6 +45,7 @@ class Claim:
         changed: called when the next decision may differ.
         activated: called when a waiting request, and not KEDA, wakes the service.
         announce: called with the notice for its gateway whenever that changes; empty for none.
+        refuse: called with the reason why its waiting requests will get no replica.
     """
 
     def __init__(
@@ -57,6 +58,7 @@ class Claim:
         changed: Callable[[], None],
         activated: Callable[[], None],
         announce: Callable[[str], None],
+        refuse: Callable[[str], None],
     ) -> None:
         self.name = name
         self.amount = policy.accelerators
@@ -70,6 +72,8 @@ class Claim:
         self._changed = changed
         self._activated = activated
         self._announce = announce
+        self._refuse = refuse
+        self._closed = False
         self._options = (Option(node=HERE, needs={POOL: self.amount}),)
         self._activity = Activity()
         self._notice = ""
@@ -97,7 +101,9 @@ class Claim:
     @property
     def pending(self) -> bool:
         """Whether it would start a replica in free room, although that replica starts no turn."""
-        return self.wanted > self.live and self.turn is None and self._waiting_since is None
+        return (
+            self.wanted > self.live and self.turn is None and self._waiting_since is None and not self._closed
+        )
 
     @property
     def needs_polling(self) -> bool:
@@ -112,6 +118,12 @@ class Claim:
             self._replicas.scale(wanted)
         if wanted != self.live or self.needs_polling:
             self._changed()
+
+    def close(self) -> None:
+        """Take no more turns. A gateway that is stopping can't confirm a drain, so none would end."""
+        self._closed = True
+        if not self.live:
+            self._refuse("noctaya run is stopping, and starts no more models")
 
     def start_replica(self) -> None:
         """Start one more replica. Its accelerators must be free."""
@@ -219,7 +231,7 @@ class Claim:
             self._serving_since, self._start_seconds = now, now - self._held_since
         elif not live:
             self._serving_since = None
-        waits = self._policy.takes_turns and self._needs_replica
+        waits = self._policy.takes_turns and self._needs_replica and not self._closed
         self._waiting_since = _since(self._waiting_since, now, holds=waits)
         # The clock of the event loop stands still while the machine is suspended.
         if abs((epoch := time.time() - now) - self._epoch) > 1:

@@ -51,6 +51,12 @@ class Rotation:
         """Ask for a new decision."""
         self._changed.set()
 
+    def close(self) -> None:
+        """End all waits, because the run is stopping."""
+        for claim in self._claims.values():
+            claim.close()
+        self.changed()
+
     async def run(self) -> None:
         """Decide until cancelled. Raises PortUnavailable when a replica can't have a port."""
         clock = asyncio.get_running_loop().time

@@ -116,6 +116,7 @@ class LocalService:
                 changed=rotation.changed,
                 activated=lambda: self._keda_event(EventKind.ACTIVATED, by="poll"),
                 announce=self._announce_turn,
+                refuse=self._failure_file.tell,
             )
             rotation.join(self._claim)
         self._scale = self._replicas.scale if self._claim is None else self._claim.scale

@@ -174,6 +174,8 @@ async def show_and_run(
         background.append(asyncio.create_task(follow_logs([gateway, *services], view), name="logs"))
 
     def stopping() -> None:
+        if rotation is not None:
+            rotation.close()
         if isinstance(view, LiveView):
             view.closing = "stopping: requests in flight may finish · Ctrl-C again ends them at once"
         else:

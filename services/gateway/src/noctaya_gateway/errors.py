@@ -45,6 +45,11 @@ class GatewayError(Exception):
         self.message = message
         self.headers = headers
 
+    @property
+    def retry_seconds(self) -> int:
+        """The value of its `Retry-After`; 0 without one."""
+        return int(dict(self.headers).get(b"retry-after", 0))
+
 
 class BadRequest(GatewayError):
     """The request breaks HTTP in a way that can't be passed on (400)."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -285,3 +286,17 @@ async def test_g13_services_from_documents_drain_one_by_one(serve: Serve, file: 
     assert (found["default/one"].drained, found["default/two"]) == ("7", Activity(running=1))
     assert (await clients["one"].reply()).error["code"] == "turn_timeout"
     assert await report(rig.gateway, "?service=default/two") == {"default/two": Activity(running=1)}
+
+
+async def test_g13_a_model_is_idle_once_its_refused_client_has_come_back(start: Start, file: Path) -> None:
+    reject = {"NOCTAYA_COLDSTART_MODE": "reject", "NOCTAYA_READY_GRACE": "1h"}
+    rig = await start(NOCTAYA_PREWARMING_FILE=str(file), **reject)
+    await rig.set_healthy(False)
+    put(file, TurnNotice(message=WAITS, expected_at=datetime.now(UTC) + timedelta(seconds=2)).text())
+    await activity(rig)
+    retry_after = int((await rig.gateway.ask()).head.one("retry-after"))
+    await rig.set_healthy(True)
+    await asyncio.sleep(retry_after)
+    assert (await activity(rig)).wanted
+    assert (await rig.gateway.ask()).status == 200
+    assert not (await activity(rig)).wanted

@@ -17,8 +17,10 @@ HOPELESS: Final = frozenset({Obstacle.TOO_FEW, Obstacle.KEPT, Obstacle.UNPLACED,
 
 def describe_turn(turn: Turn) -> str:
     """What the yielding service does, as a phrase that follows its name."""
-    what = "its accelerators" if turn.keeps == 0 else f"{_replicas(len(turn.replicas))} of its own"
-    if turn.busy and turn.stopped_at is None:
+    what = "its accelerators" if turn.keeps == 0 else f"{len(turn.replicas)} of its replicas"
+    if turn.expired:
+        how = "its running answers have had their time"
+    elif turn.busy and turn.stopped_at is None:
         how = f"{turn.taker} has waited for scaling.maxWait, and running answers end first"
     else:
         how = "it was in use" if turn.busy else "it was idle"
@@ -31,9 +33,7 @@ def describe_wait(wait: Wait) -> str:
     if wait.obstacle is None and not wait.givers:
         return "waits for accelerators that are about to be free"
     if wait.obstacle is None:
-        return (
-            f"waits for the accelerators of {_names(wait.givers)}, stopping once running answers have ended"
-        )
+        return f"waits for the accelerators of {_names(wait.givers)}, where any running answer ends first"
     return {
         Obstacle.TOO_FEW: "fits no node, even if all other services stopped",
         Obstacle.KEPT: f"waits for the accelerators of {blockers}, kept by a pin, a schedule, scaling.min or "
@@ -82,10 +82,6 @@ def turn_id(turn: Turn) -> str:
 
 def _renewal(since: float, now: float) -> int:
     return max(0, int((now - since) // RENEW_SECONDS))
-
-
-def _replicas(count: int) -> str:
-    return "one replica" if count == 1 else f"{count} replicas"
 
 
 def _names(services: Sequence[str]) -> str:

@@ -58,6 +58,8 @@ class Exchange(Entry):
                 self._reply(answer_unwoken(service, request))
                 return
             if self._slot is None and (not request.safe or request.upgrade):
+                if service.activation.retries.due and request.wakes:
+                    service.activation.retries.arrived(grace=service.activation.grace)
                 self._slot = service.admission.admit() if request.wakes else service.admit_quietly(request)
             # Nobody overtakes the line; what wakes nothing never stands in it.
             address = service.balancer.pick() if not (request.wakes and service.line.length) else None

@@ -108,7 +108,7 @@ class Holdings:
         if error.reason is not None:
             counts.rejection(error.reason)
         if error.invites_retry and self.request.wakes:
-            self._service.activation.expect_retry()
+            self._service.activation.expect_retry(error.retry_seconds)
         # A refusal on a promised stream is a 200 on the wire and is counted as one.
         promised = answer.promised and error.reason is not None
         counts.response(answer.status if promised else error.status)

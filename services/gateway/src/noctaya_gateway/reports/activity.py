@@ -52,7 +52,8 @@ async def report_activity(services: Sequence[Service]) -> bytes:
 
 def activity_of(service: Service) -> Activity | None:
     """The requests of a service; None if it has none, no ready replica and no turn notice."""
-    admission, retry_expected = service.admission, service.activation.retry_expected
+    admission, activation = service.admission, service.activation
+    retry_expected = activation.retry_expected and activation.retries.outstanding(grace=activation.grace)
     busy = admission.demand > 0 or retry_expected
     if not (busy or service.balancer.ready or service.balancer.withheld or service.turn.notice):
         return None

@@ -26,6 +26,7 @@ from collections.abc import Callable
 
 from noctaya_gateway.errors import ActivationFailed
 from noctaya_gateway.services.queue_clock import QueueClock
+from noctaya_gateway.services.retries import ExpectedRetries
 from noctaya_gateway.timers import Timer, Timers
 
 BACKOFF_BASE = 15.0
@@ -78,6 +79,7 @@ class Activation:
         self._queued_at_start = self._queued_at_renewal = 0.0
         self._told_to_retry = False
         self._retry_until = 0.0
+        self.retries = ExpectedRetries(timers.time)
         self.timeout = timeout
         self.failures = 0
         self._timers = timers
@@ -195,10 +197,11 @@ class Activation:
             queued = self._queued_at_renewal - self._queued_at_start
             self._deadline = min(now + self.timeout, self._started + queued + RENEWALS * self.timeout)
 
-    def expect_retry(self) -> None:
-        """A client was told to retry; that counts if a backend is on its way, or withheld."""
+    def expect_retry(self, seconds: float = 0.0) -> None:
+        """A client was told to retry after `seconds`; that counts if a backend is on its way, or withheld."""
         if self._started is not None or self._withheld():
             self._told_to_retry = True
+            self.retries.expect(seconds)
 
     def forget_retry(self) -> None:
         """No backend will come for the clients that were told to retry."""
