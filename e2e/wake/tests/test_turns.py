@@ -109,6 +109,10 @@ def test_whoever_dies_in_the_middle_of_a_turn_it_comes_to_its_end(scarce: Fleet)
             for gateway in scarce.node.containers("models", {names.LABEL_GATEWAY: name}):
                 gateway.child.kill()
 
+    def kill_operator() -> None:
+        operator.kill()
+        operator.start()
+
     def kill_keda() -> None:
         scarce.keda.kill()
         scarce.keda.start()
@@ -116,7 +120,7 @@ def test_whoever_dies_in_the_middle_of_a_turn_it_comes_to_its_end(scarce: Fleet)
     create(scarce, *MODELS, maxWait="1h")
     last, spent = MODELS[0], ask(scarce, MODELS[0])
     deaths: dict[str, Callable[[], None]] = {
-        "second": operator.kill,
+        "second": kill_operator,
         "third": kill_keda,
         "first": kill_gateways,
     }
@@ -127,7 +131,5 @@ def test_whoever_dies_in_the_middle_of_a_turn_it_comes_to_its_end(scarce: Fleet)
             until(lambda giver=giver: gives(scarce, giver), what=f"{giver} gives its accelerator")
             kill()
             spent, last = answer.result(), name
-        if kill == operator.kill:
-            operator.start()
         until(lambda: not any(gives(scarce, name) for name in MODELS), what="nobody is held back")
     assert [scarce.replicas(name) for name in MODELS] == [1, 0, 0]

@@ -151,7 +151,9 @@ class Referee:
                 urgent |= {wait.name, *wait.blockers}
         # A Pod that no client is behind starts a turn as soon as one comes.
         urgent |= {str(key) for key in unplaced} - self._history.waits.keys()
-        possible = any(wait.obstacle is not Obstacle.TOO_FEW for wait in decision.waits)
+        possible = len(self._waiting_since) > sum(
+            wait.obstacle is Obstacle.TOO_FEW for wait in decision.waits
+        )
         others = services if possible or not self._activity.settled else unplaced
         self._poll(map(_key, urgent), others, interval=_poll_interval(decision))
 
