@@ -1,4 +1,4 @@
-"""Another system that somebody has started beside ours, and its cold starts on the cluster."""
+"""A running peer system, given by `--url`, and the measurement of its cold starts on the cluster."""
 
 from __future__ import annotations
 

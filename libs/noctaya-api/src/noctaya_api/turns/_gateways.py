@@ -1,4 +1,4 @@
-"""What gateways are told about turns, and what they report for them.
+"""The turn notice that gateways receive, and the activity report that they return.
 
 The notice travels in a service's `PREWARMING_FILE`. The report is the body of `GET /noctaya/activity`.
 """
@@ -61,7 +61,7 @@ class Activity(_Message):
     running: Count = Field(default=0, description="Requests at a replica that keep the model awake.")
     waiting: Count = Field(default=0, description="Requests held until a replica takes them.")
     retry_expected: bool = Field(
-        default=False, description="Whether a client was told to retry, and may still come back."
+        default=False, description="Whether a client got a Retry-After and may still come back."
     )
     idle_seconds: Annotated[float, Field(ge=0, allow_inf_nan=False)] | None = Field(
         default=None, description="Time since the last request ended; absent while busy, or if none came."

@@ -24,7 +24,7 @@ RETRY_GAP: Final = 15.0
 DRAIN_MARGIN: Final = 30.0
 """Time after the deadline at which replicas stop although no gateway has confirmed their drain."""
 VICTIM_TIMEOUT: Final = 60.0
-"""Time in which a replica that was told to stop must begin to terminate, or it serves again."""
+"""Time after the stop order in which a replica must begin to terminate, or it serves again."""
 BACKOFFS: Final = (60.0, 240.0, 960.0, 1800.0)
 """Delays of a service's next turn after its first, second, third and each further failure."""
 BACKOFF_MEMORY: Final = 3600.0

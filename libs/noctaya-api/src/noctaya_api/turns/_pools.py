@@ -42,7 +42,7 @@ class Pools:
         self._room[availability].update(replica.uses)
 
     def release(self, place: Place, amount: int) -> None:
-        """Count room that a turn has just freed, and that is therefore free whoever else uses the pool."""
+        """Record room that a turn has just freed. It counts as free even in an option's `short_of` pool."""
         self._released[place] += amount
         if place not in self._capacity:
             self._room[Availability.NOW][place] += amount

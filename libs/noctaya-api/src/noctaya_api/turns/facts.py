@@ -65,7 +65,7 @@ class Turn:
     expired: bool = False
     """Whether the deadline has passed."""
     stopped_at: float | None = None
-    """When the replicas had drained and were told to stop; None before."""
+    """When the stop of the drained replicas was ordered; None before."""
     lapsed_at: float | None = None
     """When the taker's last client left, if the drain goes on in case it retries."""
 
@@ -120,7 +120,7 @@ class Backoff:
     until: float
     """No service yields to it before this time."""
     avoid: frozenset[str] = frozenset()
-    """Services that did not stop when they were told to. Others yield first."""
+    """Services whose replicas outlasted an earlier stop order. Others yield first."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -73,7 +73,7 @@ class _Round:
         self._full: set[int] = set()
         """The ids of the lists of options of which none has room."""
         self._findings: dict[tuple[object, ...], Finding] = {}
-        """The obstacle by request: whoever asks for the same later in the queue gets no more."""
+        """Cached obstacle by resource request, reused for equal requests later in the queue."""
         self._awaited: set[str] = set()
         """Holders that are kept for an overdue service, until it can take all that it needs at once."""
         self._reserved: set[Place] = set()
