@@ -6,7 +6,9 @@ import gc
 import json
 import os
 import re
+from collections import defaultdict
 from collections.abc import Generator
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
@@ -100,10 +102,20 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
             "passed": len(stats.get("passed", ())),
             "failed": sorted(causes.items()),
             "skipped": skipped,
+            "durations": _durations(terminalreporter),
         }
         if Path(RECORD).exists():  # a step may run pytest more than once
             record = {key: old + record[key] for key, old in json.loads(Path(RECORD).read_text()).items()}
         Path(RECORD).write_text(json.dumps(record))
+
+
+def _durations(terminalreporter: pytest.TerminalReporter) -> list[tuple[str, float]]:
+    """Sum the seconds of each test's setup, call and teardown."""
+    seconds: defaultdict[str, float] = defaultdict(float)
+    for report in chain.from_iterable(terminalreporter.stats.values()):
+        if isinstance(report, pytest.TestReport):
+            seconds[report.nodeid] += report.duration
+    return list(seconds.items())
 
 
 def _cause(report: pytest.TestReport) -> list[str]:

@@ -12,15 +12,20 @@ import tempfile
 import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import IO
+from typing import IO, NamedTuple
 
-from .outcome import Outcome, closing_line, table
+from .outcome import Outcome, closing_line, slowest_tests, table
 from .plan import ALL, BUILDS, PARTS, VERDICT, Step, builds_for
 
 KEEPER = (sys.executable, "-m", "noctaya_kit.run.keeper")
 PROGRESS_SECONDS = 30
-Exit = tuple[int, float]
-"""The exit code of a command, and the seconds that it took."""
+DURATIONS = Path(".tox/durations.txt")
+
+
+class Exit(NamedTuple):
+    code: int
+    seconds: float
+    cpu_seconds: float
 
 
 class Run:
@@ -54,17 +59,17 @@ class Run:
                 async with self._foreground:
                     self._queue.release()  # the foreground has ended, so its core is free for the queue
             if step in beside:
-                code, seconds = await self._wait_for(step.name)
+                ended = await self._wait_for(step.name)
                 print(f"\n› {step.command}\n{self._output(step.name)}", flush=True)
             else:
                 if step.after:  # if the build failed, the step tries it again and reports the error
                     await self._wait_for(step.after)
                 async with self._foreground:
                     print(f"\n› {step.command}", flush=True)
-                    code, seconds = await self._execute(step.name, step.tox)
+                    ended = await self._execute(step.name, step.tox)
             record = self._folder / f"{step.name}.json"
             tests = json.loads(record.read_text()) if record.exists() else {}
-            self.outcomes.append(Outcome(step, code, seconds, **tests))
+            self.outcomes.append(Outcome(step, **ended._asdict(), **tests))
 
     def _stop(self, number: int, main: asyncio.Task[None] | None) -> None:
         if number == signal.SIGTERM or not sys.stdin.isatty():  # a terminal sends Ctrl-C to all of them
@@ -83,7 +88,9 @@ class Run:
         process = subprocess.Popen(command, stdin=stdin, stdout=log, stderr=log, env=env)  # noqa: ASYNC220
         self._processes.append(process)
         # asyncio.run joins this thread, so a cancelled run also waits until the command has cleaned up.
-        return await asyncio.to_thread(process.wait), time.monotonic() - started
+        _, status, usage = await asyncio.to_thread(os.wait4, process.pid, 0)
+        process.returncode = os.waitstatus_to_exitcode(status)
+        return Exit(process.returncode, time.monotonic() - started, usage.ru_utime + usage.ru_stime)
 
     async def _enqueue(self, name: str, argv: Sequence[str], nice: int, *, exclusive: bool) -> Exit:
         with (self._folder / f"{name}.log").open("w") as log:
@@ -140,6 +147,9 @@ def main(steps: Sequence[Step]) -> int:
             print("interrupted", file=sys.stderr)
             return 130
         finally:
+            DURATIONS.parent.mkdir(exist_ok=True)
+            DURATIONS.write_text(slowest_tests(run.outcomes, limit=None), encoding="utf-8")
+            print(f"\nthe slowest tests; {DURATIONS} has all:\n{slowest_tests(run.outcomes)}", end="")
             print(f"\n{run.table()}\n{closing_line(run.outcomes)}", flush=True)
     return 1 if any(outcome.code for outcome in run.outcomes) else 0
 
