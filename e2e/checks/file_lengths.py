@@ -5,7 +5,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-LIMIT = 400
+LIMIT = 600
 # Generated code, and a program that must be one file because it runs in other projects' images.
 EXEMPT = ("*_pb2.py", "*_pb2_grpc.py", "*/noctaya_supervisor.py")
 

@@ -128,12 +128,17 @@ class Run:
 
 def chosen(argv: Sequence[str]) -> Sequence[Step]:
     parser = argparse.ArgumentParser(prog="./dev test", description=__doc__)
-    parser.add_argument("--all", action="store_true", help="everything")
+    parser.add_argument("--all", action="store_true", help="all parts, as CI runs them")
+    parser.add_argument("--release", action="store_true", help="also the tests that only a release needs")
     parser.add_argument("parts", nargs="*", metavar="PART", help=f"one of {', '.join(PARTS)}")
     options = parser.parse_args(argv)
     if unknown := [name for name in options.parts if name not in PARTS]:
         parser.error(f"there is no part {', '.join(unknown)}; there are {', '.join(PARTS)}")
-    return ALL if options.all else list(dict.fromkeys(PARTS[name] for name in options.parts)) or VERDICT
+    if options.release:
+        os.environ["NOCTAYA_TEST_RELEASE"] = "1"
+    if options.all or (options.release and not options.parts):
+        return ALL
+    return list(dict.fromkeys(PARTS[name] for name in options.parts)) or VERDICT
 
 
 def main(steps: Sequence[Step]) -> int:
