@@ -154,7 +154,7 @@ def test_the_alpha_s_release_is_upgraded_in_place_once_its_crds_may_be_taken_ove
     after = api.get(MANAGER)
     assert after["metadata"]["uid"] == deployment["metadata"]["uid"]
     (manager,) = after["spec"]["template"]["spec"]["containers"]
-    assert manager["image"].endswith("/noctaya:0.6.0")
+    assert manager["image"].endswith("/noctaya:0.7.0")
     assert "--gateway-replicas=2" in manager["args"]
     # From now on as any other release.
     release.upgrade()
