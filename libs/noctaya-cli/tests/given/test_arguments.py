@@ -52,6 +52,7 @@ def test_every_name_is_one_that_a_service_can_have(model: str) -> None:
         ("https://huggingface.co/org/a/tree/v2", "hf://org/a@v2"),
         ("https://huggingface.co/org/a/blob/main/config.json", "hf://org/a"),
         ("https://huggingface.co/org/a/resolve/v2/sub/a.gguf?download=true", "hf://org/a/sub/a.gguf@v2"),
+        ("https://huggingface.co/org/a?show_file_info=a,%20b.gguf", "hf://org/a/a, b.gguf"),
         ("hf.co/org/a-GGUF:Q8_0", "hf://org/a-GGUF:Q8_0"),
         ("https://modelscope.cn/models/Qwen/Qwen3-8B", "modelscope://Qwen/Qwen3-8B"),
     ],
@@ -139,3 +140,10 @@ def test_a_dangling_link_is_named_as_one(tmp_path: Path) -> None:
     (link := tmp_path / "a.gguf").symlink_to("gone.gguf")
     with pytest.raises(OptionError, match=r"is a link to gone\.gguf, which does not exist"):
         locate_arguments([str(link)])
+
+
+@pytest.mark.parametrize(
+    "part", ["tree/main/4bit", "blob/main/onnx/model.onnx", "blob/main/lora.safetensors"]
+)
+def test_a_part_of_an_address_that_no_uri_can_say_is_refused(host: Host, part: str) -> None:
+    assert f"names {part.partition('main/')[2]}" in host.refusal(f"https://huggingface.co/org/a/{part}")

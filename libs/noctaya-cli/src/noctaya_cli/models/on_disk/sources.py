@@ -11,7 +11,7 @@ from itertools import takewhile
 from pathlib import Path
 from typing import Final
 
-from noctaya_api.hub_address import address_advice
+from noctaya_api._hub_page import read_address
 from noctaya_api.model_source import ModelSource, ModelSourceError, Scheme, parse_model_source
 
 from noctaya_cli.models.errors import OptionError
@@ -25,6 +25,10 @@ MANIFEST_SUFFIXES: Final = frozenset({".yaml", ".yml", ".json"})
 _WEIGHT_SUFFIXES: Final = frozenset({".safetensors", ".bin", ".onnx", ".pt", ".pth"})
 _REPOSITORY: Final = re.compile(r"\w[\w.-]*/\w[\w.-]*(?:[:@][\w.-]+)?")
 _MISTYPED_URI: Final = re.compile(r"((?:hf|modelscope|s3)(?=:/?[\w.-]+/.)|ollama):/?(\w.*)")
+_CHECKPOINT_FILE: Final = re.compile(
+    r"[^/]+\.(?:json|md)|(?:pytorch_)?model(?:-\d+-of-\d+)?\.(?:safetensors|bin)"
+)
+"""The page of such a file stands for its repository's model."""
 _OLLAMA_TAG: Final = re.compile(r"\w[\w.-]*:[\w.-]+")
 
 
@@ -152,12 +156,18 @@ def _advice_on_missing(argument: str, path: Path) -> str:
 
 
 def _hub_uri(address: str) -> str:
-    """The URI for the address of a model's page on a hub; empty for anything else."""
-    uri, _, further = address_advice(address).removeprefix("write ").partition(", ")
-    if "endpoint" in further:
-        variable = "HF_ENDPOINT" if uri.startswith("hf:") else "MODELSCOPE_ENDPOINT"
-        raise OptionError(f"{address} is on a mirror; write {uri}, and name the mirror in {variable}")
-    return uri
+    """Return the URI for the address of a model's page on a hub, or nothing. Raises OptionError."""
+    if (page := read_address(address)) is None:
+        return ""
+    if page.files and not _CHECKPOINT_FILE.fullmatch(page.files):
+        raise OptionError(
+            f"{address} names {page.files}, but only a GGUF file or a quantisation can be chosen from a "
+            f"repository; give the address of a GGUF file, or write {page.uri} for its main model"
+        )
+    if page.mirror:
+        variable = "HF_ENDPOINT" if page.uri.startswith("hf:") else "MODELSCOPE_ENDPOINT"
+        raise OptionError(f"{address} is on a mirror; write {page.uri}, and name the mirror in {variable}")
+    return page.uri
 
 
 def _source(uri: str) -> ModelSource:
