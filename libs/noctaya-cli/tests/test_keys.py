@@ -131,4 +131,41 @@ def test_each_run_is_reported(fields: dict[str, str], message: str, monkeypatch:
     state = RunState(pid=7, born="", url="", services=(), **fields)
     monkeypatch.setattr(local_keys, "read_runs", lambda: [Run(directory=Path(), state=state, live=True)])
     monkeypatch.setattr(local_keys, "RELOAD_TIMEOUT", 0)
-    assert f"run 7 {message}" in keys("add", "ann").stderr
+    result = keys("add", "ann", code=int("still open" in message))
+    assert f"run 7 {message}" in result.stderr
+    assert result.stdout.startswith("sk-")
+
+
+def test_the_commands_agree_after_an_add_that_was_killed_between_its_writes(file: Path) -> None:
+    default_path().write_text("models:\n")
+    file.write_text(f"{new_key()} name=ann\n")
+    assert "revoke it" in keys("add", "ann", code=1).stderr
+    listed = keys("list")
+    assert "ann" in listed.stdout
+    assert "asks for no key" in listed.stderr
+    assert "nobody gets in" not in keys("revoke", "ann").stderr
+    keys("add", "ann")
+    assert read_models_file(default_path()).keys == file
+
+
+def test_a_new_key_replaces_keys_none(file: Path) -> None:
+    default_path().write_text("keys: none # for now\n")
+    keys("add", "ann")
+    assert default_path().read_text() == f"keys: {file.name} # for now\n"
+
+
+@pytest.mark.parametrize(
+    ("word", "advice"),
+    [
+        ("OPENAI_API_KEY=sk-0123456789", "NAME= before it"),
+        ("sk-a,sk-b", "one key on each line"),
+        ('"sk-0123456789abcdef"', "quotes"),
+        ("a2V5c2tleXNrZXlzKey0w==", ""),
+    ],
+)
+def test_a_pasted_word_stays_one_key_and_gets_a_warning(file: Path, word: str, advice: str) -> None:
+    file.write_text(word)
+    said = keys("list", "--api-key-file=keys.txt").stderr
+    assert advice in said
+    assert ("line 1" in said) == bool(advice)
+    assert accepted(file.read_bytes(), word)

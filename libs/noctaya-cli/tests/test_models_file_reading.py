@@ -60,7 +60,7 @@ def test_values_stay_as_written_and_follow_the_defaults(tmp_path: Path, encoding
         ("claude-*", "chat", 13, "has this name already"),
         ("Coder3.5:", "CHAT:", 5, "too like chat"),
         (" keys.txt", "", 14, "expected one path"),
-        ("keys:", "  keys:", 14, "no model keys.txt"),
+        ("keys:", "  keys:", 14, "at the start of its line"),
         ("keys:", "---\nkeys:", 15, "remove the ---"),
         ("  chat", "\tchat", 4, "not with tabs"),
     ],
@@ -107,3 +107,27 @@ def test_validate_checks_the_default_file_with_its_sources_and_keys(
     accepted = CliRunner().invoke(app, ["validate", str(default_path())])
     assert accepted.exit_code == 0
     assert "--flash-attn on --top-p 0.90" in accepted.output
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "models: {all: .}\naliases:\n  gpt: all\n  keys: keys.txt",
+        "models: {all: .}\naliases:\n  gpt: all\n  apiKeys: keys.txt",
+        "\nmodels:\n  a: a.gguf\n  key_file: keys.txt",
+        "defaults:\n  env:\n    A: 1\n    keys: keys.txt",
+        "\n\ndefaults:\n  args: |\n    --mlock\n    keys: keys.txt",
+        "\nx-small:\n  context: 4k\n  keys: keys.txt",
+    ],
+)
+def test_a_misplaced_keys_is_a_mistake(text: str) -> None:
+    with pytest.raises(OptionError, match=r"^f:4: .*write `keys:` at the start of its line"):
+        parse_models_file(text, Path("f"))
+
+
+def test_keys_none_opens_the_models_unless_a_key_file_has_that_name(tmp_path: Path) -> None:
+    file = parse_models_file("keys: none", tmp_path / "f")
+    assert (file.keys, file.is_open) == (None, True)
+    (tmp_path / "none").touch()
+    file = parse_models_file("keys: none", tmp_path / "f")
+    assert (file.keys, file.is_open) == (tmp_path / "none", False)

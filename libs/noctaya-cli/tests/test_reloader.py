@@ -141,7 +141,7 @@ async def test_a_slow_save_never_opens_a_service(edited: Edited, halfway: str | 
     assert [event.details["text"] for event in edited.events] == ["no service has changed"]
 
 
-async def test_a_file_that_stays_empty_is_refused_and_deleting_keys_gets_a_warning(edited: Edited) -> None:
+async def test_a_file_that_stays_empty_is_refused_and_so_is_deleting_keys(edited: Edited) -> None:
     file = edited.write("keys", KEYS)
     edited.start()
     file.write_text("")
@@ -152,7 +152,26 @@ async def test_a_file_that_stays_empty_is_refused_and_deleting_keys_gets_a_warni
     assert edited.applied == []
     file.unlink()
     await edited.wait()
-    assert edited.said(EventKind.WARNING) == ["no longer asks for an API key: one, two"]
+    assert edited.said(EventKind.EDIT_REFUSED)[1].startswith("one, two would be open")
+    assert edited.applied == []
+
+
+@pytest.mark.parametrize("name", ["one", "renamed"])
+async def test_a_service_that_comes_back_before_its_keys_stays_closed(edited: Edited, name: str) -> None:
+    keys = edited.write("keys", KEYS)
+    runtime, service = filter(None, yaml.safe_load_all(manifests_of("two")))
+    service["spec"].setdefault("endpoint", {})["public"] = True
+    edited.write("two", yaml.safe_dump_all([runtime, service]))
+    edited.start()
+    keys.unlink()
+    (edited.folder / "one.yaml").unlink()
+    await edited.wait()
+    edited.write(name)
+    await edited.wait()
+    assert [plan.name for plan in edited.plans] == ["two"]
+    edited.write("keys", KEYS)
+    await edited.wait()
+    assert [plan.name for plan in edited.plans if plan.endpoint.api_key_file] == [name]
 
 
 async def test_a_broken_edit_is_reported_once_with_its_line_and_holds_back_all_others(edited: Edited) -> None:
@@ -195,7 +214,7 @@ async def test_on_the_network_only_a_public_service_loses_its_keys(edited: Edite
     keys.unlink()
     await edited.wait()
     (report,) = edited.said(EventKind.EDIT_REFUSED)
-    assert report.startswith("one, two would lose the API keys")
+    assert report.startswith("one, two would be open")
     assert edited.applied == []
     for name in ("one", "two"):
         runtime, service = filter(None, yaml.safe_load_all(manifests_of(name)))

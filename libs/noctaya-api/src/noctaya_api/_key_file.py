@@ -41,6 +41,12 @@ _ATTRIBUTES: Final = ("name", "rpm", "tpm", "concurrent", "admin")
 _ATTRIBUTE: Final = re.compile(b"(%b)=" % "|".join(_ATTRIBUTES).encode(), re.IGNORECASE)
 _HEADING: Final = re.compile(rb"[-=*_~+.]+|\[.*\]|.*:|(//|;).{0,13}")
 """Rules, section names, labels, and short comments of other languages."""
+_NOT_ONE_KEY: Final = {
+    re.compile(rb"(?i)(?=\w*(key|token|secret))\w+=[^=].*"): "NAME= before it; write the key alone",
+    re.compile(rb"[\w-]+([,;][\w-]*)+"): "commas or semicolons; write one key on each line",
+    re.compile(rb"\[?(\"|'|\xe2\x80\x9c).+(\"|'|\xe2\x80\x9d)[],]?"): "quotes; write the key alone",
+}
+"""Pastes from an environment file or a list. Such a word stays one key, since a client may be sending it."""
 _CONTROL: Final = re.compile(rb"[\x00-\x1f\x7f]")
 
 
@@ -142,6 +148,9 @@ def parse_keys(
                 continue
             keys.errors.append(f"line {number}: {error}; its key works, but maybe with other limits")
             line = replace((previous or {}).get(digest) or _valid_part(secret, words), admin=False)
+        else:
+            if extra := next((text for form, text in _NOT_ONE_KEY.items() if form.fullmatch(secret)), ""):
+                keys.errors.append(f"line {number}: the whole word counts as one key, with the {extra}")
         if len(secret) < SHORT or not secret.isascii():
             keys.weak.append(number)
         found.append((number, digest, line))

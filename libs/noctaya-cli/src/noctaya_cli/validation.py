@@ -28,7 +28,7 @@ from noctaya_cli.manifests.rendering import (
 )
 from noctaya_cli.manifests.standby import standby_errors
 from noctaya_cli.models.errors import OptionError
-from noctaya_cli.models.file.key_file import read_key_file
+from noctaya_cli.models.file.key_file import keys_in, read_key_file
 from noctaya_cli.models.file.reading import is_models_file, read_models_file
 from noctaya_cli.models.on_disk.sources import entry_models
 from noctaya_cli.text.schedule_text import schedule_lines
@@ -81,7 +81,7 @@ def _validate_models_file(path: Path) -> Report:
             problems.append(printable(f"{path}: aliases.{alias}: there is no model {min(missing)}"))
     try:
         if file.keys is not None:
-            read_key_file(file.keys)
+            summary += (f"warning: {file.keys}, {each}" for each in keys_in(read_key_file(file.keys)).errors)
     except OptionError as error:
         problems.append(str(error))
     summary.append(f"keys: {file.keys or 'none; `noctaya keys add NAME` makes one'}")

@@ -220,12 +220,38 @@ async def test_keys_protect_manifests_too_and_stay_on_a_network(host: Host) -> N
     run, keys = Followed(host, ONE, "big.yaml", **given), host.folder / "keys.txt"
     assert start_warnings(run.plans, run.options)[0].startswith("no API key: anyone")
     await run.edit(ONE + "keys: keys.txt")
-    assert "would be open" in await run.edit(ONE)
+    await run.edit(ONE)
     assert "there is no file" in await run.edit(ONE + "keys: gone.txt")
     assert [plan.endpoint.api_key_file for plan in run.plans] == [keys, keys]
     assert "there is no file" in host.refusal("models.yaml")
     assert host.plans("big.yaml", api_key_file=keys, **given)[0].endpoint.api_key_file == keys
     assert "no such file" in host.refusal("chat.gguf", api_key_file=host.folder / "gone.txt")
+
+
+@pytest.mark.parametrize("address", ["127.0.0.1", NETWORK])
+async def test_a_run_asks_for_keys_until_the_file_says_none(host: Host, address: str) -> None:
+    run, keys = Followed(host, ONE + "keys: keys.txt", host=address), host.folder / "keys.txt"
+    for text in (ONE, "# half saved", "models: {new: chat.gguf}"):
+        assert not await run.edit(text)
+        assert run.options.key_file == keys
+        assert all(plan.endpoint.api_key_file == keys for plan in run.plans)
+    assert sum("still asks for the keys" in str(event.details["text"]) for event in run.events) == 1
+    await run.edit(ONE + "keys: none")
+    assert run["chat"].endpoint.api_key_file is None
+
+
+async def test_a_key_file_called_none_opens_nothing_when_it_is_gone(host: Host) -> None:
+    keys = host.write("none", b"sk-0123456789abcdef\n")
+    run = Followed(host, ONE + "keys: none")
+    keys.unlink()
+    await run.edit(ONE + "keys: none\n")
+    assert run["chat"].endpoint.api_key_file == keys
+
+
+@pytest.mark.parametrize(("line", "warnings"), [("", 1), ("keys: none", 0), ("keys: keys.txt", 0)])
+def test_a_start_warns_of_keys_that_the_file_does_not_name(host: Host, line: str, warnings: int) -> None:
+    run = Followed(host, ONE + line)
+    assert sum("keys.txt are not used" in each for each in start_warnings(run.plans, run.options)) == warnings
 
 
 @pytest.mark.parametrize("words", ["chat.gguf big -- -c 9", "chat.gguf -- -c 9 embed.gguf", "a.yaml -- -c 9"])

@@ -74,6 +74,7 @@ def add(
     """Make a random key and print it once, alone on standard output. From then on, clients need a key."""
     from noctaya_api._key_file import LARGEST, LARGEST_TPM, NAME, NAME_RULE, KeyLine  # noqa: PLC0415
 
+    from noctaya_cli.control.local_keys import LocalKeys  # noqa: PLC0415
     from noctaya_cli.models.file.key_file import PLACEHOLDER, keys_in, new_key  # noqa: PLC0415
 
     if name == PLACEHOLDER or not NAME.fullmatch(name):
@@ -89,6 +90,10 @@ def add(
         if not store.required and (older := [each for each in keys.by_name if each != name]):
             note(f"the keys that were there work too, such as {', '.join(older[:_SHOWN])}")
         _report(store, keys.errors, changed=True)
+        if isinstance(store, LocalKeys) and (runs := store.open_runs()):
+            fail(
+                f"the key is stored, but run {runs[0]} does not ask for it; mend the cause or restart the run"
+            )
 
 
 @app.command("list")
@@ -107,7 +112,7 @@ def list_keys(
     from noctaya_cli.models.file.key_file import keys_in  # noqa: PLC0415
 
     with _store(file, key_file, gateway, service, namespace, context, kubeconfig) as store:
-        keys = keys_in(store.read() if store.required else b"")
+        keys = keys_in(store.read() if store.exists else b"")
         fields = ("name", "rpm", "tpm", "concurrent", "admin")
         rows = [{field: getattr(line, field) for field in fields} for line in keys.lines.values()]
         if output is Format.JSON:
@@ -116,7 +121,9 @@ def list_keys(
             return
         if not store.required:
             note(f"{store.subject} asks for no key; `noctaya keys add NAME` makes one")
-            return
+            if not rows:
+                return
+            note(f"these keys are in {store.place}, which it does not name")
         if rows:
             cells = [list(map(_cell, row.values())) for row in rows]
             show(draw_table([field.upper() for field in fields], cells, width=terminal_width()))
@@ -141,13 +148,15 @@ def revoke(
     from noctaya_cli.models.file.key_file import keys_in  # noqa: PLC0415
 
     with _store(file, key_file, gateway, service, namespace, context, kubeconfig) as store:
-        if not store.required:
+        if not store.exists:
             fail(f"{store.subject} asks for no key, so there is none to revoke")
         keys = keys_in(store.revoke(name))
         show([f"revoked the key {name} in {store.place}"])
-        if not keys.lines:
+        if not store.required:
+            note(f"{store.subject} asks for no key; `noctaya keys add NAME` makes one")
+        elif not keys.lines:
             note("that was the last key, so nobody gets in until you add one")
-        _report(store, keys.errors, changed=True)
+        _report(store, keys.errors, changed=store.required)
 
 
 @contextmanager

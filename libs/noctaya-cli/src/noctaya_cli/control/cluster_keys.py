@@ -30,7 +30,7 @@ class ClusterKeys:
         self._gateway, self._service = gateway, service
         self._look()
         keys = self._in_force()
-        self.required = keys is not None
+        self.required = self.exists = keys is not None
         self._keys = keys or Authentication(secret_ref=secret_of(self._owner.name))
         self._ref = self._keys.secret_ref
         self.subject = f"{type(self._owner).__name__} {namespace}/{self._owner.name}"

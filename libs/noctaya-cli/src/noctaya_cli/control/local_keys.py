@@ -13,10 +13,9 @@ from noctaya_cli.local.runs import RunState, read_runs
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.editing import edit_file, preview_edit, with_keys
 from noctaya_cli.models.file.key_file import content_of, with_key, without_key
-from noctaya_cli.models.file.reading import default_path, path_in, read_models_file
+from noctaya_cli.models.file.reading import DEFAULT_KEY_FILE, default_path, path_in, read_models_file
 from noctaya_cli.models.file.rewriting import locked, replace_file
 
-DEFAULT_NAME: Final = "keys.txt"
 RELOAD_TIMEOUT: Final = 10.0
 """Seconds to wait for a run to follow its models file."""
 
@@ -32,9 +31,11 @@ class LocalKeys:
                 key_file = read_models_file(models).keys
             except OptionError as error:
                 raise OptionError(f"{error}\nto name the key file itself, use --api-key-file") from error
-        self.required = key_file is not None
-        self._path = key_file or path_in(models, DEFAULT_NAME)
+        self.required, self._has_named_file = key_file is not None, False
+        self._path = key_file or path_in(models, DEFAULT_KEY_FILE)
         self.subject, self.place = str(models), str(self._path)
+        self.exists = self.required or self._path.is_file()
+        """Whether there is a key file. After an interrupted `add`, the models file may not name it."""
 
     def read(self) -> bytes:
         """The key file."""
@@ -49,6 +50,7 @@ class LocalKeys:
         try:
             if models:
                 edit_file(models, _name_key_file)
+                self._has_named_file = True
         except OptionError:
             with suppress(OptionError):  # frees the name of a key that is never shown
                 self.revoke(line.name)
@@ -64,7 +66,7 @@ class LocalKeys:
         """Sentences about which runs ask for these keys. After a change, waits for those that reload."""
         deadline = time.monotonic() + (RELOAD_TIMEOUT if changed else 0)
         while True:
-            runs = [run.state for run in read_runs() if run.live and not run.state.stopping]
+            runs = _live_runs()
             if time.monotonic() >= deadline or not any(map(self._is_behind, runs)):
                 break
             time.sleep(0.1)
@@ -75,6 +77,10 @@ class LocalKeys:
             which = f"of {self._models}" if self._models else "with this --api-key-file"
             yield f"nothing is running; the next run {which} asks for a key"
 
+    def open_runs(self) -> list[int]:
+        """Return the process IDs of the models file's runs that ask for no key."""
+        return [run.pid for run in _live_runs() if self._is_behind(run)]
+
     def _is_behind(self, run: RunState) -> bool:
         return _same(run.models_file, self._models) and not run.key_file
 
@@ -84,6 +90,8 @@ class LocalKeys:
             return f"asks for these keys now{unless}"
         if run.key_file:
             return f"has other keys, in {run.key_file}"
+        if self._is_behind(run) and not (self.required or self._has_named_file):
+            return "asks for no key"
         if self._is_behind(run):
             return f"is still open without a key: {run.edit_refusal or 'it has not applied the edit yet'}"
         unless = "" if run.models_file else ", unless manifests give it keys"
@@ -100,8 +108,12 @@ class LocalKeys:
         return content
 
 
+def _live_runs() -> list[RunState]:
+    return [run.state for run in read_runs() if run.live and not run.state.stopping]
+
+
 def _name_key_file(text: str) -> str:
-    return with_keys(text, DEFAULT_NAME)
+    return with_keys(text, DEFAULT_KEY_FILE)
 
 
 def _same(one: str, other: Path | None) -> bool:

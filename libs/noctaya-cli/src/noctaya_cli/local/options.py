@@ -63,7 +63,11 @@ class RunOptions:
     """Why each given model can't be had, by its name. One that is in `models` is as before its edit."""
     api_key_file: Path | None = None
     file_keys: Path | None = None
-    """The key file that the models file names."""
+    """The key file that the models file names, or named last."""
+    keeps_file_keys: bool = False
+    """Whether the models file has lost its `keys` during the run."""
+    file_is_open: bool = False
+    """Whether the models file says `keys: none`."""
     volumes: Mapping[str, Path] = field(default_factory=dict)
     secrets: Mapping[str, Path] = field(default_factory=dict)
     host: str = "127.0.0.1"

@@ -114,7 +114,8 @@ def gateway_notes(asked: FileRequest, live: Object | None, aliases: Targets) -> 
     for alias in merge_aliases(live or {}, aliases)[1]:
         yield f"note: the alias {alias} was changed on the cluster, and stays as it is there"
     if asked.keys is None and (secret := key_secret(live)):
-        yield f"note: the file has no `keys`, but the URL still asks for those of the Secret {secret}"
+        said = "says `keys: none`" if asked.file.is_open else "has no `keys`"
+        yield f"note: the file {said}, but the URL still asks for those of the Secret {secret}"
 
 
 def key_secret(gateway: Object | None) -> str:

@@ -20,7 +20,7 @@ from noctaya_cli.local.given.wanted import Wanted, entry_wanted, without
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.given_model import GivenModel
 from noctaya_cli.local.plan.planning import Surroundings, plan_service
-from noctaya_cli.local.plan.protection import edited_key_file
+from noctaya_cli.local.plan.protection import with_edited_keys
 from noctaya_cli.manifests.rendering import PlanError
 from noctaya_cli.models.contents import Contents
 from noctaya_cli.models.engines import find_candidates, installed_families
@@ -69,7 +69,7 @@ class Lineup:
         if options.models_file is None:
             return options
         file, written = read_models_file(options.models_file), load_manifests(options.files)
-        options = replace(options, file_keys=edited_key_file(options, file))
+        options = with_edited_keys(options, file)
         return self.with_file(file, written, wait=EDIT_WAIT).applied_to(options, written)
 
     def has_news(self) -> bool:

@@ -81,7 +81,8 @@ def with_arguments(
     options = replace(options, files=[each for each in paths if each != path])
     if path is not None:
         snapshot, file = take_snapshot([path]), read_models_file(path)
-        options = replace(options, models_file=path, file_snapshot=snapshot, file_keys=file.keys)
+        options = replace(options, models_file=path, file_snapshot=snapshot)
+        options = replace(options, file_keys=file.keys, file_is_open=file.is_open)
     check_key_file(options, file)
     settings = Settings.model_construct(
         engine=None if engine is None else parse_engine(engine),

@@ -2,9 +2,9 @@
 
 import ipaddress
 import os
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from dataclasses import replace
-from pathlib import Path
 
 from noctaya_api import names
 from noctaya_api.manifests import Manifests
@@ -13,7 +13,8 @@ from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.manifests.shared_gateway import missed_keys
 from noctaya_cli.models.errors import OptionError
-from noctaya_cli.models.file.reading import ModelsFile
+from noctaya_cli.models.file.key_file import content_of, keys_in
+from noctaya_cli.models.file.reading import DEFAULT_KEY_FILE, NO_KEYS, ModelsFile, path_in
 
 
 def check_keys(plans: Sequence[ServicePlan], manifests: Manifests, options: RunOptions) -> list[ServicePlan]:
@@ -57,36 +58,89 @@ def check_key_file(options: RunOptions, file: ModelsFile | None) -> None:
             raise OptionError(f"--api-key-file {options.api_key_file}: there is no such file")
     elif file and file.keys and not os.path.isfile(file.keys):  # noqa: PTH113
         raise OptionError(
-            f"{file.path}: keys: there is no file {file.keys}; `noctaya keys add NAME` makes it"
+            f"{file.path}: keys: there is no file {file.keys}; `noctaya keys add NAME` makes it, "
+            "and `keys: none` asks for no key"
         )
 
 
-def edited_key_file(options: RunOptions, file: ModelsFile) -> Path | None:
-    """The key file of an edited models file. Raises OptionError if the run must keep its former one.
+def with_edited_keys(options: RunOptions, file: ModelsFile) -> RunOptions:
+    """Return the options with the keys of an edited models file. Only `keys: none` takes the keys away.
 
     A first key file is taken even if it is missing: all requests are refused until it is there.
+    Raises OptionError if a later key file is missing.
     """
-    if options.file_keys not in {None, file.keys}:
-        if not (replace(options, file_keys=file.keys).key_file or is_loopback(options.host)):
-            raise OptionError(
-                f"{file.path}: without keys, the models would be open on {options.host}; "
-                "if that is meant, start the run again"
-            )
+    former = options.file_keys
+    # A key file that is called `none` is missing for a moment while an editor saves it.
+    is_open = file.is_open and not (former and former.name.lower() == NO_KEYS)
+    if former is not None and file.keys is None and not is_open:
+        return replace(options, keeps_file_keys=True)
+    if former not in {None, file.keys}:
         check_key_file(options, file)
-    return file.keys
+    return replace(options, file_keys=file.keys, keeps_file_keys=False, file_is_open=is_open)
+
+
+class KeyHistory:
+    """Remembers which services had keys from manifests, so that no edit opens a service by leaving them out.
+
+    A service is remembered after its removal, since the files of a checkout come back one by one.
+    """
+
+    def __init__(self) -> None:
+        self._had_keys: dict[str, bool] = {}
+
+    def record(self, plans: Sequence[ServicePlan], options: RunOptions) -> None:
+        """Note the plans that the run now serves."""
+        for plan in plans:
+            if plan.endpoint.public:
+                self._had_keys.pop(plan.name, None)
+            else:
+                self._had_keys[plan.name] = plan.endpoint.api_key_file not in {None, options.key_file}
+
+    def refusal(self, plans: Sequence[ServicePlan], options: RunOptions) -> str:
+        """Say which services the plans would open without being told to; empty if there are none."""
+        new_ones_need_keys = set(self._had_keys.values()) == {True} and not options.file_is_open
+        opened = [
+            plan.name
+            for plan in plans
+            if not (options.key_file or plan.endpoint.api_key_file or plan.endpoint.public)
+            and self._had_keys.get(plan.name, new_ones_need_keys)
+        ]
+        if not opened:
+            return ""
+        return (
+            f"{', '.join(opened)} would be open in a run that asks for API keys; if that is meant, "
+            "set spec.endpoint.public: true, or start the run again"
+        )
 
 
 def key_warnings(plans: Sequence[ServicePlan], options: RunOptions) -> list[str]:
     """Sentences on key files that are not used, and on models that the network reaches without a key."""
+    return [*_network_warnings(plans, options), *_key_file_warnings(options)]
+
+
+def _key_file_warnings(options: RunOptions) -> Iterator[str]:
     if options.key_file is not None:
-        used = os.path.realpath(options.key_file)
-        return [
-            f"the keys in {path} are not used, as the command line names {options.key_file}"
-            for path in (options.api_key_file, options.file_keys)
-            if path and os.path.realpath(path) != used
-        ]
+        for path in (options.api_key_file, options.file_keys):
+            if path and os.path.realpath(path) != os.path.realpath(options.key_file):
+                yield f"the keys in {path} are not used, as the command line names {options.key_file}"
+        if options.keeps_file_keys and options.key_file == options.file_keys:
+            yield (
+                f"{options.models_file} no longer names a key file. This run still asks for the keys in "
+                f"{options.file_keys}, but the next run won't; "
+                "put the line `keys:` back, or write `keys: none`"
+            )
+    elif options.models_file and not options.file_is_open:
+        with suppress(OptionError):
+            if keys_in(content_of(path := path_in(options.models_file, DEFAULT_KEY_FILE))).lines:
+                yield (
+                    f"the keys in {path} are not used; write `keys: {DEFAULT_KEY_FILE}` or `keys: none` "
+                    f"in {options.models_file}"
+                )
+
+
+def _network_warnings(plans: Sequence[ServicePlan], options: RunOptions) -> list[str]:
     keyless = [plan.name for plan in plans if not (plan.endpoint.api_key_file or plan.endpoint.public)]
-    if is_loopback(options.host) or (plans and not keyless):
+    if options.key_file or is_loopback(options.host) or (plans and not keyless):
         return []
     which = "the models" if len(keyless) == len(plans) else ", ".join(keyless)
     remedy = (

@@ -13,7 +13,7 @@ from noctaya_cli.local.events import RUN, EventKind, EventLog
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.loading import start_warnings
 from noctaya_cli.local.plan.ports import PortUnavailable
-from noctaya_cli.local.plan.protection import is_loopback
+from noctaya_cli.local.plan.protection import KeyHistory, is_loopback
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.reload.changes import Changes, compare, needs_restart
 from noctaya_cli.local.snapshot import Snapshot, take_snapshot
@@ -78,6 +78,8 @@ class Reloader:
         self._events = events
         self._clock = clock
         self._started = services.plans
+        self._keys = KeyHistory()
+        self._keys.record(services.plans, options)
         self._applied = self._seen = snapshot
         self._seen_at = clock()
         self._due = math.inf
@@ -110,7 +112,7 @@ class Reloader:
         outcome = await asyncio.to_thread(self._plan_edit)
         if await self._has_changed():  # the plans may mix two versions
             return
-        if not settled and (isinstance(outcome, str) or self._takes_away(outcome.plans)):
+        if not settled and (isinstance(outcome, str) or self._takes_away(outcome)):
             self._due = self._seen_at + LONG_SETTLE_TIME
         elif isinstance(outcome, str):
             self._refuse(outcome)
@@ -160,26 +162,13 @@ class Reloader:
             return "\n".join((*gone, str(error)))
         except Exception as error:  # noqa: BLE001 - no edit may end the models that run
             return f"the edit can't be planned: {error!r}"
-        return self._exposure(plans) or _Edit(options, plans)
+        return self._keys.refusal(plans, options) or _Edit(options, plans)
 
-    def _exposure(self, plans: Sequence[ServicePlan]) -> str:
-        """Why the plans would open a service to the network by mistake; empty if they don't."""
-        if is_loopback(self._options.host) or self._has_keys_for_all:
-            return ""
-        unlocked = compare(self._services.plans, plans).unlocked
-        opened = [plan.name for plan in plans if plan.name in unlocked and not plan.endpoint.public]
-        if not opened:
-            return ""
-        return (
-            f"{', '.join(opened)} would lose the API keys and be open on --host {self._options.host}; "
-            "if that is meant, set spec.endpoint.public: true"
-        )
-
-    def _takes_away(self, plans: Sequence[ServicePlan]) -> bool:
-        changes = compare(self._services.plans, plans)
-        return bool(
-            changes.removed or changes.unlocked or self._applied.files.keys() - self._seen.files.keys()
-        )
+    def _takes_away(self, edit: _Edit) -> bool:
+        changes = compare(self._services.plans, edit.plans)
+        loses_keys_line = edit.options.keeps_file_keys and not self._options.keeps_file_keys
+        lost_files = self._applied.files.keys() - self._seen.files.keys()
+        return bool(changes.removed or changes.unlocked or loses_keys_line or lost_files)
 
     def _refuse(self, reason: str) -> None:
         self._due = self._clock() + RETRY_INTERVAL
@@ -199,6 +188,7 @@ class Reloader:
         except PortUnavailable as error:
             self._refuse(str(error))
             return
+        self._keys.record(plans, options)
         is_retry = self._due == math.inf
         self._applied, self._due = self._seen, math.inf
         await self._take_up()

@@ -161,4 +161,4 @@ class FileFields(_Fields):
     ] = Field(default_factory=dict)
     """Further names or patterns, each for a model, or for the first of a list that is awake."""
     keys: Annotated[str, Field(min_length=1)] | None = None
-    """The file with the API keys, relative to this one. Without it, no key is needed."""
+    """The file with the API keys, relative to the models file, or none. By default no key is needed."""

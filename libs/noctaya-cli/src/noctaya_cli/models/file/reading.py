@@ -21,7 +21,11 @@ from noctaya_cli.models.file.fields import FileFields, ModelFields, Settings, su
 from noctaya_cli.models.naming import MAX_NAME_LENGTH
 
 MAX_CHARACTERS: Final = 1 << 20
+NO_KEYS: Final = "none"
+DEFAULT_KEY_FILE: Final = "keys.txt"
 _MAX_PROBLEMS: Final = 20
+_KEYS_FIELD: Final = re.compile(r"(api[-_]?)?keys?([-_]?file)?", re.IGNORECASE)
+_MISPLACED_KEYS: Final = "write `keys:` at the start of its line, or the models ask for no key"
 _MANIFEST_FIELD: Final = re.compile(r"""^[^#\n]*?\b(?:apiVersion|kind)["']?\s*:""", re.MULTILINE)
 _OWN_FIELD: Final = re.compile(
     r"""^[ \t{]*["']?(?:models?|defaults|aliases|keys)["']?\s*:""", re.MULTILINE | re.IGNORECASE
@@ -74,6 +78,8 @@ class ModelsFile:
     aliases: Targets
     """The file's, and the entries' names that are not those of their services."""
     keys: Path | None
+    is_open: bool = False
+    """Whether it says `keys: none`. A file that only lacks `keys` may be half saved."""
 
 
 def default_path() -> Path:
@@ -123,7 +129,10 @@ def parse_models_file(text: str, path: Path) -> ModelsFile:
         document, *further = documents
         if further:
             raise OptionError(f"{path}:{further[0].line_of(())}: remove the --- above; the file has one part")
-        fields = FileFields.model_validate(_without_empty_sections(as_text(document.node, document.value)))
+        value = as_text(document.node, document.value)
+        if misplaced := [(place, _MISPLACED_KEYS) for place in _misplaced_keys(value)]:
+            raise _mistakes(path, document, misplaced)
+        fields = FileFields.model_validate(_without_empty_sections(value))
     except YamlError as error:
         raise OptionError(printable(f"{path}:{error.line}: {error.message}")) from error
     except ValidationError as error:
@@ -146,7 +155,11 @@ def parse_models_file(text: str, path: Path) -> ModelsFile:
     for alias, targets in parse_aliases(fields.aliases).targets.items():
         aliases[alias] = tuple(dict.fromkeys(map(service_of, targets)))
     keys = path_in(path, fields.keys) if fields.keys else None
-    return ModelsFile(path=path, entries=entries, aliases=aliases, keys=keys)
+    # A key file may be called `none`, and then it still protects the models.
+    is_open = keys is not None and str(fields.keys).lower() == NO_KEYS and not os.path.lexists(keys)
+    return ModelsFile(
+        path=path, entries=entries, aliases=aliases, keys=None if is_open else keys, is_open=is_open
+    )
 
 
 def as_text(node: yaml.Node, value: Any) -> Any:
@@ -158,6 +171,33 @@ def as_text(node: yaml.Node, value: Any) -> Any:
     if UNDECODABLE in node.value or "\0" in node.value:
         raise YamlError("is not UTF-8 text; save the file as UTF-8", line=node.start_mark.line + 1)
     return None if value is None else node.value
+
+
+def _misplaced_keys(document: Any) -> Iterator[FieldPath]:
+    """Find each `keys` that has slipped into another section, where it would pass for a name or a value."""
+    sections = document if isinstance(document, dict) else {}
+    models = sections["models"] if isinstance(sections.get("models"), dict) else {}
+    for section, content in sections.items():
+        for name, value in content.items() if isinstance(content, dict) else ():
+            if section == "aliases" and all(str(each) in models for each in _as_list(value)):
+                continue
+            is_source = not isinstance(value, str) or "://" in value or value.lower().endswith(".gguf")
+            if _KEYS_FIELD.fullmatch(name) and (name == "keys" or not is_source):
+                yield section, name
+            else:
+                yield from _inner_keys(value, (section, name))
+
+
+def _inner_keys(value: Any, place: FieldPath) -> Iterator[FieldPath]:
+    if isinstance(value, dict):
+        for name, each in value.items():
+            yield from [(*place, name)] if name == "keys" else _inner_keys(each, (*place, name))
+    elif place[-1] == "args" and any(line.startswith("keys:") for line in str(value).splitlines()):
+        yield place
+
+
+def _as_list(value: Any) -> list[Any]:
+    return value if isinstance(value, list) else [value]
 
 
 def _without_empty_sections(value: Any) -> Any:
@@ -181,7 +221,7 @@ def _name_problems(fields: FileFields) -> Iterator[tuple[FieldPath, str]]:
     for name, model in fields.models.items():
         if not is_model_name(name) or "*" in name or "," in name:
             yield ("models", name), "a name needs visible characters, and no * or comma; patterns are aliases"
-        elif name == "keys" or (name in settings and "/" not in model.source and "." not in model.source):
+        elif name in settings and "/" not in model.source and "." not in model.source:
             yield ("models", name), "is a field, not a model; check its indentation"
         elif (other := first.setdefault(service_of(name), name)) != name:
             yield ("models", name), f"is too like {other}; names must differ in their letters a-z or digits"
@@ -207,6 +247,8 @@ def _field_names(fields: type[Settings | FileFields]) -> list[str]:
 
 
 def _message(error: Mapping[str, Any]) -> str:
+    if tuple(error["loc"]) == ("keys",):
+        return "expected one path, such as keys.txt, or none; `noctaya keys add NAME` makes a key"
     if error["type"] != "extra_forbidden":
         return _EXPECTED.get(error["type"], str(error["msg"]).removeprefix("Value error, "))
     *parents, name = error["loc"]
