@@ -1,0 +1,165 @@
+"""The models files, key file and usage database of commit a277aef9 open whole, and can be written to."""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import sys
+import time
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import httpx
+import pytest
+from noctaya_cli.main import app
+from noctaya_cli.models.file.reading import read_models_file
+from noctaya_kit import Child, free_ports, until
+from noctaya_kit.child import start_server
+from typer.testing import CliRunner
+
+STORED = Path(__file__).parents[1] / "stored/a277aef9"
+MODELS = json.loads((STORED / "models.json").read_text(encoding="utf-8"))
+"""What the release read from each models file."""
+USAGE = json.loads((STORED / "usage.json").read_text())
+"""What the release's `noctaya usage --since 2026-01-01 -o json` printed."""
+KEYS = [
+    {"name": "laptop", "rpm": None, "tpm": None, "concurrent": None, "admin": False},
+    {"name": "batch", "rpm": 60, "tpm": 20000, "concurrent": 4, "admin": False},
+    {"name": "ops", "rpm": 0, "tpm": None, "concurrent": None, "admin": True},
+    {"name": "key-4", "rpm": None, "tpm": None, "concurrent": None, "admin": False},
+]
+GGUF = b"GGUF\x03\0\0\0" + bytes(16)
+LLAMA_SERVER = f"""#!/bin/sh
+[ -z "$PORT" ] || exec "{sys.executable}" -m noctaya_model_stub --host 127.0.0.1 --port "$PORT"
+"""
+
+
+@pytest.fixture(autouse=True)
+def folder(tmp_path: Path) -> Iterator[Path]:
+    """Make a user's home with the stored files and the stub as llama-server; yield the files' folder."""
+    folder = Path(shutil.copytree(STORED, tmp_path / ".config/noctaya"))
+    (state := tmp_path / ".local/state/noctaya").mkdir(parents=True)
+    shutil.move(folder / "usage.sqlite", state)
+    (engine := tmp_path / "llama-server").write_text(LLAMA_SERVER)
+    engine.chmod(0o755)
+    with pytest.MonkeyPatch.context() as patch:
+        for name in [name for name in os.environ if name.startswith(("XDG_", "HF_", "OLLAMA_", "KUBE"))]:
+            patch.delenv(name)
+        patch.setenv("HOME", str(tmp_path))
+        patch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
+        patch.setenv("HF_HUB_OFFLINE", "1")
+        patch.setenv("TZ", "UTC")  # usage is kept by local day
+        time.tzset()
+        yield folder
+    time.tzset()
+
+
+def noctaya(*words: str | Path) -> str:
+    result = CliRunner().invoke(app, [str(word) for word in words])
+    assert result.exit_code == 0, result.output
+    return result.stdout
+
+
+def usage() -> Any:
+    return json.loads(noctaya("usage", "--local", "--since", "2026-01-01", "-o", "json"))
+
+
+def read(path: Path) -> dict[str, Any]:
+    """Read a models file into the form of `models.json`. Usage and clusters know a model by its `service`."""
+    file = read_models_file(path)
+    models = {
+        each.name: {"service": each.service, "source": each.source, **each.settings.model_dump(mode="json")}
+        for each in file.entries
+    }
+    return {"models": models, "aliases": {alias: list(targets) for alias, targets in file.aliases.items()}}
+
+
+def without_new_fields(found: Any, stored: Any) -> Any:
+    """Drop the fields that a later release has added."""
+    if isinstance(found, dict) and isinstance(stored, dict):
+        return {name: without_new_fields(found[name], stored[name]) for name in found if name in stored}
+    if isinstance(found, list) and isinstance(stored, list) and len(found) == len(stored):
+        return list(map(without_new_fields, found, stored))
+    return found
+
+
+def assert_as_stored(path: Path) -> None:
+    found, stored = read(path), MODELS[path.name]
+    assert list(found["models"]) == list(stored["models"])
+    assert without_new_fields(found["models"], stored["models"]) == stored["models"]
+    assert found["aliases"] == stored["aliases"]
+
+
+@pytest.mark.parametrize(
+    ("name", "keys"),
+    [("models.yaml", ".config/noctaya/keys.txt"), ("typed-models.yaml", "secrets/client keys.txt")],
+)
+def test_a_models_file_means_what_it_meant(folder: Path, name: str, keys: str) -> None:
+    assert_as_stored(folder / name)
+    assert read_models_file(folder / name).keys == Path.home() / keys
+
+
+@pytest.mark.parametrize("name", MODELS)
+def test_adding_and_removing_a_model_changes_no_other_line(folder: Path, name: str) -> None:
+    file, stored = folder / name, (STORED / name).read_bytes()
+    (weights := folder / "new.gguf").write_bytes(GGUF)
+    noctaya("add", weights, "--name", "new", "--file", file, "--standby", "false")
+    assert read(file)["models"]["new"]["source"] == str(weights)
+    assert set(stored.splitlines()) < set(file.read_bytes().splitlines())
+    noctaya("remove", "new", "--file", file)
+    assert file.read_bytes() == stored
+
+
+def test_keys_keep_their_names_and_limits_while_others_are_added_and_revoked(folder: Path) -> None:
+    def assert_listed(expected: list[Any]) -> None:
+        listed = json.loads(noctaya("keys", "list", "-o", "json"))
+        assert without_new_fields(listed["keys"], expected) == expected
+        assert listed["mistakes"] == []
+
+    assert_listed(KEYS)
+    key = noctaya("keys", "add", "phone", "--rpm", "5").strip()
+    assert (folder / "keys.txt").read_text().startswith((STORED / "keys.txt").read_text() + key)
+    noctaya("keys", "revoke", "laptop")
+    assert_listed([*KEYS[1:], {"name": "phone", "rpm": 5}])
+    assert_as_stored(folder / "models.yaml")
+
+
+def test_usage_has_the_numbers_that_the_release_reported() -> None:
+    stored = {part: USAGE[part] for part in ("services", "keys", "days")}
+    assert without_new_fields(usage(), stored) == stored
+
+
+def test_a_run_takes_the_stored_keys_and_adds_to_the_stored_usage(folder: Path) -> None:
+    (weights := Path.home() / "gguf/My Coder-Q4_K_M.gguf").parent.mkdir()
+    weights.write_bytes(GGUF)
+    file = folder / "models.yaml"
+    file.write_text(file.read_text().replace("/home/user", str(Path.home())))
+    keys = [line.split()[0] for line in (folder / "keys.txt").read_text().splitlines()]
+
+    with httpx.Client(trust_env=False, timeout=60) as client:
+
+        def start() -> Child:
+            (port,) = free_ports(1)
+            client.base_url = f"http://127.0.0.1:{port}"
+            argv = [Path(sys.executable).with_name("noctaya"), "run", f"--port={port}", "--host-memory=64Gi"]
+            return Child("run", argv, log=folder / "run.log")
+
+        def ask(key: str) -> int:
+            body = {"model": "Coder3.5", "messages": [{"role": "user", "content": "Hi"}], "max_tokens": 1}
+            headers = {"authorization": f"Bearer {key}"} if key else {}
+            return client.post("/v1/chat/completions", json=body, headers=headers).status_code
+
+        run = start_server(start, lambda: client.get("/readyz"))
+        try:
+            until(lambda: ask(keys[0]) == 200, within=60, what="the first answer")
+            assert [ask(key) for key in (*keys[1:], "")] == [200, 200, 200, 401]
+        finally:
+            run.stop()
+
+    report = usage()
+    answered = {row["name"]: row["traffic"]["inputTokens"] for row in report["keys"]}
+    assert answered == {"laptop": 3 + 1, "batch": 1 + 1, "ops": 1, "key-4": 1 + 1}
+    starts = {row["name"]: row["hours"]["starts"] for row in report["services"]}
+    assert starts == {"chat": 2, "coder3-5": 1 + 1, "embed": 1, "llama3-2-3b": 0}
