@@ -8,6 +8,13 @@ on:
 permissions:
   contents: read
 jobs:
+  tests:
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # the tests of upgrades build earlier releases
+      - run: sudo env "PATH=$PATH" CI=true /usr/bin/python3 dev test --release # the test cluster needs root
   images:
     strategy:
       matrix:
@@ -27,7 +34,7 @@ jobs:
           path: dist
           retention-days: 1
   publish:
-    needs: images
+    needs: [tests, images]
     runs-on: ubuntu-24.04
     permissions:
       contents: write # the release

@@ -11,7 +11,7 @@ import psutil
 import pytest
 from noctaya_kit import Child, until
 from noctaya_kit.run.__main__ import chosen
-from noctaya_kit.run.outcome import Outcome, closing_line, table
+from noctaya_kit.run.outcome import Outcome, closing_line, slowest_tests, table
 from noctaya_kit.run.plan import ALL, VERDICT, Step, builds_for
 
 ROOT = Path(__file__).parents[3]
@@ -87,6 +87,34 @@ def test_steps_wait_for_their_build_and_go_on_after_a_failure(tmp_path: Path) ->
     assert rows[:2] == [["last", "passed"], ["beside", "passed"]]
     assert run.last_words(1) == "1 passed, 1 failed, 1 skipped"
     assert not list(tmp_path.glob("noctaya-test-*"))
+    timed = {line.split("::")[1] for line in (tmp_path / ".tox/durations.txt").read_text().splitlines()}
+    assert timed == {"test_built", "test_bad", "test_go"}
+
+
+@pytest.mark.parametrize(("options", "passed"), [([], 1), (["--release"], 2)])
+def test_only_a_release_runs_the_tests_marked_for_it(tmp_path: Path, options: list[str], passed: int) -> None:
+    (tmp_path / "test_sample.py").write_text(
+        "import pytest\ndef test_usual(): pass\n@pytest.mark.release\ndef test_further(): pass\n"
+    )
+    code = f"""
+import os, pytest
+from noctaya_kit.run.__main__ import chosen
+os.environ.pop("NOCTAYA_TEST_RELEASE", None)
+chosen({options!r})
+pytest.main(["--disable-plugin-autoload", "-p", "noctaya_kit.plugin", {str(tmp_path)!r}])
+"""
+    run = Child("pytest", [sys.executable, "-c", code], log=tmp_path / "log")
+    assert run.wait(200) == 0
+    assert f" {passed} passed" in run.last_words(1)
+
+
+def test_the_slowest_tests_of_all_parts_come_first() -> None:
+    outcomes = [
+        Outcome(Step("api"), 0, 9.0, durations=[("test_a", 0.5), ("test_b", 8.0)]),
+        Outcome(Step("cli"), 0, 9.0, durations=[("test_c", 2.0)]),
+    ]
+    rows = [row.split() for row in slowest_tests(outcomes, limit=2).splitlines()]
+    assert rows == [["8.00", "s", "api", "test_b"], ["2.00", "s", "cli", "test_c"]]
 
 
 def test_two_background_steps_run_at_once_when_the_foreground_has_ended(tmp_path: Path) -> None:
@@ -142,20 +170,20 @@ def test_a_stopped_run_leaves_no_process_and_no_folder(tmp_path: Path, number: i
 def test_the_table_says_what_failed_why_tests_were_left_out_and_how_to_repeat() -> None:
     failed = [("a/test_x.py::test_one[2]", ["E   assert 2 == 3"]), ("a/test_x.py::test_two", [])]
     outcomes = [
-        Outcome(Step("check"), 0, 5.0),
+        Outcome(Step("check"), 0, 5.0, cpu_seconds=70.0),
         Outcome(
             Step("gateway", ("-m", "not slow")), 1, 61.0, passed=3, failed=failed, skipped=["needs Go"] * 2
         ),
     ]
     assert table(outcomes, 66.0).splitlines() == [
-        "  check              passed   0:05 min",
-        "  gateway            FAILED   1:01 min  3 tests",
+        "  check                  passed     0:05 min    1:10 of CPU",
+        "  gateway                FAILED     1:01 min    0:00 of CPU  3 tests",
         "    a/test_x.py::test_one[2]",
         "      E   assert 2 == 3",
         "    a/test_x.py::test_two",
         "    again: ./dev gateway -k 'test_one or test_two'",
         "    left out: 2 × needs Go",
-        "  total                       1:06 min",
+        "  total                             1:06 min    1:10 of CPU",
     ]
     assert closing_line(outcomes) == "3 passed, 2 failed, 2 skipped"
 

@@ -142,3 +142,9 @@ def test_the_workflow_asks_for_what_the_command_does() -> None:
     assert parse(asked[-1]).upload
     files = [step["with"]["subject-checksums"] for step in steps if "attest" in step.get("uses", "")]
     assert files == ["dist/SHA256SUMS", "dist/IMAGES.sha256"]
+
+
+def test_nothing_is_published_before_all_tests_have_passed() -> None:
+    jobs = yaml.safe_load(WORKFLOW.read_text())["jobs"]
+    assert "tests" in jobs["publish"]["needs"]
+    assert jobs["tests"]["steps"][-1]["run"].endswith(" dev test --release")
