@@ -53,9 +53,15 @@ def test_each_fault_has_a_scenario_in_the_chaos_run() -> None:
     assert [fault for fault, part in FAULTS.items() if not any(part in test for test in scenarios)] == []
 
 
+def test_a_scenario_for_releases_runs_only_when_it_is_asked_for(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv("NOCTAYA_TEST_RELEASE", raising=False)
+    (scenario,) = collected("-k", "at_random")
+    assert scenario not in collected()
+
+
 def test_faults_and_phases_select_scenarios() -> None:
     faults = ("--only=keda-killed", "--only=dns-slow", "--only=gateway-killed")
     scenarios = collected(*faults, "--phase=last", "--phase=one-gateway", "--workers=1")
     files = {Path(test.partition("::")[0]).stem for test in scenarios}
-    assert files == {"test_keda", "test_one_gateway", "test_partitions"}
+    assert files == {"test_keda", "test_one_gateway", "test_outages"}
     assert collected(*faults, "--only=cache-full", "--phase=together") == collected("-k", "a_full_disk")

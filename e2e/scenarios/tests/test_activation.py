@@ -84,6 +84,7 @@ def assert_looking_never_wakes(scene: Scene, client: Client) -> None:
     )
 
 
+@pytest.mark.release
 def test_demand_outlives_the_client_that_caused_it_but_not_for_ever(scene: Scene) -> None:
     client = scene.deploy(
         runtime=scene.runtime(STUB_STARTUP_DELAY="4s"), scaling={"scaleDownStabilization": "30s"}

@@ -11,10 +11,20 @@ from noctaya_scenarios.scene import WAKE_SECONDS, ZERO_SECONDS, Scene
 pytestmark = [pytest.mark.long, pytest.mark.fault]
 
 
-def test_e9_g2_a_stream_whose_backend_dies_ends_with_an_error_event_and_another_replica_serves(
+def test_e9_e14_a_held_stream_survives_an_images_repair_and_a_stream_whose_backend_dies_gets_an_error(
     scene: Scene,
 ) -> None:
-    client = scene.deploy(runtime=scene.runtime(drain=False, **SLOW), scaling=STAYS)
+    missing = scene.runtime(image=MISSING_IMAGE, drain=False, **SLOW)
+    client = scene.deploy(runtime=missing, scaling={"activationTimeout": "10m", **STAYS})
+    held = client.stream(tokens=2)
+    scene.await_condition("Degraded", "True", "ImagePullFailed")
+    scene.await_event("ImagePullFailed")
+    scene.runtime(drain=False, **SLOW)
+    scene.await_condition("Degraded", "False", "Healthy")
+    scene.await_condition("Ready", "True", "Available")
+    assert held.result(WAKE_SECONDS).whole, held
+    scene.await_event("BackendRecovered")
+
     stream = client.stream(tokens=LONG)
     stream.await_tokens(within=WAKE_SECONDS)
     old = scene.replica()
@@ -28,21 +38,7 @@ def test_e9_g2_a_stream_whose_backend_dies_ends_with_an_error_event_and_another_
     assert answer.pod == scene.await_another("backend", old)
 
 
-def test_e14_a_missing_image_is_reported_and_the_held_stream_survives_its_repair(scene: Scene) -> None:
-    client = scene.deploy(
-        runtime=scene.runtime(image=MISSING_IMAGE), scaling={"activationTimeout": "10m", **STAYS}
-    )
-    stream = client.stream(tokens=5)
-    scene.await_condition("Degraded", "True", "ImagePullFailed")
-    scene.await_event("ImagePullFailed")
-    scene.runtime()
-    scene.await_condition("Degraded", "False", "Healthy")
-    scene.await_condition("Ready", "True", "Available")
-    seen = stream.result(WAKE_SECONDS)
-    assert seen.whole, seen
-    scene.await_event("BackendRecovered")
-
-
+@pytest.mark.release
 def test_g9_an_activation_that_can_not_succeed_is_told_before_its_timeout(scene: Scene) -> None:
     client = scene.deploy(runtime=scene.runtime(image=MISSING_IMAGE), scaling={"activationTimeout": "10m"})
     # A gateway pauses after a failure of its own; which of them answers next is chance.

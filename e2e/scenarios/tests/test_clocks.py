@@ -15,7 +15,7 @@ from noctaya_scenarios.release import NAMESPACE, OPERATOR
 from noctaya_scenarios.scene import WAKE_SECONDS, Scene
 from noctaya_scenarios.turns import Turns
 
-pytestmark = pytest.mark.fault
+pytestmark = [pytest.mark.fault, pytest.mark.release]
 
 SKEW = 90
 """Seconds: six times the length of a lease, nine times what a silent gateway is remembered for."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from concurrent.futures import Future, ThreadPoolExecutor
 
+import pytest
 from noctaya_scenarios.chat import Answer
 from noctaya_scenarios.manifests import MORE_THAN_ANY_NODE_HAS
 from noctaya_scenarios.scene import Scene
@@ -12,6 +13,7 @@ UNSCHEDULABLE = {"accelerators": MORE_THAN_ANY_NODE_HAS}
 TIMEOUT_SECONDS = 40
 
 
+@pytest.mark.release
 def test_e11_reject_mode_refuses_a_cold_request_at_once_and_wakes_the_model(scene: Scene) -> None:
     client = scene.deploy(
         resources=UNSCHEDULABLE,
@@ -26,6 +28,7 @@ def test_e11_reject_mode_refuses_a_cold_request_at_once_and_wakes_the_model(scen
     scene.await_condition("Ready", "True", "SchedulingDelayed")
 
 
+@pytest.mark.release
 def test_e12_a_full_queue_refuses_and_a_wait_ends_with_its_timeout(scene: Scene) -> None:
     client = scene.deploy(
         resources=UNSCHEDULABLE,

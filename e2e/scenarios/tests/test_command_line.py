@@ -39,6 +39,7 @@ def test_doctor_names_what_is_wrong_and_what_to_do(lab: Lab, scene: Scene) -> No
 
 
 @pytest.mark.long
+@pytest.mark.release
 def test_a_service_is_pinned_without_a_request_then_sleeps_whatever_is_asked_then_wakes(
     lab: Lab, scene: Scene
 ) -> None:

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import pytest
 from noctaya_scenarios.manifests import LONG, MORE_THAN_ANY_NODE_HAS, SLOW, service_spec
 from noctaya_scenarios.scene import WAKE_SECONDS, Scene
 
 GONE_SECONDS = 240
 
 
+@pytest.mark.release
 def test_o3_deleting_a_namespace_with_services_in_every_state_ends(scene: Scene) -> None:
     client = scene.deploy("serving", runtime=scene.runtime(**SLOW))
     stream = client.stream(tokens=LONG)

@@ -93,6 +93,7 @@ def test_o6_a_model_comes_ahead_of_its_accelerator_and_is_then_served_read_only(
 
 
 @pytest.mark.fault
+@pytest.mark.release
 def test_m2_a_download_survives_kill_9_and_a_full_disk(scene: Scene, hub: Hub) -> None:
     hub.repository("org/model", FILES)
     hub.fault(route="cdn", effect={"bytes_per_second": MIB / 16})
@@ -109,6 +110,7 @@ def test_m2_a_download_survives_kill_9_and_a_full_disk(scene: Scene, hub: Hub) -
         assert_served(scene)
 
 
+@pytest.mark.release
 def test_o6_a_model_that_serves_goes_on_while_its_successor_fails_to_come_and_is_replaced_by_it(
     scene: Scene, hub: Hub
 ) -> None:
@@ -159,6 +161,7 @@ def test_m5_m6_a_tag_of_a_private_registry_is_pulled_once_the_secret_works(scene
     assert_served(scene)
 
 
+@pytest.mark.release
 def test_m5_an_unusable_artifact_is_refused_once_before_its_pull_and_a_modelcar_is_served(
     scene: Scene, hub: Hub
 ) -> None:
@@ -175,6 +178,7 @@ def test_m5_an_unusable_artifact_is_refused_once_before_its_pull_and_a_modelcar_
     assert len(hub.requests("oci-blob")) == 3, "the configuration, the base and the model of one platform"
 
 
+@pytest.mark.release
 def test_a_model_of_a_bucket_is_kept_when_its_service_goes_and_not_fetched_again(
     scene: Scene, hub: Hub
 ) -> None:

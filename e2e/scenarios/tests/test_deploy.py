@@ -21,7 +21,7 @@ from noctaya_scenarios.lab import Lab
 from noctaya_scenarios.release import REPOSITORY
 from noctaya_scenarios.scene import READY_SECONDS, WAKE_SECONDS, Scene
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.release]
 
 IMAGE = "noctaya.invalid/noctaya/llamacpp-server:0.7.0"
 MODEL, NAME = "hf://org/SmolLM2-135M-GGUF:Q8_0", "smollm2-135m-q8-0"

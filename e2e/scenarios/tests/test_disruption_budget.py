@@ -7,7 +7,7 @@ from noctaya_kit import Refused
 from noctaya_scenarios import faults
 from noctaya_scenarios.scene import Scene
 
-pytestmark = pytest.mark.fault
+pytestmark = [pytest.mark.fault, pytest.mark.release]
 
 
 def evict(scene: Scene, pod: str) -> int:

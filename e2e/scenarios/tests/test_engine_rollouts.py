@@ -8,6 +8,7 @@ from noctaya_scenarios.scene import Scene
 
 
 @pytest.mark.long
+@pytest.mark.release
 def test_o8_a_bad_image_stops_nothing_and_a_rollout_needs_no_spare_accelerator(scene: Scene) -> None:
     resource = f"noctaya.io/{scene.namespace}"
     node = f"/api/v1/nodes/{scene.api.items('/api/v1/nodes')[0]['metadata']['name']}"

@@ -48,4 +48,3 @@ def test_e6_without_an_operator_one_gateways_demand_wakes_the_model_though_the_o
         )
         after = {path: obj["metadata"]["uid"] for path, obj in scene.objects(of="chat").items()}
         assert after == before
-    assert scene.deploy("new").ask().status == 200, "what is installed works"

@@ -1,4 +1,4 @@
-"""KEDA dies while a request waits for a model, another model is busy, and two on standby swap."""
+"""KEDA dies while a request waits for a model and another model is busy, or while two on standby swap."""
 
 from __future__ import annotations
 
@@ -19,36 +19,46 @@ RESIDENTS = ("red", "green")
 
 def test_keda_killed_in_a_hold_and_under_load_fails_nothing(lab: Lab, scene: Scene, turns: Turns) -> None:
     changes = {"activationTimeout": "5m", "scaleDownStabilization": "20s"}
+    cold, warm = scene.deploy("cold", scaling=changes), scene.deploy("warm", scaling=changes)
+    with turns.alone():
+        scene.await_idle("cold")
+        scene.await_idle("warm")
+        assert warm.ask().status == 200
+        with Traffic(warm, clients=2, streams=1) as traffic:
+            faults.kill_keda(lab.api)
+            scene.until(lambda: scene.streams("cold") == 0, within=60, what="KEDA no longer listens")
+            stream = cold.stream(tokens=5)
+            stream.await_heartbeats(2)
+            seen = stream.result(2 * WAKE_SECONDS)
+            assert seen.whole, seen
+            faults.await_keda(lab.api)
+            scene.until(lambda: scene.streams("warm") == 1, within=150, what="KEDA listens again")
+            assert scene.replicas("warm") == 1
+            traffic.stop_and_check(at_least=50)
+    scene.await_zero("cold")
+
+
+@pytest.mark.release
+def test_models_on_standby_swap_without_keda_the_operator_and_a_kubelet(
+    lab: Lab, scene: Scene, turns: Turns
+) -> None:
     with shared_device(scene, shares=2) as device:
         residents = device.behind_one_url({name: {} for name in RESIDENTS})
-        cold, warm = scene.deploy("cold", scaling=changes), scene.deploy("warm", scaling=changes)
         with turns.alone():
-            scene.await_idle("cold")
-            scene.await_idle("warm")
+            scene.await_members(RESIDENTS)
+            scene.await_reach("models")
             swap(residents, *RESIDENTS)
             starts = device.count("start")
-            assert warm.ask().status == 200
-            with Traffic(warm, streams=1) as traffic:
-                faults.await_keda(lab.api)  # a Pod that is still being created has no process to stop
-                keda = [pod["metadata"]["name"] for pod in lab.api.items(faults.KEDA_PODS)]
-                with faults.stopped(*lab.operators(), *keda):
-                    swap(residents, *RESIDENTS * 2)
-                faults.kill_keda(lab.api)
-                scene.until(lambda: scene.streams("cold") == 0, within=60, what="KEDA no longer listens")
-                stream = cold.stream(tokens=5)
-                stream.await_heartbeats(2)
-                swap(residents, *RESIDENTS)
-                seen = stream.result(2 * WAKE_SECONDS)
-                assert seen.whole, seen
-                faults.await_keda(lab.api)
-                scene.until(lambda: scene.streams("warm") == 1, within=150, what="KEDA listens again")
-                assert scene.replicas("warm") == 1
-                traffic.stop_and_check(at_least=50)
+            faults.await_keda(lab.api)  # a Pod that is still being created has no process to stop
+            keda = [pod["metadata"]["name"] for pod in lab.api.items(faults.KEDA_PODS)]
+            with faults.stopped(*lab.operators(), *keda):
+                swap(residents, *RESIDENTS * 2)
+            faults.kill_keda(lab.api)
+            swap(residents, *RESIDENTS)
+            faults.await_keda(lab.api)
             restart_kubelet_during_a_wake(lab, device)
             assert device.count("start") == starts, "a resident was started anew"
             lab.await_operators()
-    for name in ("cold", "warm"):
-        scene.await_zero(name)
 
 
 def restart_kubelet_during_a_wake(lab: Lab, device: SharedDevice) -> None:

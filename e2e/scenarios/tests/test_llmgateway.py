@@ -19,6 +19,7 @@ MOVE_SECONDS = 240.0
 
 
 @pytest.mark.long
+@pytest.mark.release
 def test_three_models_wake_at_one_url_and_a_move_in_and_out_loses_no_request(lab: Lab, scene: Scene) -> None:
     if not scene.reach.direct:
         pytest.skip("the port of a node that stands for a Service does not move with it")

@@ -40,6 +40,10 @@ pytestmark = [pytest.mark.long, pytest.mark.xdist_group("new-cluster")]
 SECRET = "registry"
 RANDOM_USER = 1000680000
 RANDOM_USERS = Path(__file__).with_name("random_users.yaml")
+ON_THE_TAINTED_NODE = {
+    "nodeSelector": {"kubernetes.io/hostname": "node-2"},
+    "tolerations": [{"key": "accelerator", "operator": "Exists"}],
+}
 DEMO_SECONDS = 900
 """The demo's own story until it stays up; 50 s on an idle machine, 210 s beside ten others."""
 END_SECONDS = 180
@@ -95,12 +99,6 @@ def give_login(lab: Lab, namespace: str, registry: str) -> None:
     lab.api.apply({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, **secret})
 
 
-@pytest.fixture
-def installed(lab: Lab, scene: Scene, registry: str) -> None:
-    install(lab, registry)
-    give_login(lab, scene.namespace, registry)
-
-
 def test_the_chart_says_what_its_images_need_and_a_model_answers_once_they_have_it(
     lab: Lab, scene: Scene, registry: str
 ) -> None:
@@ -120,49 +118,8 @@ def test_the_chart_says_what_its_images_need_and_a_model_answers_once_they_have_
     assert scene.client().ask().status == 200
 
 
-@pytest.mark.usefixtures("installed")
-def test_every_pod_works_as_the_random_user_that_the_platform_gives_it(lab: Lab, scene: Scene) -> None:
-    scene.create(**prewarmed(scene))
-    scene.await_idle()
-    scene.await_answer()
-    assert scene.python(scene.replica(), "import os; print(os.getuid())") == str(RANDOM_USER)
-    assert_engine_has(scene, model(1024))
-    operators = lab.api.items(f"/api/v1/namespaces/{NAMESPACE}/pods")
-    for pod in [*operators, *scene.pods("gateway"), *scene.pods("download")]:
-        assert users_of(pod) == {RANDOM_USER}, pod["metadata"]["name"]
-
-
-def users_of(pod: dict[str, Any]) -> set[int]:
-    spec = pod["spec"]
-    owners = [spec, *spec["containers"], *spec.get("initContainers", [])]
-    contexts = [owner.get("securityContext", {}) for owner in owners]
-    return {context[key] for context in contexts for key in ("runAsUser", "fsGroup") if key in context}
-
-
-@pytest.mark.usefixtures("installed")
-def test_download_and_engine_go_to_the_tainted_node_and_the_gateway_does_not(
-    lab: Lab, scene: Scene, request: pytest.FixtureRequest
-) -> None:
-    lab.kubectl("taint", "node", "node-2", "accelerator=yes:NoSchedule")
-    request.addfinalizer(lambda: lab.kubectl("taint", "node", "node-2", "accelerator-"))
-    placement = {
-        "nodeSelector": {"kubernetes.io/hostname": "node-2"},
-        "tolerations": [{"key": "accelerator", "operator": "Exists"}],
-    }
-    scene.create(**prewarmed(scene, scene.runtime(spec={"accelerator": placement})))
-    scene.await_idle()
-    scene.await_answer()
-    parts = scene.pods("download"), scene.pods("backend"), scene.pods("gateway")
-    assert [{pod["spec"]["nodeName"] for pod in pods} for pods in parts] == [
-        {"node-2"},
-        {"node-2"},
-        {"node-1"},
-    ]
-
-
-@pytest.mark.usefixtures("installed")
-def test_removing_a_service_and_then_noctaya_leaves_what_the_page_says(
-    lab: Lab, scene: Scene, tmp_path: Path
+def test_pods_obey_random_users_and_taints_and_a_removal_leaves_what_the_page_says(
+    lab: Lab, scene: Scene, registry: str, tmp_path: Path, request: pytest.FixtureRequest
 ) -> None:
     def run(beginning: str, service: str = "") -> str:
         command = next(line for line in commands_of("docs/install.md") if line.startswith(beginning))
@@ -176,7 +133,11 @@ def test_removing_a_service_and_then_noctaya_leaves_what_the_page_says(
             what=f"of {name} only {objects} left",
         )
 
-    spec = prewarmed(scene)
+    install(lab, registry)
+    give_login(lab, scene.namespace, registry)
+    lab.kubectl("taint", "node", "node-2", "accelerator=yes:NoSchedule")
+    request.addfinalizer(lambda: lab.kubectl("taint", "node", "node-2", "accelerator-"))
+    spec = prewarmed(scene, scene.runtime(spec={"accelerator": ON_THE_TAINTED_NODE}))
     for name in ("chat", "other"):
         scene.create(name, **spec)
     for name in ("chat", "other"):
@@ -186,6 +147,12 @@ def test_removing_a_service_and_then_noctaya_leaves_what_the_page_says(
     run("kubectl delete llmservice SERVICE", "chat")
     await_left("chat", "persistentvolumeclaims/chat-cache")
     scene.await_answer("other")
+    assert_random_users(lab, scene, "other")
+    parts = (scene.pods(part, "other") for part in ("download", "backend", "gateway"))
+    nodes = [{pod["spec"]["nodeName"] for pod in pods} for pods in parts]
+    assert nodes == [{"node-2"}, {"node-2"}, {"node-1"}], (
+        "only the download and the engine tolerate the taint"
+    )
 
     hub = Hub(scene)
     downloads = hub.requests("cdn")
@@ -202,6 +169,21 @@ def test_removing_a_service_and_then_noctaya_leaves_what_the_page_says(
     assert scene.get("v1/secrets", SECRET)
     assert "noctaya" not in lab.kubectl("get", "crd,clusterroles,clusterrolebindings", "--output=name")
     assert lab.api.items("/apis/apps/v1/namespaces/keda/deployments")
+
+
+def assert_random_users(lab: Lab, scene: Scene, name: str) -> None:
+    """Assert that the operators and a service's Pods run as the user that the platform gives them."""
+    assert scene.python(scene.replica(name), "import os; print(os.getuid())") == str(RANDOM_USER)
+    operators = lab.api.items(f"/api/v1/namespaces/{NAMESPACE}/pods")
+    for pod in [*operators, *scene.pods("gateway", name), *scene.pods("download", name)]:
+        assert users_of(pod) == {RANDOM_USER}, pod["metadata"]["name"]
+
+
+def users_of(pod: dict[str, Any]) -> set[int]:
+    spec = pod["spec"]
+    owners = [spec, *spec["containers"], *spec.get("initContainers", [])]
+    contexts = [owner.get("securityContext", {}) for owner in owners]
+    return {context[key] for context in contexts for key in ("runAsUser", "fsGroup") if key in context}
 
 
 @pytest.fixture(scope="module")

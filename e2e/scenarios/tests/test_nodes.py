@@ -47,6 +47,7 @@ def await_failure(scene: Scene, reason: str, name: str) -> str:
     return scene.until(note, within=WAKE_SECONDS, what=f"{name} reports {reason}")
 
 
+@pytest.mark.release
 def test_a_node_drain_fails_no_request_and_cuts_no_stream(lab: Lab, scene: Scene, turns: Turns) -> None:
     if len(lab.cluster.nodes) < 2:
         raise Unavailable("a cluster with one node has none to drain to: use one with two")

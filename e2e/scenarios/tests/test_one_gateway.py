@@ -10,7 +10,7 @@ from noctaya_scenarios.scene import WAKE_SECONDS, Scene
 from noctaya_scenarios.traffic import Traffic
 from noctaya_scenarios.turns import Turns
 
-pytestmark = [pytest.mark.alone, pytest.mark.fault]
+pytestmark = [pytest.mark.alone, pytest.mark.fault, pytest.mark.release]
 
 CHANGE_SECONDS = 240
 ONLY_WITH_TWO = {"deployments/chat-scaler", "secrets/chat-demand-auth", "poddisruptionbudgets/chat-gateway"}

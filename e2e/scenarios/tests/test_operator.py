@@ -11,7 +11,7 @@ from noctaya_scenarios.manifests import service_spec
 from noctaya_scenarios.scene import WAKE_SECONDS, Scene, holds
 from noctaya_scenarios.turns import Turns
 
-pytestmark = [pytest.mark.alone, pytest.mark.fault]
+pytestmark = [pytest.mark.alone, pytest.mark.fault, pytest.mark.release]
 
 
 def steps(scene: Scene) -> dict[str, Callable[[str], object]]:

@@ -33,6 +33,7 @@ def stranger(lab: Lab) -> Iterator[Visitor]:
 
 
 @pytest.mark.long
+@pytest.mark.release
 def test_e5_policies_let_in_clients_keda_and_gateways_and_nobody_else(
     scene: Scene, client: Visitor, monitor: Visitor, stranger: Visitor
 ) -> None:

@@ -12,6 +12,7 @@ pytestmark = [pytest.mark.long, pytest.mark.fault]
 HELD = 20
 
 
+@pytest.mark.release
 def test_a_scaler_that_dies_during_a_hold_loses_no_demand_and_many_requests_share_one_activation(
     scene: Scene,
 ) -> None:
@@ -47,3 +48,4 @@ def test_s1_a_scaler_that_goes_under_load_never_scales_a_busy_service_down(scene
     scene.hurry(*scene.ready_pods("backend"))
     ended = [stream.result(120) for stream in streams]
     assert all(seen.whole and seen.tokens == LONG for seen in ended), ended
+    scene.await_zero()

@@ -10,6 +10,7 @@ SCALE_OUT_SECONDS = 180
 
 
 @pytest.mark.long
+@pytest.mark.release
 def test_e7_g7_streams_scale_out_new_requests_go_to_free_replicas_and_all_go_to_zero(scene: Scene) -> None:
     client = scene.deploy(runtime=scene.runtime(**SLOW), scaling={"max": 3, "target": 2})
     # A gateway knows by its own requests which replica is busy: all of these go to the first one.

@@ -1,8 +1,10 @@
-"""Models and Jobs share one DRA device by memory, while the operator is killed at each step."""
+"""Models and Jobs share one DRA device by memory, also while the operator is killed at each step."""
 
 from __future__ import annotations
 
 import time
+from collections.abc import Callable
+from functools import partial
 
 import pytest
 from noctaya_scenarios import faults
@@ -12,7 +14,7 @@ from noctaya_scenarios.lab import Lab
 from noctaya_scenarios.manifests import LONG
 from noctaya_scenarios.release import NAMESPACE
 from noctaya_scenarios.scarcity import ANSWER_SECONDS, await_giving, gives, sleeping_models
-from noctaya_scenarios.scene import READY_SECONDS, Scene, holds
+from noctaya_scenarios.scene import READY_SECONDS, WAKE_SECONDS, Scene, holds
 from noctaya_scenarios.turns import Turns
 
 MEMORY = {"chat": "12Gi", "embedder": "4Gi", "reranker": "4Gi", "coder": "16Gi"}
@@ -23,36 +25,57 @@ WARM = {"scaleDownStabilization": "1s", "keepWarm": "1h"}
 HOPELESS_SECONDS = 5
 """For so long, Jobs that can't run must take nothing. Several times what the coder needs to yield."""
 
+Kill = Callable[[str], None]
+"""Is called in the middle of each step, with the Pod of the operator that leads."""
+
+
+@pytest.mark.long
+def test_models_and_a_job_share_a_device_by_memory(lab: Lab, scene: Scene) -> None:
+    with dra_device(lab.cluster, scene) as device:
+        share(lab, device, create_models(device), kill=lambda _: None)
+
 
 @pytest.mark.alone
 @pytest.mark.fault
-def test_models_and_a_job_share_a_device_by_memory(lab: Lab, scene: Scene, turns: Turns) -> None:
+@pytest.mark.release
+def test_a_device_is_shared_although_the_operator_is_killed_at_each_step(
+    lab: Lab, scene: Scene, turns: Turns
+) -> None:
     with dra_device(lab.cluster, scene) as device:
-        scaling = dict.fromkeys(MEMORY, EAGER) | {"coder": EAGER | WARM}
-        client = sleeping_models(scene, device.runtime(), scaling, memory=MEMORY)
+        client = create_models(device)
         with turns.alone():
             scene.await_members(MEMORY)
             scene.await_reach("models")
-            three_models_share(lab, device, client)
-            small = [scene.replica(name) for name in SMALL]
-            a_fourth_makes_room(lab, device, client)
-            hopeless_jobs_take_nothing(lab, device)
-            a_job_takes_the_room_of_the_warm_model(lab, device)
-            the_warm_model_answers_again(lab, device, client)
-            assert [scene.replica(name) for name in SMALL] == small
-            usage_counts_all(lab, scene)
+            share(lab, device, client, kill=partial(kill_operator, lab))
             lab.await_operators()
 
 
-def three_models_share(lab: Lab, device: DraDevice, client: Client) -> None:
+def create_models(device: DraDevice) -> Client:
+    scaling = dict.fromkeys(MEMORY, EAGER) | {"coder": EAGER | WARM}
+    return sleeping_models(device.scene, device.runtime(), scaling, memory=MEMORY)
+
+
+def share(lab: Lab, device: DraDevice, client: Client, *, kill: Kill) -> None:
+    scene = device.scene
+    three_models_share(lab, device, client, kill)
+    small = [scene.replica(name) for name in SMALL]
+    a_fourth_makes_room(lab, device, client, kill)
+    hopeless_jobs_take_nothing(lab, device)
+    a_job_takes_the_room_of_the_warm_model(lab, device, kill)
+    the_warm_model_answers_again(lab, device, client, kill)
+    assert [scene.replica(name) for name in SMALL] == small
+    usage_counts_all(lab, scene)
+
+
+def three_models_share(lab: Lab, device: DraDevice, client: Client, kill: Kill) -> None:
     leader = lab.await_operators()
     streams = [client.stream(model=name) for name in ("chat", *SMALL)]
-    kill(lab, leader)
+    kill(leader)
     assert_whole(*streams)
     assert device.allocated() == ["12Gi", "4Gi", "4Gi"]
 
 
-def a_fourth_makes_room(lab: Lab, device: DraDevice, client: Client) -> None:
+def a_fourth_makes_room(lab: Lab, device: DraDevice, client: Client, kill: Kill) -> None:
     scene = device.scene
     replica = scene.replica("chat")
     scene.stub(replica, tokenDelay="2s")
@@ -60,7 +83,7 @@ def a_fourth_makes_room(lab: Lab, device: DraDevice, client: Client) -> None:
     running.await_tokens()
     waiting = client.stream(model="coder")
     await_giving(scene, "chat")
-    kill(lab, lab.await_operators())
+    kill(lab.await_operators())
     assert running.running
     scene.hurry(replica)
     assert_whole(running, waiting)
@@ -82,20 +105,24 @@ def hopeless_jobs_take_nothing(lab: Lab, device: DraDevice) -> None:
     assert device.scene.ready_pods("backend", "coder") == [replica]
 
 
-def a_job_takes_the_room_of_the_warm_model(lab: Lab, device: DraDevice) -> None:
+def a_job_takes_the_room_of_the_warm_model(lab: Lab, device: DraDevice, kill: Kill) -> None:
     leader = lab.await_operators()
     device.submit_job("training", "14Gi")
-    await_giving(device.scene, "coder")
-    kill(lab, leader)
+    device.scene.until(  # an idle model's turn may be over between two polls
+        lambda: gives(device.scene, "coder") or device.job_runs("training"),
+        within=WAKE_SECONDS,
+        what="the coder yields",
+    )
+    kill(leader)
     device.await_job("training")
     assert device.allocated() == ["14Gi", "4Gi", "4Gi"]
 
 
-def the_warm_model_answers_again(lab: Lab, device: DraDevice, client: Client) -> None:
+def the_warm_model_answers_again(lab: Lab, device: DraDevice, client: Client, kill: Kill) -> None:
     scene = device.scene
     waiting = client.stream(model="coder")
     scene.until(lambda: scene.pods("backend", "coder", leaving=False), within=READY_SECONDS, what="its Pod")
-    kill(lab, lab.await_operators())
+    kill(lab.await_operators())
     assert device.job_runs("training")
     device.delete_job("training")
     assert_whole(waiting)
@@ -111,7 +138,7 @@ def usage_counts_all(lab: Lab, scene: Scene) -> None:
     assert {each["name"] for each in report["services"] if each["hours"]["held"]} == MEMORY.keys(), report
 
 
-def kill(lab: Lab, operator: str) -> None:
+def kill_operator(lab: Lab, operator: str) -> None:
     """Its Pod is replaced too, because the kubelet doubles its delay with each restart."""
     faults.kill_containers(operator)
     lab.api.delete(f"/api/v1/namespaces/{NAMESPACE}/pods/{operator}")

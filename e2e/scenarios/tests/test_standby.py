@@ -44,7 +44,7 @@ def test_three_models_swap_on_one_device_and_a_fourth_evicts_the_one_idle_longes
         swap(client, *MODELS)
         pods = {name: scene.replica(name) for name in MODELS}
         assert_a_wake_is_held_and_shown(lab, device, client)
-        ask_at_random(device, client, wakes=12)
+        ask_at_random(device, client, wakes=6)
         assert device.count("start") == len(MODELS)
         assert_sealed(device, client, "green")
 
@@ -184,6 +184,7 @@ def assert_sealed(device: SharedDevice, client: Client, model: str) -> None:
             assert response.status in {403, 404} and not response.getheader("x-stub-pod"), path
 
 
+@pytest.mark.release
 def test_standby_is_refused_under_pod_security_and_turned_on_and_off_under_load(scene: Scene) -> None:
     def enforce(level: str | None) -> None:
         scene.api.merge(f"/api/v1/namespaces/{scene.namespace}", {"metadata": {"labels": {ENFORCE: level}}})

@@ -13,7 +13,7 @@ from noctaya_scenarios.chat import Client, Stream
 from noctaya_scenarios.scene import WAKE_SECONDS, Scene
 from noctaya_scenarios.standby import GATEWAY_PODS, SharedDevice, shared_device, swap
 
-pytestmark = [pytest.mark.long, pytest.mark.fault]
+pytestmark = [pytest.mark.long, pytest.mark.fault, pytest.mark.release]
 
 MODELS = ("red", "green", "blue", "gold")
 """So many that no container dies more than twice: the kubelet waits longer before each restart."""

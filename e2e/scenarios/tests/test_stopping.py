@@ -10,7 +10,7 @@ from noctaya_scenarios.scene import WAKE_SECONDS, ZERO_SECONDS, Scene
 
 GONE_SECONDS = 40.0
 """A third of `drainTimeout`. 5 s are promised; the rest is for a kubelet on a machine that is overloaded."""
-DRAIN = {"drainTimeout": "120s", "scaleDownStabilization": "20s"}
+DRAIN = {"drainTimeout": "120s", "scaleDownStabilization": "10s"}
 TOKENS = 20
 """Of a stream that goes on, a token a second, after its replica was stopped."""
 
@@ -60,7 +60,7 @@ def test_an_idle_replica_is_gone_at_once_and_a_busy_one_with_its_last_answer(sce
     assert ended < GONE_SECONDS
 
 
-@pytest.mark.parametrize("engine", ["", "sglang"])
+@pytest.mark.parametrize("engine", ["", pytest.param("sglang", marks=pytest.mark.release)])
 def test_an_engine_that_can_not_be_told_to_finish_is_stopped_when_it_is_idle(
     scene: Scene, engine: str
 ) -> None:

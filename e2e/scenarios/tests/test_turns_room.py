@@ -16,6 +16,7 @@ MODELS = HOLDER, WAITER = ("red", "green")
 KUEUE_GATE = {"name": "kueue.x-k8s.io/admission"}
 
 
+@pytest.mark.release
 def test_a_pod_that_fits_no_node_stops_nobody_and_the_status_says_why(scene: Scene) -> None:
     with one_accelerator(scene, MODELS, minRunTime="0s", maxWait="0s") as client:
         set_memory(scene, WAITER, "640Gi")
@@ -35,6 +36,7 @@ def test_a_pod_that_fits_no_node_stops_nobody_and_the_status_says_why(scene: Sce
 
 
 @pytest.mark.alone
+@pytest.mark.release
 def test_a_model_yields_when_only_memory_is_short(scene: Scene, turns: Turns) -> None:
     with turns.alone(), one_accelerator(scene, MODELS, minRunTime="0s") as client:
         node = add_an_accelerator(scene)
@@ -44,6 +46,7 @@ def test_a_model_yields_when_only_memory_is_short(scene: Scene, turns: Turns) ->
         ask_in_turn(scene, client)
 
 
+@pytest.mark.release
 def test_models_take_turns_under_a_quota_of_one_accelerator_on_a_node_with_two(scene: Scene) -> None:
     with one_accelerator(scene, MODELS, minRunTime="0s") as client:
         add_an_accelerator(scene)
@@ -56,6 +59,7 @@ def test_models_take_turns_under_a_quota_of_one_accelerator_on_a_node_with_two(s
         ask_in_turn(scene, client)
 
 
+@pytest.mark.release
 def test_a_model_yields_to_a_pod_behind_a_scheduling_gate(scene: Scene) -> None:
     path = f"/api/v1/namespaces/{scene.namespace}/pods"
     admitted: list[str] = []

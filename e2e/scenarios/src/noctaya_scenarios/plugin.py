@@ -51,6 +51,11 @@ def pytest_configure(config: pytest.Config) -> None:
         "markers", "fault: injects a fault, so the status is checked; part of `./dev chaos`"
     )
     config.addinivalue_line("markers", "long: takes a minute or more, so it starts first")
+    option = config.option
+    if option.keyword or option.markexpr or option.only or option.phase:
+        os.environ["NOCTAYA_TEST_RELEASE"] = (
+            "1"  # a scenario that is asked for runs, even if marked `release`
+        )
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
