@@ -11,7 +11,7 @@ import yaml
 from noctaya_apiserver.world import World
 from noctaya_charts.generated import CHARTS, NAMES
 from noctaya_charts.helm import Helm, HelmFault, Object
-from noctaya_charts.released import released_charts
+from noctaya_charts.released import upgrade_cases
 from noctaya_charts.shapes import SHAPES
 from noctaya_kit import ApiClient, until
 
@@ -42,8 +42,7 @@ def token(world: World) -> str:
 
 @pytest.mark.parametrize(
     ("chart", "former"),
-    [(name, former) for name in NAMES if name != "operator" for former in released_charts(name)],
-    ids=lambda part: part.parent.name if isinstance(part, Path) else part,
+    [case for name in NAMES if name != "operator" for case in upgrade_cases(name, name)],
 )
 def test_the_former_release_is_upgraded_with_its_values_and_keeps_its_objects(
     cluster: Helm, world: World, chart: str, former: Path

@@ -9,7 +9,7 @@ import pytest
 from noctaya_api import names
 from noctaya_charts.generated import CHARTS
 from noctaya_charts.helm import Helm, HelmFault, Object
-from noctaya_charts.released import released_charts
+from noctaya_charts.released import upgrade_cases
 from noctaya_kit import ApiClient
 
 CHART = CHARTS / "gateway"
@@ -47,7 +47,7 @@ def release(cluster: Helm, api: ApiClient) -> Iterator[Release]:
     cluster.run("uninstall", "keyed", "--ignore-not-found")
 
 
-@pytest.mark.parametrize("former", released_charts("gateway"), ids=lambda chart: chart.parent.name)
+@pytest.mark.parametrize("former", upgrade_cases("gateway"))
 @pytest.mark.parametrize("how", ["--reuse-values", "--reset-then-reuse-values", "no values", "same values"])
 def test_keys_outlast_an_upgrade_from_each_release(release: Release, former: Path, how: str) -> None:
     release.apply(former, values=KEYED)
@@ -56,7 +56,7 @@ def test_keys_outlast_an_upgrade_from_each_release(release: Release, former: Pat
     assert release.keys() == ("clients", "keys")
 
 
-@pytest.mark.parametrize("former", [*released_charts("gateway"), CHART], ids=lambda chart: chart.parent.name)
+@pytest.mark.parametrize("former", [*upgrade_cases("gateway"), pytest.param(CHART, id="today")])
 def test_an_upgrade_that_forgets_the_keys_is_refused_until_that_is_confirmed(
     release: Release, former: Path
 ) -> None:

@@ -9,14 +9,17 @@ from typing import Any
 
 import pytest
 import yaml
+from noctaya_api import __version__
 from noctaya_apiserver.world import World, runtime
 from noctaya_charts.generated import CHARTS
 from noctaya_charts.helm import Helm, HelmFault
-from noctaya_charts.released import RELEASED
+from noctaya_charts.released import released_charts, upgrade_cases
 from noctaya_kit import ApiClient, Object, until
 
 CHART = CHARTS / "operator"
-BEFORE, ALPHA = RELEASED / "noctaya-0.5.0.tgz", RELEASED / "noctaya-0.4.0.tgz"
+ALPHA, *_, NEWEST = released_charts("operator")
+AFTER_ALPHA = upgrade_cases("operator")[1:]
+"""The alpha's upgrade needs a flag, and has its own test."""
 NEW_FIELDS = (
     ("LLMService", ("spec", "cache", "retain")),
     ("LLMService", ("spec", "endpoint", "coldStart", "heartbeats")),
@@ -100,10 +103,11 @@ def next_chart(folder: Path) -> Path:
     return chart
 
 
+@pytest.mark.parametrize("former", AFTER_ALPHA)
 def test_the_former_release_is_upgraded_and_rolled_back_under_a_service_that_stays(
-    release: Release, api: ApiClient, world: World, tmp_path: Path
+    release: Release, api: ApiClient, world: World, tmp_path: Path, former: Path
 ) -> None:
-    release.install(BEFORE, values={"gateway": {"replicas": 2}})
+    release.install(former, values={"gateway": {"replicas": 2}})
     service, manager = served(world), api.get(MANAGER)
 
     release.upgrade(CHART, "--reset-then-reuse-values")
@@ -120,13 +124,14 @@ def test_the_former_release_is_upgraded_and_rolled_back_under_a_service_that_sta
     assert api.get(world.path())["metadata"]["uid"] == service["metadata"]["uid"]
 
 
+@pytest.mark.parametrize("former", AFTER_ALPHA)
 @pytest.mark.parametrize("flag", ["--reuse-values", "--reset-then-reuse-values"])
 @pytest.mark.parametrize("registry", ["", "r.example.com/team"], ids=["loaded", "pushed"])
 def test_an_upgraded_installation_runs_its_own_images(
-    release: Release, api: ApiClient, flag: str, registry: str
+    release: Release, api: ApiClient, flag: str, registry: str, former: Path
 ) -> None:
     values = {"image": {"registry": registry}} if registry else {}
-    release.install(RELEASED / "70e6642a/noctaya-0.5.0.tgz", values=values)
+    release.install(former, values=values)
     release.upgrade(CHART, flag)
     (manager,) = api.get(MANAGER)["spec"]["template"]["spec"]["containers"]
     flags = dict(argument.partition("=")[::2] for argument in manager["args"])
@@ -135,6 +140,7 @@ def test_an_upgraded_installation_runs_its_own_images(
         *(flags[f"--{name}-image"] for name in ("gateway", "aggregate-scaler", "prewarm")),
     ]
     assert {image.rpartition("/")[0] for image in images} == {registry or "noctaya.invalid/noctaya"}
+    assert {image.rpartition(":")[2] for image in images} == {__version__}
 
 
 def test_the_alpha_s_release_is_upgraded_in_place_once_its_crds_may_be_taken_over(
@@ -154,7 +160,7 @@ def test_the_alpha_s_release_is_upgraded_in_place_once_its_crds_may_be_taken_ove
     after = api.get(MANAGER)
     assert after["metadata"]["uid"] == deployment["metadata"]["uid"]
     (manager,) = after["spec"]["template"]["spec"]["containers"]
-    assert manager["image"].endswith("/noctaya:0.7.0")
+    assert manager["image"].endswith(f"/noctaya:{__version__}")
     assert "--gateway-replicas=2" in manager["args"]
     # From now on as any other release.
     release.upgrade()
@@ -183,7 +189,7 @@ def test_uninstalling_leaves_crds_and_services_and_installing_again_takes_them_u
 def test_crds_left_to_somebody_else_stay_as_they_are(
     release: Release, api: ApiClient, world: World, tmp_path: Path
 ) -> None:
-    release.install(BEFORE)
+    release.install(NEWEST)
     before = served(world)
     generation = crd(api)["metadata"]["generation"]
     release.upgrade(next_chart(tmp_path), values={"crds": {"install": False}})

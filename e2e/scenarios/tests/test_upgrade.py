@@ -1,4 +1,4 @@
-"""The last release, installed with its defaults, is upgraded by the manual's command while streams run."""
+"""A release, installed with its defaults, is upgraded by the manual's command while streams run."""
 
 from __future__ import annotations
 
@@ -24,17 +24,18 @@ MODELS = ("chat", "red", "green")
 LONGER_THAN_THE_UPGRADE = "10m"
 
 
-def test_an_upgrade_from_the_last_release_cuts_no_stream_and_restarts_no_engine(
-    lab: Lab, scene: Scene, turns: Turns, tmp_path: Path
+@pytest.mark.parametrize("commit", [released.COMMIT, pytest.param("5886975e", marks=pytest.mark.release)])
+def test_an_upgrade_cuts_no_stream_and_restarts_no_engine(
+    lab: Lab, scene: Scene, turns: Turns, tmp_path: Path, commit: str
 ) -> None:
     upgrade = next(line for line in commands_of("docs/upgrade.md") if line.startswith("helm upgrade"))
-    lab.cluster.load_image(*released.ensure())
+    lab.cluster.load_image(*released.ensure(commit))
     scaling = dict.fromkeys(("drainTimeout", "scaleDownStabilization"), LONGER_THAN_THE_UPGRADE)
     spec = prewarmed(scene, scene.runtime(**SLOW), scaling=scaling)
     scene.gateways = 1
     with shared_device(scene, shares=2) as device, turns.alone():
         try:
-            chart = released.source() / "charts/operator"
+            chart = released.source(commit) / "charts/operator"
             lab.release.helm("upgrade", RELEASE, str(chart), "--reset-values", *OPTIONS)
             lab.await_operators()
             scene.create(**spec)
@@ -45,7 +46,7 @@ def test_an_upgrade_from_the_last_release_cuts_no_stream_and_restarts_no_engine(
             streams[0].await_tokens(within=WAKE_SECONDS)
             engines = {name: scene.replica(name) for name in MODELS}
             usage = {name: scene.status(name)["usage"] for name in MODELS}
-            assert gateway_versions(scene) == {released.VERSION}
+            assert gateway_versions(scene) == {released.VERSIONS[commit]}
 
             with device.held("red", "stream"), Traffic(own, clients=2, tokens=1) as traffic:
                 streams.append(shared.stream(model="red", tokens=5))

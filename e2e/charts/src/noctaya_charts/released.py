@@ -2,18 +2,39 @@
 
 import shutil
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
+
+import pytest
 
 from noctaya_charts.generated import REPOSITORY
 from noctaya_charts.helm import Helm
 
 RELEASED: Final = REPOSITORY / "e2e/charts/released"
+FOLDERS: Final = (RELEASED, RELEASED / "70e6642a", RELEASED / "5886975e", RELEASED / "a277aef9")
+"""The folders of the archives, oldest first."""
 
 
 def released_charts(name: str) -> list[Path]:
-    """Every released archive of a chart, by the name of its folder in `charts`."""
+    """List the released archives of a chart, oldest first. `name` is the chart's folder in `charts`."""
     prefix = "noctaya" if name == "operator" else f"noctaya-{name}"
-    return sorted(RELEASED.rglob(f"{prefix}-[0-9]*.tgz"))
+    return [archive for folder in FOLDERS for archive in sorted(folder.glob(f"{prefix}-[0-9]*.tgz"))]
+
+
+def upgrade_cases(name: str, *arguments: object) -> list[Any]:
+    """Make a test case of `arguments` and each released archive of a chart.
+
+    Upgrades on an API server are slow, so those between the oldest and the newest are marked `release`.
+    """
+    archives = released_charts(name)
+    return [
+        pytest.param(
+            *arguments,
+            archive,
+            id=str(archive.relative_to(RELEASED)),
+            marks=pytest.mark.release if archive in archives[1:-1] else (),
+        )
+        for archive in archives
+    ]
 
 
 def reused_values(helm: Helm, chart: Path, *, former: Path, folder: Path) -> Path:
