@@ -1,47 +1,74 @@
 """A service that is removed while an earlier edit still drains it."""
 
 import asyncio
+import json
 from dataclasses import replace
 from pathlib import Path
-from unittest.mock import AsyncMock, Mock, create_autospec
+from unittest.mock import AsyncMock, Mock
 
+from noctaya_api.keep import parse_keep
 from noctaya_cli.local.events import EventLog
+from noctaya_cli.local.plan.gateway_plan import failure_file
 from noctaya_cli.local.reload.downloads import Downloads
 from noctaya_cli.local.reload.slot import Slot, SlotHost
+from noctaya_cli.local.request_files import RequestFiles
 from noctaya_cli.local.service import LocalService
+from noctaya_cli.local.timeline import TimelineRecorder
+from noctaya_cli.local.usage import UsageRecorder
 
+from .test_gateway import gateway, machine
 from .test_machine import service_plan
+
+PIN = parse_keep("awake")
 
 
 async def test_a_service_that_is_removed_during_a_drain_forgets_its_pin(tmp_path: Path) -> None:
     plan, draining, drained = service_plan(tmp_path), asyncio.Event(), asyncio.Event()
 
-    async def close() -> None:
-        draining.set()
-        await drained.wait()
+    class Draining(LocalService):
+        """A service without a gateway to watch, whose drain ends when the test says so."""
 
-    service = create_autospec(LocalService, instance=True)
-    service.plan, service.close.side_effect = plan, close
-    service.can_update.side_effect = lambda other: other.engine == plan.engine
+        async def run(self) -> None:
+            pass
+
+        async def close(self) -> None:
+            draining.set()
+            await drained.wait()
+
+    events, timelines = EventLog(), TimelineRecorder()
     host = SlotHost(
-        make_service=lambda *_: service,
+        make_service=lambda plan, url: Draining(
+            plan,
+            url=url,
+            gateway=gateway(1, tmp_path),
+            machine=machine(tmp_path),
+            events=events,
+            timelines=timelines,
+            usage=UsageRecorder(None, timelines=timelines),
+        ),
         changed=Mock(),
         take_up=AsyncMock(),
         refuse_held=Mock(),
         downloads=Downloads(Mock()),
-        events=EventLog(),
+        events=events,
     )
-    slot = Slot(plan, url="", host=host)
+    slot, requests = Slot(plan, url="", host=host), RequestFiles(tmp_path, plan.name)
+    requests.ask_keep(PIN, manifest=None)
     running = asyncio.create_task(slot.run())
     slot.wanted = replace(plan, container=replace(plan.container, arguments=("other",)))
     slot.follow()
     await draining.wait()
-    service.withdraw.assert_not_called()
+    assert requests.keep(None) == PIN, "the next engine of an edited service keeps the pin"
 
     slot.wanted = None
     slot.follow()
-    slot.follow()
-    service.withdraw.assert_called_once()
+    assert requests.keep(None) is None
+    refusal = json.loads(failure_file(tmp_path, plan.name).read_text())
+    assert refusal["message"] == "tiny was removed from this run"
+
+    # A later service of this name must not inherit what a command asks for during the drain.
+    requests.ask_keep(PIN, manifest=None)
+    requests.ask_stop(drain=True)
     drained.set()
     await running
-    service.forget_requests.assert_called_once()
+    assert (requests.keep(None), requests.stop()) == (None, None)

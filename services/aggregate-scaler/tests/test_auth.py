@@ -96,7 +96,7 @@ def test_a_file_that_went_bad_refuses_everyone_logs_once_and_recovers(
 ) -> None:
     caplog.set_level(logging.INFO)
     authenticator.check()
-    path.write_text("short")
+    path.write_text("sesame")
     for _ in range(3):
         with pytest.raises(TokenUnavailable):
             authenticator.accepts(bearer(OLD))
@@ -104,4 +104,4 @@ def test_a_file_that_went_bad_refuses_everyone_logs_once_and_recovers(
     assert authenticator.accepts(bearer(NEW))
     assert authenticator.accepts(bearer(OLD))
     assert [record.levelname for record in caplog.records] == ["WARNING", "INFO"]
-    assert "short" not in caplog.records[0].getMessage().split("token", 1)[0]
+    assert "sesame" not in caplog.text

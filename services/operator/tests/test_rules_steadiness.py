@@ -158,11 +158,16 @@ async def test_o9_a_webhook_that_insists_is_not_fought() -> None:
 async def test_o9_a_field_that_is_no_longer_wanted_goes_away() -> None:
     async with Cluster() as cluster:
         await cluster.idle_service(resources={"cpu": "2"}, endpoint={"coldStart": {"heartbeats": False}})
+
+        def fields() -> tuple[str | None, str | None]:
+            engine = cluster.the(DEPLOYMENTS, "chat")["spec"]["template"]["spec"]["containers"][0]
+            gateway = cluster.the(DEPLOYMENTS, "chat-gateway")["spec"]["template"]["spec"]["containers"][0]
+            env = {entry["name"]: entry.get("value") for entry in gateway["env"]}
+            return engine["resources"].get("requests", {}).get("cpu"), env.get("NOCTAYA_HEARTBEATS")
+
+        assert fields() == ("2", "false")
         await cluster.change(resources={"cpu": None}, endpoint={"coldStart": {"heartbeats": None}})
-        engine = cluster.the(DEPLOYMENTS, "chat")["spec"]["template"]["spec"]["containers"][0]
-        assert "cpu" not in engine["resources"].get("requests", {})
-        gateway = cluster.the(DEPLOYMENTS, "chat-gateway")["spec"]["template"]["spec"]["containers"][0]
-        assert "NOCTAYA_HEARTBEATS" not in [entry["name"] for entry in gateway["env"]]
+        assert fields() == (None, None)
 
 
 async def test_o11_replicas_that_must_share_a_node_are_told() -> None:

@@ -85,9 +85,11 @@ async def test_a_burst_of_changes_is_one_pass() -> None:
         await cluster.idle_service()
         before = passes(cluster)
         for number in range(10):
-            cluster.server.set_status(DEPLOYMENTS, NAMESPACE, "chat", {"replicas": number})
-        await cluster.settle()
-        assert passes(cluster) - before <= 2
+            cluster.server.set_status(DEPLOYMENTS, NAMESPACE, "chat", {"replicas": number + 1})
+            await cluster.settle(0.004)  # without a pause, even a queue with no delay would merge them
+        assert passes(cluster) == before
+        await cluster.settle(0.03)  # later passes follow the operator's own writes
+        assert passes(cluster) == before + 1
 
 
 async def test_only_the_given_namespaces_are_worked_in() -> None:

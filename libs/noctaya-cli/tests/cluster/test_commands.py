@@ -213,8 +213,10 @@ def test_what_somebody_wrote_into_a_message_does_not_reach_the_terminal_raw(api:
     api.objects[f"{objects.OWN_SERVICES}/chat"] = objects.llm_service(
         conditions=[objects.condition("Degraded", "True", "Cache", "\x1b[2Jgone\x07")]
     )
-    assert "\x1b" not in call("explain", "chat").stdout
-    assert "\x07" not in call("explain", "chat").stdout
+    shown = call("explain", "chat").stdout
+    assert "gone" in shown
+    assert "\x1b" not in shown
+    assert "\x07" not in shown
 
 
 def test_top_without_a_terminal_points_to_status(call: Any) -> None:

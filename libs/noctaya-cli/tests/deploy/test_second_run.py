@@ -1,5 +1,6 @@
 """A second `deploy` with other options: what it says, asks and keeps, and which URL it prints."""
 
+import base64
 import json
 import time
 
@@ -13,7 +14,7 @@ from typer.testing import Result
 
 from .conftest import TOKEN, Deploy
 from .samples import NAMES, TOOLS, Object, gpu_node
-from .store import GATEWAYS, NODES, SECRETS, SERVICE, Store
+from .store import GATEWAYS, NODES, SECRET, SECRETS, SERVICE, Store
 from .test_standby import shared_node
 
 OWN_URL, SHARED_URL = "http://qwen3-8b.models.svc/v1", "http://models.models.svc/v1"
@@ -138,6 +139,8 @@ def test_a_kept_mirror_gets_the_stored_token_but_no_new_one(api: Store, deploy: 
     assert "add --keep to stay with that server" in deploy("--context-length=8192", **gated).stderr
     assert deploy("--keep", "--context-length=8192", **gated, HF_TOKEN="for another hub").exit_code == 0
     assert api.objects[SERVICE]["spec"]["model"]["source"]["endpoint"] == "https://mirror.invalid"
+    assert api.objects[SERVICE]["spec"]["model"]["source"]["secretRef"] == {"name": "qwen3-8b-hub-token"}
+    assert base64.b64decode(api.objects[SECRET]["data"]["token"]).decode() == TOKEN
     assert TOKEN not in json.dumps(api.objects[SERVICE])
 
 

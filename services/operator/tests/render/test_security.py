@@ -100,11 +100,8 @@ def test_o10_engines_need_nothing_of_the_node(vendor: str) -> None:
 
 def test_secrets_are_readable_by_the_user_and_nobody_else() -> None:
     found = objects(plan(service(uri=OCI, scaling=TLS, endpoint=KEYS), gateways=2))
-    for name in OURS:
-        modes = {
-            volume["secret"]["defaultMode"] for volume in pod_of(found[name])["volumes"] if "secret" in volume
-        }
-        assert modes <= {0o440}
+    volumes = [volume for name in OURS for volume in pod_of(found[name])["volumes"]]
+    assert {volume["secret"]["defaultMode"] for volume in volumes if "secret" in volume} == {0o440}
 
 
 def held_to(level: str = "restricted", **more: int) -> InferenceRuntime:

@@ -1,5 +1,6 @@
 """The step before the pull: one credential out of the pull secret, or an error in words."""
 
+import base64
 import json
 import logging
 import stat
@@ -15,6 +16,7 @@ AUTHS = {
     "https://reg.example:5000/team": {"username": "right", "password": "the-secret"},
     "elsewhere.example": {"username": "x", "password": "y"},
 }
+FITTING = base64.b64encode(b"right:the-secret").decode()
 
 
 @pytest.fixture
@@ -30,10 +32,11 @@ def test_only_the_fitting_credential_reaches_the_pull(
     output = tmp_path / "login" / "config.json"
     with caplog.at_level(logging.DEBUG):
         login(config=config, source=SOURCE, output=output)
-    written = output.read_text()
-    assert list(json.loads(written)["auths"]) == ["reg.example:5000"]
-    assert "other-secret" not in written
-    assert "secret" not in caplog.text
+    assert json.loads(output.read_text()) == {"auths": {"reg.example:5000": {"auth": FITTING}}}
+    logged = str([vars(record) for record in caplog.records])  # `caplog.text` lacks the fields of `extra`
+    assert "reg.example:5000" in logged
+    assert "the-secret" not in logged
+    assert FITTING not in logged
     assert stat.S_IMODE(output.stat().st_mode) & 0o007 == 0
 
 
@@ -57,7 +60,7 @@ def test_a_link_at_the_output_is_replaced_and_not_followed(config: Path, tmp_pat
 
 def test_a_tag_is_as_good_as_a_digest(config: Path, tmp_path: Path) -> None:
     login(config=config, source="oci://reg.example:5000/team/model:v1", output=tmp_path / "out")
-    assert (tmp_path / "out").exists()
+    assert json.loads((tmp_path / "out").read_text()) == {"auths": {"reg.example:5000": {"auth": FITTING}}}
 
 
 @pytest.mark.parametrize("source", ["hf://org/name", "oci://UPPER/x", "nonsense"])
