@@ -227,3 +227,18 @@ async def test_usage_survives_kills_and_follows_unnamed_keys(
     assert hours["held"] > 0
     assert report()["services"][0]["hours"] == hours
     assert b"sk-" not in file.read_bytes()
+
+
+@pytest.mark.slow
+async def test_current_leaves_out_the_runs_that_have_ended(
+    run: Run, client: httpx.AsyncClient, file: Path
+) -> None:
+    writer = UsageWriter(file, run="ended", warn=pytest.fail)
+    request(writer.pending)
+    await writer.flush()
+    assert "no `noctaya run`" in usage("--current", code=1)
+    run.add("chat", idle="300s")
+    (url,) = await run.start()
+    assert (await ask(client, url)).is_success
+    await eventually(lambda: counts("services") == {"chat": 2})
+    assert [row["traffic"]["requests"] for row in report("--current")["services"]] == [1]

@@ -73,6 +73,9 @@ def usage(  # noqa: PLR0917 - typer turns parameters into options
             help="Only whole days from then on, also by day: 7d, 24h or a date. Not on a cluster.",
         ),
     ] = None,
+    current: Annotated[
+        bool, typer.Option("--current", help="On this machine, count only the runs that are going on.")
+    ] = False,
 ) -> None:
     """Show accelerator hours held and saved, starts, waits, and tokens by service and by key.
 
@@ -86,12 +89,13 @@ def usage(  # noqa: PLR0917 - typer turns parameters into options
     place = place_of(namespace, kubeconfig, context, local, run)
     if everywhere and service is not None:
         raise typer.BadParameter("a service is in one namespace: leave out -A, or name it with -n")
-    if since is not None and run is not None:
-        raise typer.BadParameter("days are kept for all runs together: leave out --run or --since")
+    if since is not None and (run is not None or current):
+        option = "--current" if current else "--run"
+        raise typer.BadParameter(f"days are kept for all runs together: leave out {option} or --since")
     first_day = None if since is None else parse_since(since, datetime.now(UTC))
     with exit_on_error(role=OBSERVER):
         query = Query(service=service, since=first_day, days_by_service=output is not UsageFormat.TEXT)
-        here, cluster = _sources(place, query, everywhere=everywhere)
+        here, cluster = _sources(place, query, everywhere=everywhere, current=current)
         if output is UsageFormat.TEXT:
             for index, (title, report) in enumerate(here):
                 empty = f"no usage is recorded{f' since {first_day}' if first_day else ''}"
@@ -132,11 +136,11 @@ def parse_since(text: str, now: datetime) -> date:
 
 
 def _sources(
-    place: Place, query: Query, *, everywhere: bool
+    place: Place, query: Query, *, everywhere: bool, current: bool
 ) -> tuple[list[tuple[str, UsageReport]], ClusterControl | None]:
     """This machine's reports with their titles, and the cluster to ask. At least one of them is there."""
     from noctaya_cli.control.choice import NO_RUN, local_controls  # noqa: PLC0415
-    from noctaya_cli.control.local_usage import HERE, machine_usage, run_title  # noqa: PLC0415
+    from noctaya_cli.control.local_usage import HERE, current_usage, machine_usage, run_title  # noqa: PLC0415
     from noctaya_cli.views.usage.report import UsageReport  # noqa: PLC0415
 
     if place.only_cluster:
@@ -150,7 +154,7 @@ def _sources(
         return [(run_title(runs[0]), runs[0].usage(query.service))], None
     cluster_of = partial(cluster_to_list, place, beside_runs=True, everywhere=everywhere)
     try:
-        here = machine_usage(runs, query)
+        here = current_usage(runs, query) if current else machine_usage(runs, query)
     except ClusterError as error:
         if query.since or (cluster := cluster_of()) is None:
             raise
@@ -162,6 +166,8 @@ def _sources(
         return ([], cluster) if _is_in(cluster, query.service) else (here, None)
     if here or cluster is not None:
         return here, cluster
+    if current:
+        raise ClusterError(f"no run serves {query.service}" if runs else NO_RUN)
     if query.service is not None:
         raise ClusterError(
             f"no usage of {query.service} is recorded on this machine; `noctaya usage` lists all"

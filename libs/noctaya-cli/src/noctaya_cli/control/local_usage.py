@@ -51,7 +51,7 @@ def machine_usage(runs: Sequence[LocalControl], query: Query) -> list[tuple[str,
     Raises:
         ClusterError: the file can't be read, and no run can answer instead.
     """
-    serving = [each for each in runs if query.service is None or each.run.service(query.service)]
+    serving = _serving(runs, query)
     # Asked first, because a gateway then saves what it has counted.
     live = {each.run.directory.name: (run_title(each), each.usage(query.service)) for each in serving}
     reason = "its usage is not saved"
@@ -71,6 +71,15 @@ def machine_usage(runs: Sequence[LocalControl], query: Query) -> list[tuple[str,
         return reports
     timelines = tuple(each for name in sorted(saving) for each in live[name][1].accelerators)
     return [(HERE, replace(saved, accelerators=timelines)), *reports]
+
+
+def current_usage(runs: Sequence[LocalControl], query: Query) -> list[tuple[str, UsageReport]]:
+    """Return the title and the report of each run that is going on, counted from that run's start."""
+    return [(run_title(each), each.usage(query.service)) for each in _serving(runs, query)]
+
+
+def _serving(runs: Sequence[LocalControl], query: Query) -> list[LocalControl]:
+    return [each for each in runs if query.service is None or each.run.service(query.service)]
 
 
 def run_title(run: LocalControl) -> str:
