@@ -57,6 +57,9 @@ def _parser() -> argparse.ArgumentParser:
     download.add_argument("--target", required=True, type=_absolute, help="directory to make")
     download.add_argument("--marker", type=_absolute, help="file to write last; in the target by default")
     download.add_argument("--prune", action="store_true", help=_PRUNE)
+    download.add_argument(
+        "--update", action="store_true", help="replace a complete model if its source has changed"
+    )
     download.set_defaults(command=_download, serve=True)
 
     inspect = commands.add_parser("inspect", help="print a model's files and configuration as JSON")
@@ -163,6 +166,7 @@ def _download(run: Run, arguments: argparse.Namespace) -> None:
         keep=tuple(arguments.keep),
         keep_gguf=arguments.keep_gguf,
         prune=arguments.prune,
+        update=arguments.update,
         reuse=_reuse(arguments),
     )
 

@@ -48,10 +48,10 @@ def settings(served: Served | None = None, **changes: Any) -> AgentSettings:
 
 
 def fetch(served: Served, target: Path, *, source: str = SOURCE, **changes: Any) -> Run:
-    """One download in this thread; `changes` are settings, or include, exclude, keep, marker and prune."""
+    """One download in this thread; `changes` are settings, or the arguments of `download`."""
     arguments = {
         name: changes.pop(name)
-        for name in ("include", "exclude", "keep", "marker", "prune")
+        for name in ("include", "exclude", "keep", "marker", "prune", "update")
         if name in changes
     }
     run = Run(settings(served, **changes))

@@ -68,6 +68,14 @@ class Tree:
         ):
             os.rename(source.name, target.name, src_dir_fd=old, dst_dir_fd=new)
 
+    def adopt(self, path: PurePosixPath, other: "Tree") -> None:
+        """Make a hard link to the same path of another tree, and its parents. Raises as `open_file`."""
+        with (
+            other._directory(path.parent, create=False) as old,
+            self._directory(path.parent, create=True) as new,
+        ):
+            os.link(path.name, path.name, src_dir_fd=old, dst_dir_fd=new, follow_symlinks=False)
+
     def link(self, path: PurePosixPath, *, to: PurePosixPath) -> None:
         """Make a symbolic link and its parents; a relative `to` is in the tree. Raises as `open_file`."""
         up = "" if to.is_absolute() else "../" * len(path.parent.parts)

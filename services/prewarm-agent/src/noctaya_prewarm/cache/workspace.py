@@ -18,14 +18,16 @@ import os
 import secrets
 import shutil
 import stat
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
+from contextlib import suppress
 from pathlib import Path, PurePosixPath
 
 from noctaya_prewarm.cache.digest import Digest, Kind, new_hasher
 from noctaya_prewarm.cache.hub_cache import CachedFile
 from noctaya_prewarm.cache.listing import Listing, RemoteFile
-from noctaya_prewarm.cache.marker import MarkedFile
+from noctaya_prewarm.cache.marker import MarkedFile, Marker
 from noctaya_prewarm.cache.prune import is_model_name
+from noctaya_prewarm.cache.safe_path import safe_path
 from noctaya_prewarm.cache.syncing import sync_directory
 from noctaya_prewarm.cache.tree import Tree
 from noctaya_prewarm.cache.verify import expected_digest, hash_file
@@ -61,6 +63,25 @@ class Workspace:
             self._take_back()
         self.partial.make()
         self._verified = self._read_verified()
+
+    def prepare_beside(self, unchanged: Iterable[MarkedFile]) -> None:
+        """Make the partial directory beside a complete target, with hard links to its `unchanged` files.
+
+        Raises:
+            OSError, Refused: it can't be made.
+        """
+        self.partial.make()
+        self._verified = self._read_verified()
+        for file in unchanged:
+            path = safe_path(file.path)
+            if self.partial.stat(path) is None:
+                self._record(file)
+                with suppress(OSError):  # a file system without hard links costs a download
+                    self.partial.adopt(path, Tree(self.target))
+
+    def retire(self) -> None:
+        """Move the target out of the way, for `tidy` to remove. Engines keep their open files."""
+        self.target.rename(self.target.with_name(f"{self.target.name}.old-{secrets.token_hex(4)}"))
 
     def part_name(self, file: RemoteFile) -> str:
         """Where the part of a file lies, relative to the partial directory and without the ending."""
@@ -167,11 +188,13 @@ class Workspace:
                     "a volume and not the volume itself"
                 ) from error
         else:
-            self.target.rename(self.target.with_name(f"{self.target.name}.old-{secrets.token_hex(4)}"))
+            self.retire()
         logger.info("a target without a marker is taken up again", extra={"target": str(self.target)})
 
     def _vouch(self, file: RemoteFile, digest: Digest, mtime_ns: int) -> MarkedFile:
-        marked = _marked(file, digest, mtime_ns)
+        return self._record(_marked(file, digest, mtime_ns))
+
+    def _record(self, marked: MarkedFile) -> MarkedFile:
         line = json.dumps(marked.model_dump(by_alias=True, exclude_defaults=True)).encode() + b"\n"
         handle = self.partial.open_file(
             _VERIFIED, os.O_WRONLY | os.O_CREAT | os.O_APPEND, create_parents=True
@@ -196,6 +219,13 @@ class Workspace:
                     continue  # torn by a kill; the file is hashed again
                 found[marked.path] = marked
         return found
+
+
+def unchanged_files(marker: Marker, listing: Listing) -> list[MarkedFile]:
+    """Select the downloaded files of a marker that the listing has with the same content."""
+    listed = {str(file.path): file for file in listing.files}
+    own = (file for file in marker.files if not file.link and file.path in listed)
+    return [file for file in own if file.size == listed[file.path].size and _same(file, listed[file.path])]
 
 
 def _marked(file: RemoteFile, digest: Digest, mtime_ns: int) -> MarkedFile:

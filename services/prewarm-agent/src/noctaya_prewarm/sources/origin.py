@@ -95,6 +95,16 @@ class Origin:
         except UNAVAILABLE as error:
             return self.fallback(error)
 
+    def newest(self) -> Supply:
+        """Choose the files that the source has now, with one short attempt. Raises PrewarmError."""
+        if self._reuse.offline:
+            raise NetworkFault("offline mode is on")
+        try:
+            listing = open_source(self._source, self._run.settings, timeout=_SHORT_TIMEOUT).list()
+        except Retryable as failure:
+            raise NetworkFault(str(failure)) from failure
+        return self._with_cached(listing)
+
     def fallback(self, error: PrewarmError) -> Supply:
         """What the cache has, now that the hub has failed. Raises `error` if that is not enough."""
         if not isinstance(self._found, Supply):

@@ -28,7 +28,7 @@ from noctaya_prewarm.cache.marker import (
 from noctaya_prewarm.cache.prune import prune as prune_others
 from noctaya_prewarm.cache.tree import Tree
 from noctaya_prewarm.cache.verify import Problem, list_problems
-from noctaya_prewarm.cache.workspace import Workspace
+from noctaya_prewarm.cache.workspace import Workspace, unchanged_files
 from noctaya_prewarm.errors import BadSettings, IntegrityFault, PrewarmError
 from noctaya_prewarm.http.answers import Changed
 from noctaya_prewarm.process.progress import State
@@ -56,12 +56,13 @@ def download(
     keep: tuple[str, ...] = (),
     keep_gguf: bool = False,
     prune: bool = False,
+    update: bool = False,
     reuse: Reuse = NO_REUSE,
 ) -> None:
     """Have the model of `source` in `target`, with its marker written last.
 
     A model that is there and has its marker is checked cheaply and left as it is; nothing is asked of the
-    source then. What an interrupted run left is taken up.
+    source then, unless `update` is set. What an interrupted run left is taken up.
 
     Args:
         run: settings, progress and deadline.
@@ -73,6 +74,7 @@ def download(
         keep: see `Wanted`.
         keep_gguf: see `Wanted`.
         prune: first remove the other models of the cache.
+        update: replace a complete model if its source has changed. It stays whole until then.
         reuse: files in Hugging Face's cache are linked instead of downloaded.
 
     Raises:
@@ -90,6 +92,8 @@ def download(
             )
             if not job.is_there():
                 job.fetch_or_keep()
+            elif update:
+                job.update()
     except OSError as error:
         raise explained(error, target) from error
 
@@ -124,6 +128,8 @@ class _Job:
         """The marker of an intact model that only lacks files; other engines may be using the model."""
         self._optional = False
         """Whether that model lacks nothing, and only its links to Hugging Face's cache are renewed."""
+        self._replaced: Marker | None = None
+        """The marker of a complete model that stays in use while its newer version arrives."""
 
     def is_there(self) -> bool:
         """Whether the model is complete for this run. A marker that is wrong is taken away."""
@@ -165,6 +171,13 @@ class _Job:
                 raise
             self._run.notes = (f"the files of the last run stay in use: {error}",)
 
+    def update(self) -> None:
+        """Replace the complete model if its source has other files by now. A commit never has."""
+        found = read_marker(self._marker)
+        if isinstance(found, Marker) and found.revision != self._parsed.revision:
+            self._replaced = found
+            self._fetch()
+
     @contextmanager
     def _restored_on_failure(self) -> Iterator[None]:
         """If an intact model can't be extended and its files are unchanged, give it its marker back."""
@@ -184,8 +197,8 @@ class _Job:
 
     def _fetch(self) -> None:
         """Fetch until a listing and what was fetched agree."""
-        reuse = self._reuse
-        if self._extended is not None and not self._extended.hub_cache:
+        reuse, intact = self._reuse, self._extended or self._replaced
+        if intact is not None and not intact.hub_cache:
             reuse = replace(reuse, cache=None)  # a complete download is not traded for links
         origin = Origin(self._run, self._parsed, self._wanted, reuse, former=self._former)
         for attempt in range(1, _ATTEMPTS + 1):
@@ -203,11 +216,28 @@ class _Job:
 
     def _fetch_once(self, origin: Origin) -> None:
         self._run.progress.enter(State.LISTING)
+        if self._replaced is not None:
+            self._fetch_newer(origin, self._replaced)
+            return
         supply = origin.supply()
         try:
             self._fetch_listed(origin, supply)
         except UNAVAILABLE as error:  # a gated model is listed without a token, but not served
             self._fetch_listed(origin, origin.fallback(error))
+
+    def _fetch_newer(self, origin: Origin, current: Marker) -> None:
+        try:
+            supply = origin.newest()
+        except UNAVAILABLE as error:
+            self._run.notes = (f"the source was not checked for a newer version: {error}",)
+            return
+        listing = supply.choice.listing
+        unchanged = unchanged_files(current, listing)
+        if listing.revision != current.revision and not len(unchanged) == len(current.files) == len(
+            listing.files
+        ):
+            self._workspace.prepare_beside(unchanged)
+            self._fetch_listed(origin, supply)
 
     def _is_outdated(self, found: Marker) -> bool:
         """Whether Hugging Face's cache has changed since the links were made, or the hub may add files."""
@@ -245,7 +275,8 @@ class _Job:
         run.progress.enter(State.VERIFYING)
         if self._extended is not None:
             self._unmark()
-        workspace.prepare()
+        if self._replaced is None:
+            workspace.prepare()
         there: list[MarkedFile] = []
         missing: list[RemoteFile] = []
         linked = [file for file in listing.files if str(file.path) in supply.cached]
@@ -277,6 +308,9 @@ class _Job:
             write_links(
                 workspace.partial, repository=self._parsed.repository, model=choice.model_file, files=paths
             )
+        if self._replaced is not None:
+            self._unmark()
+            workspace.retire()
         workspace.promote()
         self._lease.renew()
         write_marker(self._marker, self._make_marker(supply, there, stamps=origin.stamps))
