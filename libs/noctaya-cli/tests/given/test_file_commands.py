@@ -1,5 +1,6 @@
 """`add`, `remove`, `list` and `ps` on one machine."""
 
+import asyncio
 import json
 import os
 import signal
@@ -15,11 +16,14 @@ from noctaya_cli.commands.options import service_or_model
 from noctaya_cli.control.file.following import runs_of
 from noctaya_cli.main import app
 from noctaya_cli.models.file.reading import default_path, read_models_file
+from noctaya_cli.models.weights_cache import release_others
 from noctaya_kit import eventually
 from noctaya_model_hub import Effect, Hub, Match, Pattern
 from typer.testing import CliRunner
 
 from .conftest import CONFIG, GGUF, Host
+
+STUB = f'[ -z "$PORT" ] || exec {sys.executable} -m noctaya_model_stub --host 127.0.0.1 --port $PORT'
 
 
 @pytest.fixture(autouse=True)
@@ -117,9 +121,19 @@ def test_a_download_stays_until_the_named_command_frees_it(weights_cache: Path) 
     assert "download: " not in noctaya("add hf://org/Tiny-GGUF:Q8_0 --name two")
     assert listed("bytes") == dict.fromkeys(("one", "two"), len(GGUF) + 1)
     assert "cache --remove" not in noctaya("remove one")
+    release_others(())  # as the end of `add` does
+    assert "models.yaml names it" in noctaya("cache --clean")
     said = noctaya("remove two")
     (weights,) = weights_cache.glob("*/*.gguf")
     assert f"`noctaya cache --remove {weights.parent.name}` frees" in said
+    default_path().write_text("models: [")
+    assert "nothing was deleted" in noctaya("cache --clean", code=1)
+    default_path().unlink()
+    Path("other.yaml").write_text("models: {three: 'huggingface://org/Tiny-GGUF:q8_0'}")
+    noctaya("cache --clean --file other.yaml")
+    assert weights.exists()
+    noctaya("cache --clean")
+    assert not weights.exists()
 
 
 @pytest.mark.slow
@@ -135,8 +149,7 @@ async def test_an_interrupted_download_adds_nothing(hub: Hub, weights_cache: Pat
 
 @pytest.mark.slow
 async def test_a_run_has_followed_when_the_command_ends(host: Host) -> None:
-    stub = f'[ -z "$PORT" ] || exec {sys.executable} -m noctaya_model_stub --host 127.0.0.1 --port $PORT'
-    host.install("llama-server", script=stub)
+    host.install("llama-server", script=STUB)
     noctaya("add a.gguf")
     with started("run", "--port", "0"):
         await eventually(lambda: runs_of(default_path()))
@@ -145,9 +158,32 @@ async def test_a_run_has_followed_when_the_command_ends(host: Host) -> None:
             assert "b" in [model["id"] for model in (await client.get(f"{url}/models")).json()["data"]]
         assert listed("state") == {"a": "not loaded", "b": "not loaded"}
         noctaya("wake b --local")
-        assert listed("context", "ps") == {"b": 2048}
+        await eventually(lambda: listed("context", "ps") == {"b": 2048}, every=0.2)
         assert " CPU " in noctaya("ps")
         assert "no longer serves b" in noctaya("remove b")
         assert listed("state", "ps") == {}
+        (host.folder / "a.gguf").unlink()  # like a source that only the run's own variables lead to
+        assert listed("state") == {"a": "not loaded"}
         default_path().unlink()
         assert "not loaded" in noctaya("list")
+
+
+@pytest.mark.slow
+async def test_a_run_moves_to_pulled_weights_and_releases_removed_ones(host: Host, hub: Hub) -> None:
+    loaded = host.write("loaded", b"")
+    log = f'for word; do case $word in *.gguf) echo "${{word##*/}}" >> {loaded};; esac; done'
+    host.install("llama-server", script=f"{log}\n{STUB}")
+    pull = "pull hf://org/Tiny-GGUF:Q8_0 --name chat --preload"
+    await asyncio.to_thread(noctaya, pull)
+    with started("run", "--port", "0"):
+        await eventually(lambda: listed("state") == {"chat": "loaded"}, every=0.2)
+        hub.repositories["org/Tiny-GGUF"].commit({"better-Q8_0.gguf": GGUF})
+        assert "chat has new weights" in await asyncio.to_thread(noctaya, pull)
+        await eventually(
+            lambda: "better" in loaded.read_text() or not noctaya("wake chat --local"), every=0.5
+        )
+        assert loaded.read_text().split() == ["tiny-Q8_0.gguf", "better-Q8_0.gguf"]
+        release_others(())  # as the end of `pull` does
+        assert "a run uses it" in noctaya("cache --remove hf://org/Tiny-GGUF:Q8_0", code=1)
+        noctaya("remove chat")
+        noctaya("cache --remove hf://org/Tiny-GGUF:Q8_0")

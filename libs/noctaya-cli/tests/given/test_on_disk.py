@@ -16,6 +16,7 @@ from noctaya_cli.models.on_disk.ollama_store import find_stored
 from noctaya_cli.models.on_disk.search import models_on_disk
 from noctaya_cli.models.on_disk.sources import entry_models, resolve_source
 
+from ..gguf_files import gguf_bytes
 from .conftest import GGUF, Host
 
 STORE = ".ollama/models"
@@ -69,6 +70,47 @@ def test_a_folder_gives_each_model_once_with_its_own_projector(host: Host) -> No
     assert {plan.name for plan in host.plans("all")} == set(found)
 
 
+def test_a_loose_file_hides_no_model_below_it_and_only_models_count(host: Host) -> None:
+    for name in ("loose", "org/a/a-Q8_0", "llama.cpp/ggml-vocab-qwen2"):
+        host.write(f"all/{name}.gguf")
+    host.write("all/org/tuned.gguf", gguf_bytes({"general.architecture": "llama", "general.type": "adapter"}))
+    for name in ("org/b", "org/b/checkpoint-500", "painter/text_encoder"):
+        host.weights(f"all/{name}")
+    host.write("all/painter/model_index.json", b"{}")
+    file = parse_models_file("models: {chat: all}", Path("models.yaml"))
+    found = {
+        each.name: each.label.removeprefix(f"{host.folder}/") for each in entry_models(file, *file.entries)
+    }
+    assert found == {"chat": "all", "a-q8-0": "all/org/a/a-Q8_0.gguf", "b": "all/org/b"}
+
+
+def test_no_name_passes_to_other_weights_when_a_file_comes_or_goes(host: Host) -> None:
+    def names() -> set[tuple[str, str]]:
+        return {(each.name, each.label) for each in resolve_source("all")}
+
+    first, *_ = (host.write(f"all/org/{folder}/x.gguf") for folder in "bcd")
+    seen = names()
+    host.write("all/org/a/x.gguf")
+    seen |= names()
+    first.unlink()
+    seen |= names()
+    assert len(seen) == len(dict(seen)) == 4
+
+
+@pytest.mark.parametrize("source", ["all", "all/chat.gguf"])
+def test_a_projector_for_another_length_of_embeddings_is_not_taken(host: Host, source: str) -> None:
+    def projector(length: int) -> bytes:
+        return gguf_bytes({"general.type": "mmproj", "clip.vision.projection_dim": length})
+
+    host.install("llama-server")
+    host.write("all/chat.gguf", gguf_bytes({"general.architecture": "llama", "llama.embedding_length": 64}))
+    host.write("all/mmproj-F16.gguf", projector(128))
+    (plan,) = host.plans(source)
+    assert "--mmproj" not in plan.container.arguments
+    assert "mmproj-F16.gguf may be another model's" in " ".join(plan.notes)
+    assert str(host.write("all/mmproj-F32.gguf", projector(64))) in host.command(source)
+
+
 def test_a_broken_file_does_not_stop_its_folder(host: Host) -> None:
     host.write("all/a.gguf")
     host.write("all/b.gguf", b"<html>")
@@ -90,7 +132,7 @@ def test_names_in_a_file_never_collide(host: Host) -> None:
         host.write(f"{name}.gguf")
     file = parse_models_file("models: {two: two, c: more, a: ~/one}", Path("etc/models.yaml"))
     names = [[each.name for each in entry_models(file, entry)] for entry in file.entries]
-    assert names == [["a-2", "b"], ["b-2", "c"], ["a"]]
+    assert names == [["a-cbc20c", "b"], ["b-aba230", "c"], ["a"]]
     assert [each.name for each in resolve_source("one")] == ["one"]
 
 

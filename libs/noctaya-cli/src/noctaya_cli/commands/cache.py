@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+import os
 import time
 from collections.abc import Sequence
 from difflib import get_close_matches
+from pathlib import Path
 from typing import Annotated
 
 import typer
 
 from noctaya_cli.commands.complaint import complain, fail
-from noctaya_cli.commands.options import Format, Output
+from noctaya_cli.commands.options import Format, ModelsPath, Output
 from noctaya_cli.commands.output import show, show_json, terminal_width
 from noctaya_cli.commands.question import can_ask, confirm
+from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.weights_cache import Entry, InUse, cache_directory, list_entries, remove_entry
 from noctaya_cli.text.table import draw_table
 
@@ -22,9 +25,13 @@ def cache(
         list[str] | None,
         typer.Option(metavar="MODEL", help="Delete a model, by its URI or ID; may be repeated."),
     ] = None,
-    clean: Annotated[bool, typer.Option("--clean", help="Delete every model that no run uses.")] = False,
+    clean: Annotated[
+        bool,
+        typer.Option("--clean", help="Delete all that neither the models file nor a run has."),
+    ] = False,
     output: Output = Format.TEXT,
     yes: Annotated[bool, typer.Option("--yes", "-y", help="Don't ask before deleting.")] = False,
+    file: ModelsPath = None,
 ) -> None:
     """List the downloaded models, or delete some. A model that a run uses is never deleted.
 
@@ -38,7 +45,7 @@ def cache(
     if remove and clean:
         raise typer.BadParameter("give either --remove or --clean")
     if remove or clean:
-        chosen = _named(remove, entries) if remove else entries
+        chosen = _named(remove, entries) if remove else _unwanted(entries, file)
         # A URI may stand for several entries, of which the user had only one in mind.
         if not yes and can_ask() and len(chosen) > len(set(remove or ())):
             chosen = _confirmed(chosen, strict=bool(remove))
@@ -70,6 +77,21 @@ def _named(names: Sequence[str], entries: Sequence[Entry]) -> list[Entry]:
             fail(f"{name} is not in the cache; {advice}")
         found |= dict.fromkeys(matches)
     return list(found)
+
+
+def _unwanted(entries: Sequence[Entry], file: Path | None) -> list[Entry]:
+    """Return the entries that neither the default models file nor `file` names, and list the others."""
+    from noctaya_cli.control.file.cached import entries_of  # noqa: PLC0415
+    from noctaya_cli.models.file.reading import default_path, read_models_file  # noqa: PLC0415
+
+    paths = [path for path in (file, default_path()) if path and (path == file or os.path.lexists(path))]
+    try:
+        named = {entry: path for path in paths for entry in entries_of(read_models_file(path), entries)}
+    except OptionError as error:
+        fail(f"{error}\nnothing was deleted, since the models file may name any of these models")
+    for entry, path in named.items():
+        complain(f"{entry.label} stays, because {path} names it", level="note")
+    return [entry for entry in entries if entry not in named]
 
 
 def _confirmed(entries: Sequence[Entry], *, strict: bool) -> list[Entry]:

@@ -77,15 +77,19 @@ def describe_location(download: Download) -> str:
     return f"weights from Hugging Face's cache in {links.cache}{rest if links.downloaded else ''}"
 
 
-async def fetch_weights(download: Download, *, progress: Callable[[DownloadProgress], None]) -> str:
+async def fetch_weights(
+    download: Download, *, progress: Callable[[DownloadProgress], None], update: bool = False
+) -> str:
     """Download and verify what is missing; returns the agent's notes, if any. Raises ModelUnavailable.
 
     After a cancellation or a crash, the next call resumes. A second run waits for the first.
+    With `update`, a complete model is replaced if its source has changed.
     """
     command = [*AGENT_COMMAND, "download", f"--source={download.uri}", f"--target={download.directory}"]
     command += [f"--include={pattern}" for pattern in download.files.include]
     command += [f"--exclude={pattern}" for pattern in download.files.exclude]
     command += download.arguments
+    command += ["--update"] if update else []
     command += download.hub_cache.arguments if download.hub_cache else []
     try:
         with tempfile.TemporaryDirectory(prefix="noctaya-download-") as scratch:

@@ -16,8 +16,14 @@ from noctaya_cli.models.hub_cache import agent_environment, find_hub_cache
 from noctaya_cli.models.inspection import inspect_model
 from noctaya_cli.models.local_listing import list_files, list_path
 from noctaya_cli.models.on_disk.ollama_store import OllamaModel
-from noctaya_cli.models.projector import projector_beside, with_projector
-from noctaya_cli.models.weights_cache import included_files, marked_files, read_links, weights_directory
+from noctaya_cli.models.projector import has_foreign_projector, projectors_beside, with_projector
+from noctaya_cli.models.weights_cache import (
+    included_files,
+    marked_files,
+    marked_revision,
+    read_links,
+    weights_directory,
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -33,6 +39,11 @@ class Contents:
     """Patterns of the files that the download adds to those that the URI names."""
     ollama: OllamaModel | None = None
     """Set for a model in Ollama's store."""
+
+    @property
+    def is_outdated(self) -> bool:
+        """Whether the cache has another version of the model by now."""
+        return self.source is not None and marked_revision(self.directory) not in {"", self.listing.revision}
 
 
 def read_contents(model: ModelSource | Path | OllamaModel) -> Contents:
@@ -54,6 +65,7 @@ def read_contents(model: ModelSource | Path | OllamaModel) -> Contents:
             with suppress(ModelUnavailable):  # then the agent keeps the old links, too
                 return _read_source(model)
         listing = list_files(directory, files, source=model.canonical_uri)
+        listing = listing.model_copy(update={"revision": marked_revision(directory)})
         return Contents(label=model.uri, source=model, directory=directory, listing=listing, include=include)
     return _read_source(model)
 
@@ -92,10 +104,10 @@ def _list_file(file: Path) -> ModelListing:
         # macOS leaves a ._NAME beside each file on a foreign disk.
         beside = {name: path for name, path in beside.items() if not name.startswith("._")}
         sizes = {name: path.stat().st_size for name, path in beside.items() if is_projector(name)}
-        if projector := projector_beside(listing.model_file, beside):
+        for projector in projectors_beside(listing.model_file, beside):
             files = {each.path: each.size for each in listing.files} | {projector: sizes[projector]}
             wider = list_files(folder, files, source=listing.source, model_file=listing.model_file)
-            if projector not in wider.damaged:
+            if projector not in wider.damaged and not has_foreign_projector(wider):
                 return wider
     except OSError:  # the user may read the file, and not its neighbours
         return listing

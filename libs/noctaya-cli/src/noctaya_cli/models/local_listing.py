@@ -9,6 +9,7 @@ from noctaya_api._model_listing import ListedFile, ModelListing
 
 from noctaya_cli.models.errors import ModelUnavailable
 from noctaya_cli.models.incomplete import incomplete_weights
+from noctaya_cli.models.projector import has_foreign_projector
 
 _SUBFOLDERS = ("onnx", "additional_chat_templates")
 """Engines load nothing from other folders, which may be large."""
@@ -20,11 +21,19 @@ def list_path(path: Path) -> ModelListing:
         folders = [path, *filter(Path.is_dir, map(path.joinpath, _SUBFOLDERS))]
         files = (file for folder in folders for file in folder.iterdir() if file.is_file())
         sizes = {str(file.relative_to(path)): file.stat().st_size for file in files}
-        listing = list_files(path, sizes)
+        listing = _with_own_projector(path, sizes)
         return listing.model_copy(update={"damaged": incomplete_weights(path, sizes) | listing.damaged})
     parts = [path.with_name(name) for name in shards(path.name)]
     sizes = {part.name: part.stat().st_size for part in parts if part.is_file()}
     return list_files(path.parent, sizes, source=str(path), model_file=parts[0].name)
+
+
+def _with_own_projector(folder: Path, sizes: Mapping[str, int]) -> ModelListing:
+    """List a folder's files, and leave out the projectors of other models."""
+    files, foreign = dict(sizes), []
+    while has_foreign_projector(listing := list_files(folder, files)):
+        foreign.append(ListedFile(path=listing.projector_file, size=files.pop(listing.projector_file)))
+    return listing.model_copy(update={"left_out": tuple(foreign)})
 
 
 def list_files(

@@ -14,12 +14,13 @@ from noctaya_api.engine._description import Model
 from noctaya_cli.models.errors import ModelUnavailable
 
 _PREFERRED: Final = ("F16", "BF16", "Q8_0", "F32")
+_TYPES: Final = frozenset({"mmproj", "clip-vision"})
 _IMAGE_TOKEN: Final = re.compile(r"<\|?(?:start_of_)?image|\[IMG\]")
 _FILLERS: Final = re.compile(r"mmproj|ggml|model|[\W_]+")
 
 
-def projector_beside(model_file: str, paths: Collection[str]) -> str:
-    """The model's projector among `paths`; empty if there is none, or it may be another model's.
+def projectors_beside(model_file: str, paths: Collection[str]) -> list[str]:
+    """List the projectors among `paths` whose names suit the model, the best first.
 
     With a wrong one the engine would not start. So a projector must have the model's name, unless all models
     among the files are quantisations of this one.
@@ -32,7 +33,17 @@ def projector_beside(model_file: str, paths: Collection[str]) -> str:
         if is_projector(path) and path != model_file and model_file.startswith(path[: path.rfind("/") + 1])
         if (own and _base_name(path) == own) or (is_alone and _resemble(_base_name(path), own))
     ]
-    return min(found, key=_rank, default="")
+    return sorted(found, key=_rank)
+
+
+def has_foreign_projector(listing: ModelListing) -> bool:
+    """Tell whether the listing's projector gives embeddings of another length than its model takes."""
+    projector = listing.projector
+    if projector.get("general.type") not in _TYPES:  # older files state the length of CLIP's own output
+        return False
+    taken = listing.gguf.get(f"{listing.gguf.get('general.architecture')}.embedding_length")
+    given = {projector.get(f"clip.{sense}.projection_dim") for sense in ("vision", "audio")} - {None, 0}
+    return bool(taken and given) and taken not in given
 
 
 def with_projector(
@@ -44,11 +55,12 @@ def with_projector(
     """
     paths = [file.path for file in (*listing.files, *listing.left_out)]
     lacks = listing.model_file and not listing.projector_file
-    if lacks and (projector := projector_beside(listing.model_file, paths)):
+    for projector in projectors_beside(listing.model_file, paths)[:1] if lacks else ():
         include = (glob.escape(projector),)
         with suppress(ModelUnavailable):
             wider = inspect(include)
-            if wider.projector_file == projector and projector not in wider.damaged:
+            is_read = wider.projector_file == projector and projector not in wider.damaged
+            if is_read and not has_foreign_projector(wider):
                 return wider, include
     return listing, ()
 

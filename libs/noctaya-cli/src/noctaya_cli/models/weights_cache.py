@@ -15,7 +15,8 @@ import json
 import os
 import re
 import shutil
-from collections.abc import Iterator
+import threading
+from collections.abc import Container, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
@@ -31,7 +32,9 @@ _ENTRY: Final = re.compile(
 OLLAMA_COPY: Final = " (Ollama's copy)"
 """Ends the source of an entry that is Ollama's store."""
 _held: dict[Path, tuple[int, str]] = {}
-"""File descriptor and source of each lock that this process holds until it ends."""
+"""File descriptor and source of each lock that this process holds."""
+_holding: Final = threading.RLock()
+"""A run plans an edit in one thread, while another releases the entries of models that are gone."""
 
 
 class InUse(Exception):
@@ -125,23 +128,40 @@ def read_links(directory: Path) -> Links | None:
 
 
 def hold(directory: Path, source: str) -> None:
-    """Protect an entry from removal until this process ends, and record what it holds. Raises OSError."""
-    if directory in _held:
-        if os.fstat(_held[directory][0]).st_nlink:
-            return
-        os.close(_held.pop(directory)[0])
-    directory.parent.mkdir(parents=True, exist_ok=True)
-    descriptor = _lock(directory, fcntl.LOCK_SH)
-    _held[directory] = descriptor, source
-    line = os.fsencode(source) + b"\n"
-    os.pwrite(descriptor, line, 0)
-    os.ftruncate(descriptor, len(line))
+    """Protect an entry from removal until its release, and record what it holds. Raises OSError."""
+    with _holding:
+        if directory in _held:
+            if os.fstat(_held[directory][0]).st_nlink:
+                return
+            os.close(_held.pop(directory)[0])
+        directory.parent.mkdir(parents=True, exist_ok=True)
+        descriptor = _lock(directory, fcntl.LOCK_SH)
+        _held[directory] = descriptor, source
+        line = os.fsencode(source) + b"\n"
+        os.pwrite(descriptor, line, 0)
+        os.ftruncate(descriptor, len(line))
 
 
 def hold_again(directory: Path) -> None:
     """Renew the hold on an entry that was deleted by hand, lock and all. Raises OSError."""
-    if directory in _held:
-        hold(directory, _held[directory][1])
+    with _holding:
+        if directory in _held:
+            hold(directory, _held[directory][1])
+
+
+def release_others(used: Container[Path]) -> None:
+    """Release the entries that this process holds, except the `used` ones."""
+    with _holding:
+        for directory in [each for each in _held if each not in used]:
+            os.close(_held.pop(directory)[0])
+
+
+def marked_revision(directory: Path) -> str:
+    """Read the commit of a downloaded model, or the digest of its listing; empty without a download."""
+    try:
+        return str(json.loads((directory / READY_MARKER).read_bytes())["revision"])
+    except (OSError, ValueError, KeyError, TypeError):
+        return ""
 
 
 def list_entries(root: Path) -> list[Entry]:

@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -34,6 +35,7 @@ from noctaya_cli.models.file.fields import Settings
 from noctaya_cli.models.file.reading import Entry, ModelsFile, parse_models_file, service_of
 from noctaya_cli.models.file.splicing import readable
 from noctaya_cli.models.on_disk.sources import resolve_source
+from noctaya_cli.models.weights_cache import marked_revision
 from noctaya_cli.views.service_view import view_of
 
 _LOG_INTERVAL: Final = 10.0
@@ -74,23 +76,39 @@ def add_model(addition: Addition, *, say: Callable[[str], None]) -> None:
 
     after = preview_edit(path, change)
     (entry,) = (each for each in after.entries if each.service == service_of(name))
-    plans = plan_entry(after, entry, os.environ | base_environment(Path(sys.executable).parent))
+    plan = partial(plan_entry, after, entry, os.environ | base_environment(Path(sys.executable).parent))
+    plans = plan()
     hold_weights(plans)
-    for plan in plans:
-        say(f"{plan.name}: {plan.model}")
-        for note in plan.notes:
-            say(f"  {note}")
-        if plan.weights is not None:
-            if not is_complete(plan.weights) and (notes := _download(plan.weights)):
-                say(f"  {notes}")
-            say(f"  {describe_location(plan.weights)}")
+    updates = [_fetch(each, say=say) for each in plans]
+    if is_updated := any(updates):
+        plans = plan()  # the new files may need other settings, or be unusable
     earlier = runs_of(path)
     edit_file(path, change)
     outcome = "was added to" if old is None else "is already in" if old == entry else "was changed in"
+    if old == entry:
+        outcome = "has new weights, and stays in" if is_updated else outcome
+        with suppress(OSError):
+            os.utime(path)  # a run then looks at the files of its models again
     say(f"{entry.name} {outcome} {path}")
     _report_runs(path, plans, earlier=earlier, say=say)
-    if earlier and old is not None and old.settings != entry.settings:
+    if earlier and is_updated:
+        say("the run moves to the new weights once the model's running answers have ended")
+    elif earlier and old is not None and old.settings != entry.settings:
         say("the new settings apply in a moment")
+
+
+def _fetch(plan: ServicePlan, *, say: Callable[[str], None]) -> bool:
+    """Describe a model and download its newest weights. Returns whether they replace earlier ones."""
+    say(f"{plan.name}: {plan.model}")
+    for note in plan.notes:
+        say(f"  {note}")
+    if (weights := plan.weights) is None:
+        return False
+    before = marked_revision(weights.directory)
+    if notes := _download(weights):
+        say(f"  {notes}")
+    say(f"  {describe_location(weights)}")
+    return before not in {"", marked_revision(weights.directory)}
 
 
 def _check_options(addition: Addition) -> None:
@@ -135,11 +153,13 @@ def _identity(model: object) -> object:
 
 def _download(download: Download) -> str:
     """Shows progress on standard error, and returns the download's notes."""
-    console, due = Console(stderr=True), 0.0
+    console, due, is_there = Console(stderr=True), 0.0, is_complete(download)
     live = Live(console=console, transient=True, auto_refresh=False)
 
     def report(progress: DownloadProgress) -> None:
         nonlocal due
+        if is_there and progress.state != "Downloading":
+            return
         line = Text(f"  download: {describe_progress(progress)}")
         if console.is_interactive:
             live.start()
@@ -149,9 +169,10 @@ def _download(download: Download) -> str:
             console.print(line)
 
     try:
-        return asyncio.run(fetch_weights(download, progress=report))
+        return asyncio.run(fetch_weights(download, progress=report, update=True))
     except ModelUnavailable as error:
-        raise OptionError(f"{download.uri}: {error.message}") from error
+        kept = "; the earlier weights stay" if is_there and is_complete(download) else ""
+        raise OptionError(f"{download.uri}: {error.message}{kept}") from error
     except KeyboardInterrupt:
         console.print(Text("nothing was added; the same command resumes the download"))
         raise

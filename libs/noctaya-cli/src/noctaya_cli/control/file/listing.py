@@ -19,23 +19,31 @@ from noctaya_cli.views.model_list import ModelRow, State, rows_of
 
 
 def file_rows(file: ModelsFile) -> Iterator[ModelRow]:
-    """The file's models, in the state that they have in its newest run."""
+    """Yield the models of the file's newest run in the run's own state, and the file's other models.
+
+    This process may not find a source that the run has found, since their variables and rights can differ.
+    """
     runs = runs_of(file.path)[-1:]
     served = {row.service: row for run in runs for row in run_rows(LocalControl(run))}
+    has_followed = any(not run.state.edit_refusal for run in runs)
     for entry in file.entries:
         row = ModelRow(name=entry.name, service=entry.service, source=entry.source, state=State.NOT_SERVED)
         try:
-            models = entry_models(file, entry)
+            rows = [_on_disk(_row_of(each, row), each) for each in entry_models(file, entry)]
         except OptionError as error:
-            yield replace(row, state=State.LEFT_OUT, problem=str(error))
-            continue
-        for each in models:
-            if each.name != entry.service:
-                row = replace(row, name=each.name, service=each.name, source=each.label)
-            found = _on_disk(row, each)
-            if live := served.get(each.name):
-                found = replace(live, source=live.source or found.source, size=found.size)
-            yield found
+            if has_followed and entry.service not in served:
+                continue  # a folder, whose models the run has under their own names
+            rows = [replace(row, state=State.LEFT_OUT, problem=str(error))]
+        for found in rows:
+            live = served.pop(found.service, found)
+            yield replace(live, source=live.source or found.source, size=found.size)
+    yield from with_sizes(list(served.values()))
+
+
+def _row_of(located: Located, entry: ModelRow) -> ModelRow:
+    if located.name == entry.service:
+        return entry
+    return replace(entry, name=located.name, service=located.name, source=located.label)
 
 
 def run_rows(control: LocalControl) -> list[ModelRow]:

@@ -178,7 +178,7 @@ class Lineup:
     def _choose(self, wanted: Wanted, found: Contents | ModelUnavailable) -> Chosen:
         """An entry's engine and fit: the former ones, if nothing has changed them. Raises OptionError."""
         settings, before = wanted.settings, self.chosen.get(wanted.located.name)
-        if before and before.contents.source == wanted.located.model:
+        if before and before.contents.source == wanted.located.model and not before.contents.is_outdated:
             found = before.contents  # after an edit that was taken back, the cache would list it differently
         if isinstance(found, ModelUnavailable):
             raise OptionError(f"{wanted.located.label}: {found.message}")

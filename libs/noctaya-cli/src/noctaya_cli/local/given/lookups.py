@@ -26,9 +26,13 @@ class _Lookup:
     is_stale: bool = False
     is_reported: bool = False
 
+    @property
+    def is_outdated(self) -> bool:
+        return self.done.is_set() and isinstance(self.result, Contents) and self.result.is_outdated
+
 
 class Lookups:
-    """Lists each model once; one on the disk again when it changes, and one that failed after `retry`."""
+    """Lists each model once; again when its files change, and one that failed after `retry`."""
 
     def __init__(self) -> None:
         self._lookups: dict[Hashable, _Lookup] = {}
@@ -57,7 +61,7 @@ class Lookups:
         return [self._lookups[key].result for key, _ in keyed]
 
     def _lookup(self, model: Located, known: _Lookup | None) -> _Lookup:
-        if known is not None and not known.is_stale:
+        if known is not None and not (known.is_stale or known.is_outdated):
             return known
         lookup = _Lookup(known.result if known else PENDING)
         if isinstance(model.model, ModelSource):

@@ -75,6 +75,7 @@ def make_objects(contents: Contents, fitted: Fitted, run: Circumstances, *, name
         volumes={} if contents.source else {name: contents.directory},
         aliases=hub_names(contents.ollama or contents.source),
         cards=fitted.cards or interchangeable(devices, run.hardware.cards),
+        revision=contents.listing.revision,
         host_memory=fitted.fit.estimate.host.total,
         preload=bool(settings.preload),
         has_own_key=has_own_key(fitted.line.words, fitted.line.env),

@@ -21,5 +21,7 @@ class Download:
     region: str = ""
     secret: Path | None = None
     """Directory with the source's credentials; without one, those of this machine's user count."""
+    revision: str = ""
+    """The version that the plan was made for, if it is known. Another version needs another engine."""
     hub_cache: HubCache | None = None
     """None for other sources than Hugging Face."""

@@ -22,6 +22,8 @@ class GivenModel:
     """The ids of the accelerators that suit it; empty for all."""
     summary: tuple[str, ...]
     """Notes on what was chosen for it, and warnings."""
+    revision: str = ""
+    """The version of its weights at their source; empty for a path."""
     host_memory: int = 0
     """The estimated bytes that it takes of the host."""
     preload: bool = False

@@ -173,7 +173,8 @@ def _plan_all(written: Manifests, options: RunOptions, *, path: str) -> list[Ser
             notes.append(f"one model is {limited} at a time; --accelerators N allows N")
         container = replace(plan.container, probes=replace(plan.container.probes, spares_busy=True))
         turns = replace(plan.turns, cards=model.cards, memory=model.host_memory)
-        plan = replace(plan, preload=model.preload)
+        weights = plan.weights and replace(plan.weights, revision=model.revision)
+        plan = replace(plan, preload=model.preload, weights=weights)
         plans.append(replace(plan, model=model.label, container=container, turns=turns, notes=tuple(notes)))
     return plans
 

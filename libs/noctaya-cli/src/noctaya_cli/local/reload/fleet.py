@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from pathlib import Path
 
 from noctaya_api import names
@@ -11,6 +12,7 @@ from noctaya_cli.local.events import RUN, Event, EventKind, EventLog
 from noctaya_cli.local.gateway.process import Gateway
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.gateway_plan import Route, left_out_route
+from noctaya_cli.local.plan.loading import hold_weights
 from noctaya_cli.local.plan.ports import PortPool, PortUnavailable, display_host, own_port
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.reload.downloads import Downloads
@@ -20,6 +22,7 @@ from noctaya_cli.local.service import LocalService
 from noctaya_cli.local.status import ServiceStatus
 from noctaya_cli.local.weights import DownloadProgress
 from noctaya_cli.models.errors import OptionError
+from noctaya_cli.models.weights_cache import release_others
 
 
 class Fleet:
@@ -113,6 +116,8 @@ class Fleet:
         # The first service of a run has the shared port, and so has one that replaces all others.
         self._take_ports(new[1:] if len(new) == len(wanted) else new)
         self.plans, self._options = plans, options
+        with suppress(OptionError):  # the download or the engine reports a cache that can't be written
+            hold_weights(plans)  # again, since a service may have ended and released them during the planning
         self._absent = (self._absent | self._slots.keys()) - wanted.keys()
         self._downloads.want(plan.weights for plan in plans if plan.weights is not None)
         for slot in self._slots.values():
@@ -186,6 +191,7 @@ class Fleet:
 
     def _publish(self) -> None:
         """Tell the gateway what it serves, and the user how to ask the first model that can answer."""
+        self._release_weights()
         self._gateway.describe([*map(self._route, self._slots.values()), *self._left_out_routes()])
         if not self._has_served and (first := next((s for s in self._slots.values() if s.serves), None)):
             self._has_served = True
@@ -193,6 +199,12 @@ class Fleet:
             keyed = bool(keys or first.plan.endpoint.api_key_file)
             command = curl_line(first.plan, url=self._gateway.url, keyed=keyed)
             self._events.emit(EventKind.EXAMPLE, {"command": command}, service=first.name)
+
+    def _release_weights(self) -> None:
+        """Let `noctaya cache` delete the entries that no service has or will have."""
+        plans = [*self.plans, *(slot.service.plan for slot in self._slots.values())]
+        downloads = {plan.weights.directory for plan in plans if plan.weights}
+        release_others(downloads | {plan.engine_store for plan in plans if plan.engine_store})
 
     def _left_out_routes(self) -> list[Route]:
         options = self._options

@@ -1,9 +1,10 @@
 """The models that a source names, on the command line or in a models file."""
 
+import hashlib
 import os
 import re
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Container, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from difflib import get_close_matches
@@ -16,7 +17,7 @@ from noctaya_api.model_source import ModelSource, ModelSourceError, Scheme, pars
 
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.reading import Entry, ModelsFile
-from noctaya_cli.models.naming import service_name, unique_name
+from noctaya_cli.models.naming import MAX_NAME_LENGTH, service_name
 from noctaya_cli.models.on_disk.folders import models_in_folder
 from noctaya_cli.models.on_disk.ollama_store import SCHEME, OllamaModel, find_stored, stored_manifests
 
@@ -43,6 +44,8 @@ class Located:
     """Its URI or absolute path."""
     is_one_of_many: bool = False
     """Whether it was found in a folder beside others, and so not asked for by name."""
+    place: str = ""
+    """Its path from that folder's name on."""
 
 
 def resolve_source(text: str, base: Path | None = None) -> list[Located]:
@@ -68,8 +71,10 @@ def entry_models(file: ModelsFile, entry: Entry) -> list[Located]:
     for earlier in takewhile(lambda each: each.name != entry.name, file.entries):
         with suppress(OptionError):
             if "://" not in earlier.source and len(others := resolve_source(earlier.source, base)) > 1:
-                taken |= {each.name for each in _named_apart(others, taken | (services - {earlier.service}))}
-    return _named_apart(found, taken | (services - {entry.service}))
+                taken |= {
+                    each.name for each in _of_entry(others, earlier, taken | (services - {earlier.service}))
+                }
+    return _of_entry(found, entry, taken | (services - {entry.service}))
 
 
 def find_models(argument: str, path: Path) -> list[Located]:
@@ -109,20 +114,36 @@ def _in_folder(folder: Path) -> list[Located]:
         raise OptionError(f"{folder}: can't be read: {error.strerror}") from error
     if len(paths) == 1:
         return [_located(paths[0])]
-    counts, found = Counter(path.name for path in paths), []
+    counts, found = Counter(path.name for path in paths if path != folder), []
     for path in paths:
+        if path == folder:
+            found.append(_located(folder))
+            continue
         # Files of one name, such as model.gguf, are told apart by their uppermost folder.
         top, *below = path.relative_to(folder).parts
         name = f"{top}-{path.name}" if below and counts[path.name] > 1 else path.name
-        found.append(Located(path, service_name(name), str(path), is_one_of_many=True))
+        place = str(path.relative_to(folder.parent))
+        found.append(Located(path, service_name(name), str(path), is_one_of_many=True, place=place))
     return _named_apart(found, ())
 
 
-def _named_apart(models: Iterable[Located], taken: Iterable[str]) -> list[Located]:
-    names, named = set(taken), []
+def _of_entry(models: Iterable[Located], entry: Entry, taken: Container[str]) -> list[Located]:
+    """Name the models of an entry's folder. The model that is the folder itself has the entry's name."""
+    named = [each if each.is_one_of_many else replace(each, name=entry.service) for each in models]
+    return _named_apart(named, taken)
+
+
+def _named_apart(models: Sequence[Located], taken: Container[str]) -> list[Located]:
+    """End each name that is taken, or that several models want, with a digest of the model's place.
+
+    A number would pass to other weights when a file comes or goes.
+    """
+    counts, named = Counter(each.name for each in models), []
     for each in models:
-        names.add(name := unique_name(each.name, names))
-        named.append(replace(each, name=name))
+        is_contested = each.is_one_of_many and (counts[each.name] > 1 or each.name in taken)
+        digest = hashlib.sha256(os.fsencode(each.place)).hexdigest()[:6]
+        name = f"{each.name[: MAX_NAME_LENGTH - 7].rstrip('-')}-{digest}"
+        named.append(replace(each, name=name) if is_contested else each)
     return named
 
 
