@@ -12,6 +12,14 @@ import httpx
 import psutil
 from noctaya_api.v1alpha1.llmservice_usage import UsageStatus
 from noctaya_kit import Child, eventually, until
+from noctaya_kit.preloaded import ForkedChild, preload
+
+preload(
+    "noctaya_cli.__main__",
+    "noctaya_cli.main",
+    "noctaya_cli.local.given.preparation",
+    "noctaya_cli.local.session",
+)
 
 MESSAGES = [{"role": "user", "content": "hi"}]
 RUNTIME = """
@@ -61,9 +69,11 @@ class Run:
     directory: Path
     manifests: str = ""
     family: list[psutil.Process] = field(default_factory=list)
-    process: Child | None = None
+    process: Child | ForkedChild | None = None
     state: Path | None = None
     """Its state folder, if that is not `directory`."""
+    new_interpreter: bool = False
+    """Start and end a Python of its own. A fork of a Python that has imported the command is much cheaper."""
 
     def add(self, name: str, *arguments: str, maximum: int = 1, idle: str = "1s", scaling: str = "") -> None:
         self.manifests += manifests_of(name, *arguments, maximum=maximum, idle=idle, scaling=scaling)
@@ -73,14 +83,19 @@ class Run:
         """Start it and wait until every service serves; returns their URLs in order."""
         file = self.directory / "all.yaml"
         file.write_text(self.manifests)
-        command = [
-            *(sys.executable, "-m", "noctaya_cli", "run", str(file)),
+        arguments = [
+            *("run", str(file)),
             *("--volume", f"models={self.directory / 'models'}"),
             *("--port", "0", "--events", str(self.directory / "events.jsonl")),
             *("--gateway-env", "NOCTAYA_READY_GRACE=0s", *options),
         ]
         env = {"XDG_STATE_HOME": str(self.state or self.directory)}
-        self.process = Child("noctaya run", command, log=self.directory / "output", env=env)
+        log = self.directory / "output"
+        if self.new_interpreter:
+            command = [sys.executable, "-m", "noctaya_cli", *arguments]
+            self.process = Child("noctaya run", command, log=log, env=env)
+        else:
+            self.process = ForkedChild("noctaya_cli.__main__:main", arguments, log=log, env=env)
         count = self.manifests.count("kind: LLMService")
         await eventually(lambda: len(self.events("service_started")) == count or self.ended)
         assert not self.ended, self.output

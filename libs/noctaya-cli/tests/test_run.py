@@ -24,6 +24,7 @@ from .true_status import check_status
 async def test_looking_wakes_nothing_a_request_does_and_idle_ends_it(
     run: Run, client: httpx.AsyncClient
 ) -> None:
+    run.new_interpreter = True
     run.add("one")
     (url,) = await run.start()
     assert (await client.get(f"{url}/models")).json()["data"][0]["id"] == "one"
@@ -103,6 +104,7 @@ async def test_an_interrupt_during_the_start_ends_it_too(run: Run) -> None:
 
 @pytest.mark.slow
 async def test_a_second_signal_ends_at_once(run: Run, client: httpx.AsyncClient) -> None:
+    run.new_interpreter = True
     run.add("one")
     (url,) = await run.start()
     _, lines = await stream(client, url, tokens=600)

@@ -45,6 +45,7 @@ async def test_a_run_wakes_a_model_and_ends(
     (site := tmp_path / "site").mkdir()
     (site / "sitecustomize.py").write_text(AS_ON_MACOS)
     monkeypatch.setenv("PYTHONPATH", str(site), prepend=os.pathsep)
+    run.new_interpreter = True
     run.add("one")
     (url,) = await run.start("--accelerators", "1")
     assert (await ask(client, url)).status_code == 200

@@ -4,12 +4,16 @@ import importlib
 import multiprocessing
 import os
 import sys
-from collections.abc import Mapping
+import threading
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from multiprocessing.connection import Connection
 from multiprocessing.process import BaseProcess
+from pathlib import Path
 from typing import IO, BinaryIO
 
 from .bound_exec import die_with
+from .waiting import until
 
 _BOUND = "noctaya_kit.bound_forkserver"
 _CONTEXT = multiprocessing.get_context("forkserver")
@@ -27,21 +31,69 @@ def start(
     """Start `module:function` with exactly this environment; returns its process and its standard error."""
     ours, theirs = _CONTEXT.Pipe(duplex=False)
     descriptor = os.open(os.devnull, os.O_WRONLY) if stdout is None else os.dup(stdout.fileno())
-    output = Connection(descriptor, readable=False)
-    process = _CONTEXT.Process(target=_become, args=(main, dict(environment), output, theirs), daemon=True)
-    with ours, theirs, output:
-        process.start()
+    with ours, theirs, Connection(descriptor, readable=False) as output:
+        process = _fork(main, (), environment, output, theirs)
         return process, os.fdopen(os.dup(ours.fileno()), "rb", buffering=0)
 
 
-def _become(main: str, environment: dict[str, str], output: Connection, errors: Connection) -> None:
+class ForkedChild:
+    """Runs `module:function` with arguments and appends its output to `log`, as `Child` does for a command.
+
+    `env` overrides this process's variables. Variables that Python reads when it starts have no effect.
+    """
+
+    def __init__(self, main: str, arguments: Sequence[str], *, log: Path, env: Mapping[str, str]) -> None:
+        self._main = main
+        self._reading_exit = threading.Lock()
+        descriptor = os.open(log, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o666)
+        with Connection(descriptor, readable=False) as output:
+            self._process = _fork(main, arguments, {**os.environ, **env}, output, None)
+        assert self._process.pid is not None
+        self.pid = self._process.pid
+
+    @property
+    def running(self) -> bool:
+        with self._reading_exit:  # the fork server sends the exit code once, and a second reader gets 255
+            return self._process.is_alive()
+
+    def signal(self, number: int) -> None:
+        if self.running:
+            with suppress(ProcessLookupError):
+                os.kill(self.pid, number)
+
+    def wait(self, within: float) -> int:
+        until(lambda: not self.running, within=within, what=f"{self._main} has ended", every=0.02)
+        assert self._process.exitcode is not None
+        return self._process.exitcode
+
+
+def _fork(
+    main: str,
+    arguments: Sequence[str],
+    environment: Mapping[str, str],
+    output: Connection,
+    errors: Connection | None,
+) -> BaseProcess:
+    given = (main, list(arguments), dict(environment), output, errors)
+    process = _CONTEXT.Process(target=_become, args=given, daemon=True)
+    process.start()
+    return process
+
+
+def _become(
+    main: str,
+    arguments: list[str],
+    environment: dict[str, str],
+    output: Connection,
+    errors: Connection | None,
+) -> None:
     die_with(importlib.import_module(_BOUND).SERVER)
+    os.setsid()  # a Ctrl-C is for the tests, which end their children in order
     os.environ.clear()
     os.environ.update(environment)
-    os.dup2(output.fileno(), 1)
-    os.dup2(errors.fileno(), 2)
-    output.close()
-    errors.close()
+    with output, errors or output as errors_or_output:
+        os.dup2(output.fileno(), 1)
+        os.dup2(errors_or_output.fileno(), 2)
     module, _, function = main.partition(":")
-    sys.argv = [module]
+    sys.argv = [module, *arguments]
     getattr(importlib.import_module(module), function)()
