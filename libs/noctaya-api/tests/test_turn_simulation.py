@@ -15,6 +15,7 @@ import pytest
 from noctaya_api.turns import Contender, Obstacle, Option, Replica, Turn
 from noctaya_api.turns._history import History
 from noctaya_api.turns._messages import describe_wait
+from noctaya_kit.examples import seed_cases
 
 GPU, MEMORY = "gpu", "memory"
 STOP_SECONDS = 2
@@ -291,7 +292,7 @@ def one_accelerator(*models):
     return Cluster({"node": {GPU: 1}}, models)
 
 
-@pytest.mark.parametrize("seed", range(20))
+@pytest.mark.parametrize("seed", seed_cases(range(20)))
 def test_no_turn_cuts_an_answer_is_in_vain_or_takes_more_than_it_may(seed):
     random_cluster(seed, kept=seed % 2).run(500)
 
@@ -311,7 +312,7 @@ def test_a_wait_for_the_device_earns_a_model_in_use_no_longer_turn(start, device
     assert cluster.stops[0][0] == pytest.approx(stopped, abs=2)
 
 
-@pytest.mark.parametrize("seed", range(100, 110))
+@pytest.mark.parametrize("seed", seed_cases(range(100, 110)))
 def test_every_request_that_can_run_is_answered_and_then_nothing_stops(seed):
     cluster = random_cluster(seed, kept=False).run(600)
     everything = [pod for model in cluster.models.values() for pod in model.pods]
@@ -322,7 +323,7 @@ def test_every_request_that_can_run_is_answered_and_then_nothing_stops(seed):
     assert len(cluster.run(100, ask=False).stops) == stops
 
 
-@pytest.mark.parametrize("seed", range(200, 206))
+@pytest.mark.parametrize("seed", seed_cases(range(200, 206)))
 def test_raising_all_its_priorities_gains_a_tenant_nothing(seed):
     usual, raised = (random_cluster(seed, kept=True, raised=tenant).run(400) for tenant in ("", "a"))
     assert raised.stops == usual.stops

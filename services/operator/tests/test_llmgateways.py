@@ -356,6 +356,7 @@ async def test_a_failure_is_told_for_each_activation_that_goes_on() -> None:
         assert failure["activations"] == []
 
 
+@pytest.mark.slow
 async def test_many_services_at_once_write_each_shard_a_few_times() -> None:
     async with Cluster() as cluster:
         await shared_gateway(cluster)

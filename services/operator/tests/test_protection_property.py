@@ -8,6 +8,7 @@ from random import Random
 
 import pytest
 from cluster import NAMESPACE, Cluster, raw_runtime
+from noctaya_kit.examples import seed_cases
 from noctaya_operator.kinds import INFERENCE_RUNTIMES, LLM_GATEWAYS, LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.errors import AlreadyExists, NotFound
 from noctaya_operator.kube.resources import CONFIGMAPS, DEPLOYMENTS, SERVICES
@@ -90,7 +91,7 @@ async def ask_without_a_key(cluster: Cluster, workloads: Workloads, answered: li
                 await cluster.server.api.store.changed()
 
 
-@pytest.mark.parametrize("seed", range(SEEDS))
+@pytest.mark.parametrize("seed", seed_cases(range(SEEDS)))
 async def test_no_sequence_of_changes_opens_a_service_that_asked_for_keys(seed: int) -> None:
     random, answered, changes = Random(seed), list[str](), list[str]()
     async with playing(seed) as (cluster, workloads):

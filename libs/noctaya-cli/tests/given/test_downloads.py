@@ -52,6 +52,7 @@ async def test_a_complete_model_starts_without_the_hub_until_a_file_changes(host
     assert "org/Tiny-GGUF" in caught.value.message
 
 
+@pytest.mark.slow
 async def test_a_cancelled_download_leaves_no_process_and_two_runs_finish_it(
     host: Host, hub: Hub, weights_cache: Path
 ) -> None:
@@ -76,6 +77,7 @@ async def test_a_cancelled_download_leaves_no_process_and_two_runs_finish_it(
     assert not resumed.headers["range"].startswith("bytes=0-")
 
 
+@pytest.mark.slow
 async def test_a_gated_model_says_what_to_do_and_takes_either_token(
     host: Host, hub: Hub, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -89,6 +91,7 @@ async def test_a_gated_model_says_what_to_do_and_takes_either_token(
     assert is_complete(download)
 
 
+@pytest.mark.slow
 def test_without_a_fitting_engine_nothing_is_downloaded(host: Host, hub: Hub, weights_cache: Path) -> None:
     host.install("llama-server")
     assert "pip install vllm" in host.refusal("hf://org/Tiny")
@@ -97,6 +100,7 @@ def test_without_a_fitting_engine_nothing_is_downloaded(host: Host, hub: Hub, we
     assert not weights_cache.exists()
 
 
+@pytest.mark.slow
 async def test_a_manifest_gets_the_file_that_its_engine_names(host: Host, hub: Hub) -> None:
     host.install("llama-server")
     default = download_of(host, "hf://org/Tiny-GGUF")
@@ -177,6 +181,7 @@ def test_planning_protects_its_weights(host: Host, hub: Hub) -> None:
     assert "hf://org/Tiny stays" in cache("--clean")
 
 
+@pytest.mark.slow
 def test_a_source_out_of_reach_costs_only_its_model(
     host: Host, hub: Hub, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -200,6 +205,7 @@ def test_the_cache_says_whose_copy_it_deletes_and_names_near_matches(weights_cac
     assert cache("--remove", "/my.gguf").startswith("deleted Ollama's copy of /my.gguf\n")
 
 
+@pytest.mark.slow
 async def test_a_named_file_comes_with_its_projector_and_then_needs_no_hub(host: Host, hub: Hub) -> None:
     files = dict.fromkeys(("eye-Q4_0.gguf", "eye-Q8_0.gguf", "mmproj-F16.gguf", "mmproj-F32.gguf"), GGUF)
     hub.create("org/eye", files)

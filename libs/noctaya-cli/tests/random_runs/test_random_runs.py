@@ -15,6 +15,7 @@ import pytest
 from noctaya_api.turns._limits import MIN_IDLE
 from noctaya_cli.local.replicas.child import Exit
 from noctaya_cli.models.size import Capacity, Memory, Size
+from noctaya_kit.examples import seed_cases
 from noctaya_kit.simulation.clock import virtual_time
 from noctaya_kit.simulation.measuring import measure
 from noctaya_kit.simulation.run import AnswerCut, EngineKilled, Model, Refused, Simulation, simulation
@@ -24,7 +25,8 @@ from . import scenario as limits
 from .checks import Checks
 from .scenario import Scenario, Step, draw, fitting_together, with_room_for_another_program
 
-SEEDS = range(*map(int, os.environ.get("NOCTAYA_TEST_SEEDS", "0:20").split(":")))
+CHOSEN = os.environ.get("NOCTAYA_TEST_SEEDS")
+SEEDS = range(*map(int, CHOSEN.split(":"))) if CHOSEN else seed_cases(range(20))
 TURN = limits.LONGEST_LOAD * 2.25 + limits.MAX_WAIT + limits.LONGEST_ANSWER + limits.LONGEST_STOP
 """The longest that one model can keep another waiting: its start, its run, its last answer and its stop."""
 
