@@ -1,6 +1,7 @@
 """What openai-python, openai-node and openai-go make of the gateway, cold, warm and failing.
 
 openai-go stands here twice: before 3.43 it parses a blank line after a comment as an empty JSON event (G1).
+Each version takes long to compile, so the current, more tolerant version runs only before a release.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ JUDGES = pytest.mark.parametrize(
     [
         pytest.param(PythonJudge(), id="openai-python"),
         pytest.param(NodeJudge(), id="openai-node", marks=NODE),
-        pytest.param(GoJudge("go.mod"), id="openai-go", marks=GO),
+        pytest.param(GoJudge("go.mod"), id="openai-go", marks=[GO, pytest.mark.release]),
         pytest.param(GoJudge("legacy.mod"), id="openai-go before 3.43", marks=GO),
     ],
     indirect=True,

@@ -38,6 +38,7 @@ async def gptme(home: Path, port: int, program: Path, *arguments: str) -> str:
 
 
 @pytest.mark.slow
+@pytest.mark.release
 async def test_an_agent_lists_sleeping_models_and_talks_to_each(
     pair: ServicesRig, programs: Path, tmp_path: Path
 ) -> None:
