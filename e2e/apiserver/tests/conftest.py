@@ -102,14 +102,14 @@ StartOperator = Callable[..., OperatorProcess]
 
 @pytest.fixture
 def start_operator(workshop: ControlPlane, bench: World, tmp_path: Path) -> Iterator[StartOperator]:
-    """Starts operators that work in the test's namespace alone; what still runs afterwards is stopped."""
+    """Start operators that work in one namespace, by default the test's, and stop them after the test."""
     started: list[OperatorProcess] = []
 
-    def start(*flags: str, ready: bool = True) -> OperatorProcess:
+    def start(*flags: str, namespace: str = bench.namespace, ready: bool = True) -> OperatorProcess:
         process = OperatorProcess(
             workshop.kubeconfig(OPERATOR),
             tmp_path,
-            f"--namespaces={bench.namespace}",
+            f"--namespaces={namespace}",
             *flags,
             name=f"operator-{len(started)}",
         )

@@ -37,7 +37,7 @@ def smallest(kind: str) -> Object:
 
 
 def rows() -> Iterator[Any]:
-    for kind, cases in yaml.safe_load(TABLE.read_text()).items():
+    for kind, cases in yaml.load(TABLE.read_text(), yaml.CSafeLoader).items():
         for row in cases:
             yield pytest.param(kind, row, id=f"{kind}: {row['name']}")
 

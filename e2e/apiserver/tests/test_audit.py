@@ -26,7 +26,7 @@ from noctaya_apiserver.users import User
 from noctaya_apiserver.world import World, runtime, stand_ins
 from noctaya_kit import Object, Refused, until
 
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 """A whole life, with the waits of a busy machine."""
 
 DIGEST = "0123456789abcdef" * 4

@@ -18,10 +18,15 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture(scope="module")
 def api_only(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane]:
-    """A bare API, without controllers."""
-    folder = tmp_path_factory.mktemp("api")
-    with ControlPlane(folder, controllers=(), users=[User("nobody")]) as plane:
-        yield plane
+    """Start a bare API, without controllers. The first ports that etcd and the API server try are taken."""
+    plane = ControlPlane(tmp_path_factory.mktemp("api"), controllers=(), users=[User("nobody")])
+    with socket.create_server(("127.0.0.1", 0)) as taken, pytest.MonkeyPatch.context() as patch:
+        port = taken.getsockname()[1]
+        answers = iter([[port, *free_ports(1)], None, [port]])
+        patch.setattr(control_plane, "free_ports", lambda count: next(answers, None) or free_ports(count))
+        plane.start()
+    yield plane
+    plane.stop()
 
 
 def alive(pid: int) -> bool:
@@ -43,6 +48,7 @@ def test_it_says_its_version_and_users_have_the_rights_they_were_given(api_only:
     assert api_only.kubeconfig().stat().st_mode & 0o077 == 0
 
 
+@pytest.mark.release
 def test_the_api_server_alone_restarts_with_its_data_at_its_address(api_only: ControlPlane) -> None:
     api, address, pids = api_only.client(), api_only.server, api_only.pids
     api.create(config_map("kept"))
@@ -54,20 +60,10 @@ def test_the_api_server_alone_restarts_with_its_data_at_its_address(api_only: Co
     assert api_only.client().find("/api/v1/namespaces/default/configmaps/kept") is not None
 
 
-def test_a_port_that_is_taken_is_answered_with_another(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    real = free_ports
-    with socket.create_server(("127.0.0.1", 0)) as taken:
-        answers = [[taken.getsockname()[1], *real(1)], None, [taken.getsockname()[1]], None]
-
-        def lie(count: int) -> list[int]:
-            return answers.pop(0) or real(count)
-
-        monkeypatch.setattr(control_plane, "free_ports", lie)
-        with ControlPlane(tmp_path, controllers=()) as plane:
-            assert plane.client().get("/readyz") == "ok"
-    assert not answers
+def test_a_port_that_is_taken_is_answered_with_another(api_only: ControlPlane) -> None:
+    assert api_only.client().get("/readyz") == "ok"
+    for program in ("etcd", "kube-apiserver"):
+        assert "address already in use" in (api_only.folder / f"{program}.log").read_text()
 
 
 def test_a_process_that_ends_by_itself_is_named_with_its_last_words(

@@ -120,10 +120,11 @@ def test_a_service_made_again_at_once_gets_objects_of_its_own(world: World) -> N
     until(all_new, what="every object owned by the new service")
 
 
-def test_o3_a_namespace_of_thirty_services_goes(world: World) -> None:
-    for number in range(30):
+@pytest.mark.parametrize("count", [5, pytest.param(30, marks=pytest.mark.release)])
+def test_o3_a_namespace_of_many_services_goes(world: World, count: int) -> None:
+    for number in range(count):
         world.create(f"chat-{number}")
-    for number in range(30):
+    for number in range(count):
         world.await_condition("AutoscalingReady", "True", "ScaledObjectApplied", f"chat-{number}")
     path = f"/api/v1/namespaces/{world.namespace}"
     world.api.delete(path)

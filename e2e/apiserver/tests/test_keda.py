@@ -28,7 +28,7 @@ def bare(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane]:
             yield plane
 
 
-@pytest.mark.timeout(600)  # KEDA is looked for every half minute, and comes and goes three times
+@pytest.mark.timeout(600)  # KEDA comes and goes three times, with the waits of a busy machine
 def test_o4_keda_absent_then_installed_then_removed_then_back(
     bare: ControlPlane, tmp_path_factory: pytest.TempPathFactory
 ) -> None:

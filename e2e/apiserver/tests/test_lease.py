@@ -66,10 +66,14 @@ def uids(world: World) -> dict[str, str]:
     return {name: obj["metadata"]["uid"] for name, obj in world.objects(of="chat").items()}
 
 
-def test_a_leader_that_stops_hands_over_without_waiting_for_its_lease(
+def test_a_standby_writes_nothing_and_takes_over_at_once_from_a_leader_that_stops(
     pair: tuple[OperatorProcess, OperatorProcess], bench: World
 ) -> None:
     first, second = pair
+    assert second.ready()
+    assert second.metric("rest_client_requests_total", method="POST") == 0
+    assert second.metric("rest_client_requests_total", method="PATCH") == 0
+
     old, before = holder(bench), uids(bench)
     assert first.stop() == 0
     # Three seconds where nothing else runs; in any case long before the lease would have run out.
@@ -89,15 +93,6 @@ def test_a_killed_leader_is_replaced_after_one_lease_duration(
     assert took > DURATION - BUSY
     until(lambda: leads(second), what="the second operator leading")
     check_second_works(bench, before)
-
-
-def test_a_standby_is_ready_and_writes_nothing(
-    pair: tuple[OperatorProcess, OperatorProcess], bench: World
-) -> None:
-    _, second = pair
-    assert second.ready()
-    assert second.metric("rest_client_requests_total", method="POST") == 0
-    assert second.metric("rest_client_requests_total", method="PATCH") == 0
 
 
 def test_a_leader_that_loses_the_lease_stops_working_and_ends(start_operator: Start, bench: World) -> None:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import pytest
-from noctaya_apiserver import ControlPlane
 from noctaya_apiserver.noctaya import OPERATOR
+from noctaya_kit import ApiClient
 
 pytestmark = pytest.mark.slow
 
@@ -31,15 +31,13 @@ REFUSED = {
 
 
 def test_the_token_itself_lists_no_secrets_and_changes_no_roles_nodes_or_admission(
-    plane: ControlPlane, namespace: str
+    api: ApiClient, namespace: str
 ) -> None:
     def allowed(group: str, path: str, verb: str) -> bool:
         resource, _, subresource = path.partition("/")
         asked = {"group": group, "resource": resource, "subresource": subresource, "verb": verb}
         spec = {"user": OPERATOR, "resourceAttributes": {"namespace": namespace, **asked}}
-        review = plane.client().request(
-            "POST", "/apis/authorization.k8s.io/v1/subjectaccessreviews", {"spec": spec}
-        )
+        review = api.request("POST", "/apis/authorization.k8s.io/v1/subjectaccessreviews", {"spec": spec})
         return bool(review["status"]["allowed"])
 
     assert allowed("apps", "deployments", "create")

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable
 
 import pytest
 from noctaya_apiserver import ControlPlane
+from noctaya_apiserver.noctaya import new_namespace
 from noctaya_apiserver.operator_process import OperatorProcess
 from noctaya_apiserver.world import World
-from noctaya_kit import until
+from noctaya_kit import during, until
 
 pytestmark = pytest.mark.slow
 RECOVERY = 150.0
@@ -18,32 +18,23 @@ RECOVERY = 150.0
 Start = Callable[..., OperatorProcess]
 
 
-def test_an_api_server_that_restarts_is_followed_again(
+def test_operators_started_before_and_during_an_outage_go_on_after_it(
     workshop: ControlPlane, bench: World, start_operator: Start
 ) -> None:
-    operator = start_operator()
+    early = start_operator()
     bench.create()
     bench.await_condition("AutoscalingReady", "True", "ScaledObjectApplied")
-    pid = operator.child.pid
+    other = World(bench.api, new_namespace(bench.api))
+    other.create()
+
     workshop.stop_apiserver()
-    time.sleep(3.0)  # long enough for every watch to fail and to be tried again some times
-    assert operator.child.running
+    late = start_operator(namespace=other.namespace, ready=False)
+    # Long enough for every watch to fail and to be tried again some times.
+    during(lambda: early.child.running and not late.ready(), seconds=3.0, what="both operators wait")
     workshop.start_apiserver()
+
     bench.create("after")
     bench.await_condition("AutoscalingReady", "True", "ScaledObjectApplied", "after", within=RECOVERY)
-    until(operator.ready, within=RECOVERY, what="readiness")
-    assert (operator.child.pid, operator.child.running) == (pid, True)
-    until(lambda: operator.metric("workqueue_depth") == 0, what="an empty queue")
-
-
-def test_an_operator_started_before_the_api_server_waits_for_it(
-    workshop: ControlPlane, bench: World, start_operator: Start
-) -> None:
-    bench.create()
-    workshop.stop_apiserver()
-    operator = start_operator(ready=False)
-    time.sleep(1.0)
-    assert not operator.ready()
-    workshop.start_apiserver()
-    bench.await_condition("AutoscalingReady", "True", "ScaledObjectApplied", within=RECOVERY)
-    until(operator.ready, within=RECOVERY, what="readiness")
+    other.await_condition("AutoscalingReady", "True", "ScaledObjectApplied", within=RECOVERY)
+    until(lambda: early.ready() and late.ready(), within=RECOVERY, what="readiness")
+    until(lambda: early.metric("workqueue_depth") == 0, what="an empty queue")

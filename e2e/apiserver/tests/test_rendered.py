@@ -24,7 +24,7 @@ def recording_id(file: Path) -> str:
 
 
 def load(file: Path, namespace: str) -> Object:
-    obj: Object = yaml.safe_load(file.read_text())
+    obj: Object = yaml.load(file.read_text(), yaml.CSafeLoader)
     obj["metadata"]["namespace"] = namespace
     return obj
 

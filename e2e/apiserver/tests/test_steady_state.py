@@ -84,10 +84,10 @@ def await_silence(plane: ControlPlane, *, seconds: float = 2.0) -> None:
     until(silent, what="an end of writes")
 
 
-def test_o9_steady_state_writes_nothing_and_hardly_reads(
+def test_o9_steady_state_writes_nothing_and_hardly_reads_and_a_restart_writes_nothing(
     workshop: ControlPlane, bench: World, start_operator: Start
 ) -> None:
-    start_operator()
+    first = start_operator()
     settle(bench, workshop)
     objects = versions(bench)
     already = len(by_operator(workshop))
@@ -97,12 +97,6 @@ def test_o9_steady_state_writes_nothing_and_hardly_reads(
     assert len(asked) < QUIET, Counter(f"{each.verb} {each.resource}" for each in asked)
     assert versions(bench) == objects
 
-
-def test_o9_a_restarted_operator_finds_everything_in_order_and_writes_nothing(
-    workshop: ControlPlane, bench: World, start_operator: Start
-) -> None:
-    first = start_operator()
-    settle(bench, workshop)
     assert first.stop() == 0
     already = len(by_operator(workshop))
     second = start_operator()
