@@ -71,6 +71,8 @@ RENDERED = [(chart, leaf) for chart, leaf in leaves() if leaf.name != "authentic
 @pytest.mark.parametrize(("chart", "leaf"), RENDERED, ids=lambda part: getattr(part, "name", part))
 def test_every_value_changes_what_is_rendered(helm: Helm, chart: str, leaf: Value) -> None:
     base = SPECIAL.get(f"{chart}/{leaf.name}", BASE[chart])
+    if chart == "operator" and not leaf.name.startswith("crds."):  # the CRDs are half of a rendering's time
+        base = {**base, "crds": {"install": False}}
     changed = copy.deepcopy(base)
     given = at(base, leaf)
     put(changed, leaf, OTHER.get(leaf.name, other(leaf, given)))

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+from functools import cache
 from importlib.metadata import version
 from typing import Any
 
@@ -18,6 +20,7 @@ from noctaya_api.quantity import parse_quantity
 from noctaya_charts.generated import CHARTS, NAMES
 from noctaya_charts.helm import Helm, Object
 from noctaya_charts.shapes import SHAPES
+from noctaya_kit import load_objects
 from noctaya_operator.defaults import Images
 from noctaya_operator.settings import OFF, load_settings
 
@@ -26,11 +29,16 @@ FULL_NAME = "noctaya"
 ONE_GATEWAY = tuple(rule for rule in NAMESPACED if rule != DEMAND_SECRETS)
 
 
+@cache
+def _render_once(helm: Helm, values: str, release: str) -> list[Object]:
+    return helm.template(CHART, json.loads(values), release=release)
+
+
 def render(
-    helm: Helm, values: dict[str, Any] | None = None, **options: str
+    helm: Helm, values: dict[str, Any] | None = None, *, release: str = "noctaya"
 ) -> dict[tuple[str, str, str], Object]:
-    """What the chart renders, by kind, namespace and name."""
-    objects = helm.template(CHART, values or {}, **options)
+    """Return the chart's objects by kind, namespace and name. Tests share them, and must not change them."""
+    objects = _render_once(helm, json.dumps(values or {}), release)
     return {(o["kind"], o["metadata"].get("namespace", ""), o["metadata"]["name"]): o for o in objects}
 
 
@@ -186,7 +194,7 @@ def test_the_crds_are_those_that_are_generated_and_survive_the_release(helm: Hel
         o["metadata"]["name"]: o for key, o in render(helm).items() if key[0] == "CustomResourceDefinition"
     }
     files = sorted((CHART / "files" / "crds").glob("*.yaml"))
-    generated = {crd["metadata"]["name"]: crd for crd in (yaml.safe_load(f.read_text()) for f in files)}
+    generated = {crd["metadata"]["name"]: crd for crd in load_objects(*files)}
     assert rendered.keys() == generated.keys()
     assert generated
     for name, crd in generated.items():
