@@ -14,7 +14,10 @@ from noctaya_apiserver.keda_stand_in import scale
 from noctaya_apiserver.noctaya import REPOSITORY
 from noctaya_apiserver.users import User, write_kubeconfig
 from noctaya_apiserver.world import World, runtime
-from noctaya_kit import ApiClient, Object, load_objects
+from noctaya_cli.main import app
+from noctaya_kit import ApiClient, Object, beside, load_objects
+from noctaya_model_hub import Hub, running_hub
+from typer.testing import CliRunner
 
 pytestmark = pytest.mark.slow
 
@@ -52,15 +55,15 @@ class Person:
         path = f"/api/v1/namespaces/{namespace}/serviceaccounts/person/token"
         token = api.request("POST", path, review)["status"]["token"]
         self.name = f"system:serviceaccount:{namespace}:person"
-        self._kubeconfig = folder / "kubeconfig"
+        self.kubeconfig = folder / "kubeconfig"
         write_kubeconfig(
-            User(self.name, token=token), self._kubeconfig, server=plane.server, ca_file=plane.ca_file
+            User(self.name, token=token), self.kubeconfig, server=plane.server, ca_file=plane.ca_file
         )
 
     def run(self, *command: str) -> int:
         """The exit code of a command."""
         program = Path(sys.executable).with_name("noctaya")
-        line = [str(program), *command, "--kubeconfig", str(self._kubeconfig)]
+        line = [str(program), *command, "--kubeconfig", str(self.kubeconfig)]
         done = subprocess.run(line, capture_output=True, text=True, timeout=90, check=False)
         assert "Traceback" not in done.stderr, done.stderr
         return done.returncode
@@ -161,3 +164,29 @@ def test_a_doctor_examines_the_whole_cluster(
     assert person.asked(refused=True) <= {PROXY, SECRET}
     both = granted("noctaya-doctor", "noctaya-observer")
     assert granted("noctaya-doctor") <= person.asked() <= both | {SECRET}
+
+
+def test_a_deployer_deploys_a_model_and_a_file_and_prunes(
+    plane: ControlPlane, world: World, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def deploy(*words: str) -> set[str]:
+        """Run the command in this process, which saves its start. Return the namespace's services."""
+        options = ("--runtime=engine", "--timeout=240s", f"--kubeconfig={person.kubeconfig}")
+        done = CliRunner().invoke(app, ["deploy", *words, *options, "-n", world.namespace])
+        assert done.exit_code == 0, done.output
+        return {each["metadata"]["name"] for each in world.api.items(world.path("").rstrip("/"))}
+
+    person = Person(plane, world, tmp_path, ("noctaya-deployer", "noctaya-planner"))
+    hub = Hub()
+    hub.create("org/model", {"config.json": "{}", "model.safetensors": "0"}, gated=True, tokens=["token"])
+    (tmp_path / "keys.txt").write_text("the-api-key-of-the-test")
+    file = tmp_path / "models.yaml"
+    with beside(running_hub(hub)) as served:
+        monkeypatch.setenv("HF_ENDPOINT", served.url)
+        monkeypatch.setenv("HF_TOKEN", "token")
+        assert deploy("hf://org/model", "--name=chat") == {"chat"}
+        file.write_text("keys: keys.txt\nmodels: {chat: 'hf://org/model', other: 'hf://org/model'}")
+        assert deploy(str(file), "--no-wait") == {"chat", "other"}
+        file.write_text("keys: keys.txt\nmodels: {chat: 'hf://org/model'}")
+        assert deploy(str(file), "--no-wait", "--prune") == {"chat"}
+    assert not person.asked(refused=True)
