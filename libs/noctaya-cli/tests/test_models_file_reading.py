@@ -50,10 +50,25 @@ def test_values_stay_as_written_and_follow_the_defaults(tmp_path: Path, encoding
         ("context", "contxt", 7, "did you mean context?"),
         ("context", "ttl", 7, "use sleepAfter"),
         ("context: 64k", "engine: vlm", 7, "did you mean vllm?"),
-        ("context: 64k", "task: embeddings", 7, "did you mean embed?"),
-        ("64k", "65,536", 7, "such as 32768"),
+        ("context: 64k", "task: embd", 7, "did you mean embed?"),
+        ("64k", "65,53", 7, "'65,53': expected a number of tokens"),
         ("6 GiB", "6", 10, "with its unit"),
-        ("10m", "300", 2, "such as 30m"),
+        ("10m", "300", 2, "write 300s for seconds, or 300m for minutes"),
+        ("10m", "0", 2, "write 0s to stop the model as soon as it is idle, or never"),
+        ("10m", "1 month", 2, "such as 30m"),
+        ("10m}", "10m, sleep_after: 1h}", 2, "given twice"),
+        ("context: 64k", "memory: 1Gi", 10, "remove or rename one"),
+        ("[--flash-attn, on, --top-p 0.90]", "[--x,a,b]", 8, "may be one value or two"),
+        ("[--flash-attn, on, --top-p 0.90]", "--threads, 4", 8, "ends with a comma"),
+        ("[--flash-attn, on, --top-p 0.90]", "llama-server -t 4", 8, "begin with a flag"),
+        ("[--flash-attn, on, --top-p 0.90]", "--x 'a", 8, "quote is not closed"),
+        ("[--flash-attn, on, --top-p 0.90]", "--x \u201ca b\u201d", 8, "typographic"),
+        ("[--flash-attn, on, --top-p 0.90]", ">\n      --x\n      # --y\n      --z", 8, "write args: |"),
+        ("[--flash-attn, on, --top-p 0.90]", '--x {"a":1}', 8, "single quotes around it"),
+        ("--flash-attn", "\N{EN DASH}flash-attn", 8, "typographic"),
+        ("hf://Qwen/Qwen3-8B", "\u201chf://a/b\u201d", 4, "typographic quote"),
+        ("hf://Qwen/Qwen3-8B", r'"C:\models\q.gguf"', 4, "single quotes"),
+        ("    context", "     context", 7, "check the indentation"),
         ("models:", "model:", 3, "did you mean models?"),
         ("    standby", "  standby", 11, "check its indentation"),
         ("*: Coder3.5", "*: chatt", 13, "did you mean chat?"),
@@ -71,6 +86,13 @@ def test_a_mistake_has_its_line_and_advice(old: str, new: str, line: int, advice
     first = str(caught.value).splitlines()[0]
     assert first.startswith(f"f:{line}: ")
     assert advice in first
+    assert "Kubernetes" not in first
+
+
+def test_a_key_file_that_is_given_as_a_models_file_is_not_shown() -> None:
+    with pytest.raises(OptionError) as caught:
+        parse_models_file("sk-0123456789abcdef name=ann", Path("f"))
+    assert "sk-" not in str(caught.value)
 
 
 def test_the_limits() -> None:
@@ -81,8 +103,26 @@ def test_the_limits() -> None:
             parse_models_file(text + more, Path("f"))
 
 
-def test_manifests_stay_manifests_whatever_their_file_is_called(tmp_path: Path) -> None:
-    (path := tmp_path / "models.yaml").write_text("kind: LLMService\nspec:\n  model: {}\n")
+@pytest.mark.parametrize(
+    "start",
+    [
+        "defaults: {args: [%s]}\nmodels:\n",
+        "x-long: &long %s\nmodels:\n  first: {source: a, args: [" + "*long, " * 100 + "]}\n",
+    ],
+    ids=["defaults", "anchors"],
+)
+def test_settings_that_multiply_are_refused(start: str) -> None:
+    models = "".join(f"  m{number}: hf://a/b\n" for number in range(100))
+    assert parse_models_file(start % ("x" * 10_000) + models, Path("f")).entries
+    with pytest.raises(OptionError, match=r"^f:1: .*more than 2 MiB"):
+        parse_models_file(start % ("x" * 30_000) + models, Path("f"))
+
+
+@pytest.mark.parametrize(
+    "text", ["kind: LLMService\nspec:\n  model: {}\n", '{"spec": {\n"model": {}}, "kind": "LLMService"}']
+)
+def test_manifests_stay_manifests_whatever_their_file_is_called(tmp_path: Path, text: str) -> None:
+    (path := tmp_path / "models.yaml").write_text(text)
     assert not is_models_file(path)
 
 

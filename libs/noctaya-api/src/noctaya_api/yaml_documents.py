@@ -33,6 +33,7 @@ _QUOTED: Final = 60
 _SPECIAL_SPACE: Final = re.compile(r"[ -]*+(?:[\w./][\w./-]*:)?([^\S\x00-\x7f])")
 """A space outside ASCII in the indentation or after a key."""
 _MERGE: Final = "tag:yaml.org,2002:merge"
+_NULLS: Final = frozenset(("", "~", "null", "Null", "NULL"))
 _PLAIN: Final = "unquoted"
 """Tag of a scalar that has neither quotes nor a tag of its own."""
 
@@ -70,9 +71,12 @@ class Document:
 class _JsonValues:
     """What both loaders share."""
 
+    as_text = False
+
     def flatten_mapping(self, node: yaml.MappingNode) -> None:
         """Resolve merge keys. A key is kept once, or merges of merges would grow without bound."""
-        self._refuse_late_merge(node)
+        if not self.as_text:
+            self._refuse_late_merge(node)
         super().flatten_mapping(node)  # type: ignore[misc]
         node.value = list({key.value: (key, item) for key, item in node.value}.values())
 
@@ -114,8 +118,11 @@ for _loader in _LOADERS:
 _SCALARS: Final = tuple(f"tag:yaml.org,2002:{name}" for name in ("null", "bool", "int", "float", "str"))
 
 
-def read_documents(text: str) -> Iterator[Document]:
-    """The documents of a text that are not empty. Raises YamlError at the first one that can't be read."""
+def read_documents(text: str, *, as_text: bool = False) -> Iterator[Document]:
+    """The documents of a text that are not empty. Raises YamlError at the first one that can't be read.
+
+    `as_text` is for files that Kubernetes never reads: keys, and values other than null, stay as written.
+    """
     limit = max(MOST_VALUES, len(text) // _CHARACTERS_PER_VALUE)
     if text.count(",") + text.count("\n") > 4 * MOST_VALUES + limit:  # the parser would build them all first
         raise YamlError(f"holds more than {limit} values", line=1)
@@ -124,13 +131,14 @@ def read_documents(text: str) -> Iterator[Document]:
     read = 0
     for fast in _LOADERS[:-1]:
         with contextlib.suppress(yaml.YAMLError, ValueError, RecursionError):
-            for document in _documents(fast(text), limit):
+            for document in _documents(fast(text), limit, as_text=as_text):
                 yield document
                 read = document.number
             return
     try:
         loader = _Loader(text)
-        yield from (document for document in _documents(loader, limit) if document.number > read)
+        documents = _documents(loader, limit, as_text=as_text)
+        yield from (document for document in documents if document.number > read)
     except yaml.YAMLError as error:
         raise _problem(error, text) from None
     except RecursionError:
@@ -155,7 +163,8 @@ def _json_as_yaml(text: str) -> str:
     )
 
 
-def _documents(loader: Any, limit: int) -> Iterator[Document]:
+def _documents(loader: Any, limit: int, *, as_text: bool) -> Iterator[Document]:
+    loader.as_text = as_text
     try:
         number, builder = 0, _Builder(loader, limit)
         while loader.check_node():
@@ -198,7 +207,8 @@ class _Builder:
     def _name(self, key: yaml.ScalarNode) -> str:
         """A key as it is written. One that Kubernetes would rename, such as `on`, is refused."""
         name, value = _key(key), _scalar(self._loader, key)
-        if not isinstance(value, str) and (value is None or json.dumps(value) != name):
+        is_renamed = not isinstance(value, str) and (value is None or json.dumps(value) != name)
+        if is_renamed and not self._loader.as_text:
             message = f"Kubernetes reads the key {name[:_QUOTED]} as {json.dumps(value)}; put it in quotes"
             raise YamlError(message, line=key.start_mark.line + 1)
         return name
@@ -208,6 +218,9 @@ def _scalar(loader: _Loader, node: yaml.ScalarNode) -> Any:
     line = node.start_mark.line + 1
     if node.tag != _PLAIN and node.tag not in _SCALARS:
         raise YamlError(f"the tag {node.tag} has no place in a manifest", line=line)
+    if loader.as_text:
+        is_null = node.tag == _SCALARS[0] or (node.tag == _PLAIN and node.value in _NULLS)
+        return None if is_null else node.value
     try:
         return plain_value(node.value) if node.tag == _PLAIN else loader.construct_object(node)
     except (ValueError, LookupError) as error:

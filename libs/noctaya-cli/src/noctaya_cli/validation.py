@@ -29,7 +29,7 @@ from noctaya_cli.manifests.rendering import (
 from noctaya_cli.manifests.standby import standby_errors
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.key_file import keys_in, read_key_file
-from noctaya_cli.models.file.reading import is_models_file, read_models_file
+from noctaya_cli.models.file.reading import is_models_file, read_models_file, settings_here
 from noctaya_cli.models.on_disk.sources import entry_models
 from noctaya_cli.text.schedule_text import schedule_lines
 
@@ -70,7 +70,7 @@ def _validate_models_file(path: Path) -> Report:
             problems.append(printable(f"{entry.place}: {entry.name}: {error}"))
             names.add(entry.service)
             continue
-        words = f" -- {shlex.join(entry.settings.args)}" if entry.settings.args else ""
+        words = f" -- {shlex.join(settings_here(file, entry).args)}" if entry.settings.args else ""
         summary += (f"{each.name}: {each.label}{words}" for each in models)
         names.update(each.name for each in models)
     written = {entry.name for entry in file.entries}

@@ -187,3 +187,20 @@ async def test_a_run_moves_to_pulled_weights_and_releases_removed_ones(host: Hos
         assert "a run uses it" in noctaya("cache --remove hf://org/Tiny-GGUF:Q8_0", code=1)
         noctaya("remove chat")
         noctaya("cache --remove hf://org/Tiny-GGUF:Q8_0")
+
+
+@pytest.mark.parametrize("names", [("通义", "千问"), ("m" * 48 + "-q4", "m" * 48 + "-q8")])
+def test_files_with_names_that_no_service_can_have_stay_apart(host: Host, names: tuple[str, str]) -> None:
+    for name in names:
+        host.write(f"{name}.gguf")
+        noctaya(f"add {name}.gguf")
+    assert tuple(listed("source")) == names
+    noctaya(f"remove {names[0]}")
+    assert tuple(listed("source")) == names[1:]
+
+
+def test_a_similar_name_replaces_nothing_and_paths_work_from_any_folder(host: Host) -> None:
+    noctaya("add a.gguf --name chat.v1 -- --chat-template-file b.gguf")
+    assert "too like chat.v1" in noctaya("add b.gguf --name Chat_v1 --replace", code=1)
+    (entry,) = read_models_file(default_path()).entries
+    assert (entry.source, entry.settings.args[1]) == (f"{host.folder}/a.gguf", f"{host.folder}/b.gguf")

@@ -94,6 +94,13 @@ def test_without_arguments_the_default_file_is_served(host: Host, monkeypatch: p
     assert (plan.name, list(plan.aliases), plan.scaling.stabilization) == ("chat-8b", ["Chat:8b"], 3600)
 
 
+def test_the_engine_gets_paths_that_begin_at_the_file(host: Host) -> None:
+    host.write("sub/chat.jinja", b"")
+    host.write("sub/m.yaml", b"models: {a: {source: ../chat.gguf, args: --chat-template-file chat.jinja}}")
+    (plan,) = host.plans("sub/m.yaml", env=RAM)
+    assert f"--chat-template-file {host.folder}/sub/chat.jinja" in line(plan)
+
+
 def test_a_model_may_stay_for_more_than_an_hour(host: Host) -> None:
     run = Followed(host, ONE + "  own: {source: chat.gguf, sleepAfter: 8760h}", sleep_after=7200)
     assert [plan.scaling.keep_warm for plan in run.plans] == [7200, 8760 * 3600]

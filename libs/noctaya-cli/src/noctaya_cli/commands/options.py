@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from noctaya_cli.commands.completion import service_names
+from noctaya_cli.models.naming import MAX_NAME_LENGTH
 from noctaya_cli.views.naming import NotAName, namespace_name, service_name
 
 if TYPE_CHECKING:
@@ -42,7 +43,7 @@ def named(check: Callable[[str], str | None]) -> Callable[[typer.Context, str | 
 def service_or_model(text: str) -> str:
     """The service that a name means, also one like `Llama3.2:3b` in a models file. Raises NotAName."""
     with suppress(NotAName):
-        if "." not in (name := service_name(text)):
+        if "." not in (name := service_name(text)) and len(name) <= MAX_NAME_LENGTH:
             return name
     from noctaya_cli.control.file.following import known_service  # noqa: PLC0415
 

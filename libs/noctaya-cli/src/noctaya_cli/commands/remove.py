@@ -17,6 +17,7 @@ from noctaya_cli.commands.options import Context, Kubeconfig, ModelsPath, Namesp
 from noctaya_cli.commands.output import exit_on_error, show
 from noctaya_cli.commands.question import can_ask, confirm
 from noctaya_cli.models.errors import OptionError
+from noctaya_cli.models.naming import service_of
 
 if TYPE_CHECKING:
     from noctaya_cli.control.choice import Place
@@ -81,7 +82,7 @@ def _from_file(given: Path | None, names: Sequence[str], place: Place) -> None:
 
 def _cluster_with(name: str, place: Place) -> ClusterControl | None:
     with suppress(ClusterError):  # a user of one machine needs no word of clusters
-        if (cluster := place.cluster()).has(_service(name)):
+        if (cluster := place.cluster()).has(_service(cluster, name)):
             return cluster
     return None
 
@@ -89,18 +90,19 @@ def _cluster_with(name: str, place: Place) -> ClusterControl | None:
 def _from_cluster(control: ClusterControl, names: Sequence[str]) -> None:
     from noctaya_cli.deploy.removal import remove_service  # noqa: PLC0415
 
-    services = dict.fromkeys(map(_service, names))
+    services = dict.fromkeys(_service(control, name) for name in names)
     for service in services:
         control.service(service)  # a mistyped name stops the command before it deletes anything
     for service in services:
         remove_service(control.cluster, control.namespace, service, say=lambda line: show([line]))
 
 
-def _service(name: str) -> str:
-    """A service's own name is never shortened, since the result may be that of another."""
-    from noctaya_cli.models.file.reading import service_of  # noqa: PLC0415
-
-    return name if re.fullmatch("[a-z][a-z0-9-]*", name) else service_of(name)
+def _service(control: ClusterControl, name: str) -> str:
+    """Return the service of this name, or else the service that a models file makes for the name."""
+    service = service_of(name)
+    return (
+        name if service != name and re.fullmatch("[a-z][a-z0-9-]*", name) and control.has(name) else service
+    )
 
 
 COMMANDS = {remove: "Remove models from the models file or a cluster."}

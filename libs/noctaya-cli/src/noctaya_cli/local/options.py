@@ -14,6 +14,7 @@ from noctaya_api._aliases import Targets
 from noctaya_api.duration import parse_duration
 
 from noctaya_cli.models.errors import OptionError
+from noctaya_cli.text.amounts import idle_seconds_of, seconds_of
 
 if TYPE_CHECKING:
     from noctaya_api.v1alpha1.vendor import Vendor
@@ -162,12 +163,11 @@ def parse_seconds(value: str | None, *, option: str, least: str, most: str) -> f
     """The seconds of an option whose duration must lie between two others; raises OptionError."""
     if value is None:
         return None
+    parse = idle_seconds_of if option == "--sleep-after" else seconds_of
     with suppress(ValueError):
-        if parse_duration(least) <= (seconds := parse_duration(value)) <= parse_duration(most):
+        if parse_duration(least) <= (seconds := parse(value)) <= parse_duration(most):
             return seconds
-    raise OptionError(
-        f"{option} {value}: expected a duration from {least} to {most} in h, m or s, such as 30m"
-    )
+    raise OptionError(f"{option} {value}: expected a duration from {least} to {most}, such as 30m, 8h or 2d")
 
 
 def parse_settings(values: list[str]) -> dict[str, str]:

@@ -1,5 +1,6 @@
 """The name of the service for a model that was given without a manifest. Pure."""
 
+import hashlib
 import re
 import unicodedata
 from collections.abc import Container
@@ -10,6 +11,26 @@ MAX_NAME_LENGTH: Final = 48
 """Leaves room for the suffixes of a service's objects within the 63 characters of a DNS label."""
 _SHARD: Final = re.compile(r"-\d{5}-of-\d{5}$")
 _GENERIC_FILES: Final = re.compile(r"(ggml-)?model([-._].*)?|weights|(i?q\d|b?f\d\d).*")
+_NOT_LATIN: Final = re.compile("[^\0-\u036f\u1e00-\u1eff\u2000-\u206f]")
+"""Anything but Latin letters, their accents, and punctuation."""
+_DIGEST_LENGTH: Final = 8
+
+
+def service_of(name: str) -> str:
+    """Return the DNS label for a model's name in a models file: `Llama3.2:3b` gives `llama3-2-3b`.
+
+    If the label can't hold the name, which is too long or in another script, it ends with the name's digest.
+    """
+    words = re.findall("[a-z0-9]+", name.lower())
+    if words and len(_label(words)) <= MAX_NAME_LENGTH and not _NOT_LATIN.search(name):
+        return _label(words)
+    digest = hashlib.sha256(unicodedata.normalize("NFC", name).encode(errors="replace")).hexdigest()
+    return f"{_label(words)[: MAX_NAME_LENGTH - _DIGEST_LENGTH - 1].rstrip('-')}-{digest[:_DIGEST_LENGTH]}"
+
+
+def label_without_digest(name: str) -> str:
+    """Return the label that releases before 0.7 gave to a name. An alias in a models file may name it."""
+    return _label(re.findall("[a-z0-9]+", name.lower()))[:MAX_NAME_LENGTH].rstrip("-")
 
 
 def service_name(uri_or_path: str) -> str:
@@ -17,6 +38,22 @@ def service_name(uri_or_path: str) -> str:
 
     A quantisation stays in the name (`qwen3-8b-q4-k-m`); the organisation, revision and format don't.
     """
+    stem = "".join(each for each in _stem(uri_or_path) if not unicodedata.combining(each))
+    words = re.findall("[a-z0-9]+", stem)
+    return label_without_digest("-".join(word for word in words if word != "gguf"))
+
+
+def full_name(uri_or_path: str) -> str:
+    """Return a model's name for a models file: like `service_name`, but uncut and in any script."""
+    # Only Latin letters lose their accents: in other scripts, such marks tell words apart.
+    stem = unicodedata.normalize("NFC", re.sub("(?<=[a-z])[\u0300-\u036f]+", "", _stem(uri_or_path)))
+    letters = "".join(each if unicodedata.category(each)[0] in "LMN" else " " for each in stem)
+    words = [word for word in letters.split() if word != "gguf"]
+    return "-".join(words) if _NOT_LATIN.search(letters) else _label(words).rstrip("-")
+
+
+def _stem(uri_or_path: str) -> str:
+    """Return the part of a source that names the model, in lower case and with its accents apart."""
     scheme, separator, location = uri_or_path.lower().rpartition("://")
     if separator:
         location = re.sub(r"@[^:]*?(?=:|/[^/]*\.gguf$|$)", "", location, count=1)
@@ -26,11 +63,12 @@ def service_name(uri_or_path: str) -> str:
     stem = _SHARD.sub("", last.removesuffix(".gguf"))
     if separator and folders and _GENERIC_FILES.fullmatch(stem) and last.endswith(".gguf"):
         stem = folders[-1] if stem in {"model", "weights"} else f"{folders[-1]}-{stem}"
-    stem = "".join(each for each in unicodedata.normalize("NFKD", stem) if not unicodedata.combining(each))
-    name = "-".join(word for word in re.findall(r"[a-z0-9]+", stem.lower()) if word != "gguf")
-    if not name[:1].isalpha():
-        name = f"model-{name}"
-    return name[:MAX_NAME_LENGTH].rstrip("-")
+    return unicodedata.normalize("NFKD", stem).lower()
+
+
+def _label(words: list[str]) -> str:
+    label = "-".join(words)
+    return label if label[:1].isalpha() else f"model-{label}"
 
 
 def unique_name(name: str, taken: Container[str]) -> str:

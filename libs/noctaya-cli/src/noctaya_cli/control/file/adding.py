@@ -30,10 +30,12 @@ from noctaya_cli.local.replicas.child import base_environment
 from noctaya_cli.local.runs import Run
 from noctaya_cli.local.weights import DownloadProgress, describe_location, fetch_weights, is_complete
 from noctaya_cli.models.errors import ModelUnavailable, OptionError
+from noctaya_cli.models.file.arguments import arguments_in, variables_in
 from noctaya_cli.models.file.editing import edit_file, preview_edit, with_model
 from noctaya_cli.models.file.fields import Settings
-from noctaya_cli.models.file.reading import Entry, ModelsFile, parse_models_file, service_of
+from noctaya_cli.models.file.reading import Entry, ModelsFile, parse_models_file, too_like
 from noctaya_cli.models.file.splicing import readable
+from noctaya_cli.models.naming import full_name, service_of
 from noctaya_cli.models.on_disk.sources import resolve_source
 from noctaya_cli.models.weights_cache import marked_revision
 from noctaya_cli.views.service_view import view_of
@@ -59,7 +61,8 @@ def add_model(addition: Addition, *, say: Callable[[str], None]) -> None:
     path, located = addition.path, resolve_source(addition.source)
     before = preview_edit(path, lambda text: text)
     source = _absolute(addition.source) if isinstance(located[0].model, Path) else located[0].label
-    suggested = located[0].name if len(located) == 1 else service_of(Path(source).name)
+    suggested = full_name(located[0].label) if len(located) == 1 else service_of(Path(source).name)
+    settings = _with_absolute_paths(addition.settings)
     name = addition.name or next((e.name for e in before.entries if _has_source(path, e, source)), suggested)
     old = _entry(before, name)
 
@@ -67,19 +70,21 @@ def add_model(addition: Addition, *, say: Callable[[str], None]) -> None:
         # Another command may have taken the name during the download.
         entry = _entry(parse_models_file(readable(text), path), name)
         if entry is not None and _has_source(path, entry, source):
-            return with_model(text, entry.name, addition.settings)
+            return with_model(text, entry.name, settings)
+        if entry is not None and name not in {entry.name, entry.service}:
+            raise OptionError(f"{entry.place}: {name} {too_like(entry.name)}; choose another --name")
         if entry is not None and not addition.replace:
             raise OptionError(
                 f"{entry.place}: {entry.name} is {entry.source}; choose another --name, or add --replace"
             )
-        return with_model(text, entry.name if entry else name, {"source": source, **addition.settings})
+        return with_model(text, entry.name if entry else name, {"source": source, **settings})
 
     after = preview_edit(path, change)
     (entry,) = (each for each in after.entries if each.service == service_of(name))
     plan = partial(plan_entry, after, entry, os.environ | base_environment(Path(sys.executable).parent))
     plans = plan()
     hold_weights(plans)
-    updates = [_fetch(each, say=say) for each in plans]
+    updates = [_fetch(each, entry, say=say) for each in plans]
     if is_updated := any(updates):
         plans = plan()  # the new files may need other settings, or be unusable
     earlier = runs_of(path)
@@ -97,9 +102,9 @@ def add_model(addition: Addition, *, say: Callable[[str], None]) -> None:
         say("the new settings apply in a moment")
 
 
-def _fetch(plan: ServicePlan, *, say: Callable[[str], None]) -> bool:
+def _fetch(plan: ServicePlan, entry: Entry, *, say: Callable[[str], None]) -> bool:
     """Describe a model and download its newest weights. Returns whether they replace earlier ones."""
-    say(f"{plan.name}: {plan.model}")
+    say(f"{entry.name if plan.name == entry.service else plan.name}: {plan.model}")
     for note in plan.notes:
         say(f"  {note}")
     if (weights := plan.weights) is None:
@@ -128,6 +133,16 @@ def _absolute(source: str) -> str:
     """A path that works from any folder. A link keeps its name, which may be the model's."""
     path = Path(os.path.expanduser(source))  # noqa: PTH111 - never raises
     return os.path.normpath(path.parent.resolve() / path.name if ".." in path.parts else path.absolute())
+
+
+def _with_absolute_paths(settings: Mapping[str, Any]) -> dict[str, Any]:
+    """Make the engine's paths absolute, since those of a command line begin at the working directory."""
+    changed = dict(settings)
+    if "args" in settings:
+        changed["args"] = list(arguments_in(Path.cwd(), settings["args"]))
+    if "env" in settings:
+        changed["env"] = variables_in(Path.cwd(), settings["env"])
+    return changed
 
 
 def _entry(file: ModelsFile, name: str) -> Entry | None:

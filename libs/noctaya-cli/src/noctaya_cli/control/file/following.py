@@ -10,7 +10,8 @@ from typing import Final
 
 from noctaya_cli.local.runs import Run, read_runs
 from noctaya_cli.models.errors import OptionError
-from noctaya_cli.models.file.reading import default_path, read_models_file, service_of
+from noctaya_cli.models.file.reading import default_path, read_models_file
+from noctaya_cli.models.naming import service_of
 
 TIMEOUT: Final = 30.0
 """Seconds that a run gets to follow an edit."""
@@ -25,8 +26,6 @@ def runs_of(path: Path) -> list[Run]:
 
 def known_service(name: str) -> str | None:
     """The service for a model's name, if the default models file or the run of any models file has it."""
-    if not any(map(str.isalnum, name)):
-        return None
     known = {each.name for run in read_runs() if run.state.models_file for each in run.state.services}
     with suppress(OptionError):
         known |= {each.service for each in read_models_file(default_path()).entries}

@@ -9,7 +9,8 @@ from rich.filesize import decimal
 from noctaya_cli.control.file.following import wait_for_runs
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.editing import edit_file, without_model
-from noctaya_cli.models.file.reading import Entry, ModelsFile, service_of
+from noctaya_cli.models.file.reading import Entry, ModelsFile
+from noctaya_cli.models.naming import service_of
 from noctaya_cli.models.on_disk.sources import Located, entry_models
 from noctaya_cli.models.weights_cache import cache_directory, list_entries
 

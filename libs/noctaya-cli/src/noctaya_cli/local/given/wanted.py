@@ -9,7 +9,7 @@ from noctaya_api._aliases import Targets
 
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.fields import DEFAULT_SLEEP_AFTER, Settings
-from noctaya_cli.models.file.reading import Entry, ModelsFile
+from noctaya_cli.models.file.reading import Entry, ModelsFile, settings_here
 from noctaya_cli.models.on_disk.sources import Located, entry_models
 
 _FIELD_WORDS: Final = {
@@ -47,7 +47,7 @@ def entry_wanted(file: ModelsFile, entry: Entry, options: Settings) -> list[Want
     }
     if unset.get("sleep_after", 0) is None:
         unset["sleep_after"] = DEFAULT_SLEEP_AFTER
-    settings = entry.settings.model_copy(update=unset)
+    settings = settings_here(file, entry).model_copy(update=unset)
     try:
         return [Wanted(each, settings, entry) for each in entry_models(file, entry)]
     except OSError as error:

@@ -7,9 +7,9 @@ from typing import Final
 
 import psutil
 from noctaya_api.process._cgroup import memory_left, memory_limit
-from noctaya_api.quantity import parse_quantity
 
 from noctaya_cli.models.errors import OptionError
+from noctaya_cli.text.amounts import bytes_of
 
 HOST_MEMORY_VARIABLE: Final = "NOCTAYA_HOST_MEMORY"
 _LEAST: Final = 1 << 26
@@ -28,7 +28,7 @@ class HostMemory:
 def parse_size(text: str, *, label: str) -> int:
     """The bytes of a size for the host's memory. Raises OptionError, whose text begins with `label`."""
     with contextlib.suppress(ValueError):
-        if _LEAST <= (size := int(parse_quantity(text.removesuffix("B")))) <= _MOST:
+        if _LEAST <= (size := bytes_of(text)) <= _MOST:
             return size
     raise OptionError(f"{label}{text[:40]!r}: expected a size with a unit, such as 32Gi, from 64Mi to 1024Ti")
 

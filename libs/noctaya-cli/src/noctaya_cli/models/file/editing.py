@@ -9,9 +9,11 @@ from pathlib import Path
 from typing import Any, Final
 
 from noctaya_cli.models.errors import OptionError
-from noctaya_cli.models.file.reading import ModelsFile, parse_models_file, read_models_file, service_of
+from noctaya_cli.models.file.fields import SLEEP_AFTER_NAMES
+from noctaya_cli.models.file.reading import ModelsFile, parse_models_file, read_models_file
 from noctaya_cli.models.file.rewriting import locked, replace_file
 from noctaya_cli.models.file.splicing import NotEditable, readable, value_of, with_value
+from noctaya_cli.models.naming import service_of
 
 _SCHEMA: Final = Path(__file__).absolute().with_name("models.schema.json")
 _ENCODINGS: Final = {
@@ -29,7 +31,8 @@ def with_model(text: str, name: str, fields: Mapping[str, Any]) -> str:
         new = {"source": old, **fields}
         return with_value(text, ("models", name), new if len(new) > 1 else new["source"])
     for field, value in fields.items():
-        text = with_value(text, ("models", name, field), value)
+        spellings = [each for each in SLEEP_AFTER_NAMES if field in SLEEP_AFTER_NAMES and each in old]
+        text = with_value(text, ("models", name, *(spellings or [field])), value)
     return text
 
 

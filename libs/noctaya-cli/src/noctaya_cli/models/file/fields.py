@@ -1,27 +1,41 @@
 """The fields of a models file. Each value arrives as the text that was written, so `on` and `0.90` stay."""
 
 import re
-import shlex
 from collections.abc import Callable
 from contextlib import suppress
 from difflib import get_close_matches
 from typing import Annotated, Any, Final
 
-from noctaya_api.duration import parse_duration
-from noctaya_api.quantity import parse_quantity
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
-from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, WithJsonSchema
+from pydantic import (
+    AliasChoices,
+    BaseModel,
+    BeforeValidator,
+    ConfigDict,
+    Field,
+    WithJsonSchema,
+    model_validator,
+)
 from pydantic.alias_generators import to_camel
 
 from noctaya_cli.models.engines import PROGRAMS, parse_engine
 from noctaya_cli.models.errors import OptionError
+from noctaya_cli.models.file.arguments import variables_of, words_of
+from noctaya_cli.text.amounts import YEAR, bytes_of, idle_seconds_of, seconds_of, tokens_of
 
 MAX_MODELS: Final = 1000
 DEFAULT_SLEEP_AFTER: Final = 3600.0
 _SCALAR: Final = {"type": ["string", "number", "boolean"]}
-_FLAG_AND_VALUE: Final = re.compile(r"--?[A-Za-z][\w.-]*\s")
-_OFF: Final = frozenset({"false", "off", "no"})
+SLEEP_AFTER_NAMES: Final = ("sleepAfter", "sleep_after", "sleep-after")
+_OFF: Final = frozenset({"false", "off", "no", "never", "none", "0"})
+_TASK_WORDS: Final = {
+    "chat": Task.GENERATE,
+    "embedding": Task.EMBED,
+    "embeddings": Task.EMBED,
+    "reranking": Task.RERANK,
+    "transcription": Task.TRANSCRIBE,
+}
 
 
 def suggestion(word: str, known: list[str]) -> str:
@@ -42,55 +56,40 @@ def _engine(value: Any) -> Family:
 def _task(value: Any) -> Task:
     word = str(value).lower()
     with suppress(ValueError):
-        return Task.GENERATE if word == "chat" else Task(word)
+        return _TASK_WORDS.get(word) or Task(word)
     raise ValueError(f"unknown task; {suggestion(word, list(Task))}")
 
 
-def _tokens(value: Any) -> int:
-    if found := re.fullmatch(r"([1-9][0-9]{0,7})(k?)", str(value).lower().replace("_", "")):
-        return int(found[1]) * (1024 if found[2] else 1)
-    raise ValueError("expected a number of tokens, such as 32768 or 32k")
+def _tokens(value: Any) -> int | None:
+    return None if str(value).lower() == "auto" else tokens_of(str(value))
 
 
 def _bytes(value: Any) -> int:
     with suppress(ValueError):
-        if 1 << 26 <= (size := int(parse_quantity("".join(str(value).split()).removesuffix("B")))) <= 1 << 50:
+        if 1 << 26 <= (size := bytes_of(str(value))) <= 1 << 50:
             return size
-    raise ValueError("expected a size of at least 64Mi with its unit, such as 6Gi")
+    raise ValueError("expected a size of at least 64Mi with its unit, such as 6Gi or 6.5GB")
 
 
-def _seconds(most: str, *, may_be_off: bool = False) -> Callable[[Any], float]:
-    def parse(value: Any) -> float:
-        if may_be_off and str(value).lower() in _OFF:
-            return 0.0
-        with suppress(ValueError):
-            seconds = parse_duration("".join(str(value).split()))
-            if 0 <= seconds <= parse_duration(most) and seconds.is_integer():
-                return seconds
-        raise ValueError(f"expected a duration of at most {most} in h, m or whole s, such as 30m")
-
-    return parse
+def _sleep_after(value: Any) -> float:
+    if value == "0":  # llama-swap means never by it, and Ollama means at once
+        raise ValueError("write 0s to stop the model as soon as it is idle, or never to keep it loaded")
+    return _duration(str(value), idle_seconds_of, other="never")
 
 
-def _words(value: Any) -> list[str]:
-    """A command line is split as a shell would; lines of a Modelfile stay whole."""
-    if isinstance(value, str):
-        is_flags = value.lstrip().startswith("-")
-        return shlex.split(value.replace("\\\n", "")) if is_flags else value.strip().splitlines()
-    if not isinstance(value, list) or not all(isinstance(each, str) for each in value):
-        raise ValueError("expected a list of words, such as [--threads, 4]; put JSON in quotes")
-    return [word for each in value for word in (shlex.split(each) if _FLAG_AND_VALUE.match(each) else [each])]
+def _standby(value: Any) -> float:
+    return 0.0 if str(value).lower() in _OFF else _duration(str(value), seconds_of, other="false")
 
 
-def _variables(value: Any) -> dict[str, str]:
-    if isinstance(value, list) and all(isinstance(each, str) and "=" in each for each in value):
-        value = dict(each.split("=", 1) for each in value)
-    if not isinstance(value, dict) or not all(isinstance(each, str | None) for each in value.values()):
-        raise ValueError("expected variables with their values, such as {OMP_NUM_THREADS: 4}")
-    for name in value:
-        if not re.fullmatch(r"[A-Za-z_]\w*", name, re.ASCII):
-            raise ValueError(f"{name!r} is not a variable's name; write NAME: value")
-    return {name: each or "" for name, each in value.items()}
+def _duration(text: str, parse: Callable[[str], float], *, other: str) -> float:
+    if re.fullmatch(r"[0-9]{1,9}(\.[0-9]{1,9})?", text):
+        raise ValueError(f"the number has no unit; write {text}s for seconds, or {text}m for minutes")
+    with suppress(ValueError):
+        if 0 <= (seconds := parse(text)) <= YEAR and seconds.is_integer():
+            return seconds
+    raise ValueError(
+        f"expected a duration in whole seconds up to 365 days, such as 30m, 8h or 2d, or {other}"
+    )
 
 
 class _Fields(BaseModel):
@@ -102,31 +101,44 @@ class _Fields(BaseModel):
 class Settings(_Fields):
     """The settings of a model. Noctaya chooses those that are left out."""
 
+    @model_validator(mode="before")
+    @classmethod
+    def _without_emptied(cls, value: Any) -> Any:
+        """Leave out a field without a value, such as `args:` above lines that were commented out."""
+        if not isinstance(value, dict):
+            return value
+        known = {*Settings.model_fields, *SLEEP_AFTER_NAMES}
+        return {name: each for name, each in value.items() if each is not None or name not in known}
+
     engine: Annotated[Family | None, BeforeValidator(_engine), WithJsonSchema({"enum": list(PROGRAMS)})] = (
         None
     )
     """The engine; by default the best one for the model."""
-    task: Annotated[Task | None, BeforeValidator(_task), WithJsonSchema({"enum": [*Task, "chat"]})] = None
+    task: Annotated[Task | None, BeforeValidator(_task), WithJsonSchema({"enum": [*Task, *_TASK_WORDS]})] = (
+        None
+    )
     """What the model is for, if its files don't say."""
     context: Annotated[int | None, BeforeValidator(_tokens, int | str)] = None
     """The context in tokens, such as 65536 or 64k."""
     args: Annotated[
         tuple[str, ...],
-        BeforeValidator(_words),
+        BeforeValidator(words_of),
         WithJsonSchema({"type": ["array", "string"], "items": _SCALAR}),
     ] = ()
     """Arguments for the engine, after those of the defaults."""
     env: Annotated[
         dict[str, str],
-        BeforeValidator(_variables),
-        WithJsonSchema({"type": ["object", "array"], "additionalProperties": _SCALAR}),
+        BeforeValidator(variables_of),
+        WithJsonSchema({"type": ["object", "array", "string"], "additionalProperties": _SCALAR}),
     ] = Field(default_factory=dict)
     """Environment variables for the engine, beside those of the defaults."""
     memory: Annotated[int | None, BeforeValidator(_bytes, str)] = None
     """The memory that the model takes on each accelerator, or on CPUs in RAM, such as 6Gi."""
-    sleep_after: Annotated[float | None, BeforeValidator(_seconds("8760h"), str)] = None
-    """Idle time until the model stops or goes on standby; 1h by default."""
-    standby: Annotated[float | None, BeforeValidator(_seconds("8760h", may_be_off=True), str | bool)] = None
+    sleep_after: Annotated[float | None, BeforeValidator(_sleep_after, str | bool)] = Field(
+        default=None, validation_alias=AliasChoices(*SLEEP_AFTER_NAMES)
+    )
+    """Idle time until the model stops or goes on standby, such as 30m, 2 days or never; 1h by default."""
+    standby: Annotated[float | None, BeforeValidator(_standby, str | bool)] = None
     """Experimental: how long an idle vLLM or SGLang model stays in host memory, such as 8h, or false."""
     preload: bool | None = None
     """Whether the model starts without a request, if it fits."""

@@ -8,17 +8,25 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
-import yaml
 from noctaya_api._aliases import Targets, is_model_name, parse_aliases
-from noctaya_api._manifest_files import UNDECODABLE, UnusableFile, read_text
+from noctaya_api._manifest_files import UnusableFile, read_text
 from noctaya_api.manifests import printable
 from noctaya_api.structural import Path as FieldPath
-from noctaya_api.yaml_documents import Document, YamlError, read_documents
+from noctaya_api.yaml_documents import Document, YamlError
 from pydantic import ValidationError
 
 from noctaya_cli.models.errors import OptionError
-from noctaya_cli.models.file.fields import FileFields, ModelFields, Settings, suggestion
-from noctaya_cli.models.naming import MAX_NAME_LENGTH
+from noctaya_cli.models.file.arguments import arguments_in, variables_in
+from noctaya_cli.models.file.document import MAX_EXPANDED, TOO_LARGE, read_parts, typed_value
+from noctaya_cli.models.file.fields import (
+    MAX_MODELS,
+    SLEEP_AFTER_NAMES,
+    FileFields,
+    ModelFields,
+    Settings,
+    suggestion,
+)
+from noctaya_cli.models.naming import label_without_digest, service_of
 
 MAX_CHARACTERS: Final = 1 << 20
 NO_KEYS: Final = "none"
@@ -32,12 +40,16 @@ _OWN_FIELD: Final = re.compile(
 )
 _FOREIGN_WORDS: Final = {
     "use source": "model path uri url from file repo",
-    "use context": "ctx ctxsize numctx contextlength maxmodellen",
+    "use context": "ctx nctx ctxsize numctx contextsize contextlength contextwindow maxmodellen",
     "use sleepAfter": "ttl keepalive idletimeout unloadafter",
     "use source and args; Noctaya writes the command": "cmd command flags parameters",
     "aliases go at the top of the file, as NAME: MODEL": "alias aliases",
     "`noctaya keys add NAME` makes a key, and names its file in keys": "apikey apikeys",
     "models that fit run together by themselves": "groups",
+    "leave it out; Noctaya runs the engine": "proxy checkendpoint cmdstop healthchecktimeout startport",
+    "use defaults, or YAML anchors in a section whose name begins with x-": "macros",
+    "use preload: true": "hooks",
+    "the model's name is the word before the colon; a comment can describe it": "name description",
 }
 _EXPECTED: Final = {
     "missing": "is required, such as hf://ORG/NAME or the path of a GGUF file",
@@ -47,6 +59,7 @@ _EXPECTED: Final = {
     "string_too_short": "expected one path or URI",
     "bool_parsing": "expected true or false",
     "int_parsing": "expected a whole number",
+    "too_long": f"expected at most {MAX_MODELS} models",
 }
 
 
@@ -87,12 +100,6 @@ def default_path() -> Path:
     return Path(os.environ.get("XDG_CONFIG_HOME") or Path.home() / ".config") / "noctaya" / "models.yaml"
 
 
-def service_of(name: str) -> str:
-    """A DNS label for a model's name: `Llama3.2:3b` gives `llama3-2-3b`."""
-    label = "-".join(re.findall("[a-z0-9]+", name.lower()))
-    return (label if label[:1].isalpha() else f"model-{label}")[:MAX_NAME_LENGTH].rstrip("-")
-
-
 def path_in(file: Path, text: str) -> Path:
     """The absolute form of a path that is written in `file`."""
     return file.absolute().parent / os.path.expanduser(text)  # noqa: PTH111 - never raises
@@ -104,7 +111,7 @@ def is_models_file(path: Path) -> bool:
         if path.is_file():
             text = read_text(path)[0].replace("\r", "\n")
             is_named = path.name == default_path().name
-            return not _MANIFEST_FIELD.search(text) and (is_named or bool(_OWN_FIELD.search(text)))
+            return (is_named or bool(_OWN_FIELD.search(text))) and not _has_manifests(text)
     return False
 
 
@@ -123,13 +130,13 @@ def parse_models_file(text: str, path: Path) -> ModelsFile:
     if len(text) > MAX_CHARACTERS:
         raise OptionError(f"{path}: a models file may have at most {MAX_CHARACTERS >> 20} MiB")
     try:
-        documents = list(read_documents(text))
+        documents = read_parts(text)
         if not documents:
             return ModelsFile(path=path, entries=(), aliases={}, keys=None)
         document, *further = documents
         if further:
             raise OptionError(f"{path}:{further[0].line_of(())}: remove the --- above; the file has one part")
-        value = as_text(document.node, document.value)
+        value = typed_value(document)
         if misplaced := [(place, _MISPLACED_KEYS) for place in _misplaced_keys(value)]:
             raise _mistakes(path, document, misplaced)
         fields = FileFields.model_validate(_without_empty_sections(value))
@@ -138,6 +145,11 @@ def parse_models_file(text: str, path: Path) -> ModelsFile:
     except ValidationError as error:
         problems = [(each["loc"], _message(each)) for each in error.errors()[:_MAX_PROBLEMS]]
         raise _mistakes(path, document, problems) from error
+    if (
+        len(fields.models) * size_of(fields.defaults) + sum(map(size_of, fields.models.values()))
+        > MAX_EXPANDED
+    ):
+        raise _mistakes(path, document, [(("defaults",), TOO_LARGE)])
     if problems := [*_name_problems(fields), *_alias_problems(fields, path)]:
         raise _mistakes(path, document, problems)
     entries = tuple(
@@ -152,8 +164,7 @@ def parse_models_file(text: str, path: Path) -> ModelsFile:
     aliases: dict[str, tuple[str, ...]] = {
         each.name: (each.service,) for each in entries if each.name != each.service
     }
-    for alias, targets in parse_aliases(fields.aliases).targets.items():
-        aliases[alias] = tuple(dict.fromkeys(map(service_of, targets)))
+    aliases |= {alias: tuple(dict.fromkeys(targets)) for alias, targets in _targets_of(fields).items()}
     keys = path_in(path, fields.keys) if fields.keys else None
     # A key file may be called `none`, and then it still protects the models.
     is_open = keys is not None and str(fields.keys).lower() == NO_KEYS and not os.path.lexists(keys)
@@ -162,15 +173,45 @@ def parse_models_file(text: str, path: Path) -> ModelsFile:
     )
 
 
-def as_text(node: yaml.Node, value: Any) -> Any:
-    """A document's value with each scalar as it is written. Raises YamlError."""
-    if isinstance(node, yaml.MappingNode):
-        return {as_text(key, ""): as_text(item, value[key.value]) for key, item in node.value}
-    if isinstance(node, yaml.SequenceNode):
-        return list(map(as_text, node.value, value))
-    if UNDECODABLE in node.value or "\0" in node.value:
-        raise YamlError("is not UTF-8 text; save the file as UTF-8", line=node.start_mark.line + 1)
-    return None if value is None else node.value
+def too_like(other: str) -> str:
+    """Say why a name can't stand beside the name `other`."""
+    return f"is too like {other}; names must differ in more than case, accents and punctuation"
+
+
+def settings_here(file: ModelsFile, entry: Entry) -> Settings:
+    """Return an entry's settings for this machine, on which relative paths begin at the file's folder."""
+    folder, settings = file.path.absolute().parent, entry.settings
+    paths = {"args": arguments_in(folder, settings.args), "env": variables_in(folder, settings.env)}
+    return settings.model_copy(update=paths)
+
+
+def size_of(settings: Settings) -> int:
+    """Count the characters of the engine's arguments and variables."""
+    return sum(len(each) + 1 for each in (*settings.args, *settings.env, *settings.env.values()))
+
+
+def _has_manifests(text: str) -> bool:
+    """Tell manifests from a models file with `kind:` in a value, or with a model of that name."""
+    if not _MANIFEST_FIELD.search(text):
+        return False
+    if len(text) > MAX_CHARACTERS or re.search(r"^(apiVersion|kind)\s*:", text, re.MULTILINE):
+        return True
+    try:
+        values = [each.value for each in read_parts(text)]
+    except YamlError:
+        return not re.search("^(models|defaults):", text, re.MULTILINE)
+    return any(not isinstance(each, dict) or each.keys() & {"apiVersion", "kind"} for each in values)
+
+
+def _targets_of(fields: FileFields) -> dict[str, tuple[str, ...]]:
+    """Return the services of each alias. A target is a model's name, or that of its service."""
+    services = set(map(service_of, fields.models))
+    former = {label_without_digest(name): service_of(name) for name in reversed(fields.models)}
+    former = {label: service for label, service in former.items() if label not in services}
+    return {
+        alias: tuple(former.get(each) or service_of(each) for each in targets)
+        for alias, targets in parse_aliases(fields.aliases).targets.items()
+    }
 
 
 def _misplaced_keys(document: Any) -> Iterator[FieldPath]:
@@ -192,7 +233,7 @@ def _inner_keys(value: Any, place: FieldPath) -> Iterator[FieldPath]:
     if isinstance(value, dict):
         for name, each in value.items():
             yield from [(*place, name)] if name == "keys" else _inner_keys(each, (*place, name))
-    elif place[-1] == "args" and any(line.startswith("keys:") for line in str(value).splitlines()):
+    elif place[-1] == "args" and any(line.lstrip().startswith("keys:") for line in str(value).splitlines()):
         yield place
 
 
@@ -201,11 +242,12 @@ def _as_list(value: Any) -> list[Any]:
 
 
 def _without_empty_sections(value: Any) -> Any:
-    """An empty `keys` stays, as a mistake: the models would be open."""
+    """An empty `keys` stays, as a mistake: the models would be open. `x-` sections only hold anchors."""
     if not isinstance(value, dict):
         return value
     empty = {"models": {}, "defaults": {}, "aliases": {}, "keys": ""}
-    return {name: empty.get(name) if each is None else each for name, each in value.items()}
+    sections = {name: each for name, each in value.items() if not name.startswith("x-")}
+    return {name: empty.get(name) if each is None else each for name, each in sections.items()}
 
 
 def _with_defaults(model: ModelFields, defaults: Settings) -> Settings:
@@ -217,14 +259,14 @@ def _with_defaults(model: ModelFields, defaults: Settings) -> Settings:
 
 def _name_problems(fields: FileFields) -> Iterator[tuple[FieldPath, str]]:
     first: dict[str, str] = {}
-    settings = _field_names(ModelFields)
+    settings = {*_field_names(ModelFields), *SLEEP_AFTER_NAMES}
     for name, model in fields.models.items():
         if not is_model_name(name) or "*" in name or "," in name:
             yield ("models", name), "a name needs visible characters, and no * or comma; patterns are aliases"
         elif name in settings and "/" not in model.source and "." not in model.source:
             yield ("models", name), "is a field, not a model; check its indentation"
         elif (other := first.setdefault(service_of(name), name)) != name:
-            yield ("models", name), f"is too like {other}; names must differ in their letters a-z or digits"
+            yield ("models", name), too_like(other)
 
 
 def _alias_problems(fields: FileFields, path: Path) -> Iterator[tuple[FieldPath, str]]:
@@ -233,8 +275,9 @@ def _alias_problems(fields: FileFields, path: Path) -> Iterator[tuple[FieldPath,
         yield ("aliases", alias), problem.replace("an LLMService", "a model").replace("LLMService", "model")
     # The models in a folder are named after their files, which are not known here.
     has_folder = any(os.path.isdir(path_in(path, each.source)) for each in fields.models.values())  # noqa: PTH112
-    for alias, targets in aliases.targets.items():
-        missing = [each for each in targets if service_of(each) not in services]
+    for alias, found in _targets_of(fields).items():
+        targets = aliases.targets[alias]
+        missing = [name for name, service in zip(targets, found, strict=True) if service not in services]
         if missing and not has_folder:
             advice = suggestion(missing[0], list(fields.models)) if services else "add it first"
             yield ("aliases", alias), f"there is no model {missing[0]}; {advice}"
@@ -249,12 +292,20 @@ def _field_names(fields: type[Settings | FileFields]) -> list[str]:
 def _message(error: Mapping[str, Any]) -> str:
     if tuple(error["loc"]) == ("keys",):
         return "expected one path, such as keys.txt, or none; `noctaya keys add NAME` makes a key"
+    if tuple(error["loc"]) == ("models",) and error["type"] == "dict_type":
+        return "expected a line NAME: SOURCE for each model, without a dash, such as chat: hf://Qwen/Qwen3-8B"
     if error["type"] != "extra_forbidden":
-        return _EXPECTED.get(error["type"], str(error["msg"]).removeprefix("Value error, "))
+        message = _EXPECTED.get(error["type"], str(error["msg"]).removeprefix("Value error, "))
+        # Arguments and variables may hold secrets, and so may a file that was named by mistake.
+        is_setting = len(error["loc"]) > 1 and error["loc"][-1] not in {"args", "env"}
+        is_shown = is_setting and isinstance(error["input"], str)
+        return f"{error['input'][:40]!r}: {message}" if is_shown else message
     *parents, name = error["loc"]
     known = _field_names({"models": ModelFields}.get(parents[0], Settings) if parents else FileFields)
-    if not parents and name in _field_names(Settings):
+    if not parents and name in {*_field_names(Settings), *SLEEP_AFTER_NAMES}:
         return "belongs under defaults, or under a model"
+    if parents and name in SLEEP_AFTER_NAMES:
+        return "is given twice, in two spellings"
     word = re.sub("[-_]", "", name.lower())
     is_singular = f"{word}s" in known or f"{word}es" in known
     hints = (hint for hint, words in _FOREIGN_WORDS.items() if word in words.split() and not is_singular)

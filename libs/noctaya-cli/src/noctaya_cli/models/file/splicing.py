@@ -17,10 +17,10 @@ import yaml
 from noctaya_api._manifest_files import UNDECODABLE
 from noctaya_api._yaml_scalars import plain_value
 from noctaya_api.structural import Path
-from noctaya_api.yaml_documents import YamlError, read_documents
+from noctaya_api.yaml_documents import YamlError
 
 from noctaya_cli.models.errors import OptionError
-from noctaya_cli.models.file.reading import as_text
+from noctaya_cli.models.file.document import read_parts, typed_value
 
 _PLAIN: Final = re.compile(r"-{0,2}[\w/~.](?:[\w/~.@=+*:-]*[\w/*])?")
 _BREAK: Final = re.compile(r"\r\n|\r|\n")
@@ -75,8 +75,8 @@ def readable(text: str, *, mark: str = "") -> str:
 
 def value_of(text: str) -> Any:
     """The document with its scalars as text; an empty mapping if there is none."""
-    documents = list(read_documents(readable(text)))
-    return as_text(documents[0].node, documents[0].value) if documents else {}
+    documents = read_parts(readable(text))
+    return typed_value(documents[0]) if documents else {}
 
 
 def with_value(text: str, path: Path, value: Any) -> str:

@@ -16,7 +16,8 @@ from noctaya_api._hub_page import read_address
 from noctaya_api.model_source import ModelSource, ModelSourceError, Scheme, parse_model_source
 
 from noctaya_cli.models.errors import OptionError
-from noctaya_cli.models.file.reading import Entry, ModelsFile
+from noctaya_cli.models.file.document import MAX_EXPANDED, TOO_LARGE
+from noctaya_cli.models.file.reading import Entry, ModelsFile, size_of
 from noctaya_cli.models.naming import MAX_NAME_LENGTH, service_name
 from noctaya_cli.models.on_disk.folders import models_in_folder
 from noctaya_cli.models.on_disk.ollama_store import SCHEME, OllamaModel, find_stored, stored_manifests
@@ -30,6 +31,7 @@ _CHECKPOINT_FILE: Final = re.compile(
     r"[^/]+\.(?:json|md)|(?:pytorch_)?model(?:-\d+-of-\d+)?\.(?:safetensors|bin)"
 )
 """The page of such a file stands for its repository's model."""
+_WINDOWS_PATH: Final = re.compile(r"([A-Za-z]):[\\/](.*)")
 _OLLAMA_TAG: Final = re.compile(r"\w[\w.-]*:[\w.-]+")
 
 
@@ -67,6 +69,8 @@ def entry_models(file: ModelsFile, entry: Entry) -> list[Located]:
     found = resolve_source(entry.source, base)
     if len(found) == 1:
         return [replace(found[0], name=entry.service)]
+    if len(found) * size_of(entry.settings) > MAX_EXPANDED:
+        raise OptionError(TOO_LARGE)
     services, taken = {each.service for each in file.entries}, set(file.aliases)
     for earlier in takewhile(lambda each: each.name != entry.name, file.entries):
         with suppress(OptionError):
@@ -152,6 +156,9 @@ def _problem(argument: str, path: Path, *, exists: bool) -> str:
     if not exists:
         with suppress(OSError, ValueError):
             return f"is a link to {path.readlink()}, which does not exist"
+        if drive := _WINDOWS_PATH.fullmatch(argument):
+            in_wsl = f"/mnt/{drive[1].lower()}/" + drive[2].replace("\\", "/")
+            return f"there is no such file or folder; in WSL, this Windows path is {in_wsl}"
         return _advice_on_missing(argument, path)
     if path.suffix.lower() == ".gguf":
         return "is not a GGUF file" if os.access(path, os.R_OK) else "can't be read"
