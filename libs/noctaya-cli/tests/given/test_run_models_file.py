@@ -48,6 +48,16 @@ async def test_a_run_waits_for_models_and_leaves_out_a_missing_one(
     await eventually(lambda: json.loads(run.file.read_text())["key_file"] == str(keys))
     assert list(json.loads(run.file.read_text())["left_out"]) == ["gone"]
     assert len(run.events("replica_starting")) == 1
+
+    await run.edit("models: {通义: chat.gguf, 千问: gone.gguf}")
+    bearer = f"Bearer {KEY}"
+    assert (await ask(client, url, "通义")).status_code == 401, (
+        "the run keeps the keys that the file has lost"
+    )
+    assert (await ask(client, url, "通义", authorization=bearer)).json()["model"] == "通义"
+    assert (await ask(client, url, "千问", authorization=bearer)).status_code == 503
+    listed = await client.get(f"{url}/models", headers={"authorization": bearer})
+    assert "通义" in [each["id"] for each in listed.json()["data"]]
     assert run.end(signal.SIGTERM) == 0
 
 

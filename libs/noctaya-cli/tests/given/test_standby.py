@@ -152,7 +152,7 @@ def test_a_resident_keeps_its_period_and_one_replica_until_its_engine_is_replace
     ("option", "message"),
     [
         ("--standby=soon", "expected a duration from 1s to 8760h"),
-        ("--standby=1d", "in h, m or s"),
+        ("--standby=1y", "such as 30m, 8h or 2d"),
         ("--standby=0s", "expected a duration from 1s to 8760h"),
         ("--standby=9000h", "expected a duration from 1s to 8760h"),
         ("--sleep-after=9000h", "expected a duration from 0s to 8760h"),
