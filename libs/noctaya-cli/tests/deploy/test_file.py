@@ -5,9 +5,10 @@ from pathlib import Path
 import pytest
 import yaml
 from noctaya_cli.cluster.access import connect
+from noctaya_cli.deploy import following
 from noctaya_cli.deploy.removal import remove_service
 
-from . import samples
+from . import samples, store
 from .conftest import TOKEN, Deploy
 from .store import GATEWAYS, NODES, OWN_SERVICES, RUNTIMES, SECRETS, Store, specs
 
@@ -15,6 +16,10 @@ GATEWAY = f"{GATEWAYS}/models"
 ONE = "models:\n  chat: hf://org/a\n"
 TWO = ONE + "  coder: hf://org/b\n"
 KEYS = "keys: keys.txt\n"
+
+
+def sources(api: Store) -> dict[str, str]:
+    return {name: spec["model"]["source"]["uri"] for name, spec in specs(api).items()}
 
 
 def test_keys_come_first_and_stay_and_a_second_run_writes_nothing(api: Store, apply: Deploy) -> None:
@@ -112,6 +117,35 @@ def test_a_failed_successor_costs_no_model_and_no_alias(api: Store, apply: Deplo
     api.writes.clear()
     apply(text, "--prune", code=1)
     assert api.writes == []
+
+
+@pytest.mark.parametrize("options", [(), ("--no-wait",)])
+def test_a_name_and_an_alias_are_given_away_only_once_the_successor_is_ready(
+    api: Store, apply: Deploy, monkeypatch: pytest.MonkeyPatch, options: tuple[str, ...]
+) -> None:
+    apply("models: {old: hf://org/a, gone: hf://org/b}\naliases: {gpt: old, mini: gone}")
+    aliases = api.objects[GATEWAY]["spec"]["aliases"]
+    before, text = dict(aliases), "models: {old: hf://org/c, new: hf://org/a}\naliases: {gpt: new, mini: new}"
+    with monkeypatch.context() as patch:
+        patch.setattr(store, "READY", {"conditions": [{"type": "Degraded", "status": "True"}]})
+        patch.setattr(following, "FAILURE_GRACE", 0)
+        said = apply(text, "--prune", *options, code=0 if options else 1).stdout
+    assert "old keeps its model" in said
+    assert not [path for method, path in api.writes if method == "DELETE"]
+    assert aliases == before
+    api.objects[f"{OWN_SERVICES}/new"]["status"] = store.READY
+    apply(text, "--prune", *options)
+    assert sources(api) == {"old": "hf://org/c", "new": "hf://org/a"}
+    assert aliases == {"org/a": "new", "org/c": "old", "gpt": "new", "mini": "new"}
+
+
+@pytest.mark.parametrize("uris", [{"chat": "b", "coder": "a"}, {"chat": "c", "coder": "a", "new": "b"}])
+def test_one_command_passes_models_on_between_names(api: Store, apply: Deploy, uris: dict[str, str]) -> None:
+    apply(TWO)
+    wanted = {name: f"hf://org/{uri}" for name, uri in uris.items()}
+    apply(yaml.safe_dump({"models": wanted}), "--prune")
+    assert sources(api) == wanted
+    assert api.objects[GATEWAY]["spec"]["aliases"] == {f"org/{uri}": name for name, uri in uris.items()}
 
 
 def test_a_renamed_model_is_pruned_without_waiting_only_once_it_is_ready(api: Store, apply: Deploy) -> None:

@@ -2,11 +2,13 @@
 
 import shlex
 import sys
+import time
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
+from noctaya_api._aliases import Targets
 from noctaya_api.manifests import printable
 
 from noctaya_cli.cluster.access import Cluster, NotAllowed, NotThere, services_path
@@ -69,15 +71,8 @@ def deploy(
     Raises DeployError or WaitTimeout at the end, if a model was left out or is not ready.
     """
     namespace, say = asked.options.namespace or cluster.namespace, partial(command.tell, cluster)
-    attempt = partial(_plan_and_apply, asked, cluster, keep=keep, prune=prune)
-    plan = command.with_retries(attempt, cluster, approve)
-    served = [each.name for each in asked.models if each.name not in plan.failed]
-    preloads = [each.name for each in asked.models if each.preload and each.name in served]
-    errors = (
-        command.await_services(cluster, namespace, served, asked.gateway, timeout, preloads=preloads)
-        if served
-        else {}
-    )
+    plan, unmoved, errors = _apply_in_steps(asked, cluster, approve, timeout=timeout, keep=keep, prune=prune)
+    say(*_waiting_notes(plan, unmoved))
     failed = plan.failed | {name: str(error) for name, error in errors.items()}
     services = _services(cluster, namespace)
     if prune:
@@ -88,6 +83,8 @@ def deploy(
                 say(f"note: {name} stays until all models of the file work; {remove} deletes it now")
             elif value_at(services[name], "spec.model.source.uri", "") in needed:
                 say(f"note: {name} stays; deploy again once its model is ready under the new name")
+            elif any(name in targets for targets in unmoved.values()):
+                say(f"note: {name} stays as long as an alias leads to it")
             else:
                 remove_service(cluster, namespace, name, say=say)
     else:
@@ -104,10 +101,49 @@ def deploy(
     _raise_failures(asked, failed)
 
 
+def _apply_in_steps(
+    asked: FileRequest,
+    cluster: Cluster,
+    approve: command.Approve,
+    *,
+    timeout: float | None,
+    keep: bool,
+    prune: bool,
+) -> tuple[FilePlan, Targets, dict[str, Exception]]:
+    """Write and follow the models, and then whatever had to wait until they are ready.
+
+    Returns the last plan, the aliases that have not moved, and the errors of the followed services.
+    """
+    namespace, begun = asked.options.namespace or cluster.namespace, time.monotonic()
+    # Without waiting, aliases move at once, unless their former models are to be deleted.
+    holds_aliases = prune or timeout is not None
+    attempt = partial(_plan_and_apply, asked, cluster, keep=keep, prune=prune, holds_aliases=holds_aliases)
+    followed, errors = set[str](), dict[str, Exception]()
+    while True:
+        plan, unmoved = command.with_retries(attempt, cluster, approve)
+        skipped = {*plan.failed, *plan.waiting, *followed}
+        served = [each.name for each in asked.models if each.name not in skipped]
+        if served:
+            preloads = [each.name for each in asked.models if each.preload and each.name in served]
+            left = max(0.0, begun + timeout - time.monotonic()) if timeout and followed else timeout
+            errors |= command.await_services(
+                cluster, namespace, served, asked.gateway, left, preloads=preloads
+            )
+            followed.update(served)
+        if timeout is None or not (plan.waiting or unmoved) or errors.keys() >= set(served):
+            return plan, unmoved, errors
+
+
 def _plan_and_apply(
-    asked: FileRequest, cluster: Cluster, approve: command.Approve, *, keep: bool, prune: bool
-) -> FilePlan:
-    """Raises Outdated if another writer was faster."""
+    asked: FileRequest,
+    cluster: Cluster,
+    approve: command.Approve,
+    *,
+    keep: bool,
+    prune: bool,
+    holds_aliases: bool,
+) -> tuple[FilePlan, Targets]:
+    """Return the plan and the aliases that wait for a model. Raises Outdated if another writer was faster."""
     namespace, say = asked.options.namespace or cluster.namespace, partial(command.tell, cluster)
     live, services = gateway.read_gateway(cluster, namespace, asked), _services(cluster, namespace)
     gateway.require_consent(asked, live)
@@ -119,11 +155,13 @@ def _plan_and_apply(
     for request, each in plan.changes:
         say(f"{request.name}:", *command.explanation(each), "")
     if not (live or plan.changes or plan.unchanged):
-        return plan
+        return plan, {}
     say(*(f"{name} is left out: {reason.splitlines()[0]}" for name, reason in plan.failed.items()))
     say(*plan.sharing)
     approve(plan.drops)
     aliases = gateway.wanted_aliases(asked, plan, live, services)
+    unmoved = gateway.unmoved_aliases(aliases, plan, live, services) if holds_aliases else {}
+    aliases = {**aliases, **unmoved}
     # The gateway comes first: a service without one would get its own, which asks for no key.
     for line in gateway.write_gateway(cluster, namespace, asked, live, aliases):
         say(line)
@@ -137,7 +175,7 @@ def _plan_and_apply(
     if plan.unchanged:
         say(f"unchanged: {', '.join(plan.unchanged)}")
     say(*gateway.gateway_notes(asked, live, aliases))
-    return plan
+    return plan, unmoved
 
 
 def _services(cluster: Cluster, namespace: str) -> dict[str, Object]:
@@ -153,6 +191,13 @@ def _unproven_sources(asked: FileRequest, plan: FilePlan, services: Mapping[str,
         name for name in services.keys() & plan.unchanged if condition(services[name], "Ready") == "True"
     }
     return {each.uri for each in asked.models if each.name not in ready}
+
+
+def _waiting_notes(plan: FilePlan, unmoved: Targets) -> Iterator[str]:
+    for name, successor in plan.waiting.items():
+        yield f"note: {name} keeps its model; deploy again once that model is ready as {successor}"
+    for alias, targets in unmoved.items():
+        yield f"note: the alias {alias} stays with {', '.join(targets)}; deploy again once all are ready"
 
 
 def _leftover_notes(plan: FilePlan, services: Mapping[str, Object]) -> Iterator[str]:

@@ -58,14 +58,15 @@ def wanted_aliases(
     asked: FileRequest, plan: FilePlan, live: Object | None, services: Mapping[str, Object]
 ) -> Targets:
     """The file's aliases and the hubs' names. Services that stay as they are keep their names."""
-    staying = {*plan.leftovers, *(plan.failed.keys() & services.keys())}
+    staying = {*plan.leftovers, *plan.waiting, *(plan.failed.keys() & services.keys())}
     taken = {each.name for each in asked.models}
     kept = {
         alias: targets
         for alias, targets in recorded_aliases(live or {}).items()
         if staying.issuperset(targets) and alias not in taken
     }
-    uris = {each.name: each.uri for each in asked.models if each.name not in plan.failed}
+    unwritten = {*plan.failed, *plan.waiting}
+    uris = {each.name: each.uri for each in asked.models if each.name not in unwritten}
     missing = plan.failed.keys() - staying
     # Without its failed target, an alias would send its clients to a fallback.
     postponed = {
@@ -74,6 +75,18 @@ def wanted_aliases(
         if missing.intersection(asked.file.aliases.get(alias, ())) and services.keys() >= set(targets)
     }
     return kept | hub_aliases(uris) | without_services(asked.file.aliases, missing) | postponed
+
+
+def unmoved_aliases(
+    wanted: Targets, plan: FilePlan, live: Object | None, services: Mapping[str, Object]
+) -> Targets:
+    """Return the present targets of each alias that would gain a target which is not ready yet."""
+    staying = set(services).difference(plan.replaced)
+    return {
+        alias: targets
+        for alias, targets in recorded_aliases(live or {}).items()
+        if staying.issuperset(targets) and set(wanted.get(alias, ())).difference(targets, plan.ready)
+    }
 
 
 def gateway_object(asked: FileRequest, live: Object | None, aliases: Targets) -> Object:

@@ -9,6 +9,7 @@ from itertools import product
 from noctaya_api.v1alpha1.task import Task
 
 from noctaya_cli.cluster.access import Cluster
+from noctaya_cli.cluster.doctor.platform_checks import condition
 from noctaya_cli.deploy.applying import check_plan, has_new_source, is_deployed, lacks_token
 from noctaya_cli.deploy.file.requests import FileRequest, in_file_words
 from noctaya_cli.deploy.file.sizing import size_models, unshared_notes
@@ -41,6 +42,10 @@ class FilePlan:
     """The reason for each model that can't be deployed as the file has it."""
     replaced: list[str] = field(default_factory=list)
     """Those of `changes` with a new source. They are made anew, since a cache is sized for its model."""
+    waiting: dict[str, str] = field(default_factory=dict)
+    """The services that are not replaced yet, each with the new name under which its model is not ready."""
+    ready: frozenset[str] = frozenset()
+    """The services that are ready with the source that the file gives them."""
     leftovers: list[str]
     """The services that this gateway's file made and no longer has."""
     drops: list[str] = field(default_factory=list)
@@ -71,9 +76,8 @@ def plan_file(
         and any(each.method for node in inventory.nodes for each in node.accelerators.values())
     ):
         inventory = replace(inventory, may_add_sharing=may_create_runtimes(cluster))
-    planner = _Planner(
-        inventory, cluster, namespace, services, dry_run, FilePlan(leftovers=_leftovers(asked, services))
-    )
+    result = FilePlan(leftovers=_leftovers(asked, services), ready=_ready(asked, services))
+    planner = _Planner(inventory, cluster, namespace, services, dry_run, result)
     for written in asked.models:
         with planner.noting_errors(written.name):
             planner.draft(written, keep=keep, prune=prune)
@@ -84,7 +88,9 @@ def plan_file(
             with planner.noting_errors(name):
                 planner.finish(name, sized.get(name))
     if not dry_run:
-        planner.spare_sources({each.name: each.uri for each in asked.models})
+        uris = {each.name: each.uri for each in asked.models}
+        planner.spare_sources(uris)
+        planner.await_successors(uris)
     return planner.result
 
 
@@ -177,6 +183,18 @@ class _Planner:
                     failed.append(name)
         result.changes[:] = [change for change in result.changes if change[0].name not in result.failed]
 
+    def await_successors(self, uris: Mapping[str, str]) -> None:
+        """Replace no service before its model is ready under its new name, since a download may fail."""
+        result, names = self.result, {uri: name for name, uri in uris.items()}
+        names |= {uris[name]: name for name in result.ready}
+        old = {name: value_at(self.services[name], "spec.model.source.uri", "") for name in result.replaced}
+        successors = {name: names[uri] for name, uri in old.items() if uri in names}
+        for name, successor in successors.items():
+            if successor not in result.ready and not _is_in_circle(name, successors):
+                result.replaced.remove(name)
+                result.waiting[name] = successor
+        result.changes[:] = [change for change in result.changes if change[0].name not in result.waiting]
+
     def _draft(self, name: str) -> None:
         request, live, _ = self._models[name]
         self.drafts[name] = make_plan(
@@ -219,6 +237,25 @@ class _Planner:
             if "keepWarm" in times and not value_at(record.fields, "spec.scaling.keepWarm", ""):
                 return False
         return not lacks_token(self.cluster, request, live, self.namespace)
+
+
+def _is_in_circle(name: str, successors: Mapping[str, str]) -> bool:
+    """Tell whether a service trades its model with others, which would then wait for each other."""
+    current, seen = name, set[str]()
+    while current in successors and current not in seen:
+        seen.add(current)
+        current = successors[current]
+    return current == name
+
+
+def _ready(asked: FileRequest, services: Mapping[str, Object]) -> frozenset[str]:
+    return frozenset(
+        each.name
+        for each in asked.models
+        if (live := services.get(each.name))
+        and condition(live, "Ready") == "True"
+        and not has_new_source(each, live)
+    )
 
 
 def _check_options(options: Request, inventory: Inventory, *, dry_run: bool) -> None:
