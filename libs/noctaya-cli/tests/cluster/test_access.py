@@ -1,6 +1,7 @@
 """The API server through the user's kubeconfig."""
 
 import contextlib
+import os
 import socket
 import ssl
 import threading
@@ -14,6 +15,7 @@ from noctaya_cli.cluster.access import Cluster, ClusterError, NotAllowed, NotThe
 from noctaya_cli.cluster.credential import remark
 from noctaya_cli.cluster.unreachable import why
 from noctaya_cli.main import app
+from noctaya_kit.socks_proxy import socks_proxy
 from typer.testing import CliRunner
 
 from .fake_api import FakeApi
@@ -35,6 +37,18 @@ def test_refusals_are_types(api: FakeApi, cluster: Cluster) -> None:
 
 def test_the_namespace_is_that_of_the_context(api: FakeApi, tmp_path: Path) -> None:
     assert connect(api.kubeconfig(tmp_path, namespace="team-a"), None).namespace == "team-a"
+
+
+def test_a_socks_proxy_leads_to_the_server(
+    api: FakeApi, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    api.collections["/api/v1/pods"] = []
+    for name in [name for name in os.environ if name.lower().endswith("_proxy")]:
+        monkeypatch.delenv(name)
+    with socks_proxy() as (address, hosts):
+        monkeypatch.setenv("all_proxy", f"socks://{address}")
+        assert connect(api.kubeconfig(tmp_path), None).items("/api/v1/pods") == []
+    assert len(hosts) == 1
 
 
 def test_an_unknown_context_names_those_that_exist(api: FakeApi, tmp_path: Path) -> None:

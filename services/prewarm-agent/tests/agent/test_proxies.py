@@ -53,8 +53,8 @@ def test_m3_credentials_of_a_proxy_are_decoded_and_not_shown(monkeypatch: pytest
 @pytest.mark.parametrize(
     ("url", "why"),
     [
-        ("https://proxy.example:3129", "of the kind https://; name its http:// port"),
-        ("socks5://proxy.example:1080", "of the kind socks5://"),
+        ("https://proxy.example:3129", "of the kind https://; name its http:// or SOCKS port"),
+        ("ftp://proxy.example:21", "of the kind ftp://"),
         ("http://proxy.example:none", "no valid port"),
         ("http://", "no host"),
     ],

@@ -16,6 +16,7 @@ import psutil
 import pytest
 import trustme
 from noctaya_kit import closed_port
+from noctaya_kit.socks_proxy import socks_proxy
 from noctaya_model_hub import Effect, Hub, Match, Served
 from noctaya_prewarm.errors import BadSettings, NetworkFault
 from noctaya_prewarm.http.trust import bundle_path, tls_context
@@ -190,9 +191,48 @@ def test_m3_https_goes_through_a_tunnel(
 ) -> None:
     with proxy(password="user:pass") as (address, seen):
         monkeypatch.setenv("HTTPS_PROXY", f"http://user:pass@{address}")
+        monkeypatch.setenv("all_proxy", f"socks://{address}")  # the scheme's own proxy wins
         fetch(secure, target, ca_file=ca_file)
         assert_whole(target, hub)
     assert {method for method, _ in seen} == {"CONNECT"}
+
+
+@pytest.mark.parametrize(
+    ("source", "kind"),
+    [
+        (f"hf://{REPOSITORY}", "socks5"),
+        (f"modelscope://{REPOSITORY}", "socks"),
+        ("s3://weights/m", "socks5h"),
+    ],
+)
+def test_m3_every_source_goes_through_socks(
+    secure: Served,
+    hub: Hub,
+    target: Path,
+    ca_file: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    *,
+    source: str,
+    kind: str,
+) -> None:
+    monkeypatch.setenv("REQUESTS_CA_BUNDLE", "")  # put back after ModelScope's client was told
+    hub.bucket("weights", {"m/config.json": "{}"})
+    endpoint = (secure.s3_url if source.startswith("s3") else secure.url).replace("127.0.0.1", "localhost")
+    with socks_proxy(login="user:p@ss") as (address, hosts):
+        monkeypatch.setenv("all_proxy", f"{kind}://user:p%40ss@{address}")
+        fetch(secure, target, source=source, endpoint=endpoint, ca_file=ca_file)
+    assert (target / "config.json").exists()
+    assert hosts[0] == "localhost", "the proxy resolves names"
+    assert len(hosts) > 1, "both the listing and the files"
+
+
+def test_m3_a_socks_proxy_that_wants_another_password_ends_at_once(
+    served: Served, target: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with socks_proxy(login="user:other") as (address, _):
+        monkeypatch.setenv("ALL_PROXY", f"socks5://user:pass@{address}")
+        with pytest.raises(BadSettings, match=f"the proxy {address} wants other credentials"):
+            fetch(served, target)
 
 
 def test_m3_a_proxy_that_wants_another_password_ends_at_once(

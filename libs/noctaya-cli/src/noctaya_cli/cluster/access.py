@@ -17,6 +17,7 @@ from typing import Any, Final, Protocol
 from urllib.parse import quote
 
 from noctaya_api import names
+from noctaya_api._socks import standard_proxy_url
 
 from noctaya_cli.cluster.credential import remark
 from noctaya_cli.cluster.unreachable import short, why
@@ -277,7 +278,7 @@ def connect(kubeconfig: Path | None, context: str | None) -> Cluster:
     try:
         contexts, active = loader.list_kube_config_contexts(config_file=file)
         chosen = _context(contexts, context or active["name"])
-        client = loader.new_client_from_config(config_file=file, context=chosen["name"], persist_config=False)
+        client = _new_client(file, chosen["name"])
         _check_server(str(client.configuration.host))
     except ClusterError:
         raise
@@ -289,6 +290,18 @@ def connect(kubeconfig: Path | None, context: str | None) -> Cluster:
     namespace = inside.get("namespace") if isinstance(inside, Mapping) else None
     target = Target(kubeconfig, context)
     return Cluster(client, namespace=str(namespace or "default"), name=str(chosen["name"]), target=target)
+
+
+def _new_client(file: str | None, context: str) -> Any:
+    """Make the client of a kubeconfig's context, with the proxy that the kubeconfig or a variable names."""
+    import kubernetes  # noqa: PLC0415
+
+    library: Any = kubernetes
+    settings = library.client.Configuration()
+    library.config.load_kube_config(file, context, client_configuration=settings, persist_config=False)
+    if settings.proxy:
+        settings.proxy = standard_proxy_url(settings.proxy)
+    return library.client.ApiClient(configuration=settings)
 
 
 def _lines(answer: Any) -> Iterator[str]:

@@ -1,6 +1,7 @@
 """Connections to servers, directly or through a proxy."""
 
 import http.client
+import socket
 import ssl
 import traceback
 import urllib.parse
@@ -65,17 +66,24 @@ def connect(
     """
     scheme, host, port = origin
     proxy = proxy_for(scheme, host, port) if through_proxy else None
-    where = (host, port) if proxy is None else (proxy.host, proxy.port)
+    forwarder = None if proxy is None or proxy.is_socks else proxy
+    where = (host, port) if forwarder is None else (forwarder.host, forwarder.port)
+    patience = min(timeout, _CONNECT_TIMEOUT)
     connection: http.client.HTTPConnection
     if scheme == "https":
-        connection = http.client.HTTPSConnection(*where, timeout=_CONNECT_TIMEOUT, context=context)
-        if proxy is not None:
-            secret = {"Proxy-Authorization": proxy.authorization} if proxy.authorization else {}
+        connection = http.client.HTTPSConnection(*where, timeout=patience, context=context)
+        if forwarder is not None:
+            secret = {"Proxy-Authorization": forwarder.authorization} if forwarder.authorization else {}
             connection.set_tunnel(host, port, headers=secret)
     else:
-        connection = http.client.HTTPConnection(*where, timeout=_CONNECT_TIMEOUT)
+        connection = http.client.HTTPConnection(*where, timeout=patience)
     try:
-        connection.connect()
+        if proxy is not None and proxy.is_socks:
+            connection.sock = _through_socks(proxy, host, port, timeout=patience)
+            if scheme == "https":
+                connection.sock = context.wrap_socket(connection.sock, server_hostname=host)
+        else:
+            connection.connect()
     except ssl.SSLCertVerificationError as error:
         connection.close()
         raise NetworkFault(
@@ -94,7 +102,30 @@ def connect(
         raise Retryable(f"can't connect to {host}:{port}{via}: {error or type(error).__name__}") from error
     assert connection.sock is not None
     connection.sock.settimeout(timeout)
-    return Connection(connection, None if scheme == "https" else proxy)
+    return Connection(connection, None if scheme == "https" else forwarder)
+
+
+def _through_socks(proxy: Proxy, host: str, port: int, *, timeout: float) -> socket.socket:
+    """Have a SOCKS proxy connect to a server. Raises OSError, or BadSettings for wrong credentials."""
+    import socks  # noqa: PLC0415 - few networks need it
+
+    try:
+        connected: socket.socket = socks.create_connection(
+            (host, port),
+            timeout=timeout,
+            proxy_type=socks.SOCKS5 if proxy.scheme == "socks5h" else socks.SOCKS4,
+            proxy_addr=proxy.host,
+            proxy_port=proxy.port,
+            proxy_rdns=proxy.scheme != "socks4",
+            proxy_username=proxy.user,
+            proxy_password=proxy.password,
+            socket_options=[(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)],
+        )
+    except socks.ProxyError as error:
+        if isinstance(error.socket_err or error, socks.SOCKS5AuthError):
+            raise BadSettings(f"the proxy {proxy.host}:{proxy.port} wants other credentials") from error
+        raise
+    return connected
 
 
 def shown(url: str) -> str:

@@ -1,6 +1,9 @@
 """Hugging Face: its own client resolves the revision and lists the files; the files are fetched by us."""
 
+import http.client
 import logging
+import ssl
+from contextlib import closing
 from typing import Any
 
 import httpx2
@@ -19,8 +22,9 @@ from noctaya_api.model_source import ModelSource
 from noctaya_prewarm.cache.digest import Digest, Kind
 from noctaya_prewarm.cache.listing import Listing, RemoteFile
 from noctaya_prewarm.cache.safe_path import safe_path
-from noctaya_prewarm.errors import BadSettings, NetworkFault, NotAuthorised, NotFound, PrewarmError
+from noctaya_prewarm.errors import BadSettings, NetworkFault, NotAuthorised, NotFound
 from noctaya_prewarm.http.answers import UNREADABLE, explanation
+from noctaya_prewarm.http.dial import connect, origin_of, printable, shown
 from noctaya_prewarm.http.retry import Retryable, asked_pause
 from noctaya_prewarm.http.transport import Request
 from noctaya_prewarm.http.trust import tls_context
@@ -28,6 +32,32 @@ from noctaya_prewarm.process.secret import SecretDir, token_from_environment
 from noctaya_prewarm.process.settings import AgentSettings
 
 _LATER = frozenset({408, 429})
+
+
+class _Transport(httpx2.BaseTransport):
+    """Sends the library's requests over our connections, so that a listing takes the way of its download.
+
+    Left to itself, the library fails on any proxy variable that it doesn't understand, even an unused one.
+    """
+
+    def __init__(self, context: ssl.SSLContext, *, timeout: float) -> None:
+        self._context = context
+        self._timeout = timeout
+
+    def handle_request(self, request: httpx2.Request) -> httpx2.Response:
+        """Raises as `connect` does."""
+        url = str(request.url)
+        connection = connect(origin_of(url), context=self._context, timeout=self._timeout)
+        headers = {**connection.headers(), **request.headers}
+        with closing(connection.http) as server:
+            try:
+                server.request(request.method, connection.target(url), request.read() or None, headers)
+                with server.getresponse() as response:
+                    body = httpx2.ByteStream(response.read())
+                    lines = [(key.encode(), value.encode("latin-1")) for key, value in response.getheaders()]
+            except (OSError, http.client.HTTPException) as error:
+                raise Retryable(f"{shown(url)}: {printable(error) or type(error).__name__}") from error
+        return httpx2.Response(response.status, headers=lines, stream=body)
 
 
 class HuggingFace:
@@ -44,16 +74,16 @@ class HuggingFace:
         self._secret = SecretDir(settings.secret_dir)
         # A line for each request says nothing that the listing doesn't.
         logging.getLogger("httpx2").setLevel(logging.WARNING)
-        context = tls_context(settings.ca_file)
-        self._timeout = timeout
-        set_client_factory(lambda: httpx2.Client(verify=context, timeout=timeout, follow_redirects=True))
+        # For its telemetry the library would first ask huggingface.co, even if the endpoint is a mirror.
+        constants.HF_HUB_DISABLE_TELEMETRY = True
+        transport = _Transport(tls_context(settings.ca_file), timeout=timeout)
+        set_client_factory(lambda: httpx2.Client(transport=transport, trust_env=False, follow_redirects=True))
 
     def list(self) -> Listing:
         """The files of the revision's commit. Errors as `Source.list`."""
         api = HfApi(endpoint=self._endpoint, token=self._token() or False)
         try:
-            # Without a timeout of its own, this call turns off the client's.
-            commit = api.model_info(self._repository, revision=self._revision, timeout=self._timeout).sha
+            commit = api.model_info(self._repository, revision=self._revision).sha
             if not commit or not isinstance(commit, str):
                 raise NetworkFault(f"{self._endpoint} does not tell the commit of {self._revision}")
             entries = list(api.list_repo_tree(self._repository, recursive=True, revision=commit))
@@ -64,7 +94,7 @@ class HuggingFace:
         except HfHubHTTPError as error:
             raise self._failure(error) from error
         except (httpx2.TransportError, OSError) as error:
-            raise _unreachable(self._endpoint, error) from error
+            raise Retryable(f"{self._endpoint} can't be reached: {error or type(error).__name__}") from error
         except UNREADABLE as error:
             raise self._unreadable(error) from error
         try:
@@ -157,12 +187,3 @@ def _file(entry: RepoFile, commit: str) -> RemoteFile:
         return RemoteFile(path=safe_path(entry.path), size=entry.lfs.size, digest=digest, pin=commit)
     digest = Digest(kind=Kind.GIT_SHA1, value=entry.blob_id)
     return RemoteFile(path=safe_path(entry.path), size=entry.size, digest=digest, pin=commit)
-
-
-def _unreachable(endpoint: str, error: Exception) -> PrewarmError | Retryable:
-    if "CERTIFICATE_VERIFY_FAILED" in str(error):
-        return NetworkFault(
-            f"the certificate of {endpoint} is not trusted; for a private authority set "
-            f"NOCTAYA_PREWARM_CA_FILE or SSL_CERT_FILE to its PEM file ({error})"
-        )
-    return Retryable(f"{endpoint} can't be reached: {error or type(error).__name__}")

@@ -25,6 +25,7 @@ from noctaya_prewarm.cache.listing import Listing, RemoteFile, digest_of
 from noctaya_prewarm.cache.safe_path import safe_path
 from noctaya_prewarm.errors import BadSettings, IntegrityFault, NetworkFault, NotAuthorised, NotFound
 from noctaya_prewarm.http.answers import UNREADABLE
+from noctaya_prewarm.http.proxies import standardise_variables
 from noctaya_prewarm.http.retry import Retryable
 from noctaya_prewarm.http.transport import Request
 from noctaya_prewarm.http.trust import bundle_path
@@ -47,6 +48,7 @@ class ModelScope:
         self._endpoint = source.endpoint or None
         self._secret = SecretDir(settings.secret_dir)
         self._urls: HubApi | None = None
+        standardise_variables()
         bundle = bundle_path(settings.ca_file)
         if bundle is not None:
             # The only way its client can be told.

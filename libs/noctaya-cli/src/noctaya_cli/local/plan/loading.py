@@ -30,7 +30,7 @@ _UNTIL_RESTART = "is not served until you start the run again"
 def make_plans(options: RunOptions, *, path: str) -> list[ServicePlan]:
     """Plans of the services in the files, then of the given models. Raises ManifestError or OptionError.
 
-    From here on, `noctaya cache` leaves the weights of these plans alone.
+    From here on, `noctaya cache` leaves the weights of these plans alone, until the run releases them.
     """
     plans = plan_run(load_manifests(options.files), options, path=path)
     hold_weights(plans)
