@@ -107,7 +107,7 @@ class Settings(_Fields):
         """Leave out a field without a value, such as `args:` above lines that were commented out."""
         if not isinstance(value, dict):
             return value
-        known = {*Settings.model_fields, *SLEEP_AFTER_NAMES}
+        known = {*Settings.model_fields, *SLEEP_AFTER_NAMES} - {"preload"}  # its null cancels the default
         return {name: each for name, each in value.items() if each is not None or name not in known}
 
     engine: Annotated[Family | None, BeforeValidator(_engine), WithJsonSchema({"enum": list(PROGRAMS)})] = (
