@@ -120,8 +120,9 @@ def test_vllm_gets_the_parsers_of_the_model(given: Model, expected: str) -> None
 @pytest.mark.parametrize(
     ("given", "expected"),
     [
-        (model(), "qwen25 qwen3"),
-        (model(name="Qwen3-4B-Instruct-2507"), "qwen25"),
+        (model(), "qwen qwen3"),
+        (model(name="Qwen3-4B-Instruct-2507"), "qwen"),
+        (model("Glm4MoeForCausalLM", "GLM-4.5-Air"), "glm glm45"),
         (model("GptOssForCausalLM"), "gpt-oss gpt-oss"),
         (model("LlamaForCausalLM"), "llama3"),
         (model("NewForCausalLM", response_template=RESPONSE), ""),
@@ -129,6 +130,15 @@ def test_vllm_gets_the_parsers_of_the_model(given: Model, expected: str) -> None
 )
 def test_sglang_gets_its_own_names(given: Model, expected: str) -> None:
     assert parsers(launch(given, family=Family.SGLANG)) == expected
+
+
+@pytest.mark.parametrize(
+    ("version", "expected"), [((0, 5, 2), "qwen25 glm45"), ((0, 5, 4), "qwen glm"), ((1, 0, 1), "qwen glm")]
+)
+def test_sglang_gets_the_names_that_its_version_knows(version: tuple[int, ...], expected: str) -> None:
+    models, choice = (model(), model("Glm4MoeForCausalLM", "GLM-4.5-Air")), replace(ONE_CARD, version=version)
+    launches = (launch(each, choice=choice, family=Family.SGLANG) for each in models)
+    assert " ".join(value(each, "--tool-call-parser") for each in launches) == expected
 
 
 @BOTH

@@ -67,7 +67,7 @@ _NONE: Final = Parsers()
 _JSON: Final = ("<tool_call>",)
 _XML: Final = ("<tool_call>", "<function=", "<parameter=")
 _KEYS: Final = ("<tool_call>", "<arg_key>")
-_HERMES: Final = Parsers("hermes", "qwen3"), Parsers("qwen25", "qwen3")
+_HERMES: Final = Parsers("hermes", "qwen3"), Parsers("qwen", "qwen3")
 _CODER: Final = Parsers("qwen3_coder", "qwen3"), Parsers("qwen3_coder", "qwen3")
 _R1_THOUGHTS: Final = Parsers("", "deepseek_r1"), Parsers("", "deepseek-r1")
 _DEEPSEEK_V3: Final = Parsers("deepseek_v3", "deepseek_r1"), Parsers("deepseekv3", "deepseek-r1")
@@ -97,7 +97,8 @@ FORMATS: Final = (
     ChatFormat("deepseekv3", *_DEEPSEEK_V3, ("<｜tool▁sep｜>", "```json"), r"^(?!.*v3[._]1)", _FEW),
     ChatFormat("deepseekv3", *_DEEPSEEK_V31, ("<｜tool▁sep｜>",)),
 
-    ChatFormat("glm4v?moe(?!lite)", _both("glm45"), _both("glm45"), (*_KEYS, "/nothink"), r"^(?!.*4[._]7)"),
+    ChatFormat("glm4v?moe(?!lite)", _both("glm45"), Parsers("glm", "glm45"), (*_KEYS, "/nothink"),
+               r"^(?!.*4[._]7)"),
     ChatFormat("glm4v|glm4moe|glmmoedsa|glm5", Parsers("glm47", "glm45"), Parsers("glm47", "glm45"), _KEYS,
                thinking=_MOST, shared=True),
     ChatFormat("bailingmoev3", _both("ling3"), _both("ling3"), _KEYS, thinking=_MOST),
@@ -132,8 +133,8 @@ FORMATS: Final = (
     ChatFormat("phi3", *_R1_THOUGHTS, name="phi-4-reasoning"),
     ChatFormat("phi3|phi4mm", Parsers("phi4_mini_json"), _NONE, ("<|tool|>",), "phi-4-m"),
     ChatFormat("granite", _GRANITE_THINKING, _GRANITE_THINKING, _XML, r"granite-4[._][2-9]", _MOST),
-    ChatFormat("granitemoehybrid", Parsers("granite4"), Parsers("qwen25"), (*_JSON, "<tools>")),
-    ChatFormat("granite", Parsers("granite4"), Parsers("qwen25"), (*_JSON, "<tools>"), "granite-4"),
+    ChatFormat("granitemoehybrid", Parsers("granite4"), Parsers("qwen"), (*_JSON, "<tools>")),
+    ChatFormat("granite", Parsers("granite4"), Parsers("qwen"), (*_JSON, "<tools>"), "granite-4"),
     ChatFormat("granite", Parsers("granite"), _NONE, ("<|tool_call|>",)),
     # A word in the prompt switches their thinking, which no parser sees. Their tool calls need a plugin.
     ChatFormat("nemotronh|decilm", _NONE, _NONE, ("<TOOLCALL>",), "-v[12]", shared=True),
@@ -152,7 +153,7 @@ FORMATS: Final = (
     ChatFormat("m?llama", Parsers("llama3_json"), Parsers("llama3"), ("<|start_header_id|>", "ipython"),
                shared=True, vocabulary=128000),
 
-    ChatFormat("qwen2", Parsers("hermes", "deepseek_r1"), Parsers("qwen25", "deepseek-r1"), name="qwq"),
+    ChatFormat("qwen2", Parsers("hermes", "deepseek_r1"), Parsers("qwen", "deepseek-r1"), name="qwq"),
     ChatFormat("qwen35|qwen4", *_CODER, _XML, thinking=_MOST, shared=True),
     ChatFormat("qwen3", *_CODER, _XML, "coder", _FEW),
     ChatFormat("qwen2", *_HERMES, _JSON, thinking=_FEW),

@@ -37,17 +37,21 @@ _OLD_PARSERS: Final = frozenset(
     {
         "deepseek-r1",
         "deepseekv3",
+        "glm",
         "glm45",
         "gpt-oss",
         "llama3",
         "mistral",
         "pythonic",
-        "qwen25",
+        "qwen",
         "qwen3",
         "qwen3_coder",
     }
 )
-"""Names that all releases from 0.5.2 have for tools or for reasoning."""
+"""Parsers that all releases from 0.5.2 have for tools or for reasoning."""
+_FORMER_TOOL_PARSERS: Final = {"qwen": "qwen25", "glm": "glm45"}
+"""The names before `_RENAMED_IN`. SGLang 1.0 refuses them."""
+_RENAMED_IN: Final = (0, 5, 4)
 
 
 def _read_more(line: CommandLine, settings: Settings) -> Settings:
@@ -134,7 +138,8 @@ def _chat(model: Model, version: tuple[int, ...], line: CommandLine) -> Launch:
         if line.has(option):
             parts.append(Launch(features=(f"{feature} ({line.value(option)})",)))
         elif name and (version >= _CHECKED or (is_old and version >= (0, 5, 2))):
-            parts.append(Launch(args=line.default(option, name), features=(f"{feature} ({name})",)))
+            known = _FORMER_TOOL_PARSERS.get(name, name) if version < _RENAMED_IN else name
+            parts.append(Launch(args=line.default(option, known), features=(f"{feature} ({known})",)))
         elif name:
             parts.append(Launch(notes=(f"this SGLang may lack the parser {name}, so it is not used",)))
         elif option is TOOL_PARSER:
