@@ -1,4 +1,4 @@
-"""Row 7 of the known faults: what the kernel knows about a request whose connection broke."""
+"""What the kernel knows about a request whose connection broke."""
 
 from __future__ import annotations
 

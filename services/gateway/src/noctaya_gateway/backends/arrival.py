@@ -4,6 +4,10 @@ A server that ends an idle connection may do so at the moment at which the next 
 then meets a socket that is closed and is lost, and may go out again. A server that took it, worked on it and
 died must not take a second one with it. The difference is known to the kernel: it counts the bytes that the
 other side has confirmed, and the end of a connection confirms all that came before it.
+
+The kernel of a killed server goes on confirming bytes while it frees the server's memory. It then resets each
+connection that holds unread bytes, and closes the others in order. So a reset tells that the server never had
+the whole request, provided that no proxy stands between, which may reset for reasons of its own.
 """
 
 from __future__ import annotations
@@ -13,8 +17,11 @@ import errno
 import socket
 import struct
 
+from noctaya_gateway.backends.balancer import Address
+
 _TCP_INFO = struct.Struct("=2xBB52xI60xQ")
 """`tcpi_retransmits`, `tcpi_probes`, `tcpi_last_ack_recv` and `tcpi_bytes_acked` of Linux's `tcp_info`."""
+_LOOPBACK = ("127.0.0.1", "::1")
 
 UNREACHABLE = "The model server can no longer be reached."
 
@@ -24,6 +31,11 @@ def why_lost(error: Exception | None) -> str:
     if isinstance(error, OSError) and error.errno in (errno.ETIMEDOUT, errno.EHOSTUNREACH, errno.ENETUNREACH):
         return UNREACHABLE
     return "The model server closed the connection before its answer ended."
+
+
+def was_left_unread(error: Exception | None, address: Address) -> bool:
+    """Tell whether the server on this machine, reached without a proxy, ended before it read the request."""
+    return isinstance(error, ConnectionResetError) and address.host in _LOOPBACK
 
 
 def confirmed_bytes(transport: asyncio.BaseTransport) -> int | None:

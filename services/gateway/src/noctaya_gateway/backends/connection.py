@@ -16,7 +16,13 @@ from collections.abc import Callable
 import httptools
 from noctaya_api.process._client_limits import MAX_HEADERS
 
-from noctaya_gateway.backends.arrival import UNREACHABLE, confirmed_bytes, silent_seconds, why_lost
+from noctaya_gateway.backends.arrival import (
+    UNREACHABLE,
+    confirmed_bytes,
+    silent_seconds,
+    was_left_unread,
+    why_lost,
+)
 from noctaya_gateway.backends.balancer import Address
 from noctaya_gateway.backends.receiver import Receiver
 from noctaya_gateway.backends.response_head import response_pattern
@@ -40,6 +46,7 @@ class UpstreamConnection(asyncio.Protocol):
     Attributes:
         address: where it leads.
         blocked: the backend takes no more bytes for now.
+        is_direct: no proxy stands between this gateway and the server.
         had_data: bytes have come since its reader last cleared this.
         served: exchanges it completed; more than 0 means that it is being reused.
         idle_since: loop time at which it became idle.
@@ -49,7 +56,8 @@ class UpstreamConnection(asyncio.Protocol):
         "_before", "_body", "_complete", "_extra", "_final_head", "_head_bytes", "_head_only", "_headers",
         "_heard", "_interims", "_keep", "_on_gone", "_on_idle", "_parser", "_pattern", "_reading_paused",
         "_reason", "_receiver", "_request", "_secure", "_sent", "_status", "_switched", "_transport",
-        "_unparsed", "_until_pattern", "_written", "address", "blocked", "had_data", "idle_since", "served",
+        "_unparsed", "_until_pattern", "_written", "address", "blocked", "had_data", "idle_since",
+        "is_direct", "served",
     )  # fmt: skip
 
     def __init__(
@@ -58,8 +66,10 @@ class UpstreamConnection(asyncio.Protocol):
         *,
         on_idle: Callable[[UpstreamConnection], None],
         on_gone: Callable[[UpstreamConnection], None],
+        is_direct: bool = False,
     ) -> None:
         self.address = address
+        self.is_direct = is_direct
         self.served = 0
         self.idle_since = 0.0
         self._on_idle = on_idle
@@ -209,7 +219,8 @@ class UpstreamConnection(asyncio.Protocol):
         if exc is None and (self._switched or self._ends_by_closing()):
             receiver.upstream_end((), by_closing=True)
             return
-        receiver.upstream_lost(why_lost(exc), arrived=self._may_have_arrived())
+        is_unread = self.is_direct and not self._heard and was_left_unread(exc, self.address)
+        receiver.upstream_lost(why_lost(exc), arrived=not is_unread and self._may_have_arrived())
 
     def _may_have_arrived(self) -> bool:
         confirmed = None if self._heard or self._before is None else confirmed_bytes(self._transport)

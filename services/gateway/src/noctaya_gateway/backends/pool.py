@@ -100,6 +100,8 @@ class UpstreamPool:
     ) -> None:
         self.tls = tls
         self.server_hostname = server_hostname
+        self.is_direct = False
+        """Whether the addresses are those of the servers themselves, not of a proxy before them."""
         self._max_idle = max_idle
         self._idle_seconds = idle_seconds
         self._connect_timeout = connect_timeout
@@ -196,7 +198,9 @@ class UpstreamPool:
 
     async def _dial(self, address: Address, within: float) -> UpstreamConnection:
         """One connect. Raises OSError, TimeoutError."""
-        connection = UpstreamConnection(address, on_idle=self._on_idle, on_gone=self._on_gone)
+        connection = UpstreamConnection(
+            address, on_idle=self._on_idle, on_gone=self._on_gone, is_direct=self.is_direct
+        )
         try:
             async with asyncio.timeout(within):
                 transport, _ = await self._loop.create_connection(

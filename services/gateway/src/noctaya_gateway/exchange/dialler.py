@@ -2,7 +2,7 @@
 
 Nothing of a request is sent before there is a connection, so a failed connect is always safe to try
 elsewhere. A connection that had ended before the request reached the backend, most likely because it had lain
-idle, is replaced by a new one, once (rule G7).
+idle, is replaced by a new one (rule G7).
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ class Dialler:
         "_doubt",
         "_failed_at",
         "_loop",
-        "_replayed",
+        "_replays",
         "_service",
         "_waits",
     )
@@ -69,7 +69,7 @@ class Dialler:
         self._failed_at: tuple[Address, ...] = ()
         self._connecting: Connecting | None = None
         self._doubt: asyncio.TimerHandle | None = None
-        self._replayed = False
+        self._replays = 0
 
     def dial(self, address: Address) -> None:
         """Open a new connection to `address`."""
@@ -77,10 +77,11 @@ class Dialler:
         self._doubt = self._loop.call_later(DOUBT_SECONDS, self._doubted, address)
 
     def replay(self, address: Address) -> bool:
-        """Dial again because the request did not arrive; False when that was done before."""
-        if self._replayed:
+        """Dial again because the request did not arrive; False when that was done often enough."""
+        # A killed server may reset a connection just before it stops listening, and then the next one too.
+        if self._replays >= (2 if self._service.pool.is_direct else 1):
             return False
-        self._replayed = True
+        self._replays += 1
         self._service.counts.replay()
         self.dial(address)
         return True

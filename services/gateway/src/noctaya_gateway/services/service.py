@@ -199,7 +199,7 @@ class Service:
     def change(self, settings: ServiceSettings, models: ModelNames, *, pool: UpstreamPool) -> None:
         """Go on with other settings; requests that are under way don't notice."""
         self._use(settings, models)  # first, so that no failure below leaves new keys unused
-        self.pool = pool
+        self._use_pool(pool)
         self.admission.limit = settings.max_queue
         self.activation.timeout = settings.activation_timeout
         self.activation.grace = settings.ready_grace
@@ -298,13 +298,18 @@ class Service:
         """The answer to a CORS preflight, given before authentication; None for anything else."""
         return self.cors.preflight(request.method, request.headers)
 
+    def _use_pool(self, pool: UpstreamPool) -> None:
+        self.pool = pool
+        # Whoever writes a file of addresses has started those servers.
+        pool.is_direct = self.settings.endpoints.file is not None
+
     def cors_headers(self, request: RequestView) -> tuple[Header, ...]:
         """CORS headers for the response to `request`; `()` when there are none."""
         return self.cors.headers(request.headers)
 
     def connect(self, *, pool: UpstreamPool, budget: BufferBudget) -> None:
         """Use connections of `pool`, and hold bodies within `budget`; before the first request."""
-        self.pool = pool
+        self._use_pool(pool)
         self.budget = budget
         self.balancer.subscribe(removed=self._backend_left)
         self.line.crowded = lambda: self.pool.crowded
