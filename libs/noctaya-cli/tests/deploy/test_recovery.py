@@ -19,7 +19,8 @@ def older(api: Store, deploy: Deploy) -> None:
     runtime["spec"]["health"] = {"startup": runtime["spec"]["health"]["startup"]}
     service = api.objects[SERVICE]
     record = json.loads(service["metadata"]["annotations"][ANNOTATION])
-    del service["spec"]["endpoint"], record["fields"]["spec"]["endpoint"]
+    del record["fields"]["spec"]["endpoint"]
+    service["spec"]["endpoint"] = {"maxQueue": 100}  # the default of the CRD
     service["metadata"]["annotations"][ANNOTATION] = json.dumps(record)
     api.writes.clear()
 
@@ -33,7 +34,7 @@ def test_a_new_service_gets_a_liveness_probe_and_a_stall_timeout(
     assert NOTE not in deploy(*words).stdout
     probe = api.collections[RUNTIMES][0]["spec"]["health"]["liveness"]
     assert (probe["httpGet"]["path"], probe["terminationGracePeriodSeconds"]) == (path, 2)
-    assert api.objects[SERVICE]["spec"]["endpoint"] == {"stallTimeout": "10m"}
+    assert api.objects[SERVICE]["spec"]["endpoint"] == {"stallTimeout": "10m", "maxQueue": 1024}
 
 
 @pytest.mark.usefixtures("older")
@@ -46,11 +47,11 @@ def test_a_second_run_restarts_no_engine_and_says_what_is_missing(api: Store, de
 
 
 @pytest.mark.usefixtures("older")
-def test_a_stall_timeout_of_the_user_stays(api: Store, deploy: Deploy) -> None:
-    api.objects[SERVICE]["spec"]["endpoint"] = {"stallTimeout": "1h"}
+def test_the_limits_of_the_user_stay(api: Store, deploy: Deploy) -> None:
+    api.objects[SERVICE]["spec"]["endpoint"] = {"stallTimeout": "1h", "maxQueue": 7}
     for length in (8192, 4096):
         assert deploy(f"--context-length={length}").exit_code == 0
-        assert api.objects[SERVICE]["spec"]["endpoint"] == {"stallTimeout": "1h"}
+        assert api.objects[SERVICE]["spec"]["endpoint"] == {"stallTimeout": "1h", "maxQueue": 7}
 
 
 @pytest.mark.usefixtures("older")

@@ -26,7 +26,7 @@ from noctaya_cli.deploy.model import ListedModel, read_model
 from noctaya_cli.deploy.offers import nodes_left, with_variables
 from noctaya_cli.deploy.ownership import ENV_LABEL, engine_args_of, is_ours, value_at
 from noctaya_cli.deploy.placement import Placement
-from noctaya_cli.deploy.recovery import recovery_notes, with_stall_timeout
+from noctaya_cli.deploy.recovery import recovery_notes, with_endpoint_limits
 from noctaya_cli.deploy.refusal import choose_placement
 from noctaya_cli.deploy.request import DeployError, Request
 from noctaya_cli.deploy.sharing import with_stated_size
@@ -158,7 +158,7 @@ def plan_model(
             hub_names=hub_names,
             can_keep_warm=not inventory.has_old_crds,
         )
-        service = with_stall_timeout(service, live)
+        service = with_endpoint_limits(service, live)
         notes += recovery_notes(service, runtime)
         notes += _check(parsed := LLMService.model_validate(service), placement)
         if not inventory.has_old_crds and _keeps_kernels(parsed, placement, live):

@@ -1,19 +1,26 @@
-"""How a deployed service recovers from a frozen engine or a stalled answer. Pure."""
+"""How a deployed service gets over a frozen engine, a stalled answer or a burst of requests. Pure."""
+
+from typing import Final
 
 from noctaya_api.v1alpha1 import InferenceRuntime
 
-from noctaya_cli.deploy.ownership import record_of
+from noctaya_cli.deploy.ownership import record_of, value_at
 from noctaya_cli.manifests.runtimes import STALL_TIMEOUT
 from noctaya_cli.views.objects import Object
 
+_MAX_QUEUE: Final = 1024
+"""Requests that wait or run, for clients that send all parts of a document at once. llama-server needs a
+thread for each request, and with far more it would have none left for the Pod's liveness probe."""
+_ENDPOINT: Final = {"stallTimeout": STALL_TIMEOUT, "maxQueue": _MAX_QUEUE}
 
-def with_stall_timeout(service: Object, live: Object | None) -> Object:
-    """The service with the examples' stall timeout, unless the user has given `live` one."""
+
+def with_endpoint_limits(service: Object, live: Object | None) -> Object:
+    """Give the service a stall timeout and a long queue, except where `live` has a value of its own."""
     record = record_of(live) if live else None
-    written = record.fields.get("spec", {}) if record else {}
-    if "endpoint" not in written and "stallTimeout" in ((live or {}).get("spec", {}).get("endpoint") or {}):
-        return service
-    return service | {"spec": service["spec"] | {"endpoint": {"stallTimeout": STALL_TIMEOUT}}}
+    written = value_at(record.fields if record else {}, "spec.endpoint", dict[str, object]())
+    present = value_at(live or {}, "spec.endpoint", dict[str, object]())
+    endpoint = {name: value for name, value in _ENDPOINT.items() if name in written or name not in present}
+    return service | {"spec": service["spec"] | {"endpoint": endpoint}} if endpoint else service
 
 
 def recovery_notes(service: Object, runtime: InferenceRuntime) -> list[str]:
