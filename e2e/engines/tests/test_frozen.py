@@ -27,7 +27,7 @@ NOCTAYA = Path(sys.executable).with_name("noctaya")
 BEYOND_THE_LIMIT = 80
 """Seconds. A liveness probe gives up after 70 at most."""
 REQUESTS = 12
-"""More than its four slots, and than the HTTP threads that it has by default on a small machine."""
+"""More than its slots, and than the HTTP threads that it has by default on a small machine."""
 NICENESS = 15
 SPIN = f"import time\nend = time.time() + {2 * BEYOND_THE_LIMIT}\nwhile time.time() < end: pass"
 

@@ -24,7 +24,13 @@ from noctaya_parts import ensure
 
 pytestmark = pytest.mark.xdist_group("others")
 LLAMACPP, OLLAMA = FAMILIES[Family.LLAMACPP], FAMILIES[Family.OLLAMA]
-MODEL = Model(format=Format.GGUF, model_file=GGUF, sees_images=True, projector_file="mmproj.gguf")
+MODEL = Model(
+    format=Format.GGUF,
+    model_file=GGUF,
+    sees_images=True,
+    projector_file="mmproj.gguf",
+    adapter_files=("adapter.gguf",),
+)
 WINDOWS = (Layers(kind=CacheKind.WINDOW, count=1),)
 
 
@@ -66,8 +72,8 @@ def test_llama_server_parses_every_flag() -> None:
         return subprocess.run(command, capture_output=True, check=False).returncode == 0
 
     words = [word for args in sorted(launches(LLAMACPP, [(), (7000,)])) for word in args]
-    assert {"--fit-ctx", "--kv-unified", "--jinja", "--reranking", "--mmproj", "cls", "last"} <= set(words)
-    assert {"--fit-target", "--tensor-split", "--ctx-checkpoints"} <= set(words)
+    assert {"--fit-ctx", "--parallel", "--jinja", "--reranking", "--mmproj", "cls", "last"} <= set(words)
+    assert {"--fit-target", "--tensor-split", "--ctx-checkpoints", "--lora"} <= set(words)
     assert parses(*words)
     assert not parses(*words, "--pooling", "median")
 

@@ -47,6 +47,7 @@ spec:
     env:
       - { name: WEIGHTS, value: "{{ .Model.File }}" }
       - { name: NAME, value: "{{ .Service.Name }}" }
+      - { name: OLLAMA_MAX_QUEUE, value: "4096" }   # so that only endpoint.maxQueue limits the queue
     port:
       containerPort: 8000
   health:

@@ -18,6 +18,8 @@ spec:
       - "0.0.0.0"
       - --port
       - "8000"
+    env:
+      - { name: MAX_CONCURRENT_REQUESTS, value: "4096" }   # so that only endpoint.maxQueue limits the queue
     port:
       containerPort: 8000
   wakePaths: [/]                   # Hugging Face's clients post to the root

@@ -16,6 +16,8 @@ spec:
       - "0.0.0.0"
       - --port
       - "8000"
+    env:
+      - { name: MAX_CONCURRENT_REQUESTS, value: "4096" }   # so that only endpoint.maxQueue limits the queue
     port:
       containerPort: 8000
   accelerator:

@@ -62,21 +62,24 @@ def llama_args(model: Model, text: str = "", **choice: Any) -> str:
 def test_llamacpp_gets_the_flags_of_the_task_that_the_user_left_open(
     model: Model, text: str, expected: str
 ) -> None:
-    assert llama_args(model, text) == f"{expected} --ctx-size 8192".strip()
+    slots = "" if model.is_encoder else "--parallel 1"
+    assert llama_args(model, text) == f"{expected} --ctx-size 8192 {slots}".strip()
 
 
 @pytest.mark.parametrize(
     ("text", "choice", "expected"),
     [
-        ("", FITTED, "--fit-ctx 8192"),
-        ("", FITTED | {"version": (7100,)}, "--jinja --ctx-size 8192"),
-        ("", FITTED | {"devices": (replace(GPU, shares_host_memory=True),)}, "--ctx-size 8192"),
-        ("--fit off", FITTED, "--ctx-size 8192"),
-        ("-fitc 100", FITTED, ""),
-        ("-c 0", FITTED, ""),
-        ("LLAMA_ARG_CTX_SIZE=100", {}, ""),
-        ("-np 4", {}, "--ctx-size 8192 --kv-unified"),
-        ("-np 4 -no-kvu", {}, "--ctx-size 8192"),
+        ("", FITTED, "--fit-ctx 8192 --parallel 1"),
+        ("", FITTED | {"version": (7100,)}, "--jinja --ctx-size 8192 --parallel 1"),
+        ("", FITTED | {"devices": (replace(GPU, shares_host_memory=True),)}, "--ctx-size 8192 --parallel 1"),
+        ("--fit off", FITTED, "--ctx-size 8192 --parallel 1"),
+        ("-fitc 100", FITTED, "--parallel 1"),
+        ("-c 0", FITTED, "--parallel 1"),
+        ("LLAMA_ARG_CTX_SIZE=100", {}, "--parallel 1"),
+        ("-np 4", {}, "--ctx-size 32768"),
+        ("LLAMA_ARG_N_PARALLEL=2", {}, "--ctx-size 16384"),
+        ("-np 4 -kvu", {}, "--ctx-size 8192"),
+        ("-np -1", {}, "--ctx-size 8192"),
         ("-np 4 -c 100", {}, ""),
     ],
 )
@@ -86,7 +89,7 @@ def test_each_request_to_llamacpp_gets_the_context(text: str, choice: dict[str, 
 
 def test_an_old_llamacpp_gets_no_flag_that_it_lacks() -> None:
     old = launch("llamacpp", CHAT, "-np 2", version=LLAMACPP.version_of("ghcr.io/x/llama.cpp:server-b4000"))
-    assert old.args == ("--model", "/m/m.gguf", "--ctx-size", "8192")
+    assert old.args == ("--model", "/m/m.gguf", "--ctx-size", "16384")
     assert "too old for tool calls" in old.notes[0]
 
 

@@ -38,6 +38,7 @@ SERVICE_VARIABLES: Final = frozenset(
         names.ENV_CORS_ORIGINS,
         names.ENV_WAKE_PATHS,
         names.ENV_ALLOWED_ADMIN_PATHS,
+        names.ENV_FIXED_MODEL,
         names.ENV_ADAPTER_SEPARATOR,
         names.ENV_TASKS,
         names.ENV_HEALTH_PATH,

@@ -203,7 +203,10 @@ def test_a_gguf_model_that_is_too_large_names_the_largest_quantisation_that_fits
 
 def test_gguf_runs_on_cpus_without_an_accelerator_and_with_cuda_on_one() -> None:
     made = plan(gguf(), node(resources={"example.com/fpga": "1"}))
-    assert args(made) == "--model {{ .Model.Path }}/model-Q4_K_M.gguf --ctx-size 32768 --cache-ram 512"
+    assert (
+        args(made)
+        == "--model {{ .Model.Path }}/model-Q4_K_M.gguf --ctx-size 32768 --parallel 1 --cache-ram 512"
+    )
     assert made.service["spec"]["resources"] == {"accelerators": 0, "cpu": "4", "memory": "10752Mi"}
     assert "--ctx-size 31744" in args(plan(gguf(), node(ram="12Gi")))
     assert "a machine with 8 GiB" in refusal(gguf(), node(ram="4Gi"))

@@ -79,12 +79,19 @@ def test_a_hybrid_has_the_cache_and_no_more_sequences_than_vllm_logged() -> None
 
 
 def test_gemma_4_has_the_cache_and_the_buffers_that_llamacpp_logged() -> None:
-    need = fitted(GEMMA_4_E4B, LLAMACPP, card(24), context=20_224).estimate.devices[0]
+    need = fitted(GEMMA_4_E4B, LLAMACPP, card(24), context=20_224, args="-np -1").estimate.devices[0]
     assert need.cache == (316 + 100) * MIB
     assert need.buffers / MIB == pytest.approx(517, rel=0.01)
-    layout = fitted(GEMMA_4_E2B, LLAMACPP, card(24)).layout
+    layout = fitted(GEMMA_4_E2B, LLAMACPP, card(24), args="-np -1").layout
     assert layout.cache(16_384) - 2 * (layout.cache(16_384) - layout.cache(8192)) == 30 * MIB
     assert layout.buffers(8192) / MIB == pytest.approx(515, rel=0.01)
+
+
+def test_each_stated_slot_of_llamacpp_has_a_cache_of_its_own() -> None:
+    one, four = (fitted(GEMMA_4_E4B, LLAMACPP, card(24), context=8192, args=args) for args in ("", "-np 4"))
+    assert (four.context, four.estimate.main.cache) == (8192, 4 * one.estimate.main.cache)
+    # llama-server's own fitting would divide the model's limit among the slots.
+    assert not fitted(GEMMA_4_E4B, LLAMACPP, card(24), args="-np 4").choice.context_is_minimum
 
 
 @pytest.mark.parametrize(

@@ -34,8 +34,8 @@ def download_of(host: Host, uri: str) -> Download:
 
 async def test_a_complete_model_starts_without_the_hub_until_a_file_changes(host: Host, hub: Hub) -> None:
     host.install("llama-server")
-    env = {"LLAMA_API_KEY": "mine"}  # or each run makes up its own
-    (plan,) = host.plans("hf://org/Tiny-GGUF:Q8_0", env=env)
+    # Otherwise each run makes up its own key for the engine.
+    (plan,) = host.plans("hf://org/Tiny-GGUF:Q8_0", expose_engines=True)
     assert plan.weights is not None and not is_complete(plan.weights)
     assert set(plan.aliases) == {"org/Tiny-GGUF:Q8_0", "org/Tiny-GGUF"}
     await fetch_weights(plan.weights, progress=lambda _: None)
@@ -44,7 +44,7 @@ async def test_a_complete_model_starts_without_the_hub_until_a_file_changes(host
     assert str(file) in plan.container.arguments
 
     hub.repositories.clear()
-    assert host.plans("hf://org/Tiny-GGUF:Q8_0", env=env) == [plan]
+    assert host.plans("hf://org/Tiny-GGUF:Q8_0", expose_engines=True) == [plan]
     file.write_bytes(b"cut")
     assert not is_complete(plan.weights)
     with pytest.raises(ModelUnavailable) as caught:

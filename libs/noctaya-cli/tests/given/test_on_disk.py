@@ -7,6 +7,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
+from noctaya_cli.local.plan.gateway_plan import service_settings
 from noctaya_cli.models.contents import read_contents
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.reading import parse_models_file
@@ -178,7 +179,17 @@ def test_llamacpp_reads_the_blobs_and_the_run_says_what_is_unused(host: Host) ->
     assert {*map(str, model.files("model") + model.files("projector")), "5000"} <= set(command)
     assert "5000" not in host.command("ollama://llama3:8b", "--", "-c", "6000")
     (plan,) = host.plans("ollama://llama3:8b")
-    assert "only Ollama uses its adapter, system prompt, parameters (top_k)" in plan.notes
+    assert "only Ollama uses its system prompt, parameters (top_k)" in plan.notes
+    assert command[command.index("--lora") + 1] == str(model.files("adapter")[0])
+
+
+def test_models_with_the_same_weights_share_no_store_and_no_request_changes_them(host: Host) -> None:
+    pull(host, "registry.ollama.ai/library/pirate/latest", system=b"Talk like a pirate.")
+    pull(host, "registry.ollama.ai/library/plain/latest")
+    host.install("ollama")
+    plans = host.plans("ollama://pirate", "ollama://plain")
+    assert len({dict(plan.container.environment)["OLLAMA_MODELS"] for plan in plans}) == 2
+    assert {service_settings(plan, host.folder)["NOCTAYA_FIXED_MODEL"] for plan in plans} == {"true"}
 
 
 def test_ollama_is_preferred_and_gets_all_layers_in_a_store_of_its_own(host: Host) -> None:

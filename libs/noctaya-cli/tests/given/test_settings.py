@@ -266,7 +266,7 @@ def test_a_dry_run_prints_manifests_that_run_the_same_and_downloads_nothing(
     assert report.problems == ()
     assert "a cluster refuses" not in "\n".join(report.summary)
     assert len(load_manifests([printed]).runtimes) == 3
-    assert "maxQueue" not in result.stdout, "defaults stay unwritten"
+    assert "coldStart" not in result.stdout, "defaults stay unwritten"
     assert yaml.safe_load(result.stdout.split("---\n")[-1])["spec"]["model"]["task"] == "generate"
     volumes = {"chat": host.folder, "embed": host.folder / "other"}
     local = ["own.yaml", "chat.gguf", "other/embed.gguf"]

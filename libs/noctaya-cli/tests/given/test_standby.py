@@ -87,9 +87,10 @@ def test_a_model_that_cannot_have_standby_runs_as_before_and_says_why(
     host.write("a.gguf")
     os.truncate(host.weights("m0") / "model.safetensors", (gibibytes << 30) + 1)
     others = [] if "--" in words else [host.weights("other").name]
-    env = {"LLAMA_API_KEY": "mine", "NOCTAYA_HOST_MEMORY": "48Gi"}  # or each run makes up its own key
-    plan = host.plans(*others, *words, standby=HOUR, env=env)[-1]
-    assert plan.engine == host.plans(*others, *words, env=env)[-1].engine
+    own_key = {"NOCTAYA_ENGINE_API_KEY_FILE": "key"}  # or each run makes up its own
+    same = {"env": {"NOCTAYA_HOST_MEMORY": "48Gi"}, "gateway_settings": own_key}
+    plan = host.plans(*others, *words, standby=HOUR, **same)[-1]
+    assert plan.engine == host.plans(*others, *words, **same)[-1].engine
     assert any(note.startswith("warning: runs without standby") and reason in note for note in plan.notes)
     with pytest.raises(OptionError, match=f"no model of this run can have standby\n.*{reason}"):
         check_standby_applies([plan], host.options(*words, standby=HOUR))

@@ -128,6 +128,18 @@ class ClosedRoute(GatewayError):
         )
 
 
+class FixedModel(GatewayError):
+    """A request would change or remove a model that is defined elsewhere (403)."""
+
+    status, code, type, reason = 403, "admin_route", PERMISSION, "admin_route"
+
+    def __init__(self, request: str) -> None:
+        super().__init__(
+            f"{request} is not passed on, since it would change a model that Noctaya manages. "
+            "Use `noctaya add` or `noctaya remove`, or edit the models file."
+        )
+
+
 class AuthenticationUnavailable(GatewayError):
     """The key file can't be read just now: no client is let in, and no challenge is sent (503)."""
 

@@ -59,3 +59,20 @@ async def test_each_service_of_a_shared_gateway_decides_for_itself(serve: Serve,
         assert [reply.status for reply in replies] == [status] * 4, name
     assert (await rig.gateway.ask(target=b"/wake_up", headers=CLIENT, body=chat("allows"))).status == 403
     assert rig.calls().keys() == {"open", "allows"}
+
+
+async def test_no_request_changes_a_fixed_model(serve: Serve, tmp_path: Path) -> None:
+    (keys := tmp_path / "keys").write_text(KEYS)
+    rig = serve()
+    await rig.add("plain")
+    await rig.add("keyless", fixedModel=True)
+    await rig.add("keyed", fixedModel=True, clientApiKeyFile=str(keys))
+    await rig.gateway.start()
+    await rig.set_healthy(plain=True, keyless=True, keyed=True)
+    changes = ((b"DELETE", b"/api/delete"), (b"POST", b"/api/%63reate/"), (b"POST", b"/lora-adapters"))
+    for name, status in (("keyless", 403), ("keyed", 403), ("plain", 200)):
+        assert not rig.calls()
+        for method, target in changes:
+            reply = await rig.gateway.ask(method, target, headers=ADMIN, body=chat(name))
+            assert (reply.status, b"noctaya remove" in reply.data) == (status, status == 403), name
+    assert (await rig.gateway.ask(b"POST", b"/slots/0", body=chat("keyless"))).status == 200

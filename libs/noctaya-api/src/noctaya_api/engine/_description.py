@@ -92,6 +92,8 @@ class Model:
     """The GGUF file or its first shard, relative to the model's folder."""
     projector_file: str = ""
     projector: int = 0
+    adapter_files: tuple[str, ...] = ()
+    """LoRA adapters in the model's folder, without which the weights are another model."""
     is_imported: bool = False
     """Whether the engine has it in its own store, with a template and any projector."""
     stored_context: int = 0
@@ -125,7 +127,7 @@ class Choice:
     devices: tuple[Device, ...] = ()
     """Empty on CPUs."""
     context: int = 0
-    """Tokens; 0 leaves it to the engine."""
+    """Tokens for each request; 0 leaves it to the engine."""
     context_is_minimum: bool = False
     """Whether an engine that measures its memory may serve more than `context`."""
     memory_fraction: float = 0

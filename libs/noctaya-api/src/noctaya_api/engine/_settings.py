@@ -81,6 +81,9 @@ class Settings:
     """What a command line sets; zero where it leaves the engine's default. Sizes are bytes."""
 
     context: int = 0
+    """Tokens for each request."""
+    contexts: int = 1
+    """How many whole contexts the KV cache holds, each for a slot of its own."""
     auto_context: bool = False
     """Whether the engine is asked for the longest context that fits."""
     devices: int = 0

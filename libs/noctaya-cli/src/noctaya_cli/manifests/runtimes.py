@@ -19,6 +19,16 @@ def runtime_manifest(family: Family) -> dict[str, Any]:
     return manifest
 
 
+def installed_runtime(family: Family, version: tuple[int, ...]) -> dict[str, Any]:
+    """Return the family's example without the arguments that this version of the engine refuses."""
+    manifest, traits = runtime_manifest(family), FAMILIES[family]
+    if () < version < traits.auto_context_since:
+        args = manifest["spec"]["container"]["args"]
+        position = args.index(traits.sizing.context.flags[0])
+        del args[position : position + 2]
+    return manifest
+
+
 def health_of(family: Family, *, start_seconds: int, example_image: bool) -> dict[str, Any]:
     """The probes of the family's example, with this much time to load.
 

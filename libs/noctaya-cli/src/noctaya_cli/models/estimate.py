@@ -180,7 +180,7 @@ class Layout:
         if not self.use.keeps_cache:
             return 0
         kv_cache = sum(self._cells(each, tokens) * self._cell_size(each) for each in self.model.layers)
-        return int(kv_cache) + self.use.slots * self.sequence_state
+        return self.settings.contexts * int(kv_cache) + self.use.slots * self.sequence_state
 
     @property
     def token_size(self) -> int:
@@ -263,10 +263,11 @@ class Layout:
         )
 
     def _cells(self, layers: Layers, tokens: int) -> int:
-        """How many tokens these layers keep."""
+        """How many tokens these layers keep for one context."""
         if layers.kind is not CacheKind.WINDOW or self.use.whole_windows:
             return tokens
-        cells = self.use.slots * layers.window + (self.use.batch or tokens)
+        sharing = self.use.slots // self.settings.contexts
+        cells = sharing * layers.window + (self.use.batch or tokens)
         return min(tokens, -(-cells // _CELL_STEP) * _CELL_STEP)
 
     def _cell_size(self, layers: Layers) -> float:

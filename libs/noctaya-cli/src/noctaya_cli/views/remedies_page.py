@@ -68,7 +68,8 @@ CLIENTS = (
     ),
     (
         "429 `queue_full`",
-        "Raise `spec.endpoint.maxQueue` or `spec.scaling.max` ([sizing](sizing.md)).",
+        "Raise `spec.endpoint.maxQueue` or `spec.scaling.max` ([sizing](sizing.md)). "
+        "Without manifests, [set `NOCTAYA_MAX_QUEUE`](engines.md#requests-at-once).",
     ),
     (
         "429 `rate_limit_exceeded`, `concurrency_limit_exceeded`",

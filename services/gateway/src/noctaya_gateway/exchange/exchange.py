@@ -37,6 +37,7 @@ from noctaya_gateway.exchange.standby_routes import check_standby_route
 from noctaya_gateway.exchange.stored import stored_path
 from noctaya_gateway.exchange.upstream import Upstream
 from noctaya_gateway.exchange.usage_request import engine_to_ask
+from noctaya_gateway.keys.admin_routes import refuse_model_change
 from noctaya_gateway.services.cold import answer_unwoken, cold_error, unwoken_error
 
 if TYPE_CHECKING:
@@ -116,6 +117,8 @@ class Exchange:
                 key = transaction.key = service.auth.check(request.credentials)
             if service.standby is not None:
                 check_standby_route(request, service.inference)
+            if not (request.wakes or request.safe) and service.settings.fixed_model:
+                refuse_model_change(request)
             if key is not None:
                 if not ((request.small_post and request.target in service.admin_routes.cleared) or key.admin):
                     service.admin_routes.check(request, service.names.ids)

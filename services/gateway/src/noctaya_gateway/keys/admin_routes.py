@@ -17,7 +17,7 @@ from typing import Final
 from urllib.parse import unquote_to_bytes
 
 from noctaya_gateway.client.request import SAFE_METHODS, Request
-from noctaya_gateway.errors import AdminRoute
+from noctaya_gateway.errors import AdminRoute, FixedModel
 
 ROUTES: Final[dict[str, tuple[str, ...]]] = {
     "vLLM 0.35.0": (
@@ -49,6 +49,12 @@ segments or none."""
 
 WRITES: Final = ("/props", "/lora-adapters", "/models")
 """Routes of llama.cpp that clients may read but not write."""
+
+MODEL_CHANGES: Final = (
+    *("/api/pull", "/api/create", "/api/copy", "/api/delete", "/api/blobs/**"),
+    *("/lora-adapters", "/update_weight*"),
+)
+"""Those among all these routes whose writes make a name answer with another model, or with none."""
 
 _METHODS: Final = SAFE_METHODS | {b"POST", b"PUT", b"PATCH", b"DELETE"}
 _MOST_HEADERS: Final = 90
@@ -147,6 +153,18 @@ class AdminRoutes:
             self.cleared.clear()
         if len(request.target) <= _LONGEST_CACHED:
             self.cleared.add(request.target)
+
+
+@cache
+def _model_changes() -> _RouteSet:
+    return _RouteSet(MODEL_CHANGES)
+
+
+def refuse_model_change(request: Request) -> None:
+    """Raise FixedModel if a request with an unsafe method may reach one of `MODEL_CHANGES`."""
+    raw = request.target.partition(b"?")[0]
+    if len(raw) > _LONGEST_PATH or _model_changes().matches(_decoded(raw).lower()):
+        raise FixedModel(_text(b"%b %b" % (request.method, raw[:200])))
 
 
 def is_ambiguous(path: bytes) -> bool:

@@ -127,6 +127,9 @@ class ServiceSettings(BaseModel):
     allowed_admin_paths: Annotated[Listed, AfterValidator(_paths)] = Field(
         (), description="administrative paths of the engine that every key opens, comma separated; /* is all"
     )
+    fixed_model: bool = Field(
+        False, description="true refuses the engine's routes that change or remove a model, whatever the key"
+    )
     tasks: Annotated[tuple[Task, ...], NoDecode, BeforeValidator(_listed)] = Field(
         (), description="the model's task, then others that its engine answers too; the rest are refused"
     )

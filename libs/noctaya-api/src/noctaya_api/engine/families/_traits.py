@@ -120,6 +120,10 @@ class EngineTraits:
     """Probes of the example that older versions lack."""
     offline_variables: tuple[str, ...] = ()
     """Stop the requests that it sends in spite of Hugging Face's offline mode."""
+    key_variables: tuple[str, ...] = ()
+    """Make it ask for an API key."""
+    overriding_variables: tuple[str, ...] = ()
+    """Make it load another model than its arguments name, or answer elsewhere than where it is called."""
     allows_any_origin: bool = False
     """Whether any web page may call it, unless it asks for a key."""
     device_memory_signs: tuple[str, ...] = ()
@@ -162,6 +166,8 @@ class EngineTraits:
     splits_layers: bool = False
     """Whether it spreads its layers over any number of accelerators by itself."""
     sizing: Sizing = field(default_factory=Sizing)
+    auto_context_since: tuple[int, ...] = ()
+    """The first version that takes the example's `auto` for a context."""
     model_option: Option = field(default_factory=Option)
     """Names the file to load, for an engine that is not given a folder."""
     read_more: Callable[[CommandLine, Settings], Settings] = lambda _line, settings: settings

@@ -35,9 +35,8 @@ _SPLIT: Final = Option("--tensor-split", "-ts", variable="LLAMA_ARG_TENSOR_SPLIT
 _CHECKPOINTS: Final = Option(
     "--ctx-checkpoints", "-ctxcp", "--swa-checkpoints", variable="LLAMA_ARG_CTX_CHECKPOINTS"
 )
-_SHARED_CACHE: Final = Option(
-    "--kv-unified", "-kvu", "--no-kv-unified", "-no-kvu", variable="LLAMA_ARG_KV_UNIFIED"
-)
+_SHARED_CACHE: Final = Option("--kv-unified", "-kvu", variable="LLAMA_ARG_KV_UNIFIED")
+_ADAPTER: Final = Option("--lora")
 _PROMPT_CACHE: Final = Option("--cache-ram", "-cram", variable="LLAMA_ARG_CACHE_RAM")
 _JINJA: Final = Option("--jinja", "--no-jinja", variable="LLAMA_ARG_JINJA")
 _TEMPLATES: Final = (
@@ -69,7 +68,8 @@ _JINJA_BY_DEFAULT: Final = (7500,)
 _PROMPT_CACHE_MIB: Final = 512
 """The most that the estimate, and so a Pod's memory, includes."""
 _DEFAULT_PROMPT_CACHE_MIB: Final = 8192
-_SLOTS: Final = 4
+_AUTO_SLOTS: Final = 4
+"""What `--parallel -1` gives. These slots share one context."""
 _DECODER_PASS: Final = 2048
 """Tokens. Each one reserves a score for every word of the vocabulary."""
 
@@ -85,8 +85,11 @@ def _read_more(line: CommandLine, settings: Settings) -> Settings:
         place == "CPU" and "exps" in tensors and not re.search("[0-9]", tensors)
         for tensors, _, place in rules
     )
+    contexts = _contexts(line)
     return replace(
         settings,
+        context=settings.context // contexts,
+        contexts=contexts,
         kv_scale=sum(_BITS.get(line.value(option), 16) for option in _CACHE_TYPES) / 32,
         gpu_layers=gpu_layers,
         host_expert_layers=ALL_LAYERS if all_experts else line.number(_N_CPU_MOE),
@@ -94,6 +97,16 @@ def _read_more(line: CommandLine, settings: Settings) -> Settings:
         tasks=frozenset(filter(None, [_asked_task(line)])),
         has_unknown_room=line.has(_REMOTE_DEVICES) or line.has(_UNIFIED_MEMORY),
     )
+
+
+def _slots(line: CommandLine) -> int:
+    """Count the requests that run at once, in a model with a KV cache."""
+    return line.number(_SIZING.max_sequences) or (_AUTO_SLOTS if line.has(_SIZING.max_sequences) else 1)
+
+
+def _contexts(line: CommandLine) -> int:
+    """Count the equal parts into which llama-server divides `--ctx-size`."""
+    return 1 if line.is_on(_SHARED_CACHE) else line.number(_SIZING.max_sequences) or 1
 
 
 def _asked_task(line: CommandLine) -> Task | None:
@@ -132,9 +145,14 @@ def _launch(model: Model, choice: Choice, line: CommandLine, path: FilePath) -> 
     has_own = line.has(_PROJECTOR) or line.has(_OTHER_PROJECTOR)
     if model.projector_file and not has_own and not line.has(_NO_PROJECTOR):
         args += (_PROJECTOR.flags[0], path(model.projector_file))
+    for file in model.adapter_files:
+        args += (_ADAPTER.flags[0], path(file))
     sees = has_own or (model.sees_images and _PROJECTOR.flags[0] in args)
     job = _chat(model, choice, line) if _task(model, line) is Task.GENERATE else _vectors(model, choice, line)
     args += job.args + _context_args(choice, line) + _bounds(model, choice, line)
+    # By default four slots share one context, and all their requests fail when they fill it together.
+    if not model.is_encoder:
+        args += line.default(_SIZING.max_sequences, 1)
     prompts = _prompt_cache(model) + (choice.spare_host_memory >> 20)
     if prompts < _DEFAULT_PROMPT_CACHE_MIB and _has_option(choice, _PROMPT_CACHE):
         args += line.default(_PROMPT_CACHE, prompts)
@@ -169,13 +187,8 @@ def _context_args(choice: Choice, line: CommandLine) -> tuple[str, ...]:
     # It has no cap on memory but the context. Fitting fills the device, down to a least context.
     is_capped = choice.memory_fraction or any(device.shares_host_memory for device in choice.devices)
     if can_fit and (line.has(_FIT_CONTEXT) or (choice.context_is_minimum and not is_capped)):
-        args = line.default(_FIT_CONTEXT, choice.context)
-    else:
-        args = line.default(_SIZING.context, choice.context)
-    # With a stated number of slots, each would get only its part of the context.
-    if line.number(_SIZING.max_sequences) > 1 and _has_option(choice, _SHARED_CACHE):
-        args += line.default(_SHARED_CACHE)
-    return args
+        return line.default(_FIT_CONTEXT, choice.context)
+    return line.default(_SIZING.context, choice.context * _contexts(line))
 
 
 def _bounds(model: Model, choice: Choice, line: CommandLine) -> tuple[str, ...]:
@@ -189,8 +202,7 @@ def _bounds(model: Model, choice: Choice, line: CommandLine) -> tuple[str, ...]:
         args += line.default(_SPLIT, ",".join("1" * len(choice.devices)))
     has_checkpoints = any(each.kind in {CacheKind.WINDOW, CacheKind.RECURRENT} for each in model.layers)
     if has_checkpoints and _has_option(choice, _PROMPT_CACHE):
-        slots = line.number(_SIZING.max_sequences) or _SLOTS
-        args += line.default(_CHECKPOINTS, max(1, _memory.CHECKPOINTS // slots))
+        args += line.default(_CHECKPOINTS, max(1, _memory.CHECKPOINTS // _slots(line)))
     return args
 
 
@@ -237,10 +249,11 @@ def _memory_use(
         can_be_bounded=not fills and not line.has(_SPLIT),
         takes_placement=not line.has(_MARGIN),
         keeps_prompts=not line.has(_PROMPT_CACHE),
-        measures_context=fits,
+        # Its fitting never exceeds the model's limit, which several slots would then divide.
+        measures_context=fits and _contexts(line) == 1,
         spills=spills,
         host_overhead=_PROCESS + (0 if model.is_encoder else prompts << 20),
-        slots=line.number(_SIZING.max_sequences) or _SLOTS,
+        slots=_slots(line),
         batch=_pass_size(model, line),
         whole_windows=line.is_on(Option("--swa-full", variable="LLAMA_ARG_SWA_FULL")),
         flash_attention=line.value(Option("--flash-attn", "-fa", variable="LLAMA_ARG_FLASH_ATTN")) != "off",
@@ -334,6 +347,12 @@ TRAITS: Final = EngineTraits(
     shell_images=re.compile(r"(?:.*/)?(?:ggml-org|ggerganov)/llama\.cpp(?:[:@].*)?"),
     nvidia_tag="-cuda",
     offline_variables=("LLAMA_OFFLINE", "LLAMA_ARG_OFFLINE"),
+    key_variables=("LLAMA_API_KEY", "LLAMA_ARG_API_KEY_FILE"),
+    overriding_variables=(
+        *("LLAMA_ARG_MODEL_URL", "LLAMA_ARG_HF_REPO", "LLAMA_ARG_HF_FILE", "LLAMA_ARG_DOCKER_REPO"),
+        *(_PROJECTOR.variable, _OTHER_PROJECTOR.variable),
+        *("LLAMA_ARG_API_PREFIX", "LLAMA_ARG_SSL_KEY_FILE", "LLAMA_ARG_SSL_CERT_FILE"),
+    ),
     allows_any_origin=True,
     # Its adapters have no names: `--lora` changes the weights for every request.
     naming=Naming(

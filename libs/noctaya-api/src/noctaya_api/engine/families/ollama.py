@@ -11,6 +11,7 @@ from noctaya_api.engine._description import Choice, Device, Format, Launch, Mode
 from noctaya_api.engine._memory import MemoryUse, ggml_memory
 from noctaya_api.engine._settings import CommandLine, Option, Settings, Sizing
 from noctaya_api.engine._shell import Command
+from noctaya_api.engine.families import llamacpp
 from noctaya_api.engine.families._jinja import template_features, template_notes
 from noctaya_api.engine.families._traits import RUN_TIME, EngineTraits, FilePath, Naming
 from noctaya_api.v1alpha1.task import Task
@@ -150,6 +151,8 @@ TRAITS: Final = EngineTraits(
     downloads_gguf=lambda _source, text: "pull" in text,
     imports_gguf=True,
     store_variable="OLLAMA_MODELS",
+    # Its own llama-server inherits these variables, and Ollama sends that server no key.
+    overriding_variables=(*llamacpp.TRAITS.key_variables, *llamacpp.TRAITS.overriding_variables),
     cache_copies=2,
     side_tasks={
         Task.GENERATE: (Task.EMBED,),

@@ -74,6 +74,7 @@ TRAITS: Final = EngineTraits(
     command=("text-embeddings-router",),
     host_flag="--hostname",
     host_variable="HOSTNAME",
+    key_variables=("API_KEY",),
     program=re.compile(r"\btext-embeddings-router\b"),
     # Its image sets this variable, which wins over HF_HOME.
     cache_env={"HUGGINGFACE_HUB_CACHE": f"{names.HF_CACHE_DIR}/hub"},

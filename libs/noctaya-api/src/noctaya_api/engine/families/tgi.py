@@ -55,6 +55,7 @@ TRAITS: Final = EngineTraits(
     command=("text-generation-launcher",),
     host_flag="--hostname",
     host_variable="HOSTNAME",
+    key_variables=("API_KEY",),
     program=re.compile(r"\btext-generation-launcher\b"),
     reads_token_file=False,
     revision_variable="REVISION",

@@ -369,6 +369,7 @@ TRAITS: Final = EngineTraits(
         Format.MISTRAL: {Task.GENERATE: 10, Task.TRANSCRIBE: 10},
     },
     sizing=_SIZING,
+    auto_context_since=_AUTO_CONTEXT_SINCE,
     read_more=_read_more,
     memory_use=_memory_use,
     obstacle=_obstacle,
@@ -379,6 +380,7 @@ TRAITS: Final = EngineTraits(
     takes_drain_flag=_takes_drain_flag,
     recent_routes=("/health_generate",),
     offline_variables=("VLLM_NO_USAGE_STATS",),
+    key_variables=("VLLM_API_KEY",),
     naming=Naming(
         model_flags=("--model",),
         adapter_flag="--lora-modules",

@@ -13,7 +13,8 @@ from noctaya_api.v1alpha1.task import Task
 from noctaya_api.v1alpha1.vendor import Vendor
 
 from noctaya_cli.local.given.task_flags import divide_arguments
-from noctaya_cli.manifests.runtimes import runtime_manifest
+from noctaya_cli.local.plan.inherited import contradicting
+from noctaya_cli.manifests.runtimes import installed_runtime
 from noctaya_cli.models.bounds import within
 from noctaya_cli.models.contents import Contents
 from noctaya_cli.models.devices.host import host_memory
@@ -114,7 +115,8 @@ def fit_candidate(
     """The model on one engine. `first` are arguments that go before the user's."""
     family, model, traits = candidate.family, candidate.model, FAMILIES[candidate.family]
     own, withheld = divide_arguments(settings.args, model, traits, tasks=run.tasks)
-    container = runtime_manifest(family)["spec"]["container"]
+    version = run.version_of(family)
+    container = installed_runtime(family, version)["spec"]["container"]
     configured, flags = split_config(own)
     context = traits.sizing.context
     # The example's own flag would win over the file's value.
@@ -128,6 +130,8 @@ def fit_candidate(
         warnings.append(f"context: {tokens} is not used, as {cause}")
         tokens = 0
     inherited = _variables(container, run.environment)
+    for name in contradicting(traits):
+        inherited.pop(name, None)
     if tokens:  # the engine then gets a flag, which wins over the variable
         inherited.pop(context.variable, None)
     line = CommandLine(words, inherited | variables)
@@ -145,7 +149,7 @@ def fit_candidate(
         args=line.words,
         env=line.env,
         context=tokens,
-        version=run.version_of(family),
+        version=version,
         is_installed=True,
         host_is_budget=host_memory(run.environment).is_stated,
         has_neighbours=run.shares_cards,

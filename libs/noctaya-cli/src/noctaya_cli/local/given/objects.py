@@ -17,7 +17,8 @@ from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_cli.local.given.fitting import Circumstances, Fitted
 from noctaya_cli.local.plan.engine_key import has_own_key
 from noctaya_cli.local.plan.given_model import GivenModel
-from noctaya_cli.manifests.runtimes import STALL_TIMEOUT, health_of, runtime_manifest
+from noctaya_cli.local.plan.inherited import contradicting
+from noctaya_cli.manifests.runtimes import STALL_TIMEOUT, health_of, installed_runtime
 from noctaya_cli.models.contents import Contents
 from noctaya_cli.models.engines import PROGRAMS
 from noctaya_cli.models.fit_text import fit_rows
@@ -31,6 +32,9 @@ from noctaya_cli.text.sizes import MIB
 
 START_LIMIT: Final = 1800
 """Seconds. Large weights from a slow disk, and vLLM's first compilation, take longer than the defaults."""
+MAX_QUEUE: Final = 4096
+"""Requests that wait or run. Chat programs send all parts of a document at once, and don't retry a 429.
+The gateway's budget for bodies bounds their bytes."""
 _PURPOSES: Final = {
     Task.GENERATE: "chat",
     Task.EMBED: "embeddings",
@@ -66,7 +70,7 @@ def make_objects(contents: Contents, fitted: Fitted, run: Circumstances, *, name
         "resources": {"accelerators": len(devices) or 1, **_sizes(fitted.size)},
         "scaling": scaling,
         "cache": {"prewarm": contents.source is not None},
-        "endpoint": {"stallTimeout": STALL_TIMEOUT},
+        "endpoint": {"stallTimeout": STALL_TIMEOUT, "maxQueue": MAX_QUEUE},
     }
     return GivenModel(
         label=contents.label,
@@ -78,7 +82,8 @@ def make_objects(contents: Contents, fitted: Fitted, run: Circumstances, *, name
         revision=contents.listing.revision,
         host_memory=fitted.fit.estimate.host.total,
         preload=bool(settings.preload),
-        has_own_key=has_own_key(fitted.line.words, fitted.line.env),
+        has_own_key=has_own_key(fitted.line.words, fitted.line.env, fitted.family),
+        inherited=frozenset(run.environment.keys() & contradicting(FAMILIES[fitted.family])),
         summary=tuple(_summary(fitted, run.hardware)),
     )
 
@@ -91,7 +96,7 @@ def _sizes(size: Size | None) -> dict[str, Any]:
 
 
 def _runtime(fitted: Fitted, vendor: Vendor, environment: Mapping[str, str]) -> dict[str, Any]:
-    runtime = runtime_manifest(fitted.family)
+    runtime = installed_runtime(fitted.family, fitted.fit.choice.version)
     spec = runtime["spec"]
     spec["vendor"] = vendor
     spec["accelerator"] = {"resourceName": f"local/{vendor}"}

@@ -8,13 +8,14 @@ from typing import Final
 
 from noctaya_api import names
 from noctaya_api.engine._options import options as flags_of
+from noctaya_api.engine.families import FAMILIES
+from noctaya_api.v1alpha1.inference_runtime import Family
 
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.service_plan import ServicePlan
 
 VARIABLE: Final = "LLAMA_API_KEY"
 _OWN_KEY_FLAGS: Final = frozenset({"--api-key", "--api-key-file"})
-_OWN_KEY_VARIABLES: Final = frozenset({VARIABLE, "LLAMA_ARG_API_KEY_FILE"})
 
 
 def new_engine_key(options: RunOptions) -> str:
@@ -23,10 +24,10 @@ def new_engine_key(options: RunOptions) -> str:
     return "" if has_own or options.expose_engines else secrets.token_hex(32)
 
 
-def has_own_key(arguments: Sequence[str], environment: Mapping[str, str]) -> bool:
-    """Whether a llama-server with these arguments and variables asks for a key of the user's."""
+def has_own_key(arguments: Sequence[str], environment: Mapping[str, str], family: Family) -> bool:
+    """Whether an engine with these arguments and variables asks for a key of the user's."""
     has_flag = any(flag in _OWN_KEY_FLAGS for flag, _ in flags_of(arguments))
-    return has_flag or not _OWN_KEY_VARIABLES.isdisjoint(environment)
+    return has_flag or any(name in environment for name in FAMILIES[family].key_variables)
 
 
 def with_engine_key(plan: ServicePlan, key: str) -> ServicePlan:

@@ -29,5 +29,7 @@ class GivenModel:
     preload: bool = False
     has_own_key: bool = False
     """Whether the user gives its engine an API key."""
+    inherited: frozenset[str] = frozenset()
+    """The variables of the run's environment that would make its engine contradict the run."""
     no_standby: str = ""
     """Why standby does not apply to it."""

@@ -1,5 +1,6 @@
 """From the options of a run to its plans. Starts nothing, and may be called again to reload."""
 
+import os
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
@@ -7,11 +8,13 @@ from dataclasses import replace
 from noctaya_api._aliases import Targets
 from noctaya_api.engine.families import FAMILIES
 from noctaya_api.manifests import Manifests, load_manifests
+from noctaya_api.names import ENV_FIXED_MODEL
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.vendor import Vendor
 
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.engine_key import with_engine_key
+from noctaya_cli.local.plan.inherited import naming_inherited, without_inherited
 from noctaya_cli.local.plan.planning import Surroundings, plan_service
 from noctaya_cli.local.plan.protection import check_keys, key_warnings
 from noctaya_cli.local.plan.service_plan import ServicePlan
@@ -158,11 +161,9 @@ def _plan_all(written: Manifests, options: RunOptions, *, path: str) -> list[Ser
     for model in options.models:
         (service,) = behind_gateways([model.service], written.gateways)
         plan = plan_service(service, model.runtime, replace(here, volumes=model.volumes))
-        if (
-            options.engine_key
-            and not model.has_own_key
-            and FAMILIES[model.runtime.spec.family].allows_any_origin
-        ):
+        traits = FAMILIES[model.runtime.spec.family]
+        plan = without_inherited(_with_fixed_model(plan), traits, options, shell=model.inherited)
+        if options.engine_key and not model.has_own_key and traits.allows_any_origin:
             plan = with_engine_key(plan, options.engine_key)
         # The other notes are about differences between manifests and this machine.
         warnings = (note for note in plan.notes if note.startswith("warning: "))
@@ -177,6 +178,12 @@ def _plan_all(written: Manifests, options: RunOptions, *, path: str) -> list[Ser
         plan = replace(plan, preload=model.preload, weights=weights)
         plans.append(replace(plan, model=model.label, container=container, turns=turns, notes=tuple(notes)))
     return plans
+
+
+def _with_fixed_model(plan: ServicePlan) -> ServicePlan:
+    """Make the gateway refuse the requests that would change what the models file defines."""
+    optional = {**plan.endpoint.optional, ENV_FIXED_MODEL: "true"}
+    return replace(plan, endpoint=replace(plan.endpoint, optional=optional))
 
 
 def _plan_written(
@@ -199,6 +206,7 @@ def _plan_written(
     if options.counted is Vendor.CPU and service.spec.scaling.standby is None and not has_size:
         here = replace(here, accelerators=None)
     plan = plan_service(service, runtime, here, only_cpus=only_cpus)
+    plan = naming_inherited(plan, FAMILIES[runtime.spec.family], options, shell=os.environ)
     size = plan.turns.size and replace(plan.turns.size, is_stated=True)
     return replace(
         plan, turns=replace(plan.turns, size=size), preload=options.preload, notes=(*plan.notes, *warnings)

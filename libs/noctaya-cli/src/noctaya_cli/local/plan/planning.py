@@ -109,7 +109,7 @@ def plan_service(
     engine = with_entrypoint(resolve_engine(service, runtime, storage, local=True), runtime)
     engine = apply_templates(service, runtime, engine, secrets=secrets, note=notes.append)
     mistakes = likely_mistakes(service, runtime, engine, local=True)
-    store = ollama_store(runtime, engine, storage)
+    store = ollama_store(runtime, engine, storage, name=service.metadata.name)
     engine = with_offline_mode(with_local_folders(engine, runtime, store), runtime)
     standby = plan_standby(service, runtime, engine, weights=storage.directory)
     if standby is not None and surroundings.expose_engines:
@@ -164,7 +164,7 @@ def plan_service(
         turns=turns,
         weights=weights and for_engine(weights, engine, service, runtime),
         engine_store=store,
-        context=line.number(FAMILIES[runtime.spec.family].sizing.context) or None,
+        context=FAMILIES[runtime.spec.family].settings(line).context or None,
         schedules=parse_schedules(scaling.schedules),
         written_schedules=tuple(schedule.manifest() for schedule in scaling.schedules),
         keep=resolve_keep(service),

@@ -51,11 +51,14 @@ class ContainerPlan:
     drain: float = 0.0
     grace: float = 30.0
     hold: Hold | None = None
+    withheld: frozenset[str] = frozenset()
+    """Variables of the run's environment that the process does not inherit."""
 
     def process_environment(self, *, port: int, base: Mapping[str, str]) -> dict[str, str]:
         """`base`, then the container's own variables, then PORT (ours wins, the replica has no other)."""
         own = expand_environment(self.environment, given={PORT_VARIABLE: str(port)})
-        return {**base, **own, PORT_VARIABLE: str(port)}
+        inherited = {name: value for name, value in base.items() if name not in self.withheld}
+        return {**inherited, **own, PORT_VARIABLE: str(port)}
 
     def command_line(self, *, port: int) -> list[str]:
         """Command and arguments of a replica that serves on `port`.

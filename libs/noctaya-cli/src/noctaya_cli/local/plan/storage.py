@@ -110,7 +110,9 @@ def _locate_token(secret: str, secrets: Mapping[str, Path], *, note: Callable[[s
     return ""
 
 
-def ollama_store(runtime: InferenceRuntime, engine: EnginePlan, storage: Storage) -> Path | None:
+def ollama_store(
+    runtime: InferenceRuntime, engine: EnginePlan, storage: Storage, *, name: str
+) -> Path | None:
     """The store of an Ollama that imports the service's weights; None for any other engine.
 
     It is the service's alone, because a starting Ollama deletes blobs that another one is still importing.
@@ -118,13 +120,16 @@ def ollama_store(runtime: InferenceRuntime, engine: EnginePlan, storage: Storage
     """
     variables = {entry["name"]: entry.get("value", "") for entry in engine.env}
     text = "\0".join((*engine.command, *engine.args, *variables.values()))
-    fills = "ollama create" in text or ollama_links.__name__ in text
+    links = ollama_links.__name__ in text and "MANIFEST" in variables
+    fills = links or "ollama create" in text
     imports = bool(storage.directory) and storage.directory in text and fills
     store = FAMILIES[runtime.spec.family].store_variable
     if not store or not imports or store in variables:
         return None
     weights = [value for value in variables.values() if storage.directory in value] or [storage.directory]
-    key = hashlib.sha256(os.fsencode("\0".join((*engine.models, *weights)))).hexdigest()[:16]
+    # The models in Ollama's store share one folder of blobs, so only a manifest tells them apart.
+    identity = (name, variables["MANIFEST"]) if links else (*(engine.models or [name]), *weights)
+    key = hashlib.sha256(os.fsencode("\0".join(identity))).hexdigest()[:16]
     return cache_directory() / f"ollama-{key}"
 
 

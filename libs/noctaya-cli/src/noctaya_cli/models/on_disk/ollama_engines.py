@@ -13,7 +13,6 @@ from noctaya_cli.models.templates import literal
 
 _SCRIPT: Final = f'"$PYTHON" -P -m {ollama_links.__name__} "$MANIFEST" "$NAME" "$@"\nexec ollama serve\n'
 _ONLY_FOR_OLLAMA: Final = {
-    "adapter": "adapter",
     "template": "Go template",
     "system": "system prompt",
     "messages": "messages",
@@ -35,7 +34,8 @@ def as_loaded(stored: OllamaModel, model: Model, traits: EngineTraits) -> Model:
     if not model.chat_template and not model.pooling and not model.is_encoder:
         told.append("its GGUF file has no chat template, so answers may be poor")
     told.append("some of Ollama's models load only in Ollama; choose that engine if this one fails")
-    return replace(model, notes=(*model.notes, *told))
+    adapters = tuple(file.name for file in stored.files("adapter"))
+    return replace(model, adapter_files=adapters, notes=(*model.notes, *told))
 
 
 def linking_container(stored: OllamaModel, container: dict[str, Any]) -> dict[str, Any]:

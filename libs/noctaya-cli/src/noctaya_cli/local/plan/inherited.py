@@ -1,0 +1,64 @@
+"""The variables of the user's shell that would make an engine contradict the run. Pure.
+
+People keep such variables for an engine that they start by hand. In a run, one of them would make the engine
+refuse every request, or answer with another model.
+"""
+
+from collections.abc import Collection
+from dataclasses import replace
+
+from noctaya_api import names
+from noctaya_api.engine.families import EngineTraits
+
+from noctaya_cli.local.options import RunOptions
+from noctaya_cli.local.plan.service_plan import ServicePlan
+
+
+def contradicting(traits: EngineTraits) -> tuple[str, ...]:
+    """List the variables with which an engine of this family would contradict the run."""
+    return (*traits.key_variables, *traits.overriding_variables)
+
+
+def without_inherited(
+    plan: ServicePlan, traits: EngineTraits, options: RunOptions, *, shell: Collection[str]
+) -> ServicePlan:
+    """Keep these variables of the `shell` from a given model's engine, and warn of each."""
+    found = _unexpected(plan, traits, options, shell)
+    # A key is all that guards an engine which other machines can reach.
+    kept = [name for name in found if options.expose_engines and name in traits.key_variables]
+    withheld = [name for name in found if name not in kept]
+    warnings = [_passed_on(name, traits) for name in kept] + [_ignored(name, traits) for name in withheld]
+    container = replace(plan.container, withheld=frozenset(withheld))
+    return replace(plan, container=container, notes=(*plan.notes, *warnings))
+
+
+def naming_inherited(
+    plan: ServicePlan, traits: EngineTraits, options: RunOptions, *, shell: Collection[str]
+) -> ServicePlan:
+    """Warn of these variables of the `shell`, which reach the engine, since a manifest may rely on them."""
+    warnings = (_passed_on(name, traits) for name in _unexpected(plan, traits, options, shell))
+    return replace(plan, notes=(*plan.notes, *warnings))
+
+
+def _unexpected(
+    plan: ServicePlan, traits: EngineTraits, options: RunOptions, shell: Collection[str]
+) -> list[str]:
+    """Leave out what the model's own variables replace, and a key that the user has the gateway send."""
+    expected = {name for name, _ in plan.container.environment}
+    if plan.endpoint.engine_key_file or names.ENV_ENGINE_API_KEY_FILE in options.gateway_settings:
+        expected.update(traits.key_variables)
+    return [name for name in contradicting(traits) if name in shell and name not in expected]
+
+
+def _passed_on(name: str, traits: EngineTraits) -> str:
+    effect = "refuses requests without that key" if name in traits.key_variables else "may fail with it"
+    return f"warning: {traits.title} gets {name} from your environment, and {effect}"
+
+
+def _ignored(name: str, traits: EngineTraits) -> str:
+    advice = (
+        "`noctaya keys add NAME` makes the run ask for a key"
+        if name in traits.key_variables
+        else "a model that needs the variable can have it in its `env`"
+    )
+    return f"warning: {name} in your environment is not passed to {traits.title}; {advice}"
