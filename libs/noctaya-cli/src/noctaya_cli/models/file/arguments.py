@@ -53,7 +53,8 @@ def variables_of(value: Any) -> dict[str, str]:
     variables: dict[str, Any] = {}
     for each in items:
         if isinstance(each, str) and "=" in each:
-            variables.update([each.split("=", 1)])
+            name, _, text = each.partition("=")
+            variables[name] = text
         elif isinstance(each, dict) and all(isinstance(inner, str | None) for inner in each.values()):
             variables |= {each["name"]: each["value"]} if each.keys() == {"name", "value"} else each
         else:

@@ -24,7 +24,9 @@ def schema_text() -> str:
 
 
 def _or_empty(field: dict[str, Any]) -> dict[str, Any]:
-    notes = {name: field.pop(name) for name in ("title", "description", "default") if name in field}
+    notes: dict[str, Any] = {
+        name: field.pop(name) for name in ("title", "description", "default") if name in field
+    }
     return {"anyOf": [*field.get("anyOf", [field]), {"type": "null"}], **notes}
 
 
