@@ -95,6 +95,20 @@ def test_documents_follow_the_services_and_a_failed_write_is_made_up_for(tmp_pat
     assert (written["aliases"], written["catchAll"]) == (["gpt-4o"], False)
 
 
+async def test_a_few_of_many_services_are_asked_for_alone_and_the_others_share_an_answer(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("noctaya_cli.local.gateway.process.FRESH", 1000)
+    names = [f"model-{number}" for number in range(100)]
+    async with answering(ServiceList(services=()).to_json()) as told:
+        asked = gateway(told.port, tmp_path)
+        asked.describe([Route(plan=service_plan(tmp_path, name)) for name in names])
+        await asyncio.gather(*map(asked.stats, names))
+        await asked.close()
+    alone = [f"/noctaya/services?service=default%2F{name}" for name in names[:2]]
+    assert sorted(told.asked) == ["/noctaya/services", *alone]
+
+
 async def test_all_services_share_one_answer(tmp_path: Path) -> None:
     names = [f"model-{number}" for number in range(50)]
     listed = ServiceList(
@@ -149,7 +163,7 @@ async def test_a_drain_ends_when_the_gateway_is_gone(tmp_path: Path) -> None:
 async def test_a_gateway_that_keeps_timing_out_is_trouble_until_it_answers(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async def services(probe: GatewayProbe) -> ServiceList | None:
+    async def services(probe: GatewayProbe, _only: str = "") -> ServiceList | None:
         await asyncio.sleep(2)
         probe.timed_out = frozen
         return None if frozen else ServiceList(services=())

@@ -61,7 +61,11 @@ class Rig:
             scale=self.scale,
             emit=lambda kind, **details: self.events.append((kind, details)),
         )
-        self.task = asyncio.create_task(keda.run())
+
+        async def run() -> None:
+            await asyncio.gather(keda.listen(), keda.poll())
+
+        self.task = asyncio.create_task(run())
 
     def scale(self, wanted: int) -> None:
         self.replicas = wanted

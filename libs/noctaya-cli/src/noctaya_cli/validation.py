@@ -30,7 +30,7 @@ from noctaya_cli.manifests.standby import standby_errors
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.key_file import keys_in, read_key_file
 from noctaya_cli.models.file.reading import is_models_file, read_models_file, settings_here
-from noctaya_cli.models.on_disk.sources import entry_models
+from noctaya_cli.models.on_disk.sources import EntryModels
 from noctaya_cli.text.schedule_text import schedule_lines
 
 UNFINISHED = "note: runtimes, arguments and aliases are checked once the files have no errors"
@@ -63,9 +63,10 @@ def _validate_models_file(path: Path) -> Report:
     except OptionError as error:
         return Report(problems=(str(error),))
     problems, summary, names = list[str](), list[str](), set[str]()
+    sources = EntryModels(file)
     for entry in file.entries:
         try:
-            models = entry_models(file, entry)
+            models = sources.of(entry)
         except OptionError as error:
             problems.append(printable(f"{entry.place}: {entry.name}: {error}"))
             names.add(entry.service)

@@ -203,7 +203,7 @@ async def test_a_slow_hub_delays_no_keys_and_is_asked_once(
 ) -> None:
     run, answer, asked = Followed(host, ONE), threading.Event(), []
 
-    def read(model: ModelSource) -> Contents:
+    def read(model: ModelSource, *_: object) -> Contents:
         asked.append(model.uri)
         answer.wait(60)
         return read_contents(host.folder / "embed.gguf")

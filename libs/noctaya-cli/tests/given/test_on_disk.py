@@ -15,7 +15,7 @@ from noctaya_cli.models.on_disk import folders, ollama_store
 from noctaya_cli.models.on_disk.ollama_links import link_model
 from noctaya_cli.models.on_disk.ollama_store import find_stored
 from noctaya_cli.models.on_disk.search import models_on_disk
-from noctaya_cli.models.on_disk.sources import entry_models, resolve_source
+from noctaya_cli.models.on_disk.sources import EntryModels, resolve_source
 
 from ..gguf_files import gguf_bytes
 from .conftest import GGUF, Host
@@ -80,7 +80,7 @@ def test_a_loose_file_hides_no_model_below_it_and_only_models_count(host: Host) 
     host.write("all/painter/model_index.json", b"{}")
     file = parse_models_file("models: {chat: all}", Path("models.yaml"))
     found = {
-        each.name: each.label.removeprefix(f"{host.folder}/") for each in entry_models(file, *file.entries)
+        each.name: each.label.removeprefix(f"{host.folder}/") for each in EntryModels(file).of(*file.entries)
     }
     assert found == {"chat": "all", "a-q8-0": "all/org/a/a-Q8_0.gguf", "b": "all/org/b"}
 
@@ -132,7 +132,8 @@ def test_names_in_a_file_never_collide(host: Host) -> None:
     for name in ("one/x", "etc/two/a", "etc/two/b", "etc/more/b", "etc/more/c"):
         host.write(f"{name}.gguf")
     file = parse_models_file("models: {two: two, c: more, a: ~/one}", Path("etc/models.yaml"))
-    names = [[each.name for each in entry_models(file, entry)] for entry in file.entries]
+    sources = EntryModels(file)
+    names = [[each.name for each in sources.of(entry)] for entry in file.entries]
     assert names == [["a-cbc20c", "b"], ["b-aba230", "c"], ["a"]]
     assert [each.name for each in resolve_source("one")] == ["one"]
 

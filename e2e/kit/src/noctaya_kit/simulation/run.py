@@ -336,9 +336,9 @@ class Simulation:
             actual=actual,
         )
         self.rotation.join(model.claim)
-        self.start(
-            Keda(model, scaling=model.scaling, scale=model.claim.scale, emit=lambda *_, **__: None).run()
-        )
+        keda = Keda(model, scaling=model.scaling, scale=model.claim.scale, emit=lambda *_, **__: None)
+        self.start(keda.listen())
+        self.start(keda.poll())
         return model
 
     def start(self, job: Coroutine[Any, Any, Any]) -> asyncio.Task[Any]:

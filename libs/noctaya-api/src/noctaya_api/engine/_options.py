@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 
 _REPOSITORY: Final = re.compile(r"""(?:^|[="',])\w[\w.-]*/[\w.-]+(?:$|["',@:])""")
+_SCRIPT_FLAG: Final = re.compile("-[elux]*c")
 
 
 def options(words: Sequence[str], *, negative_numbers: bool = False) -> Iterator[tuple[str, str]]:
@@ -39,7 +40,7 @@ def listed(values: Sequence[str]) -> Iterator[str]:
 def split_scripts(words: Sequence[str]) -> Iterator[str]:
     """The words, with the script after `-c` split into its own."""
     for before, word in zip(("", *words), words, strict=False):
-        if re.fullmatch("-[elux]*c", before) is None:
+        if not (before.endswith("c") and _SCRIPT_FLAG.fullmatch(before)):
             yield word
             continue
         try:

@@ -1,5 +1,6 @@
 """A typed client of an ExternalScaler, as KEDA is one: used by the embedded mode and by tests."""
 
+import copy
 from collections.abc import AsyncGenerator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -79,6 +80,12 @@ class ExternalScalerClient:
 
     async def __aexit__(self, *exc_info: object) -> None:
         await self.close()
+
+    def for_object(self, *, metadata: Mapping[str, str], name: str, namespace: str) -> Self:
+        """Make a client for another scaled object. It shares this connection, so closing one closes both."""
+        other = copy.copy(self)
+        other._ref = pb.ScaledObjectRef(name=name, namespace=namespace, scalerMetadata=dict(metadata))
+        return other
 
     async def close(self) -> None:
         """Close the connection; open streams end."""

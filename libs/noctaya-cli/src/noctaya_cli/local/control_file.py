@@ -18,6 +18,11 @@ class ControlFile:
         self._failing = False
         self._waiting: str | None = None
 
+    @property
+    def is_written(self) -> bool:
+        """Whether no text waits for the disk."""
+        return self._waiting is None
+
     def tell(self, text: str) -> None:
         """Replace the content as a whole, now or as soon as the disk allows."""
         self._waiting = text

@@ -20,6 +20,11 @@ class GatewayFiles:
         self._told: dict[ControlFile, str] = {}
         self._generation = ""
 
+    @property
+    def are_written(self) -> bool:
+        """Whether no text waits for the disk."""
+        return all(file.is_written for file in (self._endpoints, self._failure, self._notice))
+
     def endpoints(self, addresses: list[str]) -> None:
         """Name the replicas that may get requests."""
         self._tell_if_new(self._endpoints, "".join(f"{address}\n" for address in addresses))

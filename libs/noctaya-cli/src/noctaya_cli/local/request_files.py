@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import fcntl
 import json
+import os
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
@@ -19,6 +20,7 @@ from noctaya_cli.local.machine import write_atomically
 
 DRAIN: Final = "drain"
 NOW: Final = "now"
+_SUFFIXES: Final = (".keep", ".stop", ".whole")
 
 
 class RequestFiles:
@@ -28,6 +30,10 @@ class RequestFiles:
         self._keep = directory / f"{service}.keep"
         self._stop = directory / f"{service}.stop"
         self._whole = directory / f"{service}.whole"
+
+    def exist(self) -> bool:
+        """Return whether a command has left any of the files."""
+        return any(map(os.path.exists, (self._keep, self._stop, self._whole)))
 
     def keep(self, manifest: Keep | None) -> Keep | None:
         """What the last command asked for, or else the annotation of the manifest.
@@ -82,6 +88,15 @@ class RequestFiles:
         with self._whole.open("a+b") as file:
             fcntl.flock(file, fcntl.LOCK_SH)
             yield
+
+
+def asked_services(directory: Path) -> set[str]:
+    """Find the services for which a command has left a file in a run's directory."""
+    try:
+        names = os.listdir(directory)  # noqa: PTH208 - thousands of paths would take longer
+    except OSError:
+        return set()
+    return {name.rpartition(".")[0] for name in names if name.endswith(_SUFFIXES)}
 
 
 def _text(keep: Keep | None) -> str | None:

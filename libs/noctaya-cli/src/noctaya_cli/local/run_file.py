@@ -43,30 +43,41 @@ class RunFile:
         self._statuses = statuses
         self._memory = memory
         self._edits = edits
+        self._dumps: dict[str, tuple[ServiceStatus, dict[str, Any]]] = {}
 
     async def run(self) -> None:
         """Write what is new until cancelled."""
         written, pid = None, os.getpid()
         began = born(pid)
         while True:
-            services = tuple(service_of(status) for status in self._statuses())
             state = RunState(
                 pid=pid,
                 born=began,
                 url=self._url(),
-                services=services,
+                services=(),
                 stopping=self._stopping(),
                 operations=self._operations,
                 memory=self._memory(),
                 **self._edits(),
             )
-            if state != written:
+            document = state.model_dump() | {"services": self._services()}
+            if document != written:
                 # A model's path may have bytes that are not UTF-8.
-                text = json.dumps(state.model_dump(), ensure_ascii=False).encode(errors="replace").decode()
+                text = json.dumps(document, ensure_ascii=False).encode(errors="replace").decode()
                 self._file.tell(text + "\n")
-                written = state
+                written = document
             self._file.retry()
             await asyncio.sleep(INTERVAL)
+
+    def _services(self) -> list[dict[str, Any]]:
+        """Dump each service. A service that rests has the same snapshot, which is dumped only once."""
+        before, self._dumps = self._dumps, {}
+        for status in self._statuses():
+            known = before.get(status.name)
+            if known is None or known[0] is not status:
+                known = status, service_of(status).model_dump()
+            self._dumps[status.name] = known
+        return [dump for _, dump in self._dumps.values()]
 
 
 def service_of(status: ServiceStatus) -> RunningService:

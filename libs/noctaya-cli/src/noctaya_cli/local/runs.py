@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import cached_property
 from pathlib import Path
 from typing import Any, Final
 
@@ -113,7 +114,11 @@ class Run:
 
     def service(self, name: str) -> RunningService | None:
         """Its service of this name."""
-        return next((each for each in self.state.services if each.name == name), None)
+        return self._services.get(name)
+
+    @cached_property
+    def _services(self) -> dict[str, RunningService]:
+        return {each.name: each for each in self.state.services}
 
 
 def read_run(directory: Path) -> Run | None:

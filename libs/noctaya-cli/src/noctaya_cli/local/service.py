@@ -2,14 +2,17 @@
 
 The gateway reads addresses and failed activations from files, and KEDA's part asks its ExternalScaler.
 Commands ask for a pin, a sleep or a stop in files of the run's directory.
+A service without replicas, demand or overrides rests: it only listens to the scaler until it is woken.
 """
 
 import asyncio
+import contextlib
 import time
 from collections.abc import Mapping
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from typing import Final
 
 from noctaya_api._override import Override
 from noctaya_api.v1alpha1.llmservice_status import PrewarmStatus, StopState
@@ -18,6 +21,7 @@ from noctaya_cli.local import notices
 from noctaya_cli.local.events import EventKind, EventLog
 from noctaya_cli.local.failure_watch import FailureWatch
 from noctaya_cli.local.gateway.process import Gateway
+from noctaya_cli.local.gateway.stats import GatewayStats
 from noctaya_cli.local.gateway_files import GatewayFiles
 from noctaya_cli.local.gateway_watch import GatewayWatch
 from noctaya_cli.local.holds import Holds
@@ -43,6 +47,10 @@ from noctaya_cli.local.supervision import Supervision
 from noctaya_cli.local.timeline import TimelineRecorder
 from noctaya_cli.local.trouble import Trouble
 from noctaya_cli.local.usage import UsageRecorder
+
+LONGEST_REST: Final = 600.0
+"""Seconds after which a service that rests looks again, since what is known of its memory may expire."""
+_CONNECTION_EVENTS: Final = {EventKind.KEDA_CONNECTED, EventKind.KEDA_DISCONNECTED, EventKind.SCALER_LOST}
 
 
 class LocalService:
@@ -70,6 +78,10 @@ class LocalService:
         self._timelines, self._usage = timelines, usage
         self._rotation = rotation
         self._opened = False
+        self._woken = asyncio.Event()
+        self._woken.set()
+        self._status: ServiceStatus | None = None
+        """The last snapshot of this rest."""
         self._phase = Phase.PENDING
         self._turn_notice = ""
         self._prewarm: PrewarmStatus | None = None
@@ -108,7 +120,7 @@ class LocalService:
             share=None if rotation is None else rotation.share(plan.turns),
             supervise=supervision,
             hold=self._holds,
-            born=max(replica_logs(machine.directory, plan.name), default=0),
+            born=lambda: max(replica_logs(machine.directory, plan.name), default=0),
         )
         self._stopper = Stopper(
             plan.name,
@@ -140,6 +152,16 @@ class LocalService:
     def logs(self) -> dict[str, Path]:
         """Log file of every replica that is running, by its name."""
         return {replica.name: replica.log for replica in self._replicas.replicas}
+
+    @property
+    def rests(self) -> bool:
+        """Whether it does nothing until `wake` is called."""
+        return not self._woken.is_set()
+
+    @property
+    def stats(self) -> GatewayStats | None:
+        """The gateway's numbers as it has last seen them."""
+        return self._watch.stats
 
     @property
     def preloadable(self) -> Preloadable:
@@ -180,6 +202,7 @@ class LocalService:
     def set_prewarm(self, prewarm: PrewarmStatus | None) -> None:
         """Take the state of the download. No replica starts until it is complete."""
         before, self._prewarm = self._prewarm, prewarm
+        self.wake()
         if (before and before.state) != (prewarm and prewarm.state):
             self._apply_overrides()
         elif self._opened:
@@ -189,12 +212,24 @@ class LocalService:
         """Scale and watch until cancelled."""
         name, target = self.plan.name, self.plan.scaling.target
         client = scaler_client(self._gateway.scaler, name=name, namespace=self.plan.namespace, target=target)
-        async with client, asyncio.TaskGroup() as group:
-            self._keda = Keda(client, scaling=self._scaling, scale=self._scale, emit=self._keda_event)
-            group.create_task(self._keda.run(), name=f"{name} keda")
-            group.create_task(self._keep_watch(), name=f"{name} stats")
-            group.create_task(self._clock.run(), name=f"{name} overrides")
-            group.create_task(self._stopper.run(), name=f"{name} stops")
+        self._keda = keda = Keda(client, scaling=self._scaling, scale=self._scale, emit=self._keda_event)
+        async with asyncio.TaskGroup() as group:
+            group.create_task(keda.listen(), name=f"{name} keda")
+            while True:
+                if self._is_unused:
+                    await self._look()
+                await (self._rest() if self._may_rest else self._work(keda))
+
+    def wake(self) -> None:
+        """End its rest, because something may have changed."""
+        self._status = None
+        self._woken.set()
+
+    def notice(self, kind: EventKind) -> None:
+        """Follow an event about it. The scaler's connection changes for all at once, and wakes none."""
+        self._status = None
+        if kind not in _CONNECTION_EVENTS:
+            self.wake()
 
     def withdraw(self) -> None:
         """It is removed from the run: refuse the requests that wait for it, and forget its pin or sleep."""
@@ -231,7 +266,16 @@ class LocalService:
         self._replicas.kill()
 
     def status(self) -> ServiceStatus:
-        """A snapshot for people."""
+        """A snapshot for people. While the service rests, it is the same object."""
+        status, rotation = self._status, self._rotation
+        if status is None or (
+            rotation and status.needs and status.needs.capacity is not rotation.limits.capacity
+        ):
+            status = self._snapshot()
+            self._status = status if self.rests else None
+        return status
+
+    def _snapshot(self) -> ServiceStatus:
         name, live, stats = self.plan.name, self._replicas.live, self._watch.stats
         phase, reason = self._current_phase()
         return ServiceStatus(
@@ -360,6 +404,7 @@ class LocalService:
         )
 
     def _publish_phase(self) -> None:
+        self.wake()
         if self._opened and not self._replicas.live and not self._scaling.replicas:
             self._timelines.end(self.plan.name, time.monotonic())
         waits = bool(self._rotation and self._claim and self._rotation.waits(self._claim))
@@ -384,17 +429,54 @@ class LocalService:
             return phase, reason
         return Phase.PENDING if not self._claim.live and self._claim.turn is None else phase, turn
 
-    async def _keep_watch(self) -> None:
-        while True:
-            await self._watch.look()
-            if (stats := self._watch.stats) is not None:
-                self._usage.read_busy(self.plan.name, stats.busy_seconds)
-            for log in self.logs.values():
-                await asyncio.to_thread(bound_size, log)
-            await self._listeners.look(self._replicas.replicas)
-            self._files.retry()
-            (self._supervision or self._holds).retry()
-            if self._gauge is not None:
-                self._gauge.look(self._watch.standby)
-            self._publish_phase()
-            await self._watch.pause()
+    @property
+    def _is_unused(self) -> bool:
+        """Whether it has no replica, wants none, and has no override to follow."""
+        return not (
+            self._replicas.replicas
+            or self._scaling.replicas
+            or self._scaling.active
+            or (self._claim is not None and self._claim.takes_part)
+            or self.plan.schedules
+            or self._clock.override.keep
+            or self._stopper.state
+            or self._requests.exist()
+        )
+
+    @property
+    def _may_rest(self) -> bool:
+        stats, supervision = self._watch.stats, self._supervision
+        has_requests = stats is not None and bool(stats.demand or stats.pending)
+        is_written = self._files.are_written and (supervision is None or supervision.is_settled)
+        return is_written and not has_requests and self._is_unused
+
+    async def _rest(self) -> None:
+        self._woken.clear()
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(LONGEST_REST):
+                await self._woken.wait()
+        self.wake()
+
+    async def _work(self, keda: Keda) -> None:
+        """Poll the scaler, the gateway, the clock and the commands' files until it may rest."""
+        async with asyncio.TaskGroup() as group:
+            polls = [group.create_task(job) for job in (keda.poll(), self._clock.run(), self._stopper.run())]
+            await self._look()
+            while not self._may_rest:
+                await self._watch.pause()
+                await self._look()
+            for task in polls:
+                task.cancel()
+
+    async def _look(self) -> None:
+        await self._watch.look()
+        if (stats := self._watch.stats) is not None:
+            self._usage.read_busy(self.plan.name, stats.busy_seconds)
+        for log in self.logs.values():
+            await asyncio.to_thread(bound_size, log)
+        await self._listeners.look(self._replicas.replicas)
+        self._files.retry()
+        (self._supervision or self._holds).retry()
+        if self._gauge is not None:
+            self._gauge.look(self._watch.standby)
+        self._publish_phase()

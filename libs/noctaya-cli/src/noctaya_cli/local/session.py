@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 import os
-import resource
 import sys
 import time
 from collections.abc import Callable
@@ -17,8 +16,10 @@ from noctaya_cli.local.display.view import LiveView, PlainLines
 from noctaya_cli.local.embedded import Embedded, Job
 from noctaya_cli.local.events import RUN, EventFile, EventKind, EventLog
 from noctaya_cli.local.gateway.process import Gateway, GatewayFailed, make_gateway
+from noctaya_cli.local.lookout import Lookout
 from noctaya_cli.local.machine import Machine, make_run_directory, state_directory
 from noctaya_cli.local.memory.machine_watch import make_watch
+from noctaya_cli.local.open_files import allow_open_files
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.engine_key import write_engine_key
 from noctaya_cli.local.plan.gateway_plan import GatewayMissing, find_gateway
@@ -51,9 +52,6 @@ NEW_LOGS = 1.0
 """Seconds between looks for processes whose output isn't shown yet."""
 NEW_PRELOADS = 1.0
 """Seconds between looks for models that an edit wants preloaded."""
-OPEN_FILES = 10_240
-"""The limit that a run asks for where it has too few. macOS starts with 256, and a request takes two."""
-FEW_FILES = 1024
 
 
 def run_session(options: RunOptions) -> None:
@@ -74,15 +72,6 @@ def run_session(options: RunOptions) -> None:
         raise OptionError(str(error)) from error
     except OSError as error:
         raise OptionError(f"{error.filename or 'noctaya run'}: {error.strerror or error}") from error
-
-
-def allow_open_files() -> None:
-    """Raise a low limit of open files for this process and its children, as far as the hard limit allows."""
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    if 0 <= soft < FEW_FILES:
-        wanted = OPEN_FILES if hard == resource.RLIM_INFINITY else min(OPEN_FILES, hard)
-        with contextlib.suppress(OSError, ValueError):
-            resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
 
 
 async def run_plans(
@@ -139,10 +128,10 @@ async def run_plans(
 
         fleet = Fleet(plans, options, make_service=make_service, gateway=gateway, pool=pool, events=events)
         memory = tuple if rotation is None else rotation.memory
-        view = make_view(fleet, timelines, directory, memory)
-        events.subscribe(view)
+        events.subscribe(view := make_view(fleet, timelines, directory, memory))
         announce(plans, options, rotation, events)
-        beside: list[Job] = [job.run for job in (rotation, watch) if job is not None]
+        lookout = Lookout(fleet.resting, gateway=gateway, directory=directory)
+        beside: list[Job] = [job.run for job in (rotation, watch, lookout) if job is not None]
         beside.append(partial(preload, fleet, rotation, events, follows=options.models_file is not None))
         plan = partial(make_plans, path=environment["PATH"])
         reloader = Reloader(
@@ -200,7 +189,7 @@ async def preload(fleet: Fleet, rotation: Rotation | None, events: EventLog, *, 
     """
     wanted: list[str] = []
     while True:
-        before, failed = wanted, fleet.failed_downloads() if follows else {}
+        before, failed = set(wanted), fleet.failed_downloads() if follows else {}
         wanted = [plan.name for plan in fleet.plans if plan.preload and plan.name not in failed]
         if names := [name for name in wanted if name not in before]:
             await Preloader(

@@ -8,7 +8,7 @@ from noctaya_api.v1alpha1.vendor import Vendor
 
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.service_plan import ServicePlan
-from noctaya_cli.models.packing import Demand, pack
+from noctaya_cli.models.packing import Demand, fill, pack
 from noctaya_cli.models.size import Capacity
 from noctaya_cli.text.sizes import size_text
 
@@ -61,7 +61,8 @@ def _lines(demands: Mapping[str, Demand], capacity: Capacity) -> Iterator[str]:
     groups = _groups(demands, capacity)
     together = [group for group in groups if len(group) > 1]
     yield from (f"{_listed(group)} fit together" for group in together[:_MOST_GROUPS])
-    leaving = [name for name in demands if not all(name in group for group in groups)]
+    staying = set(demands).intersection(*groups)
+    leaving = [name for name in demands if name not in staying]
     roomy = replace(capacity, host=replace(capacity.host, total=1 << 60))
     lacks_host = not capacity.devices or pack(list(demands.values()), roomy) is not None
     reason = f" in {size_text(capacity.host.usable)} of host memory" * lacks_host
@@ -69,23 +70,31 @@ def _lines(demands: Mapping[str, Demand], capacity: Capacity) -> Iterator[str]:
     if len(largest) == 2 and pack(largest, capacity):
         yield f"{_listed(list(demands))} don't all fit at once{reason}, so idle ones make room"
     elif len(together) == 1 and len(leaving) == len(demands):  # naming all would contradict the line before
-        rest = [name for name in demands if name not in together[0]]
+        grouped = set(together[0])
+        rest = [name for name in demands if name not in grouped]
         yield f"{_listed(rest)} {'takes' if len(rest) == 1 else 'take'} turns with them{reason}"
     else:
         yield f"{_listed(leaving or list(demands))} take turns{reason}"
 
 
 def _groups(demands: Mapping[str, Demand], capacity: Capacity) -> list[list[str]]:
-    """For each model that is in no group yet, the largest first: itself, and the smallest that fit too."""
-    by_size, groups = sorted(demands, key=lambda name: _weight(demands[name])), list[list[str]]()
+    """Group each model that is in no group yet, the largest first, with the smallest that fit beside it.
+
+    The search ends when it has more groups of several models than the lines name.
+    """
+    by_size = sorted(demands, key=lambda name: _weight(demands[name]))
+    position = {name: number for number, name in enumerate(demands)}
+
+    def fits(names: Sequence[str]) -> bool:
+        return pack([demands[name] for name in sorted(names, key=position.__getitem__)], capacity) is not None
+
+    groups, grouped, shared = list[list[str]](), set[str](), 0
     for first in reversed(by_size):
-        if any(first in group for group in groups):
-            continue
-        chosen = {first}
-        for name in by_size:
-            if pack([demands[each] for each in demands if each in chosen or each == name], capacity):
-                chosen.add(name)
-        groups.append([name for name in demands if name in chosen])
+        if first not in grouped and shared <= _MOST_GROUPS:
+            group = fill(first, by_size, fits)
+            groups.append(sorted(group, key=position.__getitem__))
+            grouped.update(group)
+            shared += len(group) > 1
     return groups
 
 

@@ -125,6 +125,11 @@ class Supervision:
             if self._override is not None:
                 self.write_policy(self._override)
 
+    @property
+    def is_settled(self) -> bool:
+        """Whether `retry` has nothing left to do."""
+        return self._token.is_written and self._policy.is_written and not self._is_checked
+
     def retry(self) -> None:
         """Write what a full disk has refused, and follow the start or end of `noctaya check-standby`."""
         if self._override is not None and self._requests.wants_whole_device() != self._is_checked:

@@ -1,5 +1,7 @@
 """The InferenceRuntime of each engine family, from the examples that ship with the command."""
 
+import json
+from functools import cache
 from typing import Any, Final
 
 import yaml
@@ -14,9 +16,15 @@ STALL_TIMEOUT: Final = "10m"
 
 def runtime_manifest(family: Family) -> dict[str, Any]:
     """A fresh copy of examples/engines/FAMILY/runtime.yaml. The family `custom` has none."""
-    text = (FILES / "examples" / "engines" / family / "runtime.yaml").read_text(encoding="utf-8")
-    manifest: dict[str, Any] = yaml.safe_load(text)
+    manifest: dict[str, Any] = json.loads(_example(family))
     return manifest
+
+
+@cache
+def _example(family: Family) -> str:
+    """Read a family's example as JSON, which is loaded for each model and is far quicker than YAML."""
+    text = (FILES / "examples" / "engines" / family / "runtime.yaml").read_text(encoding="utf-8")
+    return json.dumps(yaml.safe_load(text))
 
 
 def installed_runtime(family: Family, version: tuple[int, ...]) -> dict[str, Any]:

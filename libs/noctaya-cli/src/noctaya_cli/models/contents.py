@@ -1,6 +1,7 @@
 """The listing of a model, from this machine if its files are here and from its source otherwise."""
 
 import os
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
@@ -16,7 +17,12 @@ from noctaya_cli.models.hub_cache import agent_environment, find_hub_cache
 from noctaya_cli.models.inspection import inspect_model
 from noctaya_cli.models.local_listing import list_files, list_path
 from noctaya_cli.models.on_disk.ollama_store import OllamaModel
-from noctaya_cli.models.projector import has_foreign_projector, projectors_beside, with_projector
+from noctaya_cli.models.projector import (
+    has_foreign_projector,
+    projectors_beside,
+    telling_names,
+    with_projector,
+)
 from noctaya_cli.models.weights_cache import (
     included_files,
     marked_files,
@@ -24,6 +30,8 @@ from noctaya_cli.models.weights_cache import (
     read_links,
     weights_directory,
 )
+
+Neighbours = Callable[[Path], Mapping[str, int]]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -46,14 +54,29 @@ class Contents:
         return self.source is not None and marked_revision(self.directory) not in {"", self.listing.revision}
 
 
-def read_contents(model: ModelSource | Path | OllamaModel) -> Contents:
-    """Raises ModelUnavailable or OSError. Downloads no weights, and needs no network for a cached model."""
+def list_neighbours(folder: Path) -> dict[str, int]:
+    """Return the sizes of a folder's GGUF files that decide on its models' projectors. Raises OSError."""
+    # macOS leaves a ._NAME beside each file on a foreign disk.
+    files = (each for each in folder.iterdir() if is_gguf(each.name) and not each.name.startswith("._"))
+    names = telling_names(each.name for each in files if each.is_file())
+    return {name: (folder / name).stat().st_size for name in names}
+
+
+def read_contents(
+    model: ModelSource | Path | OllamaModel, neighbours: Neighbours = list_neighbours
+) -> Contents:
+    """Raises ModelUnavailable or OSError. Downloads no weights, and needs no network for a cached model.
+
+    A caller with many models passes `neighbours` with a cache, so that each folder is listed once.
+    """
     if isinstance(model, OllamaModel):
         return _read_stored(model)
     if isinstance(model, Path):
         if model.is_dir():
             return Contents(label=str(model), source=None, directory=model, listing=list_path(model))
-        return Contents(label=str(model), source=None, directory=model.parent, listing=_list_file(model))
+        return Contents(
+            label=str(model), source=None, directory=model.parent, listing=_list_file(model, neighbours)
+        )
     projectors = [each for each in included_files(model) if model.file and all(map(is_projector, each))]
     for include in (*projectors, ()):
         directory = weights_directory(model, FileFilter(include=include))
@@ -96,14 +119,12 @@ def _read_source(model: ModelSource) -> Contents:
     return Contents(label=model.uri, source=model, directory=directory, listing=listing, include=include)
 
 
-def _list_file(file: Path) -> ModelListing:
+def _list_file(file: Path, neighbours: Neighbours) -> ModelListing:
     """A GGUF file with its shards, and its projector if one lies beside it."""
     listing, folder = list_path(file), file.parent
     try:
-        beside = {each.name: each for each in folder.iterdir() if is_gguf(each.name) and each.is_file()}
-        # macOS leaves a ._NAME beside each file on a foreign disk.
-        beside = {name: path for name, path in beside.items() if not name.startswith("._")}
-        sizes = {name: path.stat().st_size for name, path in beside.items() if is_projector(name)}
+        beside = neighbours(folder)
+        sizes = {name: size for name, size in beside.items() if is_projector(name)}
         for projector in projectors_beside(listing.model_file, beside):
             files = {each.path: each.size for each in listing.files} | {projector: sizes[projector]}
             wider = list_files(folder, files, source=listing.source, model_file=listing.model_file)

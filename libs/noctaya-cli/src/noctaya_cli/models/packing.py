@@ -1,9 +1,13 @@
 """Whether models fit on a machine at the same time, and on which devices. Pure; sizes are bytes."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from typing import Final
 
 from noctaya_cli.models.size import Capacity, Size
+
+_MOST_MISSES: Final = 8
+"""Candidates that don't fit beside a model, after which no further candidate is tried."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -31,6 +35,19 @@ class Packing:
 def pack(demands: Sequence[Demand], capacity: Capacity) -> Packing | None:
     """The demands spread over the devices, or else packed tightly; None if neither way holds them."""
     return _pack(demands, capacity, spread=True) or _pack(demands, capacity, spread=False)
+
+
+def fill(first: str, candidates: Sequence[str], fits: Callable[[Sequence[str]], bool]) -> list[str]:
+    """List a model and the candidates that fit beside it, in order. The step doubles while they fit."""
+    group, start, step, misses = [first], 0, 1, 0
+    while start < len(candidates) and misses < _MOST_MISSES:
+        if fits(larger := [*group, *(each for each in candidates[start : start + step] if each != first)]):
+            group, start, step = larger, start + step, 2 * step
+        elif step > 1:
+            step = 1
+        else:
+            start, misses = start + 1, misses + 1
+    return group
 
 
 def _pack(demands: Sequence[Demand], capacity: Capacity, *, spread: bool) -> Packing | None:

@@ -2,7 +2,7 @@
 
 import glob
 import re
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable
 from contextlib import suppress
 from dataclasses import replace
 from typing import Final
@@ -44,6 +44,17 @@ def has_foreign_projector(listing: ModelListing) -> bool:
     taken = listing.gguf.get(f"{listing.gguf.get('general.architecture')}.embedding_length")
     given = {projector.get(f"clip.{sense}.projection_dim") for sense in ("vision", "audio")} - {None, 0}
     return bool(taken and given) and taken not in given
+
+
+def telling_names(paths: Iterable[str]) -> list[str]:
+    """Keep of a folder's files those that decide on projectors: all projectors, and two different models."""
+    models, projectors = dict[str, str](), []
+    for path in paths:
+        if is_projector(path):
+            projectors.append(path)
+        elif len(models) < 2 and is_model(path):
+            models[_base_name(path)] = path
+    return [*models.values(), *projectors]
 
 
 def with_projector(

@@ -1,6 +1,7 @@
 """The sizes of several models on one machine, so that as many as possible run at once. Pure."""
 
-from collections.abc import Sequence
+from collections import Counter, defaultdict
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -20,6 +21,8 @@ _FURTHER_CONTEXTS: Final = 3
 """The most that a cache in the host's memory grows by."""
 _MOST_PROMPTS: Final = 7 * GIB
 """With what the estimate includes, this is about llama.cpp's default."""
+MOST_HELPERS: Final = 8
+"""A model that takes turns leaves room for at most so many embedders and rerankers, the smallest."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -65,11 +68,21 @@ def size_together(members: Sequence[Member], fixed: Sequence[Demand], capacity: 
     contested = {card for each in large for card in each.cards}
     # A helper with a card of its own needs no room on the others.
     beside = sorted((_demand(each) for each in helpers if contested.issuperset(each.cards)), key=_bytes)
+    is_helper = [*(member.is_helper for member in members), *(False for _ in fixed)]
+    smallest = _smallest({number: each for number, each in enumerate(demands) if not is_helper[number]})
     sized = []
-    for member, own in zip(members, usual, strict=True):
-        rivals = [*(_demand(each) for each in large if each is not own), *fixed]
-        sized.append(_in_turns(member, capacity, () if member.is_helper else beside, rivals))
+    for number, member in enumerate(members):
+        rivals = [demands[other] for other in smallest if other != number]
+        sized.append(_in_turns(member, capacity, () if member.is_helper else beside[:MOST_HELPERS], rivals))
     return sized
+
+
+def _smallest(demands: Mapping[int, Demand]) -> list[int]:
+    """Pick the two smallest demands of each kind: if any other fits beside a model, one of these does."""
+    kinds = defaultdict[tuple[int, bool], list[int]](list)
+    for number in sorted(demands, key=lambda number: _bytes(demands[number])):
+        kinds[demands[number].count, demands[number].size is None].append(number)
+    return [number for kind in kinds.values() for number in kind[:2]]
 
 
 def _all_at_once(
@@ -80,6 +93,7 @@ def _all_at_once(
     places = packing.places[: len(members)]
     are_apart = all(packing.places) and len(taken) == len(set(taken))
     growing = [place for member, place in zip(members, places, strict=True) if not member.is_helper]
+    sharers = Counter(card for place in growing for card in place)
     sized = []
     for member, own, place in zip(members, usual, places, strict=True):
         placed = replace(member, cards=place)
@@ -89,7 +103,7 @@ def _all_at_once(
         if member.is_helper:
             sized.append(_sized(placed, capacity, own.fit.context))
             continue
-        parts = (_spare(packing, card, capacity) // sum(card in each for each in growing) for card in place)
+        parts = (_spare(packing, card, capacity) // sharers[card] for card in place)
         more_host = packing.spare_host // _HOST_PART // len(growing)
         sized.append(_grown(placed, capacity, own.fit.context, min(parts, default=0), more_host))
     return sized

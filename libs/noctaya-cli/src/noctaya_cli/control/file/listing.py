@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import cache
 from pathlib import Path
 
 from noctaya_api.model_source import ModelSource
@@ -10,10 +11,10 @@ from noctaya_api.model_source import ModelSource
 from noctaya_cli.control.file.following import runs_of
 from noctaya_cli.control.local import LocalControl
 from noctaya_cli.local.scaling.room import HOST_NAME
-from noctaya_cli.models.contents import read_contents
+from noctaya_cli.models.contents import Neighbours, list_neighbours, read_contents
 from noctaya_cli.models.errors import ModelUnavailable, OptionError
 from noctaya_cli.models.file.reading import ModelsFile, read_models_file
-from noctaya_cli.models.on_disk.sources import Located, entry_models, resolve_source
+from noctaya_cli.models.on_disk.sources import EntryModels, Located, resolve_source
 from noctaya_cli.models.weights_cache import downloaded_size
 from noctaya_cli.views.model_list import ModelRow, State, rows_of
 
@@ -26,10 +27,11 @@ def file_rows(file: ModelsFile) -> Iterator[ModelRow]:
     runs = runs_of(file.path)[-1:]
     served = {row.service: row for run in runs for row in run_rows(LocalControl(run))}
     has_followed = any(not run.state.edit_refusal for run in runs)
+    sources, neighbours = EntryModels(file), cache(list_neighbours)
     for entry in file.entries:
         row = ModelRow(name=entry.name, service=entry.service, source=entry.source, state=State.NOT_SERVED)
         try:
-            rows = [_on_disk(_row_of(each, row), each) for each in entry_models(file, entry)]
+            rows = [_on_disk(_row_of(each, row), each, neighbours) for each in sources.of(entry)]
         except OptionError as error:
             if has_followed and entry.service not in served:
                 continue  # a folder, whose models the run has under their own names
@@ -62,10 +64,11 @@ def run_rows(control: LocalControl) -> list[ModelRow]:
 
 def with_sizes(rows: Sequence[ModelRow]) -> Iterator[ModelRow]:
     """The rows with the size of their files, where their source tells it."""
+    neighbours = cache(list_neighbours)
     for row in rows:
         size = None
         with suppress(OptionError):
-            size = _on_disk(row, resolve_source(row.source)[0]).size if row.source else None
+            size = _on_disk(row, resolve_source(row.source)[0], neighbours).size if row.source else None
         yield replace(row, size=size)
 
 
@@ -82,11 +85,12 @@ def _with_memory(row: ModelRow, control: LocalControl) -> ModelRow:
     return replace(row, memory=sum(held.values()) or None, processor=processor, context=service.context)
 
 
-def _on_disk(row: ModelRow, located: Located) -> ModelRow:
+def _on_disk(row: ModelRow, located: Located, neighbours: Neighbours) -> ModelRow:
     if isinstance(located.model, ModelSource):
         size = downloaded_size(located.model)
         return replace(row, state=State.NOT_DOWNLOADED) if size is None else replace(row, size=size)
     try:
-        return replace(row, size=sum(each.size for each in read_contents(located.model).listing.files))
+        files = read_contents(located.model, neighbours).listing.files
+        return replace(row, size=sum(each.size for each in files))
     except (OSError, ModelUnavailable, OptionError) as error:
         return replace(row, state=State.LEFT_OUT, problem=str(error))

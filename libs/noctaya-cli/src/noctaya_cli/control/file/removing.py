@@ -11,7 +11,7 @@ from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.editing import edit_file, without_model
 from noctaya_cli.models.file.reading import Entry, ModelsFile
 from noctaya_cli.models.naming import service_of
-from noctaya_cli.models.on_disk.sources import Located, entry_models
+from noctaya_cli.models.on_disk.sources import EntryModels, Located
 from noctaya_cli.models.weights_cache import cache_directory, list_entries
 
 
@@ -23,8 +23,9 @@ def find_entry(file: ModelsFile, name: str) -> Entry | None:
         return found[0]
     if meant := [each.name for each in found] or file.aliases.get(name):
         raise OptionError(f"{name} stands for {' and '.join(meant)}; give the model's own name")
+    sources = EntryModels(file)
     for entry in file.entries:
-        if any(each.name == name for each in _models(file, [entry])):
+        if any(each.name == name for each in _models(sources, [entry])):
             raise OptionError(
                 f"{name} is in the folder {entry.source}; move its file away, or remove {entry.name}, "
                 "which is all models of that folder"
@@ -37,7 +38,7 @@ def find_entry(file: ModelsFile, name: str) -> Entry | None:
 
 def remove_entries(file: ModelsFile, entries: Sequence[Entry], *, say: Callable[[str], None]) -> None:
     """Remove all in one edit, and wait for the file's runs. Raises OptionError."""
-    models = _models(file, entries)
+    models = _models(EntryModels(file), entries)
     services = {each.service for each in entries} | {each.name for each in models}
 
     def change(text: str) -> str:
@@ -51,7 +52,7 @@ def remove_entries(file: ModelsFile, entries: Sequence[Entry], *, say: Callable[
     for alias, targets in file.aliases.items():
         if alias not in names and (left := after.aliases.get(alias)) != targets:
             say(f"the alias {alias} " + (f"now means {', '.join(left)}" if left else "was removed too"))
-    for line in _remains(models, used=_models(after, after.entries)):
+    for line in _remains(models, used=_models(EntryModels(after), after.entries)):
         say(line)
     for run in wait_for_runs(file.path, lambda run: not any(map(run.service, services))):
         if not (serving := ", ".join(sorted(filter(run.service, services)))):
@@ -62,11 +63,11 @@ def remove_entries(file: ModelsFile, entries: Sequence[Entry], *, say: Callable[
             say(f"the run still has {serving}; running answers finish first")
 
 
-def _models(file: ModelsFile, entries: Sequence[Entry]) -> list[Located]:
+def _models(sources: EntryModels, entries: Sequence[Entry]) -> list[Located]:
     models = []
     for entry in entries:
         with suppress(OptionError):  # a model whose files are gone can be removed too
-            models += entry_models(file, entry)
+            models += sources.of(entry)
     return models
 
 

@@ -6,6 +6,7 @@ The scheduler chooses the devices, so models are sized for as few as the widest 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from itertools import combinations
 from typing import Final
 
@@ -18,12 +19,14 @@ from noctaya_cli.deploy.standby import SLEEPER_BYTES
 from noctaya_cli.models.bounds import bounded, size_of, usual_context
 from noctaya_cli.models.estimate import HOST_SHARE
 from noctaya_cli.models.fit import Fit
-from noctaya_cli.models.packing import Demand, pack
+from noctaya_cli.models.packing import Demand, fill, pack
 from noctaya_cli.models.size import Capacity, Memory, Size
 from noctaya_cli.models.together import Member, size_together
 from noctaya_cli.text.sizes import MIB
 
 _UNKNOWN_RAM: Final = 1 << 50
+_MOST_LINES: Final = 50
+"""Models for which the summary says beside which others they fit."""
 _REMEDY: Final = (
     "to share one by memory, a runtime needs accelerator.sharing.method (HAMi, Volcano's vGPU with a memory "
     "factor of 1, or DRA with consumable capacity), or time-slicing with `standby`"
@@ -98,12 +101,15 @@ class _Group:
         sized = {name: each for name, each in self._placements.items() if each.size}
         sized |= self._sized(list(self._fits), stated)
         sizes = known | _sizes(sized)
-        wanted = [names for names in self._companies() if self._fit_together(names, sizes)]
+        wanted = defaultdict[str, list[Sequence[str]]](list)
+        for names in self._companies():
+            for name in names if self._fit_together(names, sizes) else ():
+                wanted[name].append(names)
         for name in sorted(
             deployed.keys() & sized.keys(), key=lambda each: (each not in self._helpers, each)
         ):
             kept = sizes | {name: deployed[name]}
-            if all(self._fit_together(names, kept) for names in wanted if name in names):
+            if all(self._fit_together(names, kept) for names in wanted[name]):
                 sizes = kept
                 del sized[name]
         return sized
@@ -116,18 +122,20 @@ class _Group:
             yield f"{', '.join(names)} fit together on {where}"
             return
         yield f"not all fit on {where} and its node at once; where no other is free, idle ones make room:"
-        for name in [each for each in names if each not in self._helpers] or names:
-            company = [name]
-            for other in dict.fromkeys((*self._helpers, *names)):
-                if other != name and self._fit_together([*company, other], sizes):
-                    company.append(other)
+        candidates = list(dict.fromkeys((*self._helpers, *names)))
+        described = candidates[len(self._helpers) :] or names
+        for name in described[:_MOST_LINES]:
+            company = fill(name, candidates, partial(self._fit_together, sizes=sizes))
             reason = why_whole(self._placements[name])
             alone = f"runs alone{f', as {reason}' if reason else ''}"
             yield f"  {name} {f'fits beside {beside}' if (beside := ', '.join(company[1:])) else alone}"
+        if len(described) > _MOST_LINES:
+            yield f"  and {len(described) - _MOST_LINES} more"
 
     def _sized(self, names: Sequence[str], sizes: Sizes) -> dict[str, Placement]:
         fits, capacity = [self._fits[name] for name in names], self._capacity
-        fixed = [self._demand(name, sizes) for name in self._placements if name not in names]
+        chosen = set(names)
+        fixed = [self._demand(name, sizes) for name in self._placements if name not in chosen]
         hosts = [size_of(bounded(each, usual_context(each))).host for each in fits]
         spare = capacity.host.total - sum(hosts) - sum(each.size.host for each in fixed if each.size)
         # Half of the spare RAM is left to caches of prompts, and to models that are added later.

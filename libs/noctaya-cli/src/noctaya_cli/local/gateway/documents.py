@@ -34,6 +34,7 @@ class Documents:
         self._overrides = overrides
         self._began = datetime.now(UTC)
         self._routes: Sequence[Route] = ()
+        self._namespaces: dict[str, str] = {}
         self._wanted: dict[str, str] = {}
         self._written: dict[str, str] = {}
         self._written_revision = 0
@@ -42,9 +43,9 @@ class Documents:
         write_atomically(left_out_notice_file(directory), LEFT_OUT)
 
     @property
-    def services(self) -> list[str]:
-        """The names of all that are described."""
-        return list(self._wanted)
+    def services(self) -> Mapping[str, str]:
+        """The namespace of each service that is described, by its name."""
+        return self._namespaces
 
     def file(self, service: str) -> Path:
         """The document of a service."""
@@ -55,6 +56,7 @@ class Documents:
         if routes == self._routes:
             return
         self._routes, wanted = routes, {}
+        self._namespaces = {route.plan.name: route.plan.namespace for route in routes}
         for number, route in enumerate(routes):
             # Of two services that serve a model of one name, the one that was given first has it.
             created = self._began + timedelta(milliseconds=number)

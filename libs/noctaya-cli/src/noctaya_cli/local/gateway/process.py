@@ -8,10 +8,12 @@ import asyncio
 import contextlib
 import json
 import math
+from collections import deque
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from noctaya_api import names
+from noctaya_api.externalscaler.client import ExternalScalerClient
 from noctaya_api.gateway_activations import ListedActivation
 from noctaya_api.turns._gateways import Activity
 
@@ -33,6 +35,8 @@ EVENTS = {
 }
 FRESH = 0.25
 """Seconds for which one answer about all services is good for each of them."""
+REQUEST_COST = 50
+"""A request to the gateway costs about as much as so many services in its answer."""
 TAKE_UP_INTERVAL = 0.05
 TAKE_UP_TIMEOUT = 30.0
 """Seconds to wait for the gateway to confirm new documents; it normally takes less than one."""
@@ -68,7 +72,8 @@ class Gateway:
         """Where all models are."""
         self.operations_url = operations or address
         """Where `/metrics` and `/noctaya/*` are."""
-        self.scaler = f"{LOOPBACK}:{scaler_port}"
+        self._scaler_port = scaler_port
+        self._scaler: ExternalScalerClient | None = None
         self.slow = False
         """Whether `stats` last gave None only because the answer was late, so that requests may go on."""
         self.slow_seconds = 0.0
@@ -86,6 +91,8 @@ class Gateway:
         self._operations = operations
         self._reading: asyncio.Task[Mapping[str, GatewayStats] | None] | None = None
         self._read_at = -math.inf
+        self._asked_alone = deque[float]()
+        """When services have lately got an answer of their own."""
         self._serving = False
         self._changed = asyncio.Event()
         self._process = Replica(
@@ -105,6 +112,13 @@ class Gateway:
         )
         self._key_messages = KeyMessages(self._process.log)
         self._task: asyncio.Task[None] | None = None
+
+    @property
+    def scaler(self) -> ExternalScalerClient:
+        """The one connection of all services to its ExternalScaler."""
+        if self._scaler is None:
+            self._scaler = ExternalScalerClient(f"{LOOPBACK}:{self._scaler_port}", metadata={})
+        return self._scaler
 
     @property
     def stopping(self) -> bool:
@@ -167,21 +181,31 @@ class Gateway:
         if self._reading is not None:
             await self._reading
         await self._probe.close()
+        if self._scaler is not None:
+            await self._scaler.close()
 
     async def stats(self, service: str) -> GatewayStats | None:
         """The numbers of a service; None when the gateway doesn't answer.
 
-        Services that ask at about the same time share one answer. A gateway that stops answers nobody while
-        it still passes answers on; then this waits for its end, so that no drain takes silence for idleness.
+        A gateway that stops answers nobody while it still passes answers on; then this waits for its end, so
+        that no drain takes silence for idleness.
         """
+        namespace = self._documents.services.get(service)
+        if namespace is not None and self._may_ask_alone():
+            found = await self._ask(f"{namespace}/{service}")
+        else:
+            found = await self.all_stats()
+        if found is None and self.stopping and self._task is not None:
+            await asyncio.wait({self._task})
+        return None if found is None else found.get(service)
+
+    async def all_stats(self) -> Mapping[str, GatewayStats] | None:
+        """Read the numbers of all services, or None. Callers at about the same time share one answer."""
         now, fresh = asyncio.get_running_loop().time(), FRESH if len(self._documents.services) > 1 else 0.0
         if self._reading is None or (self._reading.done() and now >= self._read_at + fresh):
             self._read_at = now
             self._reading = asyncio.create_task(self._read())
-        found = await asyncio.shield(self._reading)
-        if found is None and self.stopping and self._task is not None:
-            await asyncio.wait({self._task})
-        return None if found is None else found.get(service)
+        return await asyncio.shield(self._reading)
 
     def refuse_held(self, service: str, reason: str) -> None:
         """End the requests that wait for a replica of `service`."""
@@ -230,7 +254,20 @@ class Gateway:
         for text, kind in (await asyncio.to_thread(self._key_messages.read)).items():
             self._events.emit(kind, {"text": text}, service=RUN)
         await asyncio.to_thread(bound_size, self._process.log)
-        found = await self._probe.stats()
+        return await self._ask()
+
+    def _may_ask_alone(self) -> bool:
+        """Count a question for one service, unless one answer about all services would be cheaper by now."""
+        now, asked = asyncio.get_running_loop().time(), self._asked_alone
+        while asked and asked[0] <= now - FRESH:
+            asked.popleft()
+        if len(asked) >= len(self._documents.services) // REQUEST_COST:
+            return False
+        asked.append(now)
+        return True
+
+    async def _ask(self, only: str = "") -> Mapping[str, GatewayStats] | None:
+        found = await self._probe.stats(only)
         now = asyncio.get_running_loop().time()
         if not (self.slow and self._probe.timed_out):
             self._slow_since = now

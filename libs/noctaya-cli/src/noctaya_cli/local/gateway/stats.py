@@ -60,20 +60,20 @@ class GatewayProbe:
         self.timed_out = False
         """Whether the last call of `services` got no answer in time."""
 
-    async def services(self) -> ServiceList | None:
-        """The services of this moment; None when the gateway doesn't answer."""
+    async def services(self, only: str = "") -> ServiceList | None:
+        """List all services, or `only` that of `NAMESPACE/NAME`; None when the gateway doesn't answer."""
         try:
-            response = await self._client.get(names.PATH_SERVICES)
+            response = await self._client.get(names.PATH_SERVICES, params={"service": only} if only else None)
             self.timed_out = False
             return parse_service_list(response.raise_for_status().content)
         except (httpx.HTTPError, NotAServiceList) as error:
             self.timed_out = isinstance(error, httpx.TimeoutException)
             return None
 
-    async def stats(self) -> dict[str, GatewayStats] | None:
+    async def stats(self, only: str = "") -> dict[str, GatewayStats] | None:
         """The numbers of this moment by the service's name; None when the gateway doesn't answer."""
         asked_at = time.monotonic()
-        listed = await self.services()
+        listed = await self.services(only)
         return None if listed is None else stats_of(listed, asked_at=asked_at)
 
     async def activity(self) -> dict[str, Activity] | None:

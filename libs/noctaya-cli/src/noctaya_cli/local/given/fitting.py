@@ -17,7 +17,7 @@ from noctaya_cli.local.plan.inherited import contradicting
 from noctaya_cli.manifests.runtimes import installed_runtime
 from noctaya_cli.models.bounds import within
 from noctaya_cli.models.contents import Contents
-from noctaya_cli.models.devices.host import host_memory
+from noctaya_cli.models.devices.host import stated_host_memory
 from noctaya_cli.models.engine_config import split_config
 from noctaya_cli.models.engines import PROGRAMS, Candidate
 from noctaya_cli.models.errors import OptionError
@@ -151,7 +151,7 @@ def fit_candidate(
         context=tokens,
         version=version,
         is_installed=True,
-        host_is_budget=host_memory(run.environment).is_stated,
+        host_is_budget=bool(stated_host_memory(run.environment)),
         has_neighbours=run.shares_cards,
     )
     result = fit(model, family, cards, run.hardware.host_memory, wishes)

@@ -27,6 +27,7 @@ from noctaya_cli.models.engines import find_candidates, installed_families
 from noctaya_cli.models.errors import ModelUnavailable, OptionError
 from noctaya_cli.models.file.fields import Settings
 from noctaya_cli.models.file.reading import Entry, ModelsFile, read_models_file
+from noctaya_cli.models.on_disk.sources import EntryModels
 
 EDIT_WAIT: Final = 1.5
 """Seconds for which an edit, which may also add keys, waits for new sources."""
@@ -160,9 +161,10 @@ class Lineup:
     ) -> tuple[dict[str, Wanted], dict[str, str]]:
         """The file's models by name, and why sources failed. Such a source keeps the models that it had."""
         wanted, failures = dict[str, Wanted](), dict[str, str]()
+        sources = EntryModels(file)
         for entry in entries:
             try:
-                models = entry_wanted(file, entry, self.defaults)
+                models = entry_wanted(file, entry, self.defaults, sources)
             except OptionError as error:
                 served = (each.wanted for each in self.chosen.values())
                 models = [each for each in served if each.entry and each.entry.service == entry.service]

@@ -5,12 +5,13 @@ import time
 from collections.abc import Hashable, Iterable
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import cache
 from pathlib import Path
 from typing import Final
 
 from noctaya_api.model_source import ModelSource
 
-from noctaya_cli.models.contents import Contents, read_contents
+from noctaya_cli.models.contents import Contents, Neighbours, list_neighbours, read_contents
 from noctaya_cli.models.errors import ModelUnavailable
 from noctaya_cli.models.on_disk.sources import Located
 
@@ -51,7 +52,10 @@ class Lookups:
     def read(self, models: Iterable[Located], *, wait: float | None) -> list[Contents | ModelUnavailable]:
         """Each model's files or failure. Waits so many seconds for sources that are new; None for all."""
         keyed, before = [(_key(each), each) for each in models], self._lookups
-        self._lookups = {key: self._lookup(each, before.get(key)) for key, each in dict(keyed).items()}
+        neighbours = cache(list_neighbours)
+        self._lookups = {
+            key: self._lookup(each, before.get(key), neighbours) for key, each in dict(keyed).items()
+        }
         began = time.monotonic()
         for key, lookup in self._lookups.items():
             if key not in before:
@@ -60,7 +64,7 @@ class Lookups:
             lookup.is_reported = lookup.done.is_set()
         return [self._lookups[key].result for key, _ in keyed]
 
-    def _lookup(self, model: Located, known: _Lookup | None) -> _Lookup:
+    def _lookup(self, model: Located, known: _Lookup | None, neighbours: Neighbours) -> _Lookup:
         if known is not None and not (known.is_stale or known.is_outdated):
             return known
         lookup = _Lookup(known.result if known else PENDING)
@@ -68,7 +72,7 @@ class Lookups:
             # The end of the run must not wait for a hub, as it would for an executor's thread.
             threading.Thread(target=self._inspect, args=(model, lookup), daemon=True).start()
         else:
-            _fill(model, lookup)
+            _fill(model, lookup, neighbours)
         return lookup
 
     def _inspect(self, model: Located, lookup: _Lookup) -> None:
@@ -76,9 +80,9 @@ class Lookups:
             _fill(model, lookup)
 
 
-def _fill(model: Located, lookup: _Lookup) -> None:
+def _fill(model: Located, lookup: _Lookup, neighbours: Neighbours = list_neighbours) -> None:
     try:
-        lookup.result = read_contents(model.model)
+        lookup.result = read_contents(model.model, neighbours)
     except ModelUnavailable as error:
         lookup.result = error
     except Exception as error:  # noqa: BLE001 - the failure of one model, which its reader reports

@@ -10,7 +10,7 @@ from noctaya_api._aliases import Targets
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.fields import DEFAULT_SLEEP_AFTER, Settings
 from noctaya_cli.models.file.reading import Entry, ModelsFile, settings_here
-from noctaya_cli.models.on_disk.sources import Located, entry_models
+from noctaya_cli.models.on_disk.sources import EntryModels, Located
 
 _FIELD_WORDS: Final = {
     r"--engine (\w+): ": r"engine \1: ",
@@ -38,7 +38,7 @@ class Wanted:
         return text
 
 
-def entry_wanted(file: ModelsFile, entry: Entry, options: Settings) -> list[Wanted]:
+def entry_wanted(file: ModelsFile, entry: Entry, options: Settings, models: EntryModels) -> list[Wanted]:
     """An entry's models. The command line's `options` fill what the file leaves out. Raises OptionError."""
     unset = {
         name: getattr(options, name)
@@ -49,7 +49,7 @@ def entry_wanted(file: ModelsFile, entry: Entry, options: Settings) -> list[Want
         unset["sleep_after"] = DEFAULT_SLEEP_AFTER
     settings = settings_here(file, entry).model_copy(update=unset)
     try:
-        return [Wanted(each, settings, entry) for each in entry_models(file, entry)]
+        return [Wanted(each, settings, entry) for each in models.of(entry)]
     except OSError as error:
         raise OptionError(f"{entry.source}: {error.strerror or error}") from error
 

@@ -50,6 +50,7 @@ class MemoryWatch:
         self._read = read
         self._host_reserve = host_reserve
         self._gauges: list[Gauge] = []
+        self._names: set[str] = set()
         self._wanted, self._fresh = asyncio.Event(), asyncio.Event()
         self._fresh.set()
         self._asked_at = -math.inf
@@ -67,7 +68,11 @@ class MemoryWatch:
 
     def follow(self, claim: Claim, plan: Callable[[], ServicePlan]) -> Gauge:
         """Add a service, in place of one of the same name whose replicas are gone."""
-        self._gauges = [g for g in self._gauges if g.claim.name != claim.name or g.claim.replicas.replicas]
+        if claim.name in self._names:
+            self._gauges = [
+                g for g in self._gauges if g.claim.name != claim.name or g.claim.replicas.replicas
+            ]
+        self._names.add(claim.name)
         self._gauges.append(gauge := Gauge(claim, plan, self._surroundings))
         return gauge
 

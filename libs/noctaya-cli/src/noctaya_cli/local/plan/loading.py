@@ -1,7 +1,7 @@
 """From the options of a run to its plans. Starts nothing, and may be called again to reload."""
 
 import os
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Sequence
 from dataclasses import replace
 
@@ -12,6 +12,7 @@ from noctaya_api.names import ENV_FIXED_MODEL
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.vendor import Vendor
 
+from noctaya_cli.local.open_files import check_open_files
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.engine_key import with_engine_key
 from noctaya_cli.local.plan.inherited import naming_inherited, without_inherited
@@ -36,6 +37,7 @@ def make_plans(options: RunOptions, *, path: str) -> list[ServicePlan]:
     From here on, `noctaya cache` leaves the weights of these plans alone, until the run releases them.
     """
     plans = plan_run(load_manifests(options.files), options, path=path)
+    check_open_files(len(plans))
     hold_weights(plans)
     return plans
 
@@ -58,16 +60,19 @@ def plan_run(written: Manifests, options: RunOptions, *, path: str) -> list[Serv
     except PlanError as error:
         raise OptionError(error.located(manifests.places)) from error
     apart = any(gateway.spec.operations_port for gateway in manifests.gateways)
-    plans = [
-        replace(
-            plan,
-            aliases={alias: targets for alias, targets in aliases.items() if plan.name in targets},
-            operations_apart=apart,
-        )
-        for plan in plans
-    ]
+    leading_to = aliases_by_target(aliases)
+    plans = [replace(plan, aliases=leading_to[plan.name], operations_apart=apart) for plan in plans]
     plans[0] = replace(plans[0], notes=(*plans[0].notes, *ignored_aliases(manifests.gateways)))
     return check_keys(plans, manifests, options)
+
+
+def aliases_by_target(aliases: Targets) -> defaultdict[str, dict[str, tuple[str, ...]]]:
+    """Sort the aliases by the services that they lead to."""
+    found = defaultdict[str, dict[str, tuple[str, ...]]](dict)
+    for alias, targets in aliases.items():
+        for service in targets:
+            found[service][alias] = targets
+    return found
 
 
 def check_standby_applies(plans: Sequence[ServicePlan], options: RunOptions) -> None:
@@ -108,14 +113,14 @@ def start_warnings(plans: Sequence[ServicePlan], options: RunOptions) -> list[st
 
 
 def _check_names(written: Manifests, options: RunOptions) -> None:
-    names = [service.name for service in written.services]
-    for name, count in Counter(names).items():
+    names = Counter(service.name for service in written.services)
+    for name, count in names.items():
         if count > 1:
             raise OptionError(f"LLMService {name} exists in two namespaces; run one of them at a time")
     for model in options.models:
         if model.service.name in names:
             raise OptionError(f"LLMService {model.service.name}: {model.label} has this name already")
-        names.append(model.service.name)
+        names[model.service.name] = 1
     for alias, targets in options.aliases.items():
         if alias in names and alias not in targets:
             raise OptionError(f"--alias {alias}: the service {alias} has this name already")

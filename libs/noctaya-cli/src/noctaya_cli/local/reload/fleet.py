@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
+from typing import Final
 
 from noctaya_api import names
 
@@ -12,7 +13,7 @@ from noctaya_cli.local.events import RUN, Event, EventKind, EventLog
 from noctaya_cli.local.gateway.process import Gateway
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.gateway_plan import Route, left_out_route
-from noctaya_cli.local.plan.loading import hold_weights
+from noctaya_cli.local.plan.loading import aliases_by_target, hold_weights
 from noctaya_cli.local.plan.ports import PortPool, PortUnavailable, display_host, own_port
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.reload.downloads import Downloads
@@ -23,6 +24,9 @@ from noctaya_cli.local.status import ServiceStatus
 from noctaya_cli.local.weights import DownloadProgress
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.weights_cache import release_others
+
+GATHER_TIME: Final = 0.01
+"""Seconds for which the changes of slots are gathered, since each description has all services."""
 
 
 class Fleet:
@@ -54,8 +58,8 @@ class Fleet:
         self._downloads = Downloads(self._download_changed)
         self._host = SlotHost(
             make_service=make_service,
-            changed=self._publish,
-            take_up=gateway.take_up,
+            changed=self._slot_changed,
+            take_up=self._take_up,
             refuse_held=gateway.refuse_held,
             downloads=self._downloads,
             events=events,
@@ -67,14 +71,21 @@ class Fleet:
         self._unstarted: asyncio.Queue[Slot | OptionError] = asyncio.Queue()
         self._absent = set(options.left_out)
         """Services that were removed or left out. Requests for them must not get another's weights."""
+        self._described = asyncio.Event()
+        """Clear while the gateway is still to be told of a slot's change."""
+        self._described.set()
         self._has_served = False
         self._stopping = False
-        events.subscribe(self._replica_event)
+        events.subscribe(self._service_event)
 
     @property
     def logs(self) -> dict[str, Path]:
         """Log file of every replica that is running, by its name."""
         return {name: log for slot in self._slots.values() for name, log in slot.service.logs.items()}
+
+    def resting(self) -> dict[str, LocalService]:
+        """Return the services that rest, by their names."""
+        return {name: slot.service for name, slot in self._slots.items() if slot.service.rests}
 
     def statuses(self) -> list[ServiceStatus]:
         """A snapshot of each service."""
@@ -172,13 +183,25 @@ class Fleet:
         del self._slots[slot.name]
         if slot.name in self._ports:
             self._pool.give_back(self._ports.pop(slot.name))
-        self._publish()
+        self._slot_changed()
+
+    def _slot_changed(self) -> None:
+        self._show_example()
+        if self._described.is_set():
+            self._described.clear()
+            asyncio.get_running_loop().call_later(GATHER_TIME, self._publish)
+
+    async def _take_up(self) -> None:
+        await self._described.wait()
+        await self._gateway.take_up()
 
     def _take_ports(self, services: Sequence[str]) -> None:
         taken: dict[str, int] = {}
+        after = self._options.port
         try:
             for name in services:
-                taken[name] = own_port(self._options.host, after=self._options.port, pool=self._pool)
+                taken[name] = own_port(self._options.host, after=after, pool=self._pool)
+                after = after and taken[name]
         except PortUnavailable:
             for port in taken.values():
                 self._pool.give_back(port)
@@ -191,8 +214,12 @@ class Fleet:
 
     def _publish(self) -> None:
         """Tell the gateway what it serves, and the user how to ask the first model that can answer."""
+        self._described.set()
         self._release_weights()
         self._gateway.describe([*map(self._route, self._slots.values()), *self._left_out_routes()])
+        self._show_example()
+
+    def _show_example(self) -> None:
         if not self._has_served and (first := next((s for s in self._slots.values() if s.serves), None)):
             self._has_served = True
             keys = self._options.gateway_settings.get(names.ENV_CLIENT_API_KEY_FILE)
@@ -212,7 +239,8 @@ class Fleet:
             filter(None, (each.endpoint.api_key_file for each in self.plans)), None
         )
         absent = [name for name in options.left_out if options.models_file and name not in self._slots]
-        return [left_out_route(name, options.aliases, keys=keys) for name in absent]
+        leading_to = aliases_by_target(options.aliases)
+        return [left_out_route(name, leading_to[name], keys=keys) for name in absent]
 
     def _route(self, slot: Slot) -> Route:
         port = self._ports.get(slot.name)
@@ -225,7 +253,9 @@ class Fleet:
             supervisor_port=slot.service.supervisor_port,
         )
 
-    def _replica_event(self, event: Event) -> None:
+    def _service_event(self, event: Event) -> None:
+        if (slot := self._slots.get(event.service)) is not None:
+            slot.service.notice(event.kind)
         if event.kind in {EventKind.REPLICA_STARTING, EventKind.REPLICA_EXITED}:
             # Not at once: the service is in the middle of changing its replicas.
             asyncio.get_running_loop().call_soon(self._check_weights, event.service)

@@ -39,8 +39,8 @@ class ReplicaSet:
 
     `changed` is called, from the event loop, whenever anything that a reader could see has changed. `share`
     are the accelerators of each replica, None where they are not counted; `scale` needs enough of them.
-    `born` is the number of the last replica that the service had before. With `supervise`, a replica starts
-    when those before it are gone, since their supervisors have the same port.
+    `born` returns the number of the last replica that the service had before. With `supervise`, a replica
+    starts when those before it are gone, since their supervisors have the same port.
     """
 
     def __init__(
@@ -52,7 +52,7 @@ class ReplicaSet:
         ports: PortPool,
         changed: Callable[[], None],
         share: Share | None = None,
-        born: int = 0,
+        born: Callable[[], int] = lambda: 0,
         supervise: Supervise | None = None,
         hold: PutOnHold | None = None,
     ) -> None:
@@ -65,7 +65,8 @@ class ReplicaSet:
         self._supervise = supervise
         self._hold = hold
         self._taken: dict[Replica, frozenset[int]] = {}
-        self._born = born
+        self._born_before = born
+        self._born = 0
         self._closed = False
         self._running: dict[Replica, asyncio.Task[None]] = {}
 
@@ -153,7 +154,7 @@ class ReplicaSet:
             await asyncio.sleep(0)  # done callbacks take the tasks out
 
     def _add(self, devices: frozenset[int]) -> None:
-        self._born += 1
+        self._born = (self._born or self._born_before()) + 1
         host, taken = self._host, frozenset[int]()
         port = self._ports.take()
         if self._share is not None:

@@ -88,6 +88,7 @@ class Claim:
         self._activated = activated
         self._announce = announce
         self._refuse = refuse
+        self._took_part = False
         self._closed = False
         self._retired = False
         self._activity = Activity()
@@ -189,6 +190,11 @@ class Claim:
         waits = self.turn is not None or self.wait is not None or self._wake is not None
         return waits or (self._scaling.active and not self.live)
 
+    @property
+    def takes_part(self) -> bool:
+        """Whether it has or wants room, or did so at the last decision."""
+        return bool(self._took_part or self.wanted or self.replicas.replicas)
+
     def keep_to_its_cards(self, accelerators: Accelerators) -> None:
         """Limit its replicas to the accelerators that suit its model."""
         self.among = accelerators.among(self._policy.cards, self.vendor)
@@ -288,6 +294,7 @@ class Claim:
     def follow(self, turn: Turn | None, wait: Wait | None, now: float) -> None:
         """Carry out its part of a decision: stop the replicas that have drained, and tell the gateway."""
         self.turn, self.wait = turn, wait
+        self._took_part = bool(turn or wait or self.wanted or self.replicas.replicas or self._activity.wanted)
         if turn is None:
             self._scaling.resume()
         elif turn.drain and turn.stopped_at is not None:

@@ -35,14 +35,16 @@ class Scaler(Protocol):
         """The demand; raises grpc.aio.AioRpcError."""
 
 
-def scaler_client(address: str, *, name: str, namespace: str, target: int) -> ExternalScalerClient:
-    """A client with the trigger that the operator writes into a service's ScaledObject."""
+def scaler_client(
+    connection: ExternalScalerClient, *, name: str, namespace: str, target: int
+) -> ExternalScalerClient:
+    """Make a client with the trigger that the operator writes into a service's ScaledObject."""
     trigger = {SCALER_METADATA_METRIC_NAME: SCALER_METRIC, SCALER_METADATA_TARGET_VALUE: str(target)}
-    return ExternalScalerClient(address, metadata=trigger, name=name, namespace=namespace)
+    return connection.for_object(metadata=trigger, name=name, namespace=namespace)
 
 
 class Keda:
-    """Runs the scaling of one service until cancelled.
+    """Scales one service: `listen` must always run, and `poll` while the service has demand or replicas.
 
     `scale(n)` is called whenever the wanted number of replicas may have changed. `emit(kind, details)`
     publishes.
@@ -69,14 +71,9 @@ class Keda:
         """Ask for the demand without waiting for the next poll: the stream tells only of changes."""
         self._poll_wanted.set()
 
-    async def run(self) -> None:
-        """Poll and listen for ever."""
+    async def listen(self) -> None:
+        """Follow the stream until cancelled."""
         self._scale(self._scaling.replicas)
-        async with asyncio.TaskGroup() as group:
-            group.create_task(self._listen())
-            group.create_task(self._poll())
-
-    async def _listen(self) -> None:
         backoff = ReconnectBackoff()
         while True:
             try:
@@ -98,7 +95,8 @@ class Keda:
             self._emit(EventKind.ACTIVATED, by="push")
         self._scale(after)
 
-    async def _poll(self) -> None:
+    async def poll(self) -> None:
+        """Ask for the demand until cancelled."""
         clock = asyncio.get_running_loop().time
         while True:
             due = clock() + self._interval

@@ -108,10 +108,12 @@ class Rotation:
         claims, capacity = self._claims.values(), self.limits.capacity
         if all(claim.need.size is None for claim in claims):
             return ()
-        room = self._room()
+        running = [claim for claim in claims if claim.replicas.replicas]
+        room = self._room() if running else None
 
         def bar(name: str, memory: Memory, device: int | None) -> DeviceMemory:
-            holders = tuple(each for claim in claims if (each := _holder(claim, room, device)).size)
+            parts = () if room is None else (_holder(claim, room, device) for claim in running)
+            holders = tuple(each for each in parts if each.size)
             return DeviceMemory(name=name, total=memory.total, foreign=memory.foreign, holders=holders)
 
         devices = () if capacity.shares_host_memory else capacity.devices
@@ -180,7 +182,8 @@ class Rotation:
         return POLL_INTERVAL if any(claim.needs_polling for claim in claims) else math.inf
 
     def _decide(self, activity: Mapping[str, Activity] | None, now: float) -> Decision:
-        quiet, claims = Activity(), self._claims
+        quiet, in_use = Activity(), {*(activity or ()), *self._history.turns, *self._history.waits}
+        claims = {name: claim for name, claim in self._claims.items() if claim.takes_part or name in in_use}
         for name, claim in claims.items():
             claim.observe(None if activity is None else activity.get(name, quiet), now)
         room = self._room()
@@ -215,8 +218,11 @@ class Rotation:
         return Room(
             self.limits,
             (claim.need for claim in claims),
-            (each for claim in claims for each in claim.holdings.values()),
-            wanting={wanting, *(claim.name for claim in claims if claim.wanted > claim.live)},
+            (each for claim in claims if claim.takes_part for each in claim.holdings.values()),
+            wanting={
+                wanting,
+                *(claim.name for claim in claims if claim.wanted and claim.wanted > claim.live),
+            },
         )
 
     def _grant(self, wait: Wait) -> bool:

@@ -33,9 +33,14 @@ def parse_size(text: str, *, label: str) -> int:
     raise OptionError(f"{label}{text[:40]!r}: expected a size with a unit, such as 32Gi, from 64Mi to 1024Ti")
 
 
+def stated_host_memory(environment: Mapping[str, str]) -> str:
+    """Return the user's budget as it is written; empty if there is none."""
+    return environment.get(HOST_MEMORY_VARIABLE, "").strip()
+
+
 def host_memory(environment: Mapping[str, str]) -> HostMemory:
     """What NOCTAYA_HOST_MEMORY states, or else the RAM within the cgroup's limit. Raises OptionError."""
-    if text := environment.get(HOST_MEMORY_VARIABLE, "").strip():
+    if text := stated_host_memory(environment):
         size = parse_size(text, label=f"{HOST_MEMORY_VARIABLE}=")
         return HostMemory(total=size, free=size, is_stated=True)
     memory = psutil.virtual_memory()

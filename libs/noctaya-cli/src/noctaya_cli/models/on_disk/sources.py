@@ -63,22 +63,37 @@ def resolve_source(text: str, base: Path | None = None) -> list[Located]:
     raise OptionError(f"{path}: {lack}")
 
 
-def entry_models(file: ModelsFile, entry: Entry) -> list[Located]:
-    """An entry's models, under names that no other model or alias of the file has. Raises OptionError."""
-    base = file.path.absolute().parent
-    found = resolve_source(entry.source, base)
-    if len(found) == 1:
-        return [replace(found[0], name=entry.service)]
-    if len(found) * size_of(entry.settings) > MAX_EXPANDED:
-        raise OptionError(TOO_LARGE)
-    services, taken = {each.service for each in file.entries}, set(file.aliases)
-    for earlier in takewhile(lambda each: each.name != entry.name, file.entries):
-        with suppress(OptionError):
-            if "://" not in earlier.source and len(others := resolve_source(earlier.source, base)) > 1:
-                taken |= {
-                    each.name for each in _of_entry(others, earlier, taken | (services - {earlier.service}))
-                }
-    return _of_entry(found, entry, taken | (services - {entry.service}))
+class EntryModels:
+    """Finds the models of a file's entries. The names in a folder depend on the folders before it."""
+
+    def __init__(self, file: ModelsFile) -> None:
+        self._base = file.path.absolute().parent
+        self._services = {each.service for each in file.entries}
+        self._taken = set(file.aliases)
+        self._unseen = iter(file.entries)
+        self._folders: dict[str, list[Located]] = {}
+
+    def of(self, entry: Entry) -> list[Located]:
+        """Return an entry's models, under names that no other model or alias has. Raises OptionError."""
+        found = resolve_source(entry.source, self._base)
+        if len(found) == 1:
+            return [replace(found[0], name=entry.service)]
+        if len(found) * size_of(entry.settings) > MAX_EXPANDED:
+            raise OptionError(TOO_LARGE)
+        if entry.name not in self._folders:
+            for earlier in takewhile(lambda each: each.name != entry.name, self._unseen):
+                with suppress(OptionError):
+                    others = [] if "://" in earlier.source else resolve_source(earlier.source, self._base)
+                    if len(others) > 1:
+                        self._name(others, earlier)
+            self._name(found, entry)
+        return self._folders[entry.name]
+
+    def _name(self, models: Sequence[Located], entry: Entry) -> None:
+        names = {entry.service, *(each.name for each in models)}
+        taken = (names & self._taken) | ((names - {entry.service}) & self._services)
+        self._folders[entry.name] = named = _of_entry(models, entry, taken)
+        self._taken.update(each.name for each in named)
 
 
 def find_models(argument: str, path: Path) -> list[Located]:

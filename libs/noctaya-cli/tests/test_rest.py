@@ -1,0 +1,122 @@
+"""Services without a replica poll nothing, and are woken by commands and by the gateway's numbers."""
+
+import asyncio
+from collections import Counter
+from collections.abc import AsyncGenerator, AsyncIterator
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Any, Self
+
+from noctaya_cli.local.events import EventLog
+from noctaya_cli.local.gateway.stats import GatewayStats
+from noctaya_cli.local.lookout import Lookout
+from noctaya_cli.local.options import RunOptions
+from noctaya_cli.local.plan.ports import PortPool
+from noctaya_cli.local.reload.fleet import Fleet
+from noctaya_cli.local.request_files import RequestFiles
+from noctaya_cli.local.service import LocalService
+from noctaya_cli.local.timeline import TimelineRecorder
+from noctaya_cli.local.usage import UsageRecorder
+from noctaya_kit import eventually
+
+from .test_gateway import machine
+from .test_machine import service_plan
+
+QUIET = GatewayStats(demand=0, pending=0, held=0, moments={})
+
+
+@dataclass
+class CountingGateway:
+    """A gateway and its scaler without requests, which count what they are asked."""
+
+    numbers: dict[str, GatewayStats]
+    asked: Counter[str] = field(default_factory=Counter)
+    url = "http://127.0.0.1:1/v1"
+    slow = stopping = False
+    slow_seconds = 0.0
+    refuse_held = None
+
+    @property
+    def scaler(self) -> Self:
+        return self
+
+    def for_object(self, **_: object) -> Self:
+        return self
+
+    async def stream_is_active(self) -> AsyncGenerator[bool, None]:
+        yield False
+        await asyncio.Event().wait()
+
+    async def is_active(self) -> bool:
+        self.asked["scaler"] += 1
+        return False
+
+    async def metric(self) -> float:
+        return 0
+
+    def describe(self, _routes: object) -> None:
+        self.asked["describe"] += 1
+
+    async def activity(self) -> None:
+        pass
+
+    async def take_up(self) -> None:
+        pass
+
+    async def stats(self, service: str) -> GatewayStats:
+        self.asked[service] += 1
+        return self.numbers[service]
+
+    async def all_stats(self) -> dict[str, GatewayStats]:
+        self.asked["all"] += 1
+        return self.numbers
+
+
+@asynccontextmanager
+async def resting(directory: Path, count: int) -> AsyncIterator[tuple[Fleet, CountingGateway]]:
+    plans = [service_plan(directory, f"m{number}") for number in range(count)]
+    gateway: Any = CountingGateway({plan.name: QUIET for plan in plans})
+    events, timelines = EventLog(), TimelineRecorder()
+    parts: dict[str, Any] = {"gateway": gateway, "events": events}
+    usage, here = UsageRecorder(None, timelines=timelines), machine(directory)
+    fleet = Fleet(
+        plans,
+        RunOptions(files=[], port=0),
+        make_service=lambda plan, url: LocalService(
+            plan, url=url, machine=here, timelines=timelines, usage=usage, **parts
+        ),
+        pool=PortPool(),
+        **parts,
+    )
+    fleet.prepare()
+    running = asyncio.gather(fleet.run(), Lookout(fleet.resting, gateway=gateway, directory=directory).run())
+    try:
+        await eventually(lambda: len(fleet.resting()) == count)
+        yield fleet, gateway
+    finally:
+        running.cancel()
+        await asyncio.gather(running, return_exceptions=True)
+
+
+async def test_the_work_at_rest_does_not_grow_with_the_services(tmp_path: Path) -> None:
+    async with resting(tmp_path, 20) as (fleet, gateway):
+        await eventually(lambda: gateway.asked["all"])
+        assert gateway.asked["describe"] <= 3
+        statuses = fleet.statuses()
+        assert gateway.asked["m0"] == 1
+        gateway.asked.clear()
+        await eventually(lambda: gateway.asked["all"] >= 3)
+        assert gateway.asked.keys() <= {"all", "describe"}
+        assert all(now is before for now, before in zip(fleet.statuses(), statuses, strict=True))
+
+
+async def test_a_command_and_other_numbers_wake_only_their_service(tmp_path: Path) -> None:
+    async with resting(tmp_path, 3) as (fleet, gateway):
+        fleet.statuses()
+        gateway.asked.clear()
+        gateway.numbers["m0"] = replace(QUIET, problem="its keys can't be read")
+        (requests := RequestFiles(tmp_path, "m1")).ask_stop(drain=False)
+        await eventually(lambda: fleet.statuses()[0].unreadable_keys and requests.stop() is None)
+        await eventually(lambda: len(fleet.resting()) == 3)
+        assert "m2" not in gateway.asked
