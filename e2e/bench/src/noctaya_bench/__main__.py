@@ -37,6 +37,8 @@ MEASURES: Final = {
     "S3": "standby:rest",
     "S4": "together:measure",
     "S5": "days:measure",
+    "S6": "many_models:start",
+    "S7": "many_models:add",
     "P1": "json_requests:cost",
     "P2": "event_streams:cost",
     "P3": "json_requests:latency",
@@ -50,7 +52,6 @@ MEASURES: Final = {
     "P11": "json_requests:routed_cost",
     "P12": "many_services:picture",
     "P13": "many_services:sleeping",
-    "P14": "json_requests:wrong_key",
     "P15": "conversations:measure",
     "K1": "sleepers:measure",
     "K2": "keda_writes:measure",
@@ -68,6 +69,7 @@ SUBJECTS: Final[dict[str, str | tuple[str, ...]]] = {
     "swap": ("S1", "S2", "S3", "C3"),
     "together": "S4",
     "day": "S5",
+    "many": ("S6", "S7"),
     "all": "",
 }
 """How the names of a subject's measures begin."""

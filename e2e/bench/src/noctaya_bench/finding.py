@@ -33,9 +33,11 @@ class Finding:
         if not listed:
             self.unlisted.add(self.results[-1])
 
-    def note(self, what: str, measured: str) -> None:
+    def note(self, what: str, measured: str, *, listed: bool = True) -> None:
         """Add a result that has no target."""
         self.results.append(f"- {what}: {measured}")
+        if not listed:
+            self.unlisted.add(self.results[-1])
 
     def markdown(self, *, with_table: bool = True, for_page: bool = False) -> str:
         table = [*table_lines(self.columns, self.rows), ""] if with_table and self.rows else []

@@ -102,6 +102,12 @@ class Lab:
                 (headline.what, result + verdict, headline.peers, f"{limit:g} {unit}")
             )
 
+    def figure(self, headline: Headline, value: float, unit: str, note: str = "") -> None:
+        """Record a result for the summary that helps to size or choose, and has no target."""
+        result = f"{written(value)} {unit}" + (f" ({note})" if note else "")
+        self.finding.note(headline.what, result, listed=False)
+        self.finding.summary.append((headline.what, result, headline.peers, "-"))
+
     def expect_none(self, target: str, count: float, unit: str) -> None:
         """Record a count of faults, which a page lists only if there are any."""
         self.at_most(target, count, 0, unit, listed=count > 0)

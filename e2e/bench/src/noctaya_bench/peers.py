@@ -104,20 +104,15 @@ def start_routed(
     /,
     *,
     sleeping: int = 0,
-    key_file: Path | None = None,
     **environment: str,
 ) -> Peer:
-    """The gateway that finds the service by the request's `model`: one that is awake, and `sleeping` ones.
-
-    With `key_file` each document names that file, as those of an LLMGateway with keys do.
-    """
+    """The gateway that finds the service by the request's `model`: one that is awake, and `sleeping` ones."""
     folder = Path(tempfile.mkdtemp(prefix="services-", dir=lab.folder))
-    keys = f"clientApiKeyFile: {key_file}\n" if key_file else ""
     awake = f"name: awake\nmodels: [{MODEL}]\nbackendEndpoints: 127.0.0.1:{backend.port}\n"
-    (folder / "awake.yaml").write_text(awake + keys)
+    (folder / "awake.yaml").write_text(awake)
     for number in range(sleeping):
         document = f"name: model-{number}\nmodels: [org/model-{number}]\nbackendEndpoints: []\n"
-        (folder / f"{number}.yaml").write_text(document + keys)
+        (folder / f"{number}.yaml").write_text(document)
     return start_gateway(lab, backend, name, NOCTAYA_SERVICES_DIR=str(folder), **environment)
 
 

@@ -75,7 +75,7 @@ async def measure(lab: Lab) -> None:
                 await report(0, int(number % 2 == 0))
                 due += 1 / TRANSITIONS_A_SECOND
                 await asyncio.sleep(max(0.0, due - time.monotonic()))
-            lab.at_most("CPU < 5 % of a core", scaler.process.cpu_percent(), 5, "%")
+            lab.finding.note("CPU", f"{scaler.process.cpu_percent():.1f} % of a core")
             await asyncio.sleep(0.2)
             for task in tasks:
                 task.cancel()

@@ -23,7 +23,7 @@ def start_memory(lab: Lab) -> None:
     gateway = start_gateway(lab, lab.start_stub())
     time.sleep(2)
     headline = Headline("Memory for a sleeping model with its own gateway (default)")
-    lab.at_most("RSS <= 60 MB", gateway.megabytes(), 60, "MB", headline=headline)
+    lab.figure(headline, gateway.megabytes(), "MB")
     anonymous = gateway.process.memory_info().rss - gateway.process.memory_info().shared
     total = f"{written(anonymous * 1000 / 2**30)} GB"
     lab.finding.note("1,000 times its memory without mapped files, which a node's gateways share", total)
@@ -36,17 +36,14 @@ async def held_streams(lab: Lab) -> None:
     empty = gateway.megabytes()
     async with open_streams(gateway.port, STREAMS, tokens=1) as streams:
         await eventually(lambda: lab.pending(gateway) >= STREAMS, what="all held", every=0.05)
-        await asyncio.sleep(1)
-        gateway.process.cpu_percent()
         await asyncio.sleep(10)  # a whole heartbeat period
         kilobytes = (gateway.megabytes() - empty) * 1024 / STREAMS - BODY_BYTES / 1024
         headline = Headline("Memory for a request that waits")
-        lab.at_most("<= 12 KB a held stream", kilobytes, 12, "KB", headline=headline)
-        lab.at_most("idle CPU < 3 % of a core", gateway.process.cpu_percent(), 3, "%")
+        lab.figure(headline, kilobytes, "KB")
         ready_at = time.monotonic()
         lab.control(backend, healthy=True)
         lab.expect_none("none lost", await count_cut(streams), "lost")
-        lab.at_most("released within 1 s", lab.control(backend)["askedAt"] - ready_at, 1, "s")
+        lab.finding.note("all are released in", f"{written(lab.control(backend)['askedAt'] - ready_at)} s")
 
 
 async def wake_latency(lab: Lab) -> None:

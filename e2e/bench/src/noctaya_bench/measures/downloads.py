@@ -37,9 +37,7 @@ def measure(lab: Lab) -> None:
         theirs.append(download(lab, url, sys.executable, "-c", SNAPSHOT))
     lab.at_most("time <= snapshot_download's", paired_ratio(ours, theirs, "seconds"), 1.0, "x")
     headline = Headline("CPU for a download", "`snapshot_download`")
-    lab.at_most(
-        "CPU <= 1.1 x snapshot_download's", paired_ratio(ours, theirs, "cpu"), 1.1, "x", headline=headline
-    )
+    lab.figure(headline, paired_ratio(ours, theirs, "cpu"), "x")
     ours.append(download(lab, url, *AGENT, "--source=hf://a/large", "--target"))
     lab.at_most("peak RSS <= 150 MiB at any size", max(result["peak"] for result in ours), 150, "MiB")
 

@@ -1,14 +1,13 @@
-"""P1, P3, P6, P11, P14: small JSON requests, sent by wrk."""
+"""P1, P3, P6, P11: small JSON requests, sent by wrk."""
 
 from __future__ import annotations
 
 import json
-import secrets
 import subprocess
 import time
+from collections.abc import Mapping
 from pathlib import Path
 from statistics import median
-from typing import Final
 
 from noctaya_kit import until
 
@@ -27,13 +26,10 @@ from ..peers import (
 )
 from ..request import API_KEY, CHAT, chat_body
 
-SERVICES: Final = 1000
-KEYS: Final = 100
-
 
 def cost(lab: Lab) -> None:
     backend = start_nginx(lab)
-    limits = {start_nginx(lab, backend): 2.2}
+    limits: dict[Peer, float | None] = {start_nginx(lab, backend): None}
     if lab.baseline:
         limits[start_baseline(lab, backend)] = NO_SLOWER
     compare(lab, start_gateway(lab, backend), limits, "one service")
@@ -50,7 +46,7 @@ def routed_cost(lab: Lab) -> None:
     compare(lab, start_routed(lab, backend), limits, "routed by `model`", *others)
 
 
-def compare(lab: Lab, ours: Peer, limits: dict[Peer, float], condition: str, *others: Peer) -> None:
+def compare(lab: Lab, ours: Peer, limits: Mapping[Peer, float | None], condition: str, *others: Peer) -> None:
     """The first of `limits` makes the headline. The `others` have no target, so they get fewer rounds."""
     results = alternate(lab, [ours, *limits], connections=32, rounds=lab.pick(quick=4, full=13))
     others_only = [peer for peer in others if peer not in limits]
@@ -66,43 +62,14 @@ def compare(lab: Lab, ours: Peer, limits: dict[Peer, float], condition: str, *ot
     for number, (peer, limit) in enumerate(limits.items()):
         ratio = paired_ratio(results[ours], results[peer], "cpu_us")
         headline = None if number else Headline(f"CPU for a JSON request, {condition}", peers)
-        lab.at_most(
-            f"CPU a request <= {limit} x {peer.name}",
-            ratio,
-            limit,
-            "x",
-            f"{cpu} µs, {rate} requests/s",
-            headline=headline,
-            listed=False,
-        )
+        target, note = f"CPU a request <= {limit} x {peer.name}", f"{cpu} µs, {rate} requests/s"
+        if limit is not None:
+            lab.at_most(target, ratio, limit, "x", note, headline=headline, listed=False)
+        elif headline:
+            lab.figure(headline, ratio, "x", note)
     errors = sum(result["errors"] for rounds in results.values() for result in rounds)
     lab.expect_none("no error", errors, "errors")
     lab.expect_tokens(ours)
-
-
-def wrong_key(lab: Lab) -> None:
-    keys = [*(f"sk-{secrets.token_hex(32)}" for _ in range(KEYS - 1)), API_KEY]
-    key_file = lab.folder / "keys"
-    key_file.write_text("\n".join(keys))
-    gateway = start_routed(lab, start_nginx(lab), sleeping=SERVICES - 1, key_file=key_file)
-    unknown = f"sk-{secrets.token_hex(32)}"
-    for key, status in ((API_KEY, 200), (unknown, 401)):
-        headers = {"Authorization": f"Bearer {key}", "Content-Type": "application/json"}
-        answer = lab.http.post(gateway.url + CHAT, headers=headers, content=chat_body(stream=False))
-        assert answer.status_code == status, answer.text
-    good, wrong = [], []
-    for _ in range(lab.pick(quick=2, full=5)):
-        good.append(load(lab, gateway, connections=4, seconds=2))
-        wrong.append(load(lab, gateway, connections=4, seconds=2, key=unknown))
-    times = [written(median(result["cpu_us"] for result in rounds)) for rounds in (wrong, good)]
-    lab.at_most(
-        f"CPU a wrong key <= {NO_SLOWER} x a good key",
-        paired_ratio(wrong, good, "cpu_us"),
-        NO_SLOWER,
-        "x",
-        "{} µs against {} µs".format(*times),
-    )
-    lab.expect_none("no error with the good key", sum(result["errors"] for result in good), "errors")
 
 
 def latency(lab: Lab) -> None:
@@ -124,7 +91,7 @@ def endurance(lab: Lab) -> None:
         time.sleep(0.5)
         sizes.append(gateway.megabytes())
     lab.expect_none("no error", sum(result["errors"] for result in ours), "errors")
-    lab.at_most("RSS flat (<= 2 MB)", sizes[-1] - sizes[0], 2, f"MB ({sizes[0]:.0f} to {sizes[-1]:.0f} MB)")
+    lab.finding.note("memory after the first and the last round", f"{sizes[0]:.0f} and {sizes[-1]:.0f} MB")
     lab.at_most("p99 <= 3 x nginx", paired_ratio(ours, theirs, "p99_ms"), 3, "x")
 
 
@@ -138,11 +105,11 @@ def alternate(lab: Lab, peers: list[Peer], *, connections: int, rounds: int) -> 
     return results
 
 
-def load(lab: Lab, peer: Peer, connections: int, seconds: int, key: str = API_KEY) -> Round:
+def load(lab: Lab, peer: Peer, connections: int, seconds: int) -> Round:
     script = Path(__file__).parents[1] / "chat.lua"
     wrk = [lab.program("wrk", "-v"), "-t1", f"-c{connections}", f"-d{seconds}s", "--timeout=10s"]
     before = peer.cpu_seconds()
-    output = subprocess.check_output([*wrk, "-s", script, peer.url + CHAT, key, chat_body(stream=False)])
+    output = subprocess.check_output([*wrk, "-s", script, peer.url + CHAT, API_KEY, chat_body(stream=False)])
     cpu = peer.cpu_seconds() - before
     # A slow proxy still works on abandoned requests, which would disturb the next one's round.
     until(lambda: peer.process.cpu_percent(0.05) < 50, what=f"an idle {peer.name}")

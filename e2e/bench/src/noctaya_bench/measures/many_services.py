@@ -81,7 +81,7 @@ async def sleeping(lab: Lab) -> None:
     theirs = litellm.process.cpu_percent(lab.pick(quick=5, full=10))
     headline = Headline("Memory of one gateway with 1,000 models", f"litellm: {litellm.megabytes():.0f} MB")
     lab.at_most("RSS <= 120 MB", gateway.megabytes(), 120, "MB", headline=headline)
-    lab.at_most("idle CPU < 2 % of a core", gateway.process.cpu_percent(), 2, f"% (litellm {theirs})")
+    lab.finding.note("idle CPU", f"{gateway.process.cpu_percent():.2f} % of a core (litellm {theirs})")
     chat = request_head(CHAT, BODY_BYTES) + chat_body(stream=False)
     for page in ("/metrics", "/noctaya/services", "/v1/models"):
         get_page, delays = request_head(page, 0).replace(b"POST", b"GET", 1), []

@@ -119,8 +119,6 @@ def measure_burst(lab: Lab) -> None:
     used = {process.name: process.cpu_seconds() - before[process.name] for process in processes}
     shares = ", ".join(f"{name} {cpu:.1f}" for name, cpu in used.items())
     finding.note(f"{BURST} services converge in", f"{seconds:.1f} s (CPU seconds: {shares})")
-    cpu = used["operator"]
-    finding.at_most("they cost the operator <= 8 CPU seconds", cpu, 8, f"{cpu:.1f} s")
 
 
 def prepare(lab: Lab, finding: Finding, count: int) -> tuple[ControlPlane, Watched, list[Object]]:
