@@ -90,9 +90,12 @@ async def resting(directory: Path, count: int) -> AsyncIterator[tuple[Fleet, Cou
         **parts,
     )
     fleet.prepare()
+    assert fleet.statuses()[0] is fleet.statuses()[0], "no snapshot is repeated while the gateway starts"
     running = asyncio.gather(fleet.run(), Lookout(fleet.resting, gateway=gateway, directory=directory).run())
     try:
-        await eventually(lambda: len(fleet.resting()) == count)
+        await eventually(
+            lambda: len(fleet.resting()) == count and all(map(gateway.asked.get, gateway.numbers))
+        )
         yield fleet, gateway
     finally:
         running.cancel()

@@ -78,8 +78,8 @@ class LocalService:
         self._timelines, self._usage = timelines, usage
         self._rotation = rotation
         self._opened = False
+        self._routed = False
         self._woken = asyncio.Event()
-        self._woken.set()
         self._status: ServiceStatus | None = None
         """The last snapshot of this rest."""
         self._phase = Phase.PENDING
@@ -177,7 +177,7 @@ class LocalService:
 
     def open(self) -> None:
         """The gateway serves."""
-        self._opened = True
+        self._opened = self._routed = True
         self._log.opened(self.plan, url=self.url)
         self._override_changed(None)
 
@@ -300,6 +300,7 @@ class LocalService:
             needs=self._rotation.needs(self._claim) if self._rotation and self._claim else None,
             measured_size=None if self._gauge is None else self._gauge.measured,
             replica_names=tuple(self.logs),
+            routed=self._routed,
             keep=self._clock.override.keep,
             stop=self._stopper.state,
             prewarm=self._prewarm,

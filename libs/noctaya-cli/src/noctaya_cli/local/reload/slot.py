@@ -79,7 +79,7 @@ class Slot:
 
     def status(self) -> ServiceStatus:
         """A snapshot for people, for whom a download that they have stopped is no failure."""
-        status = self.service.status() if self._opened else replace(self.service.status(), routed=False)
+        status = self.service.status()
         if self._interrupted and not self.has_weights:
             return replace(status, phase=Phase.PREWARMING, reason=INTERRUPTED)
         return status
