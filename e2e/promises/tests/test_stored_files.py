@@ -24,11 +24,6 @@ MODELS = json.loads((STORED / "models.json").read_text(encoding="utf-8"))
 """What the release read from each models file."""
 USAGE = json.loads((STORED / "usage.json").read_text())
 """What the release's `noctaya usage --since 2026-01-01 -o json` printed."""
-RENAMED = {
-    "model": "model-800ee680",
-    "meta-llama-3-1-70b-instruct-abliterated-lorablat": "meta-llama-3-1-70b-instruct-abliterated-177b2cd5",
-}
-"""Services that different names could share, and that now end with a digest; see docs/upgrade.md."""
 KEYS = [
     {"name": "laptop", "rpm": None, "tpm": None, "concurrent": None, "admin": False},
     {"name": "batch", "rpm": 60, "tpm": 20000, "concurrent": 4, "admin": False},
@@ -93,14 +88,8 @@ def without_new_fields(found: Any, stored: Any) -> Any:
 def assert_as_stored(path: Path) -> None:
     found, stored = read(path), MODELS[path.name]
     assert list(found["models"]) == list(stored["models"])
-    models = {
-        name: model | {"service": RENAMED.get(model["service"], model["service"])}
-        for name, model in stored["models"].items()
-    }
-    assert without_new_fields(found["models"], models) == models
-    assert found["aliases"] == {
-        alias: [RENAMED.get(each, each) for each in targets] for alias, targets in stored["aliases"].items()
-    }
+    assert without_new_fields(found["models"], stored["models"]) == stored["models"]
+    assert found["aliases"] == stored["aliases"]
 
 
 @pytest.mark.parametrize(

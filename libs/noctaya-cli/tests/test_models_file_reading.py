@@ -54,7 +54,6 @@ def test_values_stay_as_written_and_follow_the_defaults(tmp_path: Path, encoding
         ("64k", "65,53", 7, "'65,53': expected a number of tokens"),
         ("6 GiB", "6", 10, "with its unit"),
         ("10m", "300", 2, "write 300s for seconds, or 300m for minutes"),
-        ("10m", "0", 2, "write 0s to stop the model as soon as it is idle, or never"),
         ("10m", "1 month", 2, "such as 30m"),
         ("10m}", "10m, sleep_after: 1h}", 2, "given twice"),
         ("context: 64k", "memory: 1Gi", 10, "remove or rename one"),

@@ -12,7 +12,7 @@ from noctaya_cli.models.file.editing import with_model
 from noctaya_cli.models.file.fields import Settings
 from noctaya_cli.models.file.reading import is_models_file, parse_models_file, settings_here
 from noctaya_cli.models.file.schema import SCHEMA_FILE
-from noctaya_cli.models.naming import service_of
+from noctaya_cli.models.naming import distinct_label, services_of
 from noctaya_cli.models.on_disk.sources import resolve_source
 
 SCHEMA = jsonschema_rs.validator_for(json.loads(SCHEMA_FILE.read_text()))
@@ -125,7 +125,7 @@ def test_an_edit_keeps_the_spelling_of_a_field() -> None:
     [("Llama3.2:3b", "llama3-2-3b"), ("7B", "model-7b"), ("größe", "gr-e"), ("a" * 48, "a" * 48)],
 )
 def test_an_ordinary_name_keeps_its_service(name: str, service: str) -> None:
-    assert service_of(name) == service
+    assert services_of([name, "通义", "千问"])[name] == service
 
 
 def test_every_name_has_a_service_of_its_own() -> None:
@@ -133,10 +133,11 @@ def test_every_name_has_a_service_of_its_own() -> None:
     file = parse_models_file("models:\n" + "".join(f"  {each}: hf://a/b\n" for each in names), Path("f"))
     services = [each.service for each in file.entries]
     assert len(set(services)) == len(names)
-    assert all(len(each) <= 48 and each.isascii() and service_of(each) == each for each in services)
+    assert all(len(each) <= 48 and each.isascii() and distinct_label(each) == each for each in services)
     assert [file.aliases.get(name, (name,))[0] for name in names] == services
 
 
-def test_an_alias_may_name_a_service_as_it_was_called_without_a_digest() -> None:
-    file = parse_models_file("models: {通义: hf://a/b}\naliases: {gpt: model}", Path("f"))
-    assert file.aliases["gpt"] == (file.entries[0].service,)
+def test_a_name_gets_no_digest_while_no_other_name_shares_its_label() -> None:
+    file = parse_models_file("models: {通义: hf://a/b}\naliases: {gpt: model, qwen: 通义}", Path("f"))
+    assert file.aliases == {"通义": ("model",), "gpt": ("model",), "qwen": ("model",)}
+    assert (file.entry("通义"), file.entry("千问")) == (file.entries[0], None)

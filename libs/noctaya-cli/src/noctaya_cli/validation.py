@@ -74,6 +74,7 @@ def _validate_models_file(path: Path) -> Report:
         words = f" -- {shlex.join(settings_here(file, entry).args)}" if entry.settings.args else ""
         summary += (f"{each.name}: {each.label}{words}" for each in models)
         names.update(each.name for each in models)
+    summary += (f"warning: {each}" for each in file.warnings)
     written = {entry.name for entry in file.entries}
     for alias, targets in file.aliases.items():
         if not (missing := set(targets) - names):

@@ -8,7 +8,7 @@ from noctaya_cli.main import app
 from typer.testing import CliRunner
 
 from .conftest import Deploy
-from .store import Store
+from .store import Store, specs
 
 
 @pytest.mark.parametrize("by_question", [False, True])
@@ -40,3 +40,15 @@ def test_the_cluster_needs_an_option_or_a_yes(
         noctaya("remove qwen3-8b", "y\n") if by_question else noctaya(f"remove qwen3-8b {there}")
     )
     assert names() == []
+
+
+@pytest.mark.parametrize("deployed", [["通义"], ["通义", "千问"]])
+def test_a_name_in_another_script_removes_only_its_own_service(
+    apply: Deploy, api: Store, tmp_path: Path, deployed: list[str]
+) -> None:
+    def remove(name: str) -> int:
+        return CliRunner().invoke(app, f"remove {name} --kubeconfig {api.kubeconfig(tmp_path)}").exit_code
+
+    apply("models:\n" + "".join(f"  {name}: hf://org/a\n" for name in deployed))
+    assert (remove("文心"), len(specs(api))) == (1, len(deployed))
+    assert (remove("通义"), len(specs(api))) == (0, len(deployed) - 1)

@@ -218,7 +218,9 @@ def _read_file(options: "Request", endpoint: str) -> "FileRequest":
 
     if (path := Path(options.uri)).is_file() and not is_models_file(path):
         raise typer.BadParameter(f"{path} has no `models:`; manifests are for `kubectl apply -f`")
-    return file_request(read_models_file(path), options, partial(_endpoint, given=endpoint))
+    file = read_models_file(path)
+    show([f"warning: {each}" for each in file.warnings], err=True)
+    return file_request(file, options, partial(_endpoint, given=endpoint))
 
 
 def _check_runtime(runtime: str | None, *, image: str, has_placement: bool) -> None:

@@ -17,7 +17,7 @@ from noctaya_cli.commands.options import Context, Kubeconfig, ModelsPath, Namesp
 from noctaya_cli.commands.output import exit_on_error, show
 from noctaya_cli.commands.question import can_ask, confirm
 from noctaya_cli.models.errors import OptionError
-from noctaya_cli.models.naming import service_of
+from noctaya_cli.models.naming import distinct_label, short_label
 
 if TYPE_CHECKING:
     from noctaya_cli.control.choice import Place
@@ -98,11 +98,15 @@ def _from_cluster(control: ClusterControl, names: Sequence[str]) -> None:
 
 
 def _service(control: ClusterControl, name: str) -> str:
-    """Return the service of this name, or else the service that a models file makes for the name."""
-    service = service_of(name)
-    return (
-        name if service != name and re.fullmatch("[a-z][a-z0-9-]*", name) and control.has(name) else service
-    )
+    """Return the service of this name, or else the service that a models file has made for the name."""
+    from noctaya_cli.deploy.removal import is_alias_of  # noqa: PLC0415
+
+    short, distinct = short_label(name), distinct_label(name)
+    if distinct != name and re.fullmatch("[a-z][a-z0-9-]*", name) and control.has(name):
+        return name
+    # The short label alone is no evidence, since it may be that of another name.
+    is_short = short != distinct and is_alias_of(control.cluster, control.namespace, name, service=short)
+    return short if is_short else distinct
 
 
 COMMANDS = {remove: "Remove models from the models file or a cluster."}

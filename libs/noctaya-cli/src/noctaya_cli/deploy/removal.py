@@ -22,6 +22,14 @@ from noctaya_cli.deploy.ownership import is_ours, value_at
 from noctaya_cli.views.objects import Object
 
 
+def is_alias_of(cluster: Cluster, namespace: str, alias: str, *, service: str) -> bool:
+    """Tell whether an LLMGateway has this alias for this service alone. Raises ClusterError."""
+    with suppress(NotThere, NotAllowed):
+        gateways = cluster.items(gateways_path(namespace))
+        return any(aliases_of(gateway).get(alias) == (service,) for gateway in gateways)
+    return False
+
+
 def remove_service(cluster: Cluster, namespace: str, name: str, *, say: Callable[[str], None]) -> None:
     """Delete an LLMService and take it out of all aliases. Raises ClusterError."""
 

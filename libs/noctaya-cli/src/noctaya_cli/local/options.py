@@ -69,6 +69,7 @@ class RunOptions:
     """Whether the models file has lost its `keys` during the run."""
     file_is_open: bool = False
     """Whether the models file says `keys: none`."""
+    file_warnings: tuple[str, ...] = ()
     volumes: Mapping[str, Path] = field(default_factory=dict)
     secrets: Mapping[str, Path] = field(default_factory=dict)
     host: str = "127.0.0.1"

@@ -3,7 +3,8 @@
 import hashlib
 import re
 import unicodedata
-from collections.abc import Container
+from collections import Counter
+from collections.abc import Collection, Container
 from itertools import count
 from typing import Final
 
@@ -16,8 +17,18 @@ _NOT_LATIN: Final = re.compile("[^\0-\u036f\u1e00-\u1eff\u2000-\u206f]")
 _DIGEST_LENGTH: Final = 8
 
 
-def service_of(name: str) -> str:
-    """Return the DNS label for a model's name in a models file: `Llama3.2:3b` gives `llama3-2-3b`.
+def services_of(names: Collection[str]) -> dict[str, str]:
+    """Return the service for each name in a models file: its short label, unless another name shares that.
+
+    Usage and clusters store the short label, so a name gets a digest only when it needs one.
+    """
+    short = {name: short_label(name) for name in names}
+    sharers = Counter(short.values())
+    return {name: label if sharers[label] == 1 else distinct_label(name) for name, label in short.items()}
+
+
+def distinct_label(name: str) -> str:
+    """Return a DNS label that only spellings of this name have: `Llama3.2:3b` gives `llama3-2-3b`.
 
     If the label can't hold the name, which is too long or in another script, it ends with the name's digest.
     """
@@ -28,8 +39,8 @@ def service_of(name: str) -> str:
     return f"{_label(words)[: MAX_NAME_LENGTH - _DIGEST_LENGTH - 1].rstrip('-')}-{digest[:_DIGEST_LENGTH]}"
 
 
-def label_without_digest(name: str) -> str:
-    """Return the label that releases before 0.7 gave to a name. An alias in a models file may name it."""
+def short_label(name: str) -> str:
+    """Return a DNS label of a name's Latin letters and digits. Different names may share it."""
     return _label(re.findall("[a-z0-9]+", name.lower()))[:MAX_NAME_LENGTH].rstrip("-")
 
 
@@ -40,7 +51,7 @@ def service_name(uri_or_path: str) -> str:
     """
     stem = "".join(each for each in _stem(uri_or_path) if not unicodedata.combining(each))
     words = re.findall("[a-z0-9]+", stem)
-    return label_without_digest("-".join(word for word in words if word != "gguf"))
+    return short_label("-".join(word for word in words if word != "gguf"))
 
 
 def full_name(uri_or_path: str) -> str:

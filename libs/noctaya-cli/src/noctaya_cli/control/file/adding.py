@@ -33,9 +33,9 @@ from noctaya_cli.models.errors import ModelUnavailable, OptionError
 from noctaya_cli.models.file.arguments import arguments_in, variables_in
 from noctaya_cli.models.file.editing import edit_file, preview_edit, with_model
 from noctaya_cli.models.file.fields import Settings
-from noctaya_cli.models.file.reading import Entry, ModelsFile, parse_models_file, too_like
+from noctaya_cli.models.file.reading import Entry, parse_models_file, too_like
 from noctaya_cli.models.file.splicing import readable
-from noctaya_cli.models.naming import full_name, service_of
+from noctaya_cli.models.naming import distinct_label, full_name
 from noctaya_cli.models.on_disk.sources import resolve_source
 from noctaya_cli.models.weights_cache import marked_revision
 from noctaya_cli.views.service_view import view_of
@@ -61,17 +61,17 @@ def add_model(addition: Addition, *, say: Callable[[str], None]) -> None:
     path, located = addition.path, resolve_source(addition.source)
     before = preview_edit(path, lambda text: text)
     source = _absolute(addition.source) if isinstance(located[0].model, Path) else located[0].label
-    suggested = full_name(located[0].label) if len(located) == 1 else service_of(Path(source).name)
+    suggested = full_name(located[0].label) if len(located) == 1 else distinct_label(Path(source).name)
     settings = _with_absolute_paths(addition.settings)
     name = addition.name or next((e.name for e in before.entries if _has_source(path, e, source)), suggested)
-    old = _entry(before, name)
+    old = before.entry(name)
 
     def change(text: str) -> str:
         # Another command may have taken the name during the download.
-        entry = _entry(parse_models_file(readable(text), path), name)
+        entry = parse_models_file(readable(text), path).entry(name)
         if entry is not None and _has_source(path, entry, source):
             return with_model(text, entry.name, settings)
-        if entry is not None and name not in {entry.name, entry.service}:
+        if entry is not None and name not in {entry.name, distinct_label(entry.name)}:
             raise OptionError(f"{entry.place}: {name} {too_like(entry.name)}; choose another --name")
         if entry is not None and not addition.replace:
             raise OptionError(
@@ -80,7 +80,8 @@ def add_model(addition: Addition, *, say: Callable[[str], None]) -> None:
         return with_model(text, entry.name if entry else name, {"source": source, **settings})
 
     after = preview_edit(path, change)
-    (entry,) = (each for each in after.entries if each.service == service_of(name))
+    entry = after.entry(name)
+    assert entry is not None
     plan = partial(plan_entry, after, entry, os.environ | base_environment(Path(sys.executable).parent))
     plans = plan()
     hold_weights(plans)
@@ -143,10 +144,6 @@ def _with_absolute_paths(settings: Mapping[str, Any]) -> dict[str, Any]:
     if "env" in settings:
         changed["env"] = variables_in(Path.cwd(), settings["env"])
     return changed
-
-
-def _entry(file: ModelsFile, name: str) -> Entry | None:
-    return next((each for each in file.entries if each.service == service_of(name)), None)
 
 
 def _has_source(path: Path, entry: Entry, source: str) -> bool:

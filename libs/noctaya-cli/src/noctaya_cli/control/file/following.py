@@ -11,7 +11,7 @@ from typing import Final
 from noctaya_cli.local.runs import Run, read_runs
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.reading import default_path, read_models_file
-from noctaya_cli.models.naming import service_of
+from noctaya_cli.models.naming import distinct_label
 
 TIMEOUT: Final = 30.0
 """Seconds that a run gets to follow an edit."""
@@ -26,11 +26,13 @@ def runs_of(path: Path) -> list[Run]:
 
 def known_service(name: str) -> str | None:
     """The service for a model's name, if the default models file or the run of any models file has it."""
-    known = {each.name for run in read_runs() if run.state.models_file for each in run.state.services}
-    with suppress(OptionError):
-        known |= {each.service for each in read_models_file(default_path()).entries}
-    services = map(service_of, (name, name.removesuffix(":latest")))
-    return next((each for each in services if each in known), None)
+    runs = [run.state for run in read_runs() if run.state.models_file]
+    known = {each.name: each.name for run in runs for each in run.services}
+    for path in dict.fromkeys([*(Path(run.models_file) for run in runs), default_path()]):
+        with suppress(OptionError):
+            known |= {distinct_label(each.name): each.service for each in read_models_file(path).entries}
+    labels = map(distinct_label, (name, name.removesuffix(":latest")))
+    return next((known[each] for each in labels if each in known), None)
 
 
 def wait_for_runs(path: Path, has_followed: Callable[[Run], bool]) -> list[Run]:

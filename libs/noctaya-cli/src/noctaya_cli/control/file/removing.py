@@ -10,7 +10,7 @@ from noctaya_cli.control.file.following import wait_for_runs
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.editing import edit_file, without_model
 from noctaya_cli.models.file.reading import Entry, ModelsFile
-from noctaya_cli.models.naming import service_of
+from noctaya_cli.models.naming import distinct_label
 from noctaya_cli.models.on_disk.sources import EntryModels, Located
 from noctaya_cli.models.weights_cache import cache_directory, list_entries
 
@@ -33,7 +33,7 @@ def find_entry(file: ModelsFile, name: str) -> Entry | None:
     if name.endswith(":latest"):  # as Ollama shows a model without a tag
         return find_entry(file, name.removesuffix(":latest"))
     stored = (each for each in file.entries if each.source == f"ollama://{name}")
-    return next((each for each in stored if each.service == service_of(name)), None)
+    return next((each for each in stored if distinct_label(each.name) == distinct_label(name)), None)
 
 
 def remove_entries(file: ModelsFile, entries: Sequence[Entry], *, say: Callable[[str], None]) -> None:

@@ -70,7 +70,7 @@ class Lineup:
         if options.models_file is None:
             return options
         file, written = read_models_file(options.models_file), load_manifests(options.files)
-        options = with_edited_keys(options, file)
+        options = replace(with_edited_keys(options, file), file_warnings=file.warnings)
         return self.with_file(file, written, wait=EDIT_WAIT).applied_to(options, written)
 
     def has_news(self) -> bool:

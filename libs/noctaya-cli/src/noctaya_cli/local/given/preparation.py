@@ -82,7 +82,9 @@ def with_arguments(
     if path is not None:
         snapshot, file = take_snapshot([path]), read_models_file(path)
         options = replace(options, models_file=path, file_snapshot=snapshot)
-        options = replace(options, file_keys=file.keys, file_is_open=file.is_open)
+        options = replace(
+            options, file_keys=file.keys, file_is_open=file.is_open, file_warnings=file.warnings
+        )
     check_key_file(options, file)
     settings = Settings.model_construct(
         engine=None if engine is None else parse_engine(engine),

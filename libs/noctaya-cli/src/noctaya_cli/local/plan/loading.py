@@ -109,7 +109,8 @@ def start_warnings(plans: Sequence[ServicePlan], options: RunOptions) -> list[st
         for vendor in VARIABLES
         if vendor in vendors
     )
-    return [*left_out, *key_warnings(plans, options), *options.hardware_notes, *filter(None, shortages)]
+    of_file = (*left_out, *options.file_warnings, *key_warnings(plans, options))
+    return [*of_file, *options.hardware_notes, *filter(None, shortages)]
 
 
 def _check_names(written: Manifests, options: RunOptions) -> None:

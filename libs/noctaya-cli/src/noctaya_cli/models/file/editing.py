@@ -13,7 +13,7 @@ from noctaya_cli.models.file.fields import SLEEP_AFTER_NAMES
 from noctaya_cli.models.file.reading import ModelsFile, parse_models_file, read_models_file
 from noctaya_cli.models.file.rewriting import locked, replace_file
 from noctaya_cli.models.file.splicing import NotEditable, readable, value_of, with_value
-from noctaya_cli.models.naming import service_of
+from noctaya_cli.models.naming import distinct_label
 
 _SCHEMA: Final = Path(__file__).absolute().with_name("models.schema.json")
 _ENCODINGS: Final = {
@@ -38,10 +38,10 @@ def with_model(text: str, name: str, fields: Mapping[str, Any]) -> str:
 
 def without_model(text: str, name: str, services: Collection[str] = ()) -> str:
     """The text without a model, also in aliases. `services` are the models in it, if it is a folder."""
-    gone = {service_of(name), *services}
+    gone = {distinct_label(name), *services}
     for alias, value in (value_of(text).get("aliases") or {}).items():
         targets = value if isinstance(value, list) else [value]
-        places = [("aliases", alias, at) for at, each in enumerate(targets) if service_of(each) in gone]
+        places = [("aliases", alias, at) for at, each in enumerate(targets) if distinct_label(each) in gone]
         for place in [("aliases", alias)] if len(places) == len(targets) else reversed(places):
             text = with_value(text, place, None)
     is_there = name in (value_of(text).get("models") or {})

@@ -72,9 +72,7 @@ def _bytes(value: Any) -> int:
 
 
 def _sleep_after(value: Any) -> float:
-    if value == "0":  # llama-swap means never by it, and Ollama means at once
-        raise ValueError("write 0s to stop the model as soon as it is idle, or never to keep it loaded")
-    return _duration(str(value), idle_seconds_of, other="never")
+    return 0.0 if value == "0" else _duration(str(value), idle_seconds_of, other="never")
 
 
 def _standby(value: Any) -> float:

@@ -26,7 +26,7 @@ from noctaya_cli.models.file.fields import (
     Settings,
     suggestion,
 )
-from noctaya_cli.models.naming import label_without_digest, service_of
+from noctaya_cli.models.naming import distinct_label, services_of
 
 MAX_CHARACTERS: Final = 1 << 20
 NO_KEYS: Final = "none"
@@ -34,6 +34,9 @@ DEFAULT_KEY_FILE: Final = "keys.txt"
 _MAX_PROBLEMS: Final = 20
 _KEYS_FIELD: Final = re.compile(r"(api[-_]?)?keys?([-_]?file)?", re.IGNORECASE)
 _MISPLACED_KEYS: Final = "write `keys:` at the start of its line, or the models ask for no key"
+_ZERO_IDLE_TIME: Final = (
+    "0 stops the model as soon as it is idle; write 0s if you mean that, or never to keep it loaded"
+)
 _MANIFEST_FIELD: Final = re.compile(r"""^[^#\n]*?\b(?:apiVersion|kind)["']?\s*:""", re.MULTILINE)
 _OWN_FIELD: Final = re.compile(
     r"""^[ \t{]*["']?(?:models?|defaults|aliases|keys)["']?\s*:""", re.MULTILINE | re.IGNORECASE
@@ -75,11 +78,8 @@ class Entry:
     """With the file's defaults. Sizes are bytes, durations seconds; a standby of 0 is off."""
     place: str
     """`FILE:LINE`."""
-
-    @property
-    def service(self) -> str:
-        """The name of its LLMService. If that differs from `name`, the latter is an alias."""
-        return service_of(self.name)
+    service: str
+    """The name of its LLMService. If that differs from `name`, the latter is an alias."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -93,6 +93,14 @@ class ModelsFile:
     keys: Path | None
     is_open: bool = False
     """Whether it says `keys: none`. A file that only lacks `keys` may be half saved."""
+    warnings: tuple[str, ...] = ()
+    """Values that may be meant otherwise than they are read, each with its line."""
+
+    def entry(self, name: str) -> Entry | None:
+        """Find the entry that has this name in any case and punctuation, or whose service has it."""
+        label = distinct_label(name)
+        named = (each for each in self.entries if label == distinct_label(each.name) or name == each.service)
+        return next(named, None)
 
 
 def default_path() -> Path:
@@ -152,12 +160,14 @@ def parse_models_file(text: str, path: Path) -> ModelsFile:
         raise _mistakes(path, document, [(("defaults",), TOO_LARGE)])
     if problems := [*_name_problems(fields), *_alias_problems(fields, path)]:
         raise _mistakes(path, document, problems)
+    services = services_of(fields.models)
     entries = tuple(
         Entry(
             name=name,
             source=model.source.strip(),
             settings=_with_defaults(model, fields.defaults),
             place=f"{path}:{document.line_of(('models', name))}",
+            service=services[name],
         )
         for name, model in fields.models.items()
     )
@@ -168,8 +178,14 @@ def parse_models_file(text: str, path: Path) -> ModelsFile:
     keys = path_in(path, fields.keys) if fields.keys else None
     # A key file may be called `none`, and then it still protects the models.
     is_open = keys is not None and str(fields.keys).lower() == NO_KEYS and not os.path.lexists(keys)
+    zeros = [(place, _ZERO_IDLE_TIME) for place in _zero_idle_times(value)]
     return ModelsFile(
-        path=path, entries=entries, aliases=aliases, keys=None if is_open else keys, is_open=is_open
+        path=path,
+        entries=entries,
+        aliases=aliases,
+        keys=None if is_open else keys,
+        is_open=is_open,
+        warnings=_with_lines(path, document, zeros),
     )
 
 
@@ -205,11 +221,9 @@ def _has_manifests(text: str) -> bool:
 
 def _targets_of(fields: FileFields) -> dict[str, tuple[str, ...]]:
     """Return the services of each alias. A target is a model's name, or that of its service."""
-    services = set(map(service_of, fields.models))
-    former = {label_without_digest(name): service_of(name) for name in reversed(fields.models)}
-    former = {label: service for label, service in former.items() if label not in services}
+    services = {distinct_label(name): service for name, service in services_of(fields.models).items()}
     return {
-        alias: tuple(former.get(each) or service_of(each) for each in targets)
+        alias: tuple(services.get(label, label) for label in map(distinct_label, targets))
         for alias, targets in parse_aliases(fields.aliases).targets.items()
     }
 
@@ -227,6 +241,15 @@ def _misplaced_keys(document: Any) -> Iterator[FieldPath]:
                 yield section, name
             else:
                 yield from _inner_keys(value, (section, name))
+
+
+def _zero_idle_times(document: Mapping[str, Any]) -> Iterator[FieldPath]:
+    """Find each `sleepAfter: 0`, by which llama-swap means never, and Ollama at once."""
+    sections: dict[FieldPath, Any] = {("defaults",): document.get("defaults")}
+    sections |= {("models", name): each for name, each in (document.get("models") or {}).items()}
+    for place, settings in sections.items():
+        if isinstance(settings, dict):
+            yield from ((*place, name) for name in SLEEP_AFTER_NAMES if settings.get(name) == "0")
 
 
 def _inner_keys(value: Any, place: FieldPath) -> Iterator[FieldPath]:
@@ -265,12 +288,12 @@ def _name_problems(fields: FileFields) -> Iterator[tuple[FieldPath, str]]:
             yield ("models", name), "a name needs visible characters, and no * or comma; patterns are aliases"
         elif name in settings and "/" not in model.source and "." not in model.source:
             yield ("models", name), "is a field, not a model; check its indentation"
-        elif (other := first.setdefault(service_of(name), name)) != name:
+        elif (other := first.setdefault(distinct_label(name), name)) != name:
             yield ("models", name), too_like(other)
 
 
 def _alias_problems(fields: FileFields, path: Path) -> Iterator[tuple[FieldPath, str]]:
-    aliases, services = parse_aliases(fields.aliases), set(map(service_of, fields.models))
+    aliases, services = parse_aliases(fields.aliases), set(services_of(fields.models).values())
     for alias, problem in aliases.problems.items():
         yield ("aliases", alias), problem.replace("an LLMService", "a model").replace("LLMService", "model")
     # The models in a folder are named after their files, which are not known here.
@@ -313,8 +336,11 @@ def _message(error: Mapping[str, Any]) -> str:
 
 
 def _mistakes(path: Path, document: Document, problems: list[tuple[FieldPath, str]]) -> OptionError:
-    lines = (
+    return OptionError("\n".join(_with_lines(path, document, problems)))
+
+
+def _with_lines(path: Path, document: Document, problems: list[tuple[FieldPath, str]]) -> tuple[str, ...]:
+    return tuple(
         printable(f"{path}:{document.line_of(place)}: {'.'.join(map(str, place)) or 'the file'}: {message}")
         for place, message in problems[:_MAX_PROBLEMS]
     )
-    return OptionError("\n".join(lines))
