@@ -1,8 +1,22 @@
+import subprocess
+import sys
 from collections.abc import Generator
+from pathlib import Path
 
 import pytest
 
 LOG_LINES = 80
+ROOT = Path(__file__).resolve().parents[3]
+
+
+@pytest.fixture(scope="session")
+def noctaya(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """The command, in an environment that has only what the wheel `noctaya` requires."""
+    venv, uv = tmp_path_factory.mktemp("installed"), [sys.executable, "-m", "uv", "--quiet"]
+    subprocess.run([*uv, "venv", "--python", sys.executable, venv], check=True)
+    pins = ["--constraint", str(ROOT / "constraints.txt"), "--reinstall-package", "noctaya"]
+    subprocess.run([*uv, "pip", "install", "--python", venv / "bin/python", *pins, ROOT], check=True)
+    return venv / "bin/noctaya"
 
 
 @pytest.hookimpl(wrapper=True)

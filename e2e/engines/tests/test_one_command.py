@@ -4,7 +4,6 @@ import csv
 import json
 import os
 import subprocess
-import sys
 import time
 from pathlib import Path
 
@@ -21,16 +20,6 @@ from noctaya_model_hub import Hub, running_hub
 
 ROOT = Path(__file__).resolve().parents[3]
 pytestmark = [pytest.mark.xdist_group("others"), pytest.mark.timeout(900)]
-
-
-@pytest.fixture(scope="module")
-def noctaya(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The command, in an environment that has only what the wheel `noctaya` requires."""
-    venv, uv = tmp_path_factory.mktemp("installed"), [sys.executable, "-m", "uv", "--quiet"]
-    subprocess.run([*uv, "venv", "--python", sys.executable, venv], check=True)
-    pins = ["--constraint", str(ROOT / "constraints.txt"), "--reinstall-package", "noctaya"]
-    subprocess.run([*uv, "pip", "install", "--python", venv / "bin/python", *pins, ROOT], check=True)
-    return venv / "bin/noctaya"
 
 
 @pytest.mark.parametrize("program", ["llama-server", "ollama"])
