@@ -205,7 +205,7 @@ def test_a_model_without_a_known_size_takes_the_whole_device(
 
 def test_windows_and_states_keep_only_the_checkpoints_of_the_estimate(host: Host) -> None:
     host.write("w.gguf", gguf("gemma3", "", context_length=8192, **{"attention.sliding_window": 512}))
-    assert value_of("--ctx-checkpoints", plans(host, "w.gguf", "embed.gguf")[0]) == "2"
+    assert value_of("--ctx-checkpoints", plans(host, "w.gguf", "embed.gguf")[0]) == "8"
 
 
 def test_a_manifest_with_a_size_is_left_room_for(host: Host) -> None:
