@@ -11,6 +11,7 @@ from noctaya_kit import until
 from noctaya_wake import Fleet
 
 ZONE = "Asia/Tokyo"
+pytestmark = pytest.mark.xdist_group("wake")
 
 
 @pytest.mark.timeout(500)

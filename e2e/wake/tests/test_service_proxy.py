@@ -8,6 +8,7 @@ import pytest
 from noctaya_wake.service_proxy import relay
 
 FD_SETSIZE = 1024
+pytestmark = pytest.mark.xdist_group("standby")
 
 
 @pytest.mark.skipif(resource.getrlimit(resource.RLIMIT_NOFILE)[0] <= FD_SETSIZE, reason="needs more files")

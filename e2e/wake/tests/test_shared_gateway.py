@@ -15,27 +15,16 @@ from noctaya_wake import Fleet, container
 from noctaya_wake.answers import lines_of
 from openai import OpenAI
 
-MODELS = ("red", "green", "blue")
+MODELS = ("blue", "red")
 SCALED = "keda.sh/v1alpha1/scaledobjects"
 MOVE_SECONDS = 240.0
-"""The operator can't ask Pods here, so it waits for a minute until their kubelet must have told them."""
+"""The operator can't ask Pods here, so it waits until their kubelet must have told them."""
+pytestmark = pytest.mark.xdist_group("moves")
 
 
-@pytest.mark.slow
-@pytest.mark.long
-@pytest.mark.timeout(750)
-def test_three_models_wake_at_one_url_and_one_leaves_it_and_comes_back(fleet: Fleet) -> None:
-    api, world = fleet.api, fleet.world()
-    api.create(
-        {
-            "apiVersion": names.API_VERSION,
-            "kind": names.LLMGATEWAY_KIND,
-            "metadata": {"name": "all", "namespace": world.namespace},
-            "spec": {"serviceSelector": {"matchExpressions": [{"key": "alone", "operator": "DoesNotExist"}]}},
-        }
-    )
-    for name in MODELS:
-        fleet.create(name)
+def wake_at_one_url(fleet: Fleet) -> None:
+    """See that no model has a gateway of its own, and wake each through the LLMGateway."""
+    world = fleet.world()
     for name in MODELS:
         world.await_object(SCALED, name, within=MOVE_SECONDS)
         assert world.get("apps/v1/deployments", f"{name}-gateway") is None
@@ -44,23 +33,6 @@ def test_three_models_wake_at_one_url_and_one_leaves_it_and_comes_back(fleet: Fl
             assert fleet.replicas(name) == 0
             answer = client.chat.completions.create(model=name, messages=[{"role": "user", "content": "Hi"}])
             assert (answer.model, bool(answer.choices[0].message.content)) == (name, True)
-
-    move_the_operations_pages(fleet)
-
-    for alone, gateway, scaler in (("yes", None, "red-scaler"), (None, "all", "all-llmgateway-scaler")):
-        api.merge(world.path("red"), {"metadata": {"labels": {"alone": alone}}})
-        until(
-            lambda gateway=gateway, scaler=scaler: (
-                world.status("red").get("gateway") == gateway
-                and scalers(world.get(SCALED, "red")) == [scaler]
-            ),
-            within=MOVE_SECONDS,
-            what=f"red served by {gateway or 'a gateway of its own'}",
-            seen=lambda: (world.status("red"), scalers(world.get(SCALED, "red"))),
-        )
-        with official_client(fleet, "red") as client:
-            answer = client.chat.completions.create(model="red", messages=[{"role": "user", "content": "Hi"}])
-            assert answer.choices[0].message.content
 
 
 def move_the_operations_pages(fleet: Fleet) -> None:
@@ -83,9 +55,8 @@ def move_the_operations_pages(fleet: Fleet) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.long
 @pytest.mark.timeout(750)
-def test_no_request_fails_while_services_leave_a_shared_gateway_and_come_back(
+def test_models_wake_at_one_url_and_no_request_fails_while_they_leave_it_and_come_back(
     fleet: Fleet, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # Who has found a gateway's address must still reach it, as in a cluster.
@@ -100,11 +71,10 @@ def test_no_request_fails_while_services_leave_a_shared_gateway_and_come_back(
             "spec": {"serviceSelector": alone},
         }
     )
-    fleet.node.extra["blue"]["STUB_STARTUP_DELAY"] = "12s"
-    for name in ("red", "blue"):
+    for name in MODELS:
         fleet.create(name, scaling={"drainTimeout": "40s", "scaleDownStabilization": "10s"})
-    for name in ("red", "blue"):
-        world.await_object(SCALED, name, within=MOVE_SECONDS)
+    wake_at_one_url(fleet)
+    fleet.node.extra["blue"]["STUB_STARTUP_DELAY"] = "12s"
     assert stream(fleet, "red") == ""
     engines = [engine.pod for engine in fleet.engines("red")]
 
@@ -122,22 +92,26 @@ def test_no_request_fails_while_services_leave_a_shared_gateway_and_come_back(
                 until(lambda: fleet.replicas("blue") == 0, within=MOVE_SECONDS, what="a sleeping service")
                 cold = clients.submit(stream, fleet, "blue")
                 until(lambda: fleet.replicas("blue") == 1, what="a cold request that is held")
-                for name in ("red", "blue"):
+                for name in MODELS:
                     api.merge(world.path(name), {"metadata": {"labels": {"alone": label}}})
-                for name in ("red", "blue"):
+                for name in MODELS:
+                    scaler = f"{gateway}-llmgateway-scaler" if gateway else f"{name}-scaler"
                     until(
-                        lambda name=name, gateway=gateway: (
+                        lambda name=name, gateway=gateway, scaler=scaler: (
                             world.status(name).get("gateway") == gateway
-                            and len(scalers(world.get(SCALED, name))) == 1
+                            and scalers(world.get(SCALED, name)) == [scaler]
                         ),
                         within=MOVE_SECONDS,
                         what=f"{name} served by {gateway or 'a gateway of its own'}",
+                        every=0.5,
                     )
                 assert cold.result() == ""
         finally:
             stopping.set()
     assert set(outcomes) == {""}
     assert [engine.pod for engine in fleet.engines("red")] == engines, "the engine was started anew"
+
+    move_the_operations_pages(fleet)
 
 
 def stream(fleet: Fleet, service: str) -> str:
@@ -148,7 +122,7 @@ def stream(fleet: Fleet, service: str) -> str:
     url = f"http://{fleet.node.resolve(host, names.SERVICE_PORT)}/v1/chat/completions"
     try:
         with (
-            httpx.Client(trust_env=False, timeout=200) as http,
+            httpx.Client(trust_env=False, timeout=200, verify=False) as http,  # loads no authorities
             http.stream("POST", url, json=question, headers={"Host": host}) as answer,
         ):
             text = "\n".join(lines_of(answer))

@@ -12,6 +12,7 @@ from noctaya_wake.shared_device import Machine
 from noctaya_wake.standby_clients import TEXT, Clients
 
 MEBIBYTES = {"left": 9000, "right": 9000, "large": 20000}
+pytestmark = pytest.mark.xdist_group("standby")
 
 
 @pytest.fixture(scope="module")
@@ -56,7 +57,7 @@ def test_a_large_model_waits_for_the_answers_of_both_small_ones(machine: Machine
     assert machine.device.awake() == ["large"]
 
 
-@pytest.mark.parametrize("kill", ["kill_supervisor", "kill_engine"])
+@pytest.mark.parametrize("kill", ["kill_supervisor", pytest.param("kill_engine", marks=pytest.mark.release)])
 def test_a_model_that_is_killed_beside_another_frees_its_room(
     machine: Machine, clients: Clients, kill: str
 ) -> None:

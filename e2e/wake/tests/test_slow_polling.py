@@ -12,10 +12,10 @@ from noctaya_wake import Fleet, container
 
 SCALED = "keda.sh/v1alpha1/scaledobjects"
 BEFORE_A_POLL = SLOW_POLLING_SECONDS / 2
+pytestmark = pytest.mark.xdist_group("restarts")
 
 
 @pytest.mark.slow
-@pytest.mark.long
 @pytest.mark.timeout(750)
 def test_pushes_replace_polls_across_restarts(one_gateway: Fleet, monkeypatch: pytest.MonkeyPatch) -> None:
     fleet = one_gateway

@@ -21,6 +21,7 @@ DEVELOPMENT_ROUTES = {
     "vllm": ("POST /sleep", "POST /wake_up", "POST /collective_rpc", "GET /is_sleeping", "GET /server_info"),
     "sglang": ("POST /release_memory_occupation", "GET /resume_memory_occupation", "POST /flush_cache"),
 }
+pytestmark = pytest.mark.xdist_group("standby")
 
 
 @pytest.fixture(scope="module")
@@ -103,9 +104,20 @@ def enter(state: str, model: Model, other: Model, clients: Clients) -> None:
     model.wait_for(state)
 
 
+ALWAYS_KILLED = {
+    "supervisor": ("starting", "awake", "sleeping"),
+    "engine": ("draining", "standby", "waking"),
+    "gateway": ("waiting", "draining"),
+}
+"""The states in which each victim is killed in every run. A release also tries the other pairs."""
 KILLS = [
-    (victim, state, ("vllm", "sglang")[number % 2])
-    for number, (state, victim) in enumerate(product(STATES, ("supervisor", "engine", "gateway")))
+    pytest.param(
+        victim,
+        state,
+        ("vllm", "sglang")[number % 2],
+        marks=() if state in ALWAYS_KILLED[victim] else pytest.mark.release,
+    )
+    for number, (state, victim) in enumerate(product(STATES, ALWAYS_KILLED))
 ]
 """Each victim in each state. The families alternate, so that each has every state and every victim."""
 
@@ -166,7 +178,10 @@ def test_two_gateways_under_load_swap_three_models_and_lose_nothing(
 @pytest.mark.parametrize(
     ("name", "step", "fault"),
     [
-        *product(DEVELOPMENT_ROUTES, ["wake"], ["fail", "garbage"]),
+        ("vllm", "wake", "fail"),
+        ("sglang", "wake", "garbage"),
+        pytest.param("vllm", "wake", "garbage", marks=pytest.mark.release),
+        pytest.param("sglang", "wake", "fail", marks=pytest.mark.release),
         ("fragile", "wake", "hang"),
         ("sglang", "sleep", "fail"),
         ("fragile", "sleep", "hang"),

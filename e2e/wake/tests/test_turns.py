@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import json
-import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
@@ -23,6 +21,7 @@ STREAM = {**QUESTION, "stream": True, "max_tokens": 100}
 """Takes some seconds."""
 TURN_SECONDS = 300.0
 """A turn that KEDA has not carried out within a minute is tried again a minute later."""
+pytestmark = pytest.mark.xdist_group("restarts")
 
 
 @pytest.fixture
@@ -50,11 +49,8 @@ def create(fleet: Fleet, *models: str, **scaling: Any) -> None:
         fleet.create(name, scaling=given, runtime={"name": "gpu"})
 
 
-def ask(fleet: Fleet, name: str, *, after: float = 0) -> float:
-    """Seconds until the answer to a request that is made after so many seconds. It is made again when the
-    gateway dies, as clients do."""
-    time.sleep(after)
-    began = time.monotonic()
+def ask(fleet: Fleet, name: str) -> None:
+    """Ask for an answer, and again when the gateway dies, as clients do."""
 
     def answered() -> httpx.Response | None:
         (url,) = fleet.gateways(name)
@@ -66,7 +62,6 @@ def ask(fleet: Fleet, name: str, *, after: float = 0) -> float:
     with httpx.Client(timeout=TURN_SECONDS, trust_env=False) as http:
         answer = until(answered, within=TURN_SECONDS, what=f"an answer of {name}")
     assert answer.status_code == 200, answer.text
-    return time.monotonic() - began
 
 
 def stream(fleet: Fleet, name: str) -> None:
@@ -95,27 +90,8 @@ def gives(fleet: Fleet, name: str) -> bool:
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(600)
-def test_three_models_share_one_accelerator(scarce: Fleet) -> None:
-    create(scarce, *MODELS, maxWait="1h")
-    spent = [ask(scarce, MODELS[0])]
-    for name in MODELS[1:]:
-        # The one before is protected for as long as its start took, which is no part of the figure.
-        spent.append(ask(scarce, name, after=spent[-1]))
-    print("seconds until the answer:", json.dumps(spent))
-    assert [scarce.replicas(name) for name in MODELS] == [0, 0, 1]
-    until(lambda: "turn" not in scarce.world().status("second"), what="the turn over")
-
-    with ThreadPoolExecutor() as clients:
-        answers = clients.submit(stream, scarce, "third"), clients.submit(ask, scarce, "first")
-        answers[0].result()
-        answers[1].result()
-
-
-@pytest.mark.slow
-@pytest.mark.long
 @pytest.mark.timeout(750)
-def test_whoever_dies_in_the_middle_of_a_turn_it_comes_to_its_end(scarce: Fleet) -> None:
+def test_three_models_take_turns_whoever_dies_in_the_middle_of_one(scarce: Fleet) -> None:
     operator = scarce.operators["models"]
 
     def kill_gateways() -> None:
@@ -150,6 +126,7 @@ def test_whoever_dies_in_the_middle_of_a_turn_it_comes_to_its_end(scarce: Fleet)
         last = name
         until(lambda: not any(gives(scarce, name) for name in MODELS), what="nobody is held back")
     assert [scarce.replicas(name) for name in MODELS] == [1, 0, 0]
+    until(lambda: "turn" not in scarce.world().status("third"), what="the turn over")
 
     rates = [{"idle": 1}, {"saved": 1}, {"saved": 1}]
     until(lambda: [usage(scarce, name)["accelerators"] for name in MODELS] == rates, what="one is counted")
@@ -158,3 +135,8 @@ def test_whoever_dies_in_the_middle_of_a_turn_it_comes_to_its_end(scarce: Fleet)
         assert usage(scarce, name)["acceleratorSeconds"].keys() - {"saved"}, f"{name} held nothing"
     held = {"namespace": "models", "llmservice": "first", "state": "awake"}
     until(lambda: operator.metric("noctaya_operator_accelerators", **held) == 1, what="the metric")
+
+    with ThreadPoolExecutor() as clients:  # a turn cuts no stream
+        answers = clients.submit(stream, scarce, "first"), clients.submit(ask, scarce, "second")
+        answers[0].result()
+        answers[1].result()

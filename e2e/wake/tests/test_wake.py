@@ -14,6 +14,7 @@ ENDLESS = {**CHAT, "stream": True, "max_tokens": 1_000_000}
 """Lasts until the client leaves, so the model is in use for as long as the test looks at it."""
 
 FORCED = names.ANNOTATION_KEDA_FORCE_ACTIVATION
+pytestmark = pytest.mark.xdist_group("wake")
 
 
 @pytest.mark.timeout(500)  # 30 s on two idle cores

@@ -5,6 +5,7 @@ import json
 import re
 import signal
 import sys
+import time
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -44,11 +45,12 @@ class Container:
         mounts = self._spec.get("volumeMounts", [])
         self._volumes = {mount["mountPath"]: volumes[mount["name"]] for mount in mounts}
         self._annotations: Object | None = None
+        self._refreshed_at = 0.0
         self._terminating_since: datetime | None = None
         for path, volume in self._volumes.items():
             if "secret" in volume:
                 self._mount_secret(volume["secret"], self._local_path(path))
-        self.update(pod)
+        self.update(pod, max_age=0)
 
     def start(self, resolve: Resolve, launcher: Sequence[str], extra: Mapping[str, str]) -> None:
         uid = self._metadata["uid"]  # stands in for each valueFrom
@@ -95,10 +97,10 @@ class Container:
         except httpx.TransportError:
             return False
 
-    def update(self, pod: Object) -> None:
-        """Like a kubelet, refresh the mounted files when the Pod's annotations change."""
+    def update(self, pod: Object, *, max_age: float) -> None:
+        """Like a kubelet, refresh the mounted files when they are old or the Pod's annotations change."""
         annotations = pod["metadata"].get("annotations") or {}
-        if annotations == self._annotations:
+        if annotations == self._annotations and time.monotonic() < self._refreshed_at + max_age:
             return
         for path, volume in self._volumes.items():
             folder = self._local_path(path)
@@ -107,7 +109,7 @@ class Container:
                     replace_file(folder / item["path"], annotations.get(key[1], "").encode())
             if sources := volume.get("projected", {}).get("sources"):
                 self._mount_config_maps(sources, folder)
-        self._annotations = annotations
+        self._annotations, self._refreshed_at = annotations, time.monotonic()
 
     def _mount_secret(self, volume: Object, folder: Path) -> None:
         secret = self._find("secrets", volume["secretName"])

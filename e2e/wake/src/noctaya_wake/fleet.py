@@ -1,8 +1,9 @@
 """A real API server, KEDA and the operator on loopback. Each Pod runs as a process."""
 
 import json
-from collections.abc import Mapping, Sequence
-from contextlib import ExitStack
+import sys
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any, Final, Self
 
@@ -15,6 +16,7 @@ from noctaya_apiserver.world import World, runtime
 from noctaya_kit import Refused, free_ports, until
 from noctaya_parts import ensure
 
+from . import hurried
 from .container import Container
 from .keda import Keda
 from .node import Node
@@ -41,23 +43,14 @@ def have_programs(*others: str) -> None:
 
 
 class Fleet:
-    """Runs one operator per namespace in `gateways`. `launcher` prefixes Noctaya's commands.
-
-    Operators get answers from gateways only with `reachable`, which needs two gateways or more a service.
-    """
+    """Runs one operator per namespace in `gateways`. `launcher` prefixes Noctaya's commands."""
 
     def __init__(
-        self,
-        folder: Path,
-        *,
-        gateways: Mapping[str, int] = GATEWAYS,
-        launcher: Sequence[str] = (),
-        reachable: bool = False,
+        self, folder: Path, *, gateways: Mapping[str, int] = GATEWAYS, launcher: Sequence[str] = ()
     ) -> None:
-        self._reachable = reachable
         self._launcher = list(launcher)
         self._folder = folder
-        self._gateways = gateways
+        self._gateways = dict(gateways)
         self._stack = ExitStack()
         self.operators: dict[str, OperatorProcess] = {}
         self.plane: ControlPlane = noctaya_plane(folder / "plane", controllers=CONTROLLERS)
@@ -76,7 +69,6 @@ class Fleet:
     def _start(self) -> None:
         self._stack.enter_context(self.plane)
         self.node = Node(self.plane.client(), self._folder / "node", self._launcher)
-        self.node.reachable_gateways = self._reachable
         self._stack.enter_context(self.node.running())
         self.keda = Keda(self.plane.kubeconfig(), self._folder / "keda", self.node.resolve)
         self._stack.callback(self.keda.close)
@@ -85,24 +77,62 @@ class Fleet:
         api = self.api = self.plane.client()
         api.apply(runtime(image=IMAGE, health={"readiness": HEALTH}, lifecycle=DRAINS))
         api.apply(runtime("missing", image="example.com/missing:1"))
-        for namespace, gateways in self._gateways.items():
-            api.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}})
-            flags = {
-                "namespaces": namespace,
-                "gateway-replicas": gateways,
-                **dict.fromkeys(("gateway-image", "aggregate-scaler-image", "prewarm-image"), IMAGE),
-            }
-            if self._reachable:
-                (flags["gateway-operations-port"],) = free_ports(1)
-            operator = self.operators[namespace] = OperatorProcess(
-                self.plane.kubeconfig(OPERATOR),
-                self._folder,
-                *(f"--{name}={value}" for name, value in flags.items()),
-                name=f"operator-{namespace}",
-            )
-            self._stack.callback(operator.kill)
-            operator.launcher = self._launcher
-            operator.start()
+        for namespace in self._gateways:
+            self._start_operator(namespace, self._launcher)
+
+    def _start_operator(self, namespace: str, launcher: list[str]) -> None:
+        self.api.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}})
+        flags = {
+            "namespaces": namespace,
+            "gateway-replicas": self._gateways[namespace],
+            **dict.fromkeys(("gateway-image", "aggregate-scaler-image", "prewarm-image"), IMAGE),
+        }
+        if self.node.reachable_gateways:
+            (flags["gateway-operations-port"],) = free_ports(1)
+        operator = self.operators[namespace] = OperatorProcess(
+            self.plane.kubeconfig(OPERATOR),
+            self._folder,
+            *(f"--{name}={value}" for name, value in flags.items()),
+            name=f"operator-{namespace}",
+        )
+        self._stack.callback(operator.kill)
+        operator.launcher = launcher
+        operator.start()
+
+    @contextmanager
+    def borrowed(self, *, gateways: int, reachable: bool = False) -> Iterator[Self]:
+        """Run a hurried operator in MODELS for one test, and then remove what the test made.
+
+        The operator gets answers from gateways only with `reachable`, which needs two gateways or more.
+        """
+        self._gateways[MODELS] = gateways
+        self.node.reachable_gateways = reachable
+        self.node.refresh_seconds = hurried.SECONDS / 3
+        self.node.extra.clear()
+        self.keda.scalers_reachable = True
+        self._start_operator(MODELS, [*self._launcher, sys.executable, "-P", hurried.__file__])
+        try:
+            yield self
+            self._empty(MODELS)
+        finally:
+            self.operators[MODELS].kill()
+
+    def _empty(self, namespace: str) -> None:
+        pods, world = f"/api/v1/namespaces/{namespace}/pods", self.world(namespace)
+        for plural in ("llmservices", "llmgateways"):
+            self.api.delete(f"/apis/{names.API_VERSION}/namespaces/{namespace}/{plural}")
+
+        def left() -> list[str]:
+            ours = [item for path in DESCRIBED for item in self.api.items(path)]
+            return [*world.objects(), *(item["metadata"]["name"] for item in ours)]
+
+        until(lambda: not left(), what=f"nothing left in {namespace}", seen=left, every=0.5)
+
+        def pods_are_gone() -> bool:
+            self.api.request("DELETE", pods, {"gracePeriodSeconds": 0})
+            return not self.api.items(pods) and not list(self.node.containers(namespace, {}))
+
+        until(pods_are_gone, what=f"no Pod left in {namespace}", every=0.5)
 
     def world(self, namespace: str = MODELS) -> World:
         return World(self.api, namespace)

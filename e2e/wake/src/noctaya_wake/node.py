@@ -1,5 +1,6 @@
 """Scheduler, kubelet and DNS for Pods that run as processes on loopback."""
 
+import math
 import threading
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
@@ -20,6 +21,8 @@ from .container import PROGRAMS, Container, replace_file, service_of
 
 BUSY: Final = PASSING | {504}
 """Refusals after which the next pass tries again."""
+SYNC_PAUSE: Final = 0.25
+"""Seconds between passes. Each pass lists all Pods."""
 
 
 class Node(FakeNode):
@@ -33,6 +36,8 @@ class Node(FakeNode):
         """The IP of the Pods of Jobs. The test starts their processes."""
         self.reachable_gateways = False
         """Whether gateway Pods get loopback IPs, and serve their operations port there."""
+        self.refresh_seconds = math.inf
+        """How old the mounted files of a Pod may get while its annotations stay the same."""
         self._launcher = launcher
         self._api = api
         self._folder = folder
@@ -47,7 +52,7 @@ class Node(FakeNode):
         try:
             with (
                 httpx.Client(trust_env=False) as http,
-                repeating(lambda: self._sync(http), pause=0.1) as self._stopped,
+                repeating(lambda: self._sync(http), pause=SYNC_PAUSE) as self._stopped,
             ):
                 yield
         finally:
@@ -137,7 +142,7 @@ class Node(FakeNode):
                 self.loaded(pod)
                 container.ready = True
             else:
-                container.update(pod)
+                container.update(pod, max_age=self.refresh_seconds)
 
     def _lacking(self, pod: Object) -> str:
         """The accelerator of which the node has too few for a Pod; empty when it has enough."""
