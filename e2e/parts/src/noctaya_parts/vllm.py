@@ -28,6 +28,8 @@ ENTRY_POINTS: Final = f"""\
 [vllm.platform_plugins]
 {PLUGIN_NAME} = {PLUGIN_NAME}:platform_class
 """
+FEWER_COLLECTIONS: Final = "import gc; gc.set_threshold(100_000)\n"
+"""Runs at each start of its Python. Imports leave little garbage, and many objects to search."""
 LAUNCHER: Final = """\
 #!/bin/sh
 # No telemetry, loopback only, one thread.
@@ -54,6 +56,7 @@ def _install(folder: Path, report: Report) -> None:
 
 def _install_plugin(site_packages: Path) -> None:
     shutil.copytree(PLUGIN, site_packages / PLUGIN_NAME)
+    (site_packages / f"{PLUGIN_NAME}.pth").write_text(FEWER_COLLECTIONS)
     metadata = site_packages / f"{PLUGIN_NAME}-1.dist-info"
     metadata.mkdir()
     (metadata / "METADATA").write_text(f"Metadata-Version: 2.1\nName: {PLUGIN_NAME}\nVersion: 1\n")
@@ -62,7 +65,7 @@ def _install_plugin(site_packages: Path) -> None:
 
 def _cache_key() -> str:
     """A folder name that changes with the plugin and the launcher."""
-    text = LAUNCHER + "".join(file.read_text() for file in sorted(PLUGIN.glob("*.py")))
+    text = LAUNCHER + FEWER_COLLECTIONS + "".join(file.read_text() for file in sorted(PLUGIN.glob("*.py")))
     return f"vllm-{VERSION}-{hashlib.sha256(text.encode()).hexdigest()[:8]}"
 
 

@@ -8,8 +8,9 @@ from collections.abc import Iterator
 
 import torch
 from torch import Tensor
-from vllm import _cpu_ops
+from vllm import ModelRegistry, _cpu_ops
 from vllm.model_executor.layers.rotary_embedding.base import RotaryEmbedding
+from vllm.model_executor.models.llama import LlamaForCausalLM
 
 
 def register() -> None:
@@ -18,6 +19,8 @@ def register() -> None:
             setattr(_cpu_ops, name, function)
     torch.ops._C.init_cpu_memory_env = lambda nodes: None
     RotaryEmbedding.forward_cpu = RotaryEmbedding.forward_native
+    # With an empty cache, vLLM would start another Python to inspect the class of the tests' models.
+    ModelRegistry.register_model("LlamaForCausalLM", LlamaForCausalLM)
 
 
 def _requests(idx_mapping: Tensor, query_start_loc: Tensor) -> Iterator[tuple[int, int, int, int]]:
