@@ -89,7 +89,8 @@ def warm(run: Run) -> Run:
     """The run, with the main service awake."""
     if not run.running:
         run.start()
-    ask(run.url, MAIN)
+    if state_of_main(run) != "ready":
+        ask(run.url, MAIN)
     return run
 
 
@@ -106,9 +107,10 @@ def awake(run: Run) -> str:
     """The name of a service that is awake, which saves a start if one is already."""
     if not run.running:
         run.start()
-    name = MAIN if state_of_main(run) == "ready" else NEIGHBOUR
-    ask(run.url, name)
-    return name
+    if state_of_main(run) == "ready":
+        return MAIN
+    ask(run.url, NEIGHBOUR)
+    return NEIGHBOUR
 
 
 def held(run: Run) -> int:
@@ -344,10 +346,11 @@ class Stopping:
                     [reading.result(), *stream]
             assert error.value.code == "backend_interrupted"
         else:
-            tokens = 400 if self.stub else 150  # eight seconds or more
+            tokens = 400 if self.stub else 80  # four seconds or more
             with ThreadPoolExecutor(1) as pool, long_answer(run, awake, tokens) as stream:
                 process.terminate()
-                body = {"model": awake, "prompt": QUESTION, "max_tokens": 1}
+                name = run.family.served_names[0] if awake == MAIN else awake
+                body = {"model": name, "prompt": QUESTION, "max_tokens": 1}
                 until(lambda: run.http.post(f"{engine}/v1/completions", json=body).status_code == 500)
                 assert run.http.get(f"{engine}/health").status_code == 200
                 meanwhile = pool.submit(ask, run.url, awake)
@@ -357,7 +360,7 @@ class Stopping:
         run.wait_for("replica_ready", awake, after=begun)
 
     def test_a_drain_finishes_the_running_answer(self, run: Run, awake: str) -> None:
-        with long_answer(run, awake, tokens=100) as stream:
+        with long_answer(run, awake, tokens=100 if self.stub else 30) as stream:
             processes = psutil.Process(run.process.pid).children(recursive=True)
             run.process.signal(signal.SIGINT)
             assert list(stream)[-1].choices[0].finish_reason == "length"

@@ -1,14 +1,13 @@
 """Real llama-server with default settings: a frozen one is replaced, and a slow one is left alone.
 
-The stub stalls a stream meanwhile, which no real engine does on demand. One test has all three, so that their
-waits overlap.
+The stub stalls a stream meanwhile, which no real engine does on demand. One test has the frozen engine and
+that stream, so that their waits overlap.
 """
 
 import json
 import os
 import subprocess
 import sys
-import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, contextmanager, suppress
@@ -41,7 +40,7 @@ def engine(home: Path) -> psutil.Process:
 
 
 def command(home: Path, *words: str) -> str:
-    env = {"HOME": str(home), "PATH": os.defpath}
+    env = {"HOME": str(home), "PATH": os.defpath, "PYTHONPYCACHEPREFIX": sys.pycache_prefix or ""}
     return subprocess.run(
         [NOCTAYA, *words, "--local"], env=env, capture_output=True, text=True, check=True
     ).stdout
@@ -100,7 +99,7 @@ def stalled_stream(home: Path, pool: ThreadPoolExecutor) -> Iterator[None]:
         other = {"model": "b", "messages": QUESTION, "max_tokens": 1}
         waiting = pool.submit(client.post, "/chat/completions", json=other)
         yield
-        until(lambda: "TurnStalled" in command(home, "explain", "b"), every=1)
+        until(lambda: "TurnStalled" in command(home, "explain", "b"), every=3)
         status = command(home, "status")
         assert "StreamSilent" in status
         assert "ready in" not in status
@@ -108,35 +107,36 @@ def stalled_stream(home: Path, pool: ThreadPoolExecutor) -> Iterator[None]:
         assert waiting.result().is_success
 
 
-def test_a_frozen_engine_is_replaced_and_a_slow_one_is_left_alone(tmp_path: Path) -> None:
-    frozen, slow = tmp_path / "frozen", tmp_path / "slow"
-    for home in (frozen, slow):
-        home.mkdir()
-        (home / "chat.gguf").symlink_to(ensure_model(MODELS[MAIN]) / GGUF)
+def test_a_frozen_engine_is_replaced_and_a_stalled_stream_is_shown(tmp_path: Path) -> None:
+    (tmp_path / "chat.gguf").symlink_to(ensure_model(MODELS[MAIN]) / GGUF)
     with (
         ThreadPoolExecutor() as pool,
         stalled_stream(tmp_path / "stalled", pool),
-        serving(NOCTAYA, frozen, "llama-server", "chat.gguf") as frozen_client,
-        serving(NOCTAYA, slow, "llama-server", "chat.gguf") as slow_client,
+        serving(NOCTAYA, tmp_path, "llama-server", "chat.gguf") as client,
     ):
-        assert "Paris" in ask(frozen_client, "chat")
-        assert "Paris" in ask(slow_client, "chat")
-        with on_a_busy_core(engine(slow)), long_requests(slow_client):
-            end = time.monotonic() + BEYOND_THE_LIMIT
-            engine(frozen).suspend()
-            body = {"messages": QUESTION, "max_tokens": 12}
-            sent = pool.submit(frozen_client.post, "/chat/completions", json=body)
-            until(lambda: any(each["phase"] == "Degraded" for each in events(frozen, "phase")), within=120)
-            held = pool.submit(ask, frozen_client, "chat")
-            assert "chat-1 does not answer" in command(frozen, "explain", "chat")
-
-            left = end - time.monotonic()
-            during(lambda: not events(slow, "replica_unready"), seconds=left, what="the slow engine is ready")
-            (status,) = json.loads(command(slow, "status", "-o", "json"))
-            assert status["demand"] > 4, "requests still wait for a slot"
-            assert "EngineUnresponsive" not in {each["reason"] for each in status["problems"]}
+        assert "Paris" in ask(client, "chat")
+        engine(tmp_path).suspend()
+        sent = pool.submit(client.post, "/chat/completions", json={"messages": QUESTION, "max_tokens": 12})
+        until(lambda: any(each["phase"] == "Degraded" for each in events(tmp_path, "phase")), within=120)
+        held = pool.submit(ask, client, "chat")
+        assert "chat-1 does not answer" in command(tmp_path, "explain", "chat")
         assert "Paris" in held.result()
         assert sent.result().status_code in {200, 502}, "an answer or an error, but no wait"
-        assert "Paris" in ask(slow_client, "chat")
-        assert [len(events(home, "process_started")) for home in (frozen, slow)] == [2, 1]
-        assert "Nothing is wrong" in command(frozen, "explain", "chat")
+        assert len(events(tmp_path, "process_started")) == 2
+        assert "Nothing is wrong" in command(tmp_path, "explain", "chat")
+
+
+@pytest.mark.parametrize("seconds", [3, pytest.param(BEYOND_THE_LIMIT, marks=pytest.mark.release)])
+def test_a_slow_engine_with_more_requests_than_slots_is_left_alone(tmp_path: Path, seconds: int) -> None:
+    (tmp_path / "chat.gguf").symlink_to(ensure_model(MODELS[MAIN]) / GGUF)
+    with serving(NOCTAYA, tmp_path, "llama-server", "chat.gguf") as client:
+        assert "Paris" in ask(client, "chat")
+        health = f"http://127.0.0.1:{events(tmp_path, 'process_started')[-1]['port']}/health"
+        with on_a_busy_core(engine(tmp_path)), long_requests(client):
+            during(lambda: not events(tmp_path, "replica_unready"), seconds=seconds, what="it is ready")
+            assert client.get(health, timeout=60).is_success, "a thread is left for probes"
+            (status,) = json.loads(command(tmp_path, "status", "-o", "json"))
+            assert status["demand"] > 4, "requests still wait for a slot"
+            assert "EngineUnresponsive" not in {each["reason"] for each in status["problems"]}
+        assert "Paris" in ask(client, "chat")
+        assert len(events(tmp_path, "process_started")) == 1

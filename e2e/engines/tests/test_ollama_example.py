@@ -10,7 +10,7 @@ from noctaya_engine_contract.families import OLLAMA
 from noctaya_engine_contract.run import Run
 from noctaya_engine_contract.weights import GGUF, MAIN, NEIGHBOUR
 
-pytestmark = pytest.mark.xdist_group("others")
+pytestmark = [pytest.mark.xdist_group("others"), pytest.mark.timeout(900)]
 
 
 @pytest.fixture
@@ -27,7 +27,7 @@ def restart_and_ask(run: Run) -> str:
     return Call(run.url, "chat", MAIN, members={"messages": messages}).send().content
 
 
-def test_a_model_is_imported_once_and_again_after_it_was_deleted(run: Run) -> None:
+def test_a_model_is_imported_once_and_again_after_a_deletion_or_a_change(run: Run) -> None:
     first = restart_and_ask(run)
     tags = run.http.get(f"{run.engine_url(MAIN)}/api/tags").json()
     assert restart_and_ask(run) == first
@@ -37,9 +37,6 @@ def test_a_model_is_imported_once_and_again_after_it_was_deleted(run: Run) -> No
     run.http.request("DELETE", f"{run.engine_url(MAIN)}/api/delete", json={"model": MAIN}).raise_for_status()
     assert restart_and_ask(run) == first
 
-
-def test_changed_weights_and_changed_parameters_are_imported(run: Run) -> None:
-    first = restart_and_ask(run)
     weights = run.folder / "models" / MAIN / GGUF
     weights.unlink()
     shutil.copyfile(run.folder / "models" / NEIGHBOUR / GGUF, weights)

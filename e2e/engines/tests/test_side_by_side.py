@@ -18,7 +18,7 @@ SIZES = {"./large": "5Gi", "./small.gguf": "2Gi", "./third.gguf": "2Gi"}
 BUDGET_GIB = 8
 """Holds any two of the models, and not all three."""
 HOST_MEMORY = f"--host-memory={BUDGET_GIB}Gi"
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.release, pytest.mark.timeout(900)]
 
 
 def manifests_with_sizes(home: Path) -> str:

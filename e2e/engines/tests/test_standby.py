@@ -1,4 +1,4 @@
-"""Two vLLMs with standby behind `noctaya run`, and the stub in their place. It takes two starts."""
+"""Two engines with standby behind `noctaya run`: vLLM and the stub, two stubs, and two vLLMs."""
 
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor, wait
@@ -25,9 +25,9 @@ DEVELOPMENT_ROUTES = (
 WHO = {"messages": [{"role": "user", "content": "Who are you?"}]}
 
 
-@pytest.fixture(params=["vllm", "stub"])
+@pytest.fixture(params=["vllm and stub", "stub", pytest.param("vllm", marks=pytest.mark.release)])
 def run(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Run]:
-    run = Run(VLLM, tmp_path, stub=request.param == "stub")
+    run = Run(VLLM, tmp_path, stub=request.param == "stub", stub_neighbour="and stub" in request.param)
     run.manifests = standby_manifests()
     for service in run.manifests[1:]:
         service["spec"]["scaling"] |= {"minRunTime": "0s", "maxWait": "200ms", "yieldAfterIdle": "100ms"}
@@ -60,7 +60,7 @@ def test_two_engines_swap_without_a_start(run: Run) -> None:
         assert greedy(run, model) == answers[model]
         until(lambda: state(run, other) == "standby")  # noqa: B023
 
-    tokens = 750 if run.stub else 80  # unlike vLLM, the stub is no slower on a busy machine
+    tokens = 750 if run.stub else 50  # unlike vLLM, the stub is no slower on a busy machine
     with ThreadPoolExecutor(1) as pool, long_answer(run, MAIN, tokens) as stream:
         waiting = pool.submit(greedy, run, NEIGHBOUR)
         until(lambda: state(run, MAIN) == "draining", every=0.02)
@@ -68,10 +68,11 @@ def test_two_engines_swap_without_a_start(run: Run) -> None:
         assert list(stream)[-1].choices[0].finish_reason == "length"
         assert waiting.result() == answers[NEIGHBOUR]
 
-    check_development_routes_are_closed(run, NEIGHBOUR)
-    assert greedy(run, NEIGHBOUR) == answers[NEIGHBOUR]
+    assert greedy(run, MAIN) == answers[MAIN]
+    check_development_routes_are_closed(run, MAIN)
+    assert greedy(run, MAIN) == answers[MAIN]
     assert {model: engine_of(run, model) for model in answers} == engines
-    check_sleep_routes(run, NEIGHBOUR)
+    check_sleep_routes(run, MAIN)
 
     processes = [process for engine in engines.values() for process in (engine, *engine.children(True))]
     run.stop()

@@ -16,6 +16,8 @@ QUESTION: Final = "What is the capital of France?"
 MESSAGES: Final[Any] = [{"role": "user", "content": QUESTION}]
 TOKENS: Final = 6
 ERRORS: Final = (openai.APIError, anthropic.APIError, ollama.ResponseError)
+PLAIN_HTTP: Final[dict[str, Any]] = {"trust_env": False, "timeout": TIMEOUT, "verify": False}
+"""With `verify`, each client would first load all certificate authorities."""
 
 
 @dataclass(frozen=True)
@@ -44,14 +46,14 @@ class Call:
 
     @property
     def http_options(self) -> dict[str, Any]:
-        return {"event_hooks": {"response": [self._keep_headers]}, "trust_env": False, "timeout": TIMEOUT}
+        return {"event_hooks": {"response": [self._keep_headers]}, **PLAIN_HTTP}
 
     def _keep_headers(self, response: httpx.Response) -> None:
         self.headers = response.headers
 
 
 def openai_client(url: str, **http_options: Any) -> openai.OpenAI:
-    http = openai.DefaultHttpxClient(**{"trust_env": False, "timeout": TIMEOUT, **http_options})
+    http = openai.DefaultHttpxClient(**PLAIN_HTTP | http_options)
     return openai.OpenAI(base_url=f"{url}/v1", api_key="none", max_retries=0, http_client=http)
 
 

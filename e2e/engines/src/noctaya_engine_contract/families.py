@@ -69,6 +69,7 @@ VLLM: Final = Family(
     main_args=(
         *("--served-model-name", SERVED_NAME, "base-v2"),
         *("--enable-lora", f"--max-lora-rank={ADAPTER_RANK}", "--lora-modules", f"{ADAPTER}=$(ADAPTER)"),
+        "--lora-target-modules=o_proj",  # each wrapped layer slows every token down
     ),
     env={"VLLM_ENABLE_RESPONSES_API_STORE": "1"},
     apis=COMMON_APIS,

@@ -16,16 +16,21 @@ from noctaya_parts.cache import user_cache
 
 from .families import Family
 from .manifests import manifests
-from .weights import GGUF, MODELS, ensure_model, write_adapter
+from .weights import GGUF, MODELS, NEIGHBOUR, ensure_model, write_adapter
 
 TIMEOUT = 600.0
 """Seconds for a request. The first start of vLLM on a busy machine takes minutes."""
 
 
 class Run:
-    """The folder keeps the weights and Ollama's store from one `start` to the next."""
+    """The folder keeps the weights and Ollama's store from one `start` to the next.
 
-    def __init__(self, family: Family, folder: Path, *, stub: bool = False) -> None:
+    The stub takes the engine's place in both services with `stub`, and in one with `stub_neighbour`.
+    """
+
+    def __init__(
+        self, family: Family, folder: Path, *, stub: bool = False, stub_neighbour: bool = False
+    ) -> None:
         self.family = family
         self.folder = folder
         self.stub = stub
@@ -35,7 +40,7 @@ class Run:
         self.http = httpx.Client(timeout=TIMEOUT, trust_env=False, headers={"connection": "close"})
         self._hold = folder / "hold"
         self._write_weights(stub=stub)
-        self._write_program(stub=stub)
+        self._write_program(stub=stub, stub_neighbour=stub_neighbour)
         self.manifests = manifests(family, folder / "adapter")
 
     def _write_weights(self, *, stub: bool) -> None:
@@ -49,22 +54,17 @@ class Run:
                     (target / file.name).symlink_to(file)
         write_adapter(self.folder / "adapter")
 
-    def _write_program(self, *, stub: bool) -> None:
+    def _write_program(self, *, stub: bool, stub_neighbour: bool) -> None:
         """The engine's program on the PATH, behind a wait for the end of `starts_held`."""
         name = self.family.program
-        if stub:
-            program = [
-                "env",
-                f"STUB_FAMILY={self.family.name}",
-                "STUB_TOKEN_DELAY=20ms",
-                "noctaya-model-stub",
-            ]
-        else:
-            program = [str(ensure(name)[name])]
+        imitation = f"env STUB_FAMILY={self.family.name} STUB_TOKEN_DELAY=20ms noctaya-model-stub"
+        program = imitation if stub else shlex.quote(str(ensure(name)[name]))
+        lines = ["#!/bin/sh", f"while [ -e {shlex.quote(str(self._hold))} ]; do sleep 0.1; done"]
+        if stub_neighbour:
+            lines.append(f'case "$*" in */models/{NEIGHBOUR}*) exec {imitation} "$@" ;; esac')
         script = self.folder / "bin" / name
         script.parent.mkdir()
-        wait = f"while [ -e {shlex.quote(str(self._hold))} ]; do sleep 0.1; done"
-        script.write_text(f'#!/bin/sh\n{wait}\nexec {shlex.join(program)} "$@"\n')
+        script.write_text("\n".join([*lines, f'exec {program} "$@"', ""]))
         script.chmod(0o755)
 
     def start(self) -> None:
