@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 from noctaya_kit import Handler, LocalServer
 
-from .noctaya import FIRST_HEARTBEAT, Noctaya, manifests
-from .programs import PROGRAMS, LiteLLM, Program
+from .noctaya import FIRST_HEARTBEAT, NO_HEARTBEAT, Noctaya, manifests
+from .programs import PROGRAMS, LiteLLM, Opencode, Program
 
 Connect = Callable[..., tuple[Program, Noctaya]]
 
@@ -24,6 +24,13 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
             kind for kind in PROGRAMS if kind is not LiteLLM or metafunc.config.getoption("litellm", False)
         ]
         metafunc.parametrize("kind", kinds, ids=[kind.part for kind in kinds])
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    """Leave opencode's second way to fail to a release: it starts more slowly than all others together."""
+    given = item.callspec.params if hasattr(item, "callspec") else {}
+    if given.get("kind") is Opencode and given.get("heartbeat") == NO_HEARTBEAT:
+        item.add_marker(pytest.mark.release)
 
 
 @pytest.fixture

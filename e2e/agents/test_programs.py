@@ -35,7 +35,7 @@ def test_a_program_shows_why_the_start_failed(connect: Connect, kind: type[Progr
     assert_reason_shown(*program.ask())
 
 
-@pytest.mark.parametrize("fails", [False, True])
+@pytest.mark.parametrize("fails", [False, pytest.param(True, marks=pytest.mark.release)])
 def test_codex_works_with_only_openai_base_url(connect: Connect, fails: bool) -> None:
     """It tries a WebSocket first, and keeps its default retries."""
     codex, noctaya = connect(Codex, fails=fails)

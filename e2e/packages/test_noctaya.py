@@ -6,6 +6,7 @@ import shutil
 import subprocess
 import sys
 import urllib.request
+import zipfile
 from pathlib import Path
 
 import pytest
@@ -54,7 +55,10 @@ def repository(folder: Path) -> str:
     return f"git+file://{folder}"
 
 
-@pytest.fixture(scope="module", params=["pip with a git URL", "uv tool with a wheel"])
+@pytest.fixture(
+    scope="module",
+    params=[pytest.param("pip with a git URL", marks=pytest.mark.release), "uv tool with a wheel"],
+)
 def noctaya(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The installed command."""
     folder = tmp_path_factory.mktemp("installed")
@@ -69,6 +73,16 @@ def noctaya(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
     install = [*UV, "tool", "install", "--quiet", "--python", sys.executable, "--constraints", pins, wheel]
     subprocess.run(install, env={**os.environ, **places}, check=True)
     return folder / "bin/noctaya"
+
+
+def test_a_git_url_installs_the_files_of_the_wheel(wheels: Path, tmp_path: Path) -> None:
+    target = tmp_path / "installed"
+    install = [*UV, "pip", "install", "--quiet", "--python", sys.executable, "--no-deps", "--target", target]
+    subprocess.run([*install, repository(tmp_path / "repository")], check=True)
+    (wheel,) = wheels.glob("noctaya-*.whl")
+    with zipfile.ZipFile(wheel) as archive:
+        assert [name for name in archive.namelist() if not (target / name).exists()] == []
+    assert (target / "bin/noctaya").exists()
 
 
 def ask(url: str, model: str) -> str:

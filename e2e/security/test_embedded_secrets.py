@@ -66,7 +66,9 @@ def ask(url: str, model: str, key: str, *, stream: bool = False) -> int:
     body = {"model": model, "stream": stream, "messages": [{"role": "user", "content": SECRETS["prompt"]}]}
     path = f"{url}/chat/completions?api_key={SECRETS['query']}"
     try:
-        return httpx.post(path, json=body, headers=headers, timeout=60, trust_env=False).status_code
+        return httpx.post(
+            path, json=body, headers=headers, timeout=60, trust_env=False, verify=False
+        ).status_code
     except httpx.TransportError:
         return 0
 

@@ -42,7 +42,9 @@ def ask(base: str, header: str, value: str, *, stream: bool = False) -> int:
     headers = {header: value, "Cookie": f"session={SECRETS['cookie']}"}
     body = {"stream": stream, "messages": [{"role": "user", "content": SECRETS["prompt"]}]}
     try:
-        answer = httpx.post(f"{base}{PATH}", json=body, headers=headers, timeout=60, trust_env=False)
+        answer = httpx.post(
+            f"{base}{PATH}", json=body, headers=headers, timeout=60, trust_env=False, verify=False
+        )
     except httpx.TransportError:
         return 0
     return answer.status_code
@@ -93,11 +95,13 @@ def test_secrets_of_requests_and_reports_are_written_nowhere(tmp_path: Path, col
             assert statuses == [200, 200, 200, 401, 401, 500, 0, 503, 503], statuses
             report_badly(scaler_url, token)
             places: dict[str, str | bytes] = {
-                f"{name} of {base}": httpx.get(f"{base}{name}", trust_env=False, timeout=60).text
+                f"{name} of {base}": httpx.get(
+                    f"{base}{name}", trust_env=False, verify=False, timeout=60
+                ).text
                 for name in ("/metrics", "/readyz", "/noctaya/queue", "/noctaya/openapi.json")
             }
             places["metrics of the scaler"] = httpx.get(
-                f"{scaler_url}/metrics", trust_env=False, timeout=60
+                f"{scaler_url}/metrics", trust_env=False, verify=False, timeout=60
             ).text
             assert gateway.end(stop=True) == 0
         assert scaler.end(stop=True) == 0
@@ -167,7 +171,9 @@ def lone_gateway(backend: Stub) -> dict[str, str]:
 
 
 def ready(base: str) -> bool:
-    return bool(httpx.get(f"{base}/readyz", trust_env=False, timeout=60).json().get("backend_ready"))
+    return bool(
+        httpx.get(f"{base}/readyz", trust_env=False, verify=False, timeout=60).json().get("backend_ready")
+    )
 
 
 def all_ways(base: str, backend: Stub, keys: Path) -> list[int]:
@@ -197,15 +203,21 @@ def report_badly(url: str, token: Path) -> None:
     report = {"memberID": "somebody", "sequence": 1, "demand": 1}
     for given in (SECRETS["wrong demand token"], SECRETS["demand token"][:-1]):
         headers = {"Authorization": f"Bearer {given}"}
-        answer = httpx.post(f"{url}/v1/demand", json=report, headers=headers, trust_env=False, timeout=60)
+        answer = httpx.post(
+            f"{url}/v1/demand", json=report, headers=headers, trust_env=False, verify=False, timeout=60
+        )
         assert answer.status_code == 401
     good = {"Authorization": f"Bearer {SECRETS['demand token']}"}
-    answer = httpx.post(f"{url}/v1/demand", content=b"{", headers=good, trust_env=False, timeout=60)
+    answer = httpx.post(
+        f"{url}/v1/demand", content=b"{", headers=good, trust_env=False, verify=False, timeout=60
+    )
     assert answer.status_code == 400
     token.write_text("canary-short")
 
     def unusable() -> bool:
-        answer = httpx.post(f"{url}/v1/demand", json=report, headers=good, trust_env=False, timeout=60)
+        answer = httpx.post(
+            f"{url}/v1/demand", json=report, headers=good, trust_env=False, verify=False, timeout=60
+        )
         return answer.status_code in {401, 503}
 
     until(unusable, what="a token file that can't be used")

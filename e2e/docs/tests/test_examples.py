@@ -8,8 +8,10 @@ from pathlib import Path
 import pytest
 import yaml
 from noctaya_api.manifests import load_manifests
+from noctaya_cli.main import app
 from noctaya_docs.commands import PAGES, REPOSITORY, fences
-from noctaya_docs.stage import Shell, Stage
+from noctaya_docs.stage import Stage
+from typer.testing import CliRunner
 
 EXAMPLES = REPOSITORY / "examples"
 KUSTOMIZED = sorted(
@@ -56,7 +58,9 @@ def test_the_api_server_takes_every_example(stage: Stage) -> None:
 
 @pytest.mark.parametrize("folder", PROFILES)
 def test_noctaya_takes_every_profile(folder: str, tmp_path: Path) -> None:
-    assert "LLMService" in Shell(tmp_path).run(f"noctaya validate {folder}")
+    result = CliRunner().invoke(app, ["validate", str(REPOSITORY / folder)], env={"HOME": str(tmp_path)})
+    assert result.exit_code == 0, result.output
+    assert "LLMService" in result.output
 
 
 @pytest.mark.parametrize("place", WRITTEN_OUT)

@@ -34,6 +34,12 @@ def faulty(stage: Stage) -> Stage:
     return stage
 
 
+@pytest.fixture(scope="module")
+def page(faulty: Stage) -> str:
+    """What `noctaya doctor` prints there, on one line."""
+    return " ".join(faulty.shell.run("noctaya doctor", code=1).split())
+
+
 def plant_storage_class(world: World) -> None:
     world.create("stored", resources=NO_ACCELERATOR, cache={"storageClassName": "fast", "size": "1Gi"})
 
@@ -103,8 +109,7 @@ def plant_keda(stage: Stage) -> None:
     ],
     ids=["wrong StorageClass", "bad image", "expired certificate", "KEDA down"],
 )
-def test_doctor_names_the_cause_and_the_remedy(faulty: Stage, cause: str, remedy: str) -> None:
-    page = " ".join(faulty.shell.run("noctaya doctor", code=1).split())
+def test_doctor_names_the_cause_and_the_remedy(page: str, cause: str, remedy: str) -> None:
     assert cause in page
     assert remedy in page[page.index(cause) :]
 

@@ -99,12 +99,16 @@ def cold_start(fleet: Fleet, name: str, *, key: str = "") -> None:
 
     def asleep() -> bool:
         """For the gateway and for the operator, whose record of the last activation is closed."""
-        ready = httpx.get(f"{url}/readyz", trust_env=False, timeout=WITHIN).json()["backend_ready"]
+        ready = httpx.get(f"{url}/readyz", trust_env=False, verify=False, timeout=WITHIN).json()[
+            "backend_ready"
+        ]
         last = fleet.world().status(name).get("lastActivation", {"ended": "never begun"})
         return not ready and not fleet.engines(name) and bool(last.get("ended"))
 
-    until(asleep, within=WITHIN, what=f"{name} asleep")
+    until(asleep, within=WITHIN, what=f"{name} asleep", every=0.5)
     body = {"model": "stub", "messages": [{"role": "user", "content": "hi"}]}
     headers = {"x-api-key": key}
-    answer = httpx.post(f"{url}{PATH}", json=body, headers=headers, trust_env=False, timeout=WITHIN)
+    answer = httpx.post(
+        f"{url}{PATH}", json=body, headers=headers, trust_env=False, verify=False, timeout=WITHIN
+    )
     assert answer.headers["x-noctaya-cold-start"] == "true"

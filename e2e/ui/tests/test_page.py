@@ -36,7 +36,7 @@ def read(running: Served, path: str) -> Any:
     address, _, token = running.page.partition("#token=")
     headers = {"authorization": f"Bearer {token}"}
     return (
-        httpx.get(f"{address}api/{path}", headers=headers, timeout=60, trust_env=False)
+        httpx.get(f"{address}api/{path}", headers=headers, timeout=60, trust_env=False, verify=False)
         .raise_for_status()
         .json()
     )
