@@ -64,7 +64,7 @@ VLLM: Final = Family(
     args=(
         *("--dtype=float32", "--enforce-eager", "--kv-cache-memory-bytes=400000000"),
         *(f"--max-model-len={CONTEXT_LENGTH}", "--max-num-seqs=16", "--max-num-batched-tokens=512"),
-        "--shutdown-timeout=120",  # as on a cluster; `noctaya run` signals an engine only after its drain
+        "--shutdown-timeout=300",  # as on a cluster; `noctaya run` signals an engine only after its drain
     ),
     main_args=(
         *("--served-model-name", SERVED_NAME, "base-v2"),
