@@ -22,8 +22,8 @@ def allow_open_files() -> None:
 
 
 def check_open_files(models: int) -> None:
-    """Raise OptionError if the limit is too low for so many models, each of which has a port."""
-    limit = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
+    """Raise OptionError if the hard limit is too low for so many models, each of which has a port."""
+    limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     if limit != resource.RLIM_INFINITY and limit < (needed := models + SPARE_FILES):
         raise OptionError(
             f"this run needs {needed:,} open files, one for each model and {SPARE_FILES} more, and may have "

@@ -9,6 +9,7 @@ from typing import Final
 from noctaya_api._aliases import Targets
 from noctaya_api._standby.plan import memory_flag
 from noctaya_api.manifests import Manifests, load_manifests
+from noctaya_api.v1alpha1.inference_runtime import Family
 from pydantic import ValidationError
 
 from noctaya_cli.local.given.fitting import Circumstances, Fitted, fit_best
@@ -17,6 +18,7 @@ from noctaya_cli.local.given.objects import hub_names, make_objects
 from noctaya_cli.local.given.resizing import resized
 from noctaya_cli.local.given.standby import on_standby
 from noctaya_cli.local.given.wanted import Wanted, entry_wanted, without
+from noctaya_cli.local.open_files import check_open_files
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.given_model import GivenModel
 from noctaya_cli.local.plan.planning import Surroundings, plan_service
@@ -92,11 +94,13 @@ class Lineup:
         chosen = {name: each for name, each in self.chosen.items() if each.wanted.entry is None}
         others = {*chosen, *self.asked.left_out, *(each.name for each in written.services)}
         wanted, failures = self._wanted(file, entries or file.entries, others)
+        check_open_files(len(wanted) + len(others))  # before seconds of planning
         listings = self.lookups.read([each.located for each in wanted.values()], wait=wait)
+        installed = installed_families(self.run.environment["PATH"])
         for (name, each), found in zip(wanted.items(), listings, strict=True):
             try:
                 if name not in failures:
-                    chosen[name] = self._choose(each, found)
+                    chosen[name] = self._choose(each, found, installed)
             except OptionError as error:
                 failures[name] = each.worded(f"{each.entry and each.entry.place}: {error}")
             if name in failures and name in self.chosen:
@@ -177,7 +181,9 @@ class Lineup:
                 wanted[name] = model
         return wanted, failures
 
-    def _choose(self, wanted: Wanted, found: Contents | ModelUnavailable) -> Chosen:
+    def _choose(
+        self, wanted: Wanted, found: Contents | ModelUnavailable, installed: Sequence[Family]
+    ) -> Chosen:
         """An entry's engine and fit: the former ones, if nothing has changed them. Raises OptionError."""
         settings, before = wanted.settings, self.chosen.get(wanted.located.name)
         if before and before.contents.source == wanted.located.model and not before.contents.is_outdated:
@@ -187,7 +193,6 @@ class Lineup:
         if before and before.contents == found and _for_fit(before.wanted.settings) == _for_fit(settings):
             return replace(before, wanted=wanted)
         path = self.run.environment["PATH"]
-        installed = installed_families(path)
         candidates = find_candidates(found, installed=installed, wanted=settings.engine, task=settings.task)
         run = replace(self.run, tasks={candidates[0].model.task})
         chosen = Chosen(wanted, found, fit_best(found, candidates, run, settings))
