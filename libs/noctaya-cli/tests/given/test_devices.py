@@ -92,5 +92,5 @@ def test_a_given_llama_server_gets_a_key_unless_the_user_has_other_plans_for_its
     host.write("a.gguf")
     assert key() not in ("", key())
     assert not key("--", "--api-key", "mine")
-    assert key(env={"LLAMA_API_KEY": "mine"}) not in ("", "mine")
+    assert not key(env={"LLAMA_API_KEY": "mine"})
     assert not key(expose_engines=True)

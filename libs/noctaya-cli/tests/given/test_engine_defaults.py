@@ -41,11 +41,31 @@ def test_a_variable_of_the_shell_that_contradicts_the_run_is_named_and_not_passe
     host.write("a.gguf")
     host.weights("b")
     shell = {variable: "mine", "LLAMA_ARG_THREADS": "2"}
-    (plan,) = host.plans(model, env=shell)
+    (plan,) = host.plans(model, env=shell, api_key_file=host.write("keys", b"sk-0123456789abcdef"))
     variables = plan.container.process_environment(port=1, base=shell)
     assert variables.get(variable) != "mine"
     assert variables["LLAMA_ARG_THREADS"] == "2"
     assert "is not passed to" in warnings_about(plan, variable)[0]
+
+
+@pytest.mark.parametrize(
+    ("program", "model", "variable"),
+    [("llama-server", "a.gguf", "LLAMA_API_KEY"), ("vllm", "b", "VLLM_API_KEY")],
+)
+@pytest.mark.parametrize(("keys", "is_passed_on"), [("", True), ("keys: none", False)])
+def test_a_key_of_the_shell_still_guards_a_run_that_has_no_other(
+    host: Host, program: str, model: str, variable: str, keys: str, is_passed_on: bool
+) -> None:
+    host.install(program)
+    host.write("a.gguf")
+    host.weights("b")
+    host.write("models.yaml", f"models: {{chat: {model}}}\n{keys}".encode())
+    shell = {variable: "mine"}
+    (plan,) = host.plans("models.yaml", env=shell)
+    variables = plan.container.process_environment(port=1, base=shell)
+    assert (variables.get(variable) == "mine") == is_passed_on
+    assert not (is_passed_on and plan.endpoint.sends_run_key)
+    assert len(warnings_about(plan, variable)) == 1
 
 
 @pytest.mark.parametrize(
@@ -58,7 +78,8 @@ def test_the_key_of_the_shell_stays_where_it_has_a_use(
     host.install("llama-server")
     host.write("a.gguf")
     shell = {"LLAMA_API_KEY": "mine"}
-    (plan,) = host.plans("a.gguf", env=shell, **options)
+    keys = host.write("keys", b"sk-0123456789abcdef")
+    (plan,) = host.plans("a.gguf", env=shell, api_key_file=keys, **options)
     assert plan.container.process_environment(port=1, base=shell)["LLAMA_API_KEY"] == "mine"
     assert len(warnings_about(plan, "LLAMA_API_KEY")) == warnings
 

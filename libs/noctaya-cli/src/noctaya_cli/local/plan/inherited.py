@@ -1,7 +1,8 @@
 """The variables of the user's shell that would make an engine contradict the run. Pure.
 
 People keep such variables for an engine that they start by hand. In a run, one of them would make the engine
-refuse every request, or answer with another model.
+refuse every request, or answer with another model. An engine's key is only withheld where something else
+decides who gets in: a gateway without keys passes the client's key on, so that key may be the only guard.
 """
 
 from collections.abc import Collection
@@ -24,12 +25,18 @@ def without_inherited(
 ) -> ServicePlan:
     """Keep these variables of the `shell` from a given model's engine, and warn of each."""
     found = _unexpected(plan, traits, options, shell)
-    # A key is all that guards an engine which other machines can reach.
-    kept = [name for name in found if options.expose_engines and name in traits.key_variables]
+    is_decided = options.key_file or plan.endpoint.api_key_file or options.file_is_open
+    needs_key = options.expose_engines or not is_decided
+    kept = [name for name in found if needs_key and name in traits.key_variables]
     withheld = [name for name in found if name not in kept]
     warnings = [_passed_on(name, traits) for name in kept] + [_ignored(name, traits) for name in withheld]
     container = replace(plan.container, withheld=frozenset(withheld))
     return replace(plan, container=container, notes=(*plan.notes, *warnings))
+
+
+def inherits_key(plan: ServicePlan, traits: EngineTraits, *, shell: Collection[str]) -> bool:
+    """Tell whether the engine gets a key from the `shell`."""
+    return any(name in shell and name not in plan.container.withheld for name in traits.key_variables)
 
 
 def naming_inherited(
@@ -57,7 +64,7 @@ def _passed_on(name: str, traits: EngineTraits) -> str:
 
 def _ignored(name: str, traits: EngineTraits) -> str:
     advice = (
-        "`noctaya keys add NAME` makes the run ask for a key"
+        "only the run's own keys decide who gets in"
         if name in traits.key_variables
         else "a model that needs the variable can have it in its `env`"
     )

@@ -15,7 +15,7 @@ from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_cli.local.open_files import check_open_files
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.engine_key import with_engine_key
-from noctaya_cli.local.plan.inherited import naming_inherited, without_inherited
+from noctaya_cli.local.plan.inherited import inherits_key, naming_inherited, without_inherited
 from noctaya_cli.local.plan.planning import Surroundings, plan_service
 from noctaya_cli.local.plan.protection import check_keys, key_warnings
 from noctaya_cli.local.plan.service_plan import ServicePlan
@@ -169,7 +169,8 @@ def _plan_all(written: Manifests, options: RunOptions, *, path: str) -> list[Ser
         plan = plan_service(service, model.runtime, replace(here, volumes=model.volumes))
         traits = FAMILIES[model.runtime.spec.family]
         plan = without_inherited(_with_fixed_model(plan), traits, options, shell=model.inherited)
-        if options.engine_key and not model.has_own_key and traits.allows_any_origin:
+        has_key = model.has_own_key or inherits_key(plan, traits, shell=model.inherited)
+        if options.engine_key and not has_key and traits.allows_any_origin:
             plan = with_engine_key(plan, options.engine_key)
         # The other notes are about differences between manifests and this machine.
         warnings = (note for note in plan.notes if note.startswith("warning: "))
