@@ -8,11 +8,11 @@ import jsonschema_rs
 import pytest
 import yaml
 from noctaya_cli.models.errors import OptionError
-from noctaya_cli.models.file.editing import with_model
+from noctaya_cli.models.file.editing import with_model, without_model
 from noctaya_cli.models.file.fields import Settings
 from noctaya_cli.models.file.reading import is_models_file, parse_models_file, settings_here
 from noctaya_cli.models.file.schema import SCHEMA_FILE
-from noctaya_cli.models.naming import distinct_label, services_of
+from noctaya_cli.models.naming import distinct_label, service_name, services_of
 from noctaya_cli.models.on_disk.sources import resolve_source
 
 SCHEMA = jsonschema_rs.validator_for(json.loads(SCHEMA_FILE.read_text()))
@@ -69,6 +69,14 @@ def test_variables_in_braces_stay_text() -> None:
         ("[--device, CUDA0,CUDA1, --device=a,b]", "--device|CUDA0,CUDA1|--device=a,b"),
         ("[--device a,b]", "--device|a,b"),
         ("[--names, a, b]", "--names|a|b"),
+        ("[--cudagraph-capture-sizes, 1,2,4, --x, a,b]", "--cudagraph-capture-sizes|1|2|4|--x|a,b"),
+        (
+            "[--served_model_name,a,b,--lora-modules,x=/x,y=/y]",
+            "--served_model_name|a|b|--lora-modules|x=/x|y=/y",
+        ),
+        ("[PARAMETER num_ctx 512,PARAMETER top_k 1]", "PARAMETER num_ctx 512|PARAMETER top_k 1"),
+        (">\n  --x 'a # b'\n  --y", "--x|a # b|--y"),
+        (">\n  SYSTEM You are #1", "SYSTEM You are #1"),
         ("|\n  # fast\n  -t 4 \\ \n  # -c 9 \\\n  --x '# a' # it's new\n  --y \\", "-t|4|--x|# a|--y"),
         ("|\n  # -t 4", ""),
         (">\n  -t 4 \\\n  --mlock", "-t|4|--mlock"),
@@ -79,6 +87,11 @@ def test_variables_in_braces_stay_text() -> None:
 )
 def test_args_reach_the_engine_as_they_are_meant(written: str, words: str) -> None:
     assert "|".join(settings_of(f"args: {written}").args) == words
+
+
+def test_a_pasted_command_line_is_refused_without_its_key() -> None:
+    with pytest.raises(OptionError, match="not with LLAMA_API_KEY;"):
+        settings_of("args: LLAMA_API_KEY=sk-secret llama-server -t 4")
 
 
 def test_paths_begin_at_the_files_folder_or_at_home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -141,3 +154,11 @@ def test_a_name_gets_no_digest_while_no_other_name_shares_its_label() -> None:
     file = parse_models_file("models: {通义: hf://a/b}\naliases: {gpt: model, qwen: 通义}", Path("f"))
     assert file.aliases == {"通义": ("model",), "gpt": ("model",), "qwen": ("model",)}
     assert (file.entry("通义"), file.entry("千问")) == (file.entries[0], None)
+
+
+def test_an_alias_finds_a_folders_model_by_its_long_name_but_no_other_entry(tmp_path: Path) -> None:
+    text = f"models:\n  all: .\n  通义: hf://a/b\naliases:\n  gpt: {LONG}\n  qwen: 千问\n"
+    aliases = parse_models_file(text, tmp_path / "f").aliases
+    assert aliases["gpt"] == (service_name(f"{LONG}.gguf"),)
+    assert aliases["qwen"] != aliases["通义"]
+    assert "gpt" not in without_model(text, "all", aliases["gpt"])

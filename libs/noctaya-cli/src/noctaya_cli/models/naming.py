@@ -4,7 +4,7 @@ import hashlib
 import re
 import unicodedata
 from collections import Counter
-from collections.abc import Collection, Container
+from collections.abc import Collection, Container, Iterable
 from itertools import count
 from typing import Final
 
@@ -25,6 +25,19 @@ def services_of(names: Collection[str]) -> dict[str, str]:
     short = {name: short_label(name) for name in names}
     sharers = Counter(short.values())
     return {name: label if sharers[label] == 1 else distinct_label(name) for name, label in short.items()}
+
+
+def services_meant(targets: Iterable[str], names: Collection[str]) -> dict[str, str]:
+    """Return the service for each target of an alias in a models file whose entries have these names.
+
+    A target is an entry's name, a service, or the name of a file in a folder, which has its short label.
+    """
+    services = {distinct_label(name): service for name, service in services_of(names).items()}
+    taken, meant = set(services.values()), dict[str, str]()
+    for target in targets:
+        label, short = distinct_label(target), short_label(target)
+        meant[target] = services.get(label, label if short in taken else short)
+    return meant
 
 
 def distinct_label(name: str) -> str:

@@ -10,6 +10,17 @@ from typing import Any, Final
 
 SPLIT_FLAGS: Final = frozenset({"--tensor-split", "-ts"})
 """llama-server's flags whose one value is a list of numbers."""
+_MANY_VALUED_FLAGS: Final = frozenset(
+    {
+        *("--allowed-media-domains", "--api-key", "--served-model-name", "--ignore-patterns"),
+        *("--cuda-graph-bs", "--cuda-graph-sizes", "--cudagraph-capture-sizes"),
+        *("--lora-modules", "--lora-paths", "--lora-target-modules"),
+        *("--numa-node", "--numa-bind-nodes", "--offload-params", "--cpu-offload-params"),
+        *("--kv-cache-dtype-skip-layers", "--logits-processors", "--masked-token-ids"),
+        *("--sleep-preserve-parameter-names", "--control-vector-layer-range"),
+    }
+)
+"""The engines' flags that take each of several values as a word of its own."""
 _FLAG_AND_VALUE: Final = re.compile(r"--?[A-Za-z][\w.-]*\s")
 _NUMBERS: Final = re.compile(r"[0-9.,]+")
 _LEADING_COMMENTS: Final = re.compile(r"(?:\s|#[^\n]*+)*+")
@@ -45,6 +56,22 @@ def words_of(value: Any) -> list[str]:
         _refuse_typography(each.split(maxsplit=1)[:1], only_dashes=True)
         words += _split(each) if _FLAG_AND_VALUE.match(each) else [each]
     return _with_joined_splits(words)
+
+
+def takes_many_values(flag: str) -> bool:
+    """Tell whether the values of a flag are separate words, which no comma may join."""
+    return flag.replace("_", "-") in _MANY_VALUED_FLAGS
+
+
+def is_instruction(text: str) -> bool:
+    """Tell whether a text begins like a line of a Modelfile."""
+    return _INSTRUCTION.match(text) is not None
+
+
+def has_comment(text: str) -> bool:
+    """Tell whether a command line has a # that begins a word outside quotes."""
+    parts = _SHELL_PART.finditer(f"{text}\n")
+    return not is_instruction(text) and any(part.lastgroup == "comment" for part in parts)
 
 
 def variables_of(value: Any) -> dict[str, str]:
@@ -95,14 +122,14 @@ def _absolute(folder: Path, word: str, *, flag: str) -> str:
 
 def _of_text(text: str) -> list[str]:
     content = _LEADING_COMMENTS.sub("", text, count=1)
-    if not content or _INSTRUCTION.match(content):
+    if not content or is_instruction(content):
         return content.strip().splitlines()
     _refuse_typography(content.split(maxsplit=1)[:1])
     if not content.startswith("-"):
         if re.search(r"\s--?[A-Za-z]", content):
-            raise ValueError(
-                f"begin with a flag, not with {content.split()[0][:40]}; Noctaya names the program"
-            )
+            word, equals, _ = content.split()[0].partition("=")  # a variable's value may be a key
+            advice = "variables go in env" if equals else "Noctaya names the program"
+            raise ValueError(f"begin with a flag, not with {word[:40]}; {advice}")
         return content.strip().splitlines()
     words = _split(text)
     if flag := next((each for each in words if re.fullmatch(r"--?[A-Za-z][\w-]*,", each)), None):

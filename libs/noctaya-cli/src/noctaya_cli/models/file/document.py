@@ -1,7 +1,6 @@
 """The YAML of a models file, with each value as the text that was typed. Pure."""
 
 import re
-from collections.abc import Iterable
 from itertools import pairwise
 from typing import Any, Final
 
@@ -9,7 +8,7 @@ import yaml
 from noctaya_api._manifest_files import UNDECODABLE
 from noctaya_api.yaml_documents import Document, YamlError, read_documents
 
-from noctaya_cli.models.file.arguments import SPLIT_FLAGS
+from noctaya_cli.models.file.arguments import SPLIT_FLAGS, has_comment, is_instruction, takes_many_values
 
 MAX_EXPANDED: Final = 2 << 20
 """Characters of all values, with each YAML alias and each model's share of the defaults written out."""
@@ -60,7 +59,7 @@ class _Reader:
             items = [self.value(*each, field=f"{field}[]") for each in zip(node.value, value, strict=True)]
             return _rejoined(node, items) if field in {"args", "env"} and node.flow_style else items
         text = self._text(node)
-        if field == "args" and node.style == ">" and re.search(r"(^|\s)#", text):  # type: ignore[attr-defined]
+        if field == "args" and node.style == ">" and has_comment(text):  # type: ignore[attr-defined]
             raise _at(node, "args: > joins the lines, so a comment would hide the rest; write args: |")
         is_engines = field in {"args[]", "env[]"} and text
         return None if value is None and not is_engines else text
@@ -94,23 +93,21 @@ def _rejoined(node: yaml.SequenceNode, items: list[Any]) -> list[Any]:
     if not all(isinstance(each, str) for each in items):
         return items
     touching = [False, *(_touch(*pair) for pair in pairwise(node.value))]
-    is_spaced, groups = not all(touching[1:]), list[list[str]]()
+    is_spaced, groups, flag = not all(touching[1:]), list[list[str]](), ""
     for item, touches in zip(items, touching, strict=False):
         first = groups[-1][0] if touches else "-"
         has_value = bool(re.search("[= ]", first))
         is_next = item.startswith("-") or (not first.startswith("-") and has_value and "=" in item)
-        if is_next or (first.startswith("-") and not has_value):
+        is_first_value = first.startswith("-") and not has_value
+        if is_next or is_first_value or is_instruction(item) or takes_many_values(flag):
             groups.append([item])
-        elif is_spaced or has_value or _follows_split_flag(groups[-2:-1]):
+            flag = item.split(maxsplit=1)[0] if item.startswith("-") else flag
+        elif is_spaced or has_value or flag in SPLIT_FLAGS:
             groups[-1].append(item)
         else:
             both = f"{first},{item}"[:60]
             raise _at(node, f'{both} may be one value or two; write "{both}", or a space after the comma')
     return [",".join(group) for group in groups]
-
-
-def _follows_split_flag(groups: Iterable[list[str]]) -> bool:
-    return any(group[0] in SPLIT_FLAGS for group in groups)
 
 
 def _touch(left: yaml.Node, right: yaml.Node) -> bool:

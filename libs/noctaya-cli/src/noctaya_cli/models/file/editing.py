@@ -5,6 +5,7 @@ import errno
 import os
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
+from itertools import chain
 from pathlib import Path
 from typing import Any, Final
 
@@ -13,7 +14,7 @@ from noctaya_cli.models.file.fields import SLEEP_AFTER_NAMES
 from noctaya_cli.models.file.reading import ModelsFile, parse_models_file, read_models_file
 from noctaya_cli.models.file.rewriting import locked, replace_file
 from noctaya_cli.models.file.splicing import NotEditable, readable, value_of, with_value
-from noctaya_cli.models.naming import distinct_label
+from noctaya_cli.models.naming import services_meant
 
 _SCHEMA: Final = Path(__file__).absolute().with_name("models.schema.json")
 _ENCODINGS: Final = {
@@ -38,10 +39,13 @@ def with_model(text: str, name: str, fields: Mapping[str, Any]) -> str:
 
 def without_model(text: str, name: str, services: Collection[str] = ()) -> str:
     """The text without a model, also in aliases. `services` are the models in it, if it is a folder."""
-    gone = {distinct_label(name), *services}
-    for alias, value in (value_of(text).get("aliases") or {}).items():
-        targets = value if isinstance(value, list) else [value]
-        places = [("aliases", alias, at) for at, each in enumerate(targets) if distinct_label(each) in gone]
+    document = value_of(text)
+    written = (document.get("aliases") or {}).items()
+    aliases = {alias: value if isinstance(value, list) else [value] for alias, value in written}
+    meant = services_meant(chain([name], *aliases.values()), document.get("models") or {})
+    gone = {meant[name], *services}
+    for alias, targets in aliases.items():
+        places = [("aliases", alias, at) for at, each in enumerate(targets) if meant[each] in gone]
         for place in [("aliases", alias)] if len(places) == len(targets) else reversed(places):
             text = with_value(text, place, None)
     is_there = name in (value_of(text).get("models") or {})

@@ -26,7 +26,7 @@ from noctaya_cli.models.file.fields import (
     Settings,
     suggestion,
 )
-from noctaya_cli.models.naming import distinct_label, services_of
+from noctaya_cli.models.naming import distinct_label, services_meant, services_of
 
 MAX_CHARACTERS: Final = 1 << 20
 NO_KEYS: Final = "none"
@@ -220,12 +220,10 @@ def _has_manifests(text: str) -> bool:
 
 
 def _targets_of(fields: FileFields) -> dict[str, tuple[str, ...]]:
-    """Return the services of each alias. A target is a model's name, or that of its service."""
-    services = {distinct_label(name): service for name, service in services_of(fields.models).items()}
-    return {
-        alias: tuple(services.get(label, label) for label in map(distinct_label, targets))
-        for alias, targets in parse_aliases(fields.aliases).targets.items()
-    }
+    """Return the services of each alias."""
+    aliases = parse_aliases(fields.aliases).targets
+    meant = services_meant((each for targets in aliases.values() for each in targets), fields.models)
+    return {alias: tuple(meant[each] for each in targets) for alias, targets in aliases.items()}
 
 
 def _misplaced_keys(document: Any) -> Iterator[FieldPath]:
