@@ -12,9 +12,11 @@ from pathlib import Path
 
 import httpx
 import pytest
+from noctaya_api.model_source import parse_model_source
 from noctaya_cli.commands.options import service_or_model
 from noctaya_cli.control.file.following import runs_of
 from noctaya_cli.main import app
+from noctaya_cli.models.contents import read_contents
 from noctaya_cli.models.file.reading import default_path, read_models_file
 from noctaya_cli.models.weights_cache import release_others
 from noctaya_kit import eventually
@@ -187,6 +189,20 @@ async def test_a_run_moves_to_pulled_weights_and_releases_removed_ones(host: Hos
         assert "a run uses it" in noctaya("cache --remove hf://org/Tiny-GGUF:Q8_0", code=1)
         noctaya("remove chat")
         noctaya("cache --remove hf://org/Tiny-GGUF:Q8_0")
+
+
+def test_a_listing_is_not_outdated_by_the_older_download_that_it_has_seen(
+    hub: Hub, weights_cache: Path
+) -> None:
+    noctaya("add hf://org/Tiny-GGUF:Q8_0")
+    source = parse_model_source("hf://org/Tiny-GGUF:Q8_0")
+    before = read_contents(source)
+    (weights,) = weights_cache.glob("*/*.gguf")
+    weights.unlink()  # the hub is then asked, though the marker stays
+    hub.repositories["org/Tiny-GGUF"].commit({"tiny-Q8_0.gguf": GGUF})
+    after = read_contents(source)
+    assert after.listing.revision != before.listing.revision
+    assert not after.is_outdated  # or a run would ask the hub and plan again without a pause
 
 
 @pytest.mark.parametrize("names", [("通义", "千问"), ("m" * 48 + "-q4", "m" * 48 + "-q8")])

@@ -3,7 +3,7 @@
 import os
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
@@ -47,11 +47,14 @@ class Contents:
     """Patterns of the files that the download adds to those that the URI names."""
     ollama: OllamaModel | None = None
     """Set for a model in Ollama's store."""
+    former_revision: str = ""
+    """The version that the cache had when the source was listed, which is no news."""
 
     @property
     def is_outdated(self) -> bool:
-        """Whether the cache has another version of the model by now."""
-        return self.source is not None and marked_revision(self.directory) not in {"", self.listing.revision}
+        """Whether the cache has got another version of the model since this listing."""
+        known = {"", self.listing.revision, self.former_revision}
+        return self.source is not None and marked_revision(self.directory) not in known
 
 
 def list_neighbours(folder: Path) -> dict[str, int]:
@@ -116,7 +119,8 @@ def _read_source(model: ModelSource) -> Contents:
     if model.file:
         listing, include = with_projector(listing, lambda patterns: inspect(include=patterns))
     directory = weights_directory(model, FileFilter(include=include))
-    return Contents(label=model.uri, source=model, directory=directory, listing=listing, include=include)
+    contents = Contents(label=model.uri, source=model, directory=directory, listing=listing, include=include)
+    return replace(contents, former_revision=marked_revision(directory))
 
 
 def _list_file(file: Path, neighbours: Neighbours) -> ModelListing:
