@@ -69,17 +69,22 @@ async def test_a_replica_that_was_ready_and_is_not_any_more_gets_no_requests(mac
     await finish(replica, task)
 
 
-async def test_a_crash_is_restarted_at_once_and_the_next_after_10_s(machine: FakeMachine) -> None:
+@pytest.mark.parametrize(
+    ("end", "words"), [(Exit(code=3), "with exit code 3"), (Exit(signal=9), "killed by SIGKILL")]
+)
+async def test_a_crash_is_restarted_at_once_and_the_next_after_10_s(
+    machine: FakeMachine, end: Exit, words: str
+) -> None:
     replica, task = await start_ready(machine)
     machine.children[0].exit(Exit(code=3))
     await asyncio.sleep(0.01)
     assert len(machine.children) == 2
     assert machine.doomed == []
-    machine.children[1].exit(Exit(code=3))
+    machine.children[1].exit(end)
     await asyncio.sleep(0.01)
     assert phase_of(replica) is ReplicaPhase.BACKOFF
     assert not replica.routable
-    assert machine.doomed == ["svc-1: ended 2 times, the last time with exit code 3"]
+    assert machine.doomed == [f"svc-1: ended 2 times, the last time {words}"]
     await asyncio.sleep(9.9)
     assert len(machine.children) == 2
     await asyncio.sleep(0.2)

@@ -13,6 +13,7 @@ from noctaya_api.manifests import ManifestError, Manifests, load_manifests, prin
 from noctaya_api.schedules import agenda_at, parse_schedules
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 
+from noctaya_cli.deploy.engine_args import flags_of
 from noctaya_cli.local.plan.planning import plan_probes
 from noctaya_cli.local.plan.preview import local_command
 from noctaya_cli.manifests.gateway_validation import describe_gateway, gateway_problems, key_warnings
@@ -34,6 +35,7 @@ from noctaya_cli.models.on_disk.sources import EntryModels
 from noctaya_cli.text.schedule_text import schedule_lines
 
 UNFINISHED = "note: runtimes, arguments and aliases are checked once the files have no errors"
+_OWN_PORT = "--port: noctaya chooses the engine's port; for your own, use `noctaya run --port`"
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,6 +73,8 @@ def _validate_models_file(path: Path) -> Report:
             problems.append(printable(f"{entry.place}: {entry.name}: {error}"))
             names.add(entry.service)
             continue
+        if any(flag.name == "--port" for flag in flags_of(entry.settings.args)):
+            problems.append(printable(f"{entry.place}: {entry.name}: {_OWN_PORT}"))
         words = f" -- {shlex.join(settings_here(file, entry).args)}" if entry.settings.args else ""
         summary += (f"{each.name}: {each.label}{words}" for each in models)
         names.update(each.name for each in models)

@@ -72,3 +72,9 @@ def test_columns_are_left_out_in_their_order_and_only_as_needed() -> None:
     assert next(iter(draw_table(header, rows, width=15, spare=("B", "A")))) == "NAME  A  LAST"
     assert next(iter(draw_table(header, rows, width=12, spare=("B", "A")))) == "NAME  LAST"
     assert next(iter(draw_table(header, (), width=5, spare=("B", "A")))) == "NAME…"
+
+
+def test_wide_characters_take_two_columns() -> None:
+    header, rows = ("NAME", "LAST"), [("通义千问", "模型文件")]
+    assert list(draw_table(header, rows, width=None)) == ["NAME      LAST", "通义千问  模型文件"]
+    assert list(draw_table(header, rows, width=15))[1] == "通义千问  模型…"

@@ -79,7 +79,9 @@ def test_arguments_go_only_to_an_engine_that_can_take_them(host: Host) -> None:
     host.weights("b")
     host.install("ollama", "vllm")
     assert "would go to ollama and vllm" in host.refusal("a.gguf", "b", "--", "--seed=1")
-    assert "lines of a Modelfile" in host.refusal("a.gguf", "--", "--seed=1")
+    refusal = host.refusal("a.gguf", "--", "--seed=1")
+    assert "lines of a Modelfile" in refusal
+    assert "which --engine llamacpp chooses" in refusal
 
 
 def test_llama_server_gets_the_first_shard_and_the_projector(host: Host) -> None:

@@ -19,6 +19,7 @@ from noctaya_cli.main import app
 from noctaya_cli.models.contents import read_contents
 from noctaya_cli.models.file.reading import default_path, read_models_file
 from noctaya_cli.models.weights_cache import release_others
+from noctaya_cli.views.naming import NotAName
 from noctaya_kit import eventually
 from noctaya_model_hub import Effect, Hub, Match, Pattern
 from typer.testing import CliRunner
@@ -164,10 +165,18 @@ async def test_a_run_has_followed_when_the_command_ends(host: Host) -> None:
         assert " CPU " in noctaya("ps")
         assert "no longer serves b" in noctaya("remove b")
         assert listed("state", "ps") == {}
+        noctaya("add b.gguf --name a通义")
+        assert "no longer serves a" in noctaya("remove a")  # whose service passes to the other model
+        noctaya("add a.gguf")
+        noctaya("remove a通义")
         (host.folder / "a.gguf").unlink()  # like a source that only the run's own variables lead to
         assert listed("state") == {"a": "not loaded"}
         default_path().unlink()
         assert "not loaded" in noctaya("list")
+        noctaya("add b.gguf")
+        noctaya("keys add laptop")
+        default_path().unlink()
+        assert "only this run asks for them" in noctaya("add b.gguf")
 
 
 @pytest.mark.slow
@@ -213,6 +222,50 @@ def test_files_with_names_that_no_service_can_have_stay_apart(host: Host, names:
     assert tuple(listed("source")) == names
     noctaya(f"remove {names[0]}")
     assert tuple(listed("source")) == names[1:]
+
+
+def test_a_name_is_free_although_the_service_of_another_model_has_it(host: Host) -> None:
+    noctaya("add a.gguf --name qwen通义")
+    assert "qwen通义 is already in" in noctaya("add a.gguf --name qwen")
+    noctaya("add b.gguf --name qwen")
+    assert listed("source") == {"qwen通义": f"{host.folder}/a.gguf", "qwen": f"{host.folder}/b.gguf"}
+
+
+def test_a_removal_tells_only_of_aliases_that_lead_to_other_models(host: Host) -> None:
+    text = "models: {通义: ../../a.gguf, 千问: ../../b.gguf}\naliases: {x: 千问, y: [通义, 千问]}"
+    host.write(str(default_path()), text.encode())
+    said = noctaya("remove 通义").splitlines()
+    assert [line for line in said if line.startswith("the alias")] == ["the alias y now means 千问"]
+    with pytest.raises(NotAName, match="there is no model '通义'"):
+        service_or_model("通义")
+
+
+def test_a_name_stands_for_its_source(host: Host, hub: Hub) -> None:
+    host.write(str(default_path()), b"models: {near: ../../a.gguf, far: 'hf://org/Tiny-GGUF:Q8_0'}")
+    assert "near was changed in" in noctaya("add near --context 2k")
+    assert "download: " in noctaya("pull far")
+    hub.repositories["org/Tiny-GGUF"].commit({"better-Q8_0.gguf": GGUF})
+    assert "far has new weights" in noctaya("pull far")
+    assert tuple(listed("source")) == ("near", "far")
+
+
+def test_a_source_may_begin_with_the_variable_of_the_home_folder(host: Host) -> None:
+    weights = host.write("HOME/c.gguf")
+    host.write(str(default_path()), b"models: {c: $HOME/c.gguf}")
+    assert f"c: {weights}" in noctaya(f"validate {default_path()}")
+
+
+@pytest.mark.parametrize(
+    ("text", "cause"),
+    [
+        ("models: {a: {source: a.gguf, args: '--port ${PORT}'}}", "m.yaml:1: a: --port: noctaya chooses"),
+        ("models: {a: ./*.gguf}", "give a folder"),
+        ("models: {a: a.gguf}\nkeys: false", "m.yaml:2: keys: expected one path, such as keys.txt, or none"),
+    ],
+)
+def test_validate_names_the_habits_of_other_programs(host: Host, text: str, cause: str) -> None:
+    host.write("m.yaml", text.encode())
+    assert cause in noctaya("validate m.yaml", code=1)
 
 
 def test_a_similar_name_replaces_nothing_and_paths_work_from_any_folder(host: Host) -> None:

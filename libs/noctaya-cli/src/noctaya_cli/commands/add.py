@@ -43,7 +43,8 @@ def add(  # noqa: PLR0917 - typer turns parameters into options
 ) -> None:
     """Check that a model fits, download it, and add it to the models file. A run serves it at once.
 
-    For a model that is downloaded already, fetch what its source has changed since.
+    For a model that is downloaded already, fetch what its source has changed since. The model's name can
+    stand for its source.
 
     Arguments after -- go to the engine. Without a source, list the models that are on this machine.
 

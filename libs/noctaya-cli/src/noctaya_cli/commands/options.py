@@ -47,7 +47,9 @@ def service_or_model(text: str) -> str:
             return name
     from noctaya_cli.control.file.following import known_service  # noqa: PLC0415
 
-    return known_service(text) or service_name(text)
+    if (known := known_service(text)) is None and not text.isascii():
+        raise NotAName(f"there is no model {text[:60]!r}; `noctaya list` shows the models")
+    return known or service_name(text)
 
 
 Kubeconfig = Annotated[

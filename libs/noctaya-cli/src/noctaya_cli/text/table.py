@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from rich.cells import cell_len, set_cell_size
+
 GAP: Final = "  "
 
 
@@ -32,9 +34,11 @@ def draw_table(
             break
         kept = [at for at in kept if header[at] != title]
     for row in (header, *rows):
-        cells = [(row[at].rjust if header[at] in right else row[at].ljust)(widths[at]) for at in kept]
+        cells = [_padded(row[at], widths[at], is_right=header[at] in right) for at in kept]
         line = GAP.join(cells).rstrip()
-        yield line if width is None or len(line) <= width else line[: max(1, width - 1)] + "…"
+        yield (
+            line if width is None or cell_len(line) <= width else f"{set_cell_size(line, max(1, width - 1))}…"
+        )
 
 
 def fitting_groups(
@@ -51,5 +55,11 @@ def fitting_groups(
     return groups
 
 
+def _padded(cell: str, width: int, *, is_right: bool) -> str:
+    """Fill a cell by its columns on the screen, of which a Chinese character takes two."""
+    blanks = " " * (width - cell_len(cell))
+    return blanks + cell if is_right else cell + blanks
+
+
 def _widths(header: Sequence[str], rows: Sequence[Sequence[str]]) -> list[int]:
-    return [max(len(title), *(len(row[at]) for row in rows), 0) for at, title in enumerate(header)]
+    return [max(len(title), *(cell_len(row[at]) for row in rows), 0) for at, title in enumerate(header)]

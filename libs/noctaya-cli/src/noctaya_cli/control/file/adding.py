@@ -6,7 +6,7 @@ import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
@@ -30,10 +30,10 @@ from noctaya_cli.local.replicas.child import base_environment
 from noctaya_cli.local.runs import Run
 from noctaya_cli.local.weights import DownloadProgress, describe_location, fetch_weights, is_complete
 from noctaya_cli.models.errors import ModelUnavailable, OptionError
-from noctaya_cli.models.file.arguments import arguments_in, variables_in
+from noctaya_cli.models.file.arguments import arguments_in, variables_in, with_home
 from noctaya_cli.models.file.editing import edit_file, preview_edit, with_model
 from noctaya_cli.models.file.fields import Settings
-from noctaya_cli.models.file.reading import Entry, parse_models_file, too_like
+from noctaya_cli.models.file.reading import Entry, ModelsFile, parse_models_file, path_in, too_like
 from noctaya_cli.models.file.splicing import readable
 from noctaya_cli.models.naming import distinct_label, full_name
 from noctaya_cli.models.on_disk.sources import resolve_source
@@ -58,12 +58,15 @@ class Addition:
 def add_model(addition: Addition, *, say: Callable[[str], None]) -> None:
     """Raises OptionError; the file is then unchanged, unless the message is about a run."""
     _check_options(addition)
-    path, located = addition.path, resolve_source(addition.source)
+    path = addition.path
     before = preview_edit(path, lambda text: text)
+    addition = _with_source_of_name(addition, before)
+    located = resolve_source(addition.source)
     source = _absolute(addition.source) if isinstance(located[0].model, Path) else located[0].label
     suggested = full_name(located[0].label) if len(located) == 1 else distinct_label(Path(source).name)
     settings = _with_absolute_paths(addition.settings)
-    name = addition.name or next((e.name for e in before.entries if _has_source(path, e, source)), suggested)
+    meant = (each for each in before.entries if addition.name in {None, each.service})
+    name = next((each.name for each in meant if _has_source(path, each, source)), addition.name or suggested)
     old = before.entry(name)
 
     def change(text: str) -> str:
@@ -87,7 +90,10 @@ def add_model(addition: Addition, *, say: Callable[[str], None]) -> None:
     hold_weights(plans)
     updates = [_fetch(each, entry, say=say) for each in plans]
     if is_updated := any(updates):
+        known = {note for each in plans for note in each.notes}
         plans = plan()  # the new files may need other settings, or be unusable
+        for note in (note for each in plans for note in each.notes if note not in known):
+            say(f"  with the new weights: {note}")
     earlier = runs_of(path)
     edit_file(path, change)
     outcome = "was added to" if old is None else "is already in" if old == entry else "was changed in"
@@ -101,6 +107,19 @@ def add_model(addition: Addition, *, say: Callable[[str], None]) -> None:
         say("the run moves to the new weights once the model's running answers have ended")
     elif earlier and old is not None and old.settings != entry.settings:
         say("the new settings apply in a moment")
+    kept = next((run.state.key_file for run in earlier if run.state.key_file), "")
+    if kept and after.keys is None and not after.is_open:
+        say(f"warning: the file names no keys, so only this run asks for them; add the line `keys: {kept}`")
+
+
+def _with_source_of_name(addition: Addition, file: ModelsFile) -> Addition:
+    """Let a model's name stand for its source, as in `noctaya pull chat`. A path of that name wins."""
+    entry = next((each for each in file.entries if each.name == addition.source), None)
+    if entry is None or os.path.lexists(addition.source):
+        return addition
+    local = path_in(file.path, entry.source)
+    source = str(local) if os.path.lexists(local) else entry.source
+    return replace(addition, source=source, name=addition.name or entry.name)
 
 
 def _fetch(plan: ServicePlan, entry: Entry, *, say: Callable[[str], None]) -> bool:
@@ -132,7 +151,7 @@ def _check_options(addition: Addition) -> None:
 
 def _absolute(source: str) -> str:
     """A path that works from any folder. A link keeps its name, which may be the model's."""
-    path = Path(os.path.expanduser(source))  # noqa: PTH111 - never raises
+    path = Path(with_home(source))
     return os.path.normpath(path.parent.resolve() / path.name if ".." in path.parts else path.absolute())
 
 

@@ -49,18 +49,32 @@ def remove_entries(file: ModelsFile, entries: Sequence[Entry], *, say: Callable[
     after, names = edit_file(file.path, change), dict.fromkeys(each.name for each in entries)
     for name in names:
         say(f"{name} was removed from {file.path}")
-    for alias, targets in file.aliases.items():
-        if alias not in names and (left := after.aliases.get(alias)) != targets:
+    meanings = _meanings(after)
+    for alias, targets in _meanings(file).items():
+        if (left := meanings.get(alias)) != targets:
             say(f"the alias {alias} " + (f"now means {', '.join(left)}" if left else "was removed too"))
     for line in _remains(models, used=_models(EntryModels(after), after.entries)):
         say(line)
-    for run in wait_for_runs(file.path, lambda run: not any(map(run.service, services))):
-        if not (serving := ", ".join(sorted(filter(run.service, services)))):
+    # A model that shared its label with a removed model moves to that label's service.
+    gone = (services | {each.service for each in file.entries}) - {each.service for each in after.entries}
+    for run in wait_for_runs(file.path, lambda run: not any(map(run.service, gone))):
+        if not (serving := ", ".join(sorted(filter(run.service, gone)))):
             say(f"the run no longer serves {', '.join(names)}")
         elif run.state.edit_refusal:
             raise OptionError(f"the run still serves {serving}: {run.state.edit_refusal}")
         else:
             say(f"the run still has {serving}; running answers finish first")
+
+
+def _meanings(file: ModelsFile) -> dict[str, list[str]]:
+    """Return the file's own aliases with the names of their models, which stay when services change."""
+    names = {each.service: each.name for each in file.entries}
+    written = set(names.values())
+    return {
+        alias: [names.get(service, service) for service in services]
+        for alias, services in file.aliases.items()
+        if alias not in written
+    }
 
 
 def _models(sources: EntryModels, entries: Sequence[Entry]) -> list[Located]:

@@ -173,7 +173,10 @@ def _check_arguments(arguments: Sequence[str], family: Family) -> None:
     """Raise OptionError if the user's arguments can't go to the engine."""
     traits = FAMILIES[family]
     if traits.imports_gguf and (flag := next((word for word in arguments if word[:1] == "-"), None)):
-        raise OptionError(f"{flag}: Ollama takes lines of a Modelfile, as in -- 'PARAMETER num_ctx 8192'")
+        raise OptionError(
+            f"{flag}: Ollama takes lines of a Modelfile, as in -- 'PARAMETER num_ctx 8192'; "
+            "flags are for llama-server, which --engine llamacpp chooses"
+        )
     if ports := [flag for flag, _ in flags_of(arguments) if flag in traits.port_flags]:
         raise OptionError(
             f"{ports[0]}: noctaya chooses the engine's port; for your own, put --port before --"

@@ -14,6 +14,7 @@ from noctaya_cli.models.on_disk.sources import EntryModels, Located
 
 _FIELD_WORDS: Final = {
     r"--engine (\w+): ": r"engine \1: ",
+    r"which --engine (\w+) chooses": r"which `engine: \1` chooses, and the args of `defaults` count too",
     r"--engine tries": "the field engine tries",
     r"(?:pass|add) -- (?=--)": "add to its args ",
     r"as in -- ('.*')": r"as in args: [\1]",

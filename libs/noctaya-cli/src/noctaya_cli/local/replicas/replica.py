@@ -361,7 +361,8 @@ class Replica:
         if self._hopeless:
             self._host.doomed(self.name, reason, delay)
         elif self.crash_looping:
-            self._host.doomed(self.name, f"ended {self.restarts} times, the last time with {reason}", delay)
+            how = reason if reason.startswith("killed by") else f"with {reason}"
+            self._host.doomed(self.name, f"ended {self.restarts} times, the last time {how}", delay)
         if delay <= 0:
             return
         self._become(ReplicaPhase.BACKOFF)

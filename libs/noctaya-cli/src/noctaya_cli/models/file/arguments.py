@@ -102,6 +102,11 @@ def variables_in(folder: Path, variables: Mapping[str, str]) -> dict[str, str]:
     return {name: _absolute(folder, value, flag="") for name, value in variables.items()}
 
 
+def with_home(path: str) -> str:
+    """Write out the home folder in a path that begins with ~ or $HOME."""
+    return os.path.expanduser(f"~{path[home.end() :]}" if (home := _HOME.match(path)) else path)  # noqa: PTH111
+
+
 def _absolute(folder: Path, word: str, *, flag: str) -> str:
     """Only an engine knows which values are paths, so a word must say so with ./ or ~/, or name a file."""
     if (found := _PATH.fullmatch(word)) is None:

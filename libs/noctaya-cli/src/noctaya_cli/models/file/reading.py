@@ -16,7 +16,7 @@ from noctaya_api.yaml_documents import Document, YamlError
 from pydantic import ValidationError
 
 from noctaya_cli.models.errors import OptionError
-from noctaya_cli.models.file.arguments import arguments_in, variables_in
+from noctaya_cli.models.file.arguments import arguments_in, variables_in, with_home
 from noctaya_cli.models.file.document import MAX_EXPANDED, TOO_LARGE, read_parts, typed_value
 from noctaya_cli.models.file.fields import (
     MAX_MODELS,
@@ -34,6 +34,8 @@ DEFAULT_KEY_FILE: Final = "keys.txt"
 _MAX_PROBLEMS: Final = 20
 _KEYS_FIELD: Final = re.compile(r"(api[-_]?)?keys?([-_]?file)?", re.IGNORECASE)
 _MISPLACED_KEYS: Final = "write `keys:` at the start of its line, or the models ask for no key"
+_EXPECTED_KEYS: Final = "expected one path, such as keys.txt, or none; `noctaya keys add NAME` makes a key"
+_SWITCH_WORDS: Final = frozenset({"true", "false", "yes", "no", "on", "off"})
 _ZERO_IDLE_TIME: Final = (
     "0 stops the model as soon as it is idle; write 0s if you mean that, or never to keep it loaded"
 )
@@ -97,10 +99,9 @@ class ModelsFile:
     """Values that may be meant otherwise than they are read, each with its line."""
 
     def entry(self, name: str) -> Entry | None:
-        """Find the entry that has this name in any case and punctuation, or whose service has it."""
+        """Find the entry that has this name in any case and punctuation."""
         label = distinct_label(name)
-        named = (each for each in self.entries if label == distinct_label(each.name) or name == each.service)
-        return next(named, None)
+        return next((each for each in self.entries if label == distinct_label(each.name)), None)
 
 
 def default_path() -> Path:
@@ -110,7 +111,7 @@ def default_path() -> Path:
 
 def path_in(file: Path, text: str) -> Path:
     """The absolute form of a path that is written in `file`."""
-    return file.absolute().parent / os.path.expanduser(text)  # noqa: PTH111 - never raises
+    return file.absolute().parent / with_home(text)
 
 
 def is_models_file(path: Path) -> bool:
@@ -176,6 +177,8 @@ def parse_models_file(text: str, path: Path) -> ModelsFile:
     }
     aliases |= {alias: tuple(dict.fromkeys(targets)) for alias, targets in _targets_of(fields).items()}
     keys = path_in(path, fields.keys) if fields.keys else None
+    if keys is not None and str(fields.keys).lower() in _SWITCH_WORDS and not os.path.lexists(keys):
+        raise _mistakes(path, document, [(("keys",), _EXPECTED_KEYS)])
     # A key file may be called `none`, and then it still protects the models.
     is_open = keys is not None and str(fields.keys).lower() == NO_KEYS and not os.path.lexists(keys)
     zeros = [(place, _ZERO_IDLE_TIME) for place in _zero_idle_times(value)]
@@ -312,7 +315,7 @@ def _field_names(fields: type[Settings | FileFields]) -> list[str]:
 
 def _message(error: Mapping[str, Any]) -> str:
     if tuple(error["loc"]) == ("keys",):
-        return "expected one path, such as keys.txt, or none; `noctaya keys add NAME` makes a key"
+        return _EXPECTED_KEYS
     if tuple(error["loc"]) == ("models",) and error["type"] == "dict_type":
         return "expected a line NAME: SOURCE for each model, without a dash, such as chat: hf://Qwen/Qwen3-8B"
     if error["type"] != "extra_forbidden":

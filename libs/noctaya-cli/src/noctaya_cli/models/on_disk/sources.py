@@ -16,6 +16,7 @@ from noctaya_api._hub_page import read_address
 from noctaya_api.model_source import ModelSource, ModelSourceError, Scheme, parse_model_source
 
 from noctaya_cli.models.errors import OptionError
+from noctaya_cli.models.file.arguments import with_home
 from noctaya_cli.models.file.document import MAX_EXPANDED, TOO_LARGE
 from noctaya_cli.models.file.reading import Entry, ModelsFile, size_of
 from noctaya_cli.models.naming import MAX_NAME_LENGTH, service_name
@@ -32,6 +33,7 @@ _CHECKPOINT_FILE: Final = re.compile(
 )
 """The page of such a file stands for its repository's model."""
 _WINDOWS_PATH: Final = re.compile(r"([A-Za-z]):[\\/](.*)")
+_NO_PATTERN: Final = "there is no such file or folder; in place of a pattern, give a folder of models"
 _OLLAMA_TAG: Final = re.compile(r"\w[\w.-]*:[\w.-]+")
 
 
@@ -54,7 +56,7 @@ def resolve_source(text: str, base: Path | None = None) -> list[Located]:
     """The models of a source, at least one; a relative path begins at `base`. Raises OptionError."""
     if not text or "\0" in text:
         raise OptionError("expected a source, such as hf://ORG/NAME or the path of a GGUF file")
-    path = (base or Path()) / os.path.expanduser(text)  # noqa: PTH111 - never raises
+    path = (base or Path()) / with_home(text)
     if found := find_models(text, path):
         return found
     if not os.path.exists(path):  # noqa: PTH110 - never raises
@@ -174,7 +176,8 @@ def _problem(argument: str, path: Path, *, exists: bool) -> str:
         if drive := _WINDOWS_PATH.fullmatch(argument):
             in_wsl = f"/mnt/{drive[1].lower()}/" + drive[2].replace("\\", "/")
             return f"there is no such file or folder; in WSL, this Windows path is {in_wsl}"
-        return _advice_on_missing(argument, path)
+        is_pattern = "*" in argument and path.suffix not in MANIFEST_SUFFIXES
+        return _NO_PATTERN if is_pattern else _advice_on_missing(argument, path)
     if path.suffix.lower() == ".gguf":
         return "is not a GGUF file" if os.access(path, os.R_OK) else "can't be read"
     is_weights = path.suffix in _WEIGHT_SUFFIXES
