@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+import unicodedata
 from collections.abc import Iterator, Sequence
+from itertools import accumulate
 from typing import Final
-
-from rich.cells import cell_len, set_cell_size
 
 GAP: Final = "  "
 
@@ -36,9 +36,7 @@ def draw_table(
     for row in (header, *rows):
         cells = [_padded(row[at], widths[at], is_right=header[at] in right) for at in kept]
         line = GAP.join(cells).rstrip()
-        yield (
-            line if width is None or cell_len(line) <= width else f"{set_cell_size(line, max(1, width - 1))}…"
-        )
+        yield line if width is None or _columns(line) <= width else _cut(line, max(1, width - 1)) + "…"
 
 
 def fitting_groups(
@@ -55,11 +53,25 @@ def fitting_groups(
     return groups
 
 
+def _columns(text: str) -> int:
+    """Count a text's columns on the screen, of which a Chinese character takes two.
+
+    Rich can count them too, but importing it would slow down `status`.
+    """
+    if text.isascii():
+        return len(text)
+    spacing = (each for each in text if not unicodedata.combining(each))
+    return sum(2 if unicodedata.east_asian_width(each) in "WF" else 1 for each in spacing)
+
+
+def _cut(line: str, width: int) -> str:
+    return line[: sum(end <= width for end in accumulate(map(_columns, line)))]
+
+
 def _padded(cell: str, width: int, *, is_right: bool) -> str:
-    """Fill a cell by its columns on the screen, of which a Chinese character takes two."""
-    blanks = " " * (width - cell_len(cell))
+    blanks = " " * (width - _columns(cell))
     return blanks + cell if is_right else cell + blanks
 
 
 def _widths(header: Sequence[str], rows: Sequence[Sequence[str]]) -> list[int]:
-    return [max(len(title), *(cell_len(row[at]) for row in rows), 0) for at, title in enumerate(header)]
+    return [max(len(title), *(_columns(row[at]) for row in rows), 0) for at, title in enumerate(header)]
