@@ -240,6 +240,14 @@ def test_a_removal_tells_only_of_aliases_that_lead_to_other_models(host: Host) -
         service_or_model("通义")
 
 
+def test_commands_take_the_name_of_a_file_in_a_folder(host: Host) -> None:
+    host.write("通义 v2.gguf")
+    host.write(str(default_path()), b"models: {all: ../..}")
+    assert listed("state").keys() == {"a", "b", "通义-v2"}
+    assert service_or_model("通义-v2") == "v2"
+    assert "is in the folder" in noctaya("remove 通义-v2", code=1)
+
+
 def test_a_name_stands_for_its_source(host: Host, hub: Hub) -> None:
     host.write(str(default_path()), b"models: {near: ../../a.gguf, far: 'hf://org/Tiny-GGUF:Q8_0'}")
     assert "near was changed in" in noctaya("add near --context 2k")

@@ -3,6 +3,7 @@
 import threading
 from collections.abc import Sequence
 from functools import partial
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -278,6 +279,14 @@ async def test_a_model_that_its_folder_renames_answers_to_its_former_names(host:
         assert set(run["all"].aliases) == {"All", "one", "gpt"}
     assert not await run.edit("models: {other: all}")
     assert not run["other"].aliases
+
+
+def test_the_files_of_a_folder_answer_to_their_names_in_any_script(host: Host) -> None:
+    for name in ("通义", "千问 v2", "模型", "plain"):
+        host.write(f"all/{name}.gguf", CHAT)
+    run = Followed(host, "models: {all: all}\naliases: {模型: plain}")
+    names = {Path(plan.model).stem: set(plan.aliases) for plan in run.plans}
+    assert names == {"通义": {"通义"}, "千问 v2": {"千问-v2"}, "模型": set(), "plain": {"模型"}}
 
 
 async def test_a_missing_models_file_is_reported_once(host: Host) -> None:

@@ -3,15 +3,16 @@
 import os
 import shlex
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 from noctaya_cli.local.runs import Run, read_runs
 from noctaya_cli.models.errors import OptionError
-from noctaya_cli.models.file.reading import default_path, read_models_file
+from noctaya_cli.models.file.reading import ModelsFile, default_path, read_models_file
 from noctaya_cli.models.naming import distinct_label
+from noctaya_cli.models.on_disk.sources import EntryModels
 
 TIMEOUT: Final = 30.0
 """Seconds that a run gets to follow an edit."""
@@ -30,9 +31,18 @@ def known_service(name: str) -> str | None:
     known = {each.name: each.name for run in runs for each in run.services}
     for path in dict.fromkeys([*(Path(run.models_file) for run in runs), default_path()]):
         with suppress(OptionError):
-            known |= {distinct_label(each.name): each.service for each in read_models_file(path).entries}
+            known |= {distinct_label(name): service for name, service in _names_in(read_models_file(path))}
     labels = map(distinct_label, (name, name.removesuffix(":latest")))
     return next((known[each] for each in labels if each in known), None)
+
+
+def _names_in(file: ModelsFile) -> Iterator[tuple[str, str]]:
+    """Yield the names of a file's models with their services. An entry comes last, since its name wins."""
+    sources = EntryModels(file)
+    for entry in file.entries:
+        with suppress(OptionError, OSError):
+            yield from ((each.alias, each.name) for each in sources.of(entry) if each.alias)
+    yield from ((entry.name, entry.service) for entry in file.entries)
 
 
 def wait_for_runs(path: Path, has_followed: Callable[[Run], bool]) -> list[Run]:

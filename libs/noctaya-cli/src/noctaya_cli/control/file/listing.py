@@ -38,14 +38,14 @@ def file_rows(file: ModelsFile) -> Iterator[ModelRow]:
             rows = [replace(row, state=State.LEFT_OUT, problem=str(error))]
         for found in rows:
             live = served.pop(found.service, found)
-            yield replace(live, source=live.source or found.source, size=found.size)
+            yield replace(live, name=found.name, source=live.source or found.source, size=found.size)
     yield from with_sizes(list(served.values()))
 
 
 def _row_of(located: Located, entry: ModelRow) -> ModelRow:
     if located.name == entry.service:
         return entry
-    return replace(entry, name=located.name, service=located.name, source=located.label)
+    return replace(entry, name=located.alias or located.name, service=located.name, source=located.label)
 
 
 def run_rows(control: LocalControl) -> list[ModelRow]:

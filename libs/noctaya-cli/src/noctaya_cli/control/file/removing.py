@@ -25,7 +25,7 @@ def find_entry(file: ModelsFile, name: str) -> Entry | None:
         raise OptionError(f"{name} stands for {' and '.join(meant)}; give the model's own name")
     sources = EntryModels(file)
     for entry in file.entries:
-        if any(each.name == name for each in _models(sources, [entry])):
+        if any(name in {each.name, each.alias} for each in _models(sources, [entry])):
             raise OptionError(
                 f"{name} is in the folder {entry.source}; move its file away, or remove {entry.name}, "
                 "which is all models of that folder"

@@ -134,7 +134,8 @@ class Lineup:
                 if name not in known
             }
         # The names of an absent model stay its own, or a pattern would lead them to another.
-        aliases = _unused_hub_names(wanted, chosen) | aliases
+        file_names = {each.located.alias: (name,) for name, each in wanted.items() if each.located.alias}
+        aliases = _unused_hub_names(wanted, chosen) | file_names | aliases
         aliases |= without(aliases, left_out.keys() - chosen.keys())
         return replace(self, chosen=chosen, left_out=left_out, aliases=aliases, origins=origins)
 

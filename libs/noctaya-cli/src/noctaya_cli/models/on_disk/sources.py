@@ -12,6 +12,7 @@ from itertools import takewhile
 from pathlib import Path
 from typing import Final
 
+from noctaya_api._aliases import is_model_name
 from noctaya_api._hub_page import read_address
 from noctaya_api.model_source import ModelSource, ModelSourceError, Scheme, parse_model_source
 
@@ -19,7 +20,7 @@ from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.arguments import with_home
 from noctaya_cli.models.file.document import MAX_EXPANDED, TOO_LARGE
 from noctaya_cli.models.file.reading import Entry, ModelsFile, size_of
-from noctaya_cli.models.naming import MAX_NAME_LENGTH, service_name
+from noctaya_cli.models.naming import MAX_NAME_LENGTH, full_name, service_name
 from noctaya_cli.models.on_disk.folders import models_in_folder
 from noctaya_cli.models.on_disk.ollama_store import SCHEME, OllamaModel, find_stored, stored_manifests
 
@@ -50,6 +51,8 @@ class Located:
     """Whether it was found in a folder beside others, and so not asked for by name."""
     place: str = ""
     """Its path from that folder's name on."""
+    alias: str = ""
+    """The name of such a model's file, if its service can't have that name and no other model wants it."""
 
 
 def resolve_source(text: str, base: Path | None = None) -> list[Located]:
@@ -94,8 +97,11 @@ class EntryModels:
     def _name(self, models: Sequence[Located], entry: Entry) -> None:
         names = {entry.service, *(each.name for each in models)}
         taken = (names & self._taken) | ((names - {entry.service}) & self._services)
+        counts = Counter(each.alias for each in models)
+        free = {alias for alias, count in counts.items() if count == 1 and alias not in self._taken}
+        models = [each if each.alias in free else replace(each, alias="") for each in models]
         self._folders[entry.name] = named = _of_entry(models, entry, taken)
-        self._taken.update(each.name for each in named)
+        self._taken.update(name for each in named for name in (each.name, each.alias))
 
 
 def find_models(argument: str, path: Path) -> list[Located]:
@@ -144,7 +150,9 @@ def _in_folder(folder: Path) -> list[Located]:
         top, *below = path.relative_to(folder).parts
         name = f"{top}-{path.name}" if below and counts[path.name] > 1 else path.name
         place = str(path.relative_to(folder.parent))
-        found.append(Located(path, service_name(name), str(path), is_one_of_many=True, place=place))
+        service, whole = service_name(name), full_name(name)
+        alias = whole if whole != service and is_model_name(whole) else ""
+        found.append(Located(path, service, str(path), is_one_of_many=True, place=place, alias=alias))
     return _named_apart(found, ())
 
 
