@@ -1,5 +1,5 @@
 """Settings of all tests below."""
 
-from noctaya_kit.examples import pytest_configure
+from noctaya_kit.examples import pytest_collection_finish, pytest_configure
 
-__all__ = ["pytest_configure"]
+__all__ = ["pytest_collection_finish", "pytest_configure"]

@@ -91,7 +91,7 @@ async def ask_without_a_key(cluster: Cluster, workloads: Workloads, answered: li
                 await cluster.server.api.store.changed()
 
 
-@pytest.mark.parametrize("seed", seed_cases(range(SEEDS)))
+@pytest.mark.parametrize("seed", seed_cases(range(SEEDS), in_all=8))
 async def test_no_sequence_of_changes_opens_a_service_that_asked_for_keys(seed: int) -> None:
     random, answered, changes = Random(seed), list[str](), list[str]()
     async with playing(seed) as (cluster, workloads):

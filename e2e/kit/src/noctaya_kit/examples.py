@@ -1,11 +1,16 @@
 """How many generated inputs the component tests try. Only `./dev fuzz` tries new inputs in each run."""
 
+import gzip
+import json
 import os
 from collections.abc import Iterable
 from typing import Any
 
 import pytest
 from hypothesis import HealthCheck, settings
+from hypothesis.internal.charmap import charmap_file
+
+UTF_8_RANGES = ((0, 0xD7FF), (0xE000, 0x10FFFF))
 
 for name, examples in {"quick": 15, "all": 30, "whole": 60}.items():
     # The machine may be busy, and fixtures are made to be shared by examples.
@@ -23,9 +28,25 @@ def pytest_configure(config: pytest.Config) -> None:
         settings.load_profile("quick" if "not slow" in config.option.markexpr else thorough)
 
 
-def seed_cases(seeds: Iterable[int]) -> list[Any]:
-    """Make a test case of each seed. `./dev test` runs 4 of them, `--all` runs 8 and `--release` runs all."""
+def pytest_collection_finish() -> None:
+    """Give Hypothesis its table of the characters that UTF-8 encodes: all but the surrogates.
+
+    In a fresh clone, each worker would spend 4 s of CPU to try every character. Hypothesis makes the table
+    itself if it can't read this file.
+    """
+    file = charmap_file("codec-v2-utf-8")
+    if not file.exists():
+        file.parent.mkdir(parents=True, exist_ok=True)
+        draft = file.with_suffix(f".{os.getpid()}")
+        draft.write_bytes(gzip.compress(json.dumps([UTF_8_RANGES, []]).encode()))
+        draft.replace(file)
+
+
+def seed_cases(seeds: Iterable[int], *, in_all: int = 4) -> list[Any]:
+    """Make a test case of each seed. `./dev test` runs 2, `--all` runs `in_all` and `--release` runs all."""
     return [
-        pytest.param(seed, marks=() if index < 4 else pytest.mark.slow if index < 8 else pytest.mark.release)
+        pytest.param(
+            seed, marks=() if index < 2 else pytest.mark.slow if index < in_all else pytest.mark.release
+        )
         for index, seed in enumerate(seeds)
     ]

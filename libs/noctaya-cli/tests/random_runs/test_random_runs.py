@@ -26,7 +26,7 @@ from .checks import Checks
 from .scenario import Scenario, Step, draw, fitting_together, with_room_for_another_program
 
 CHOSEN = os.environ.get("NOCTAYA_TEST_SEEDS")
-SEEDS = range(*map(int, CHOSEN.split(":"))) if CHOSEN else seed_cases(range(20))
+SEEDS = range(*map(int, CHOSEN.split(":"))) if CHOSEN else seed_cases(range(20), in_all=8)
 TURN = limits.LONGEST_LOAD * 2.25 + limits.MAX_WAIT + limits.LONGEST_ANSWER + limits.LONGEST_STOP
 """The longest that one model can keep another waiting: its start, its run, its last answer and its stop."""
 
