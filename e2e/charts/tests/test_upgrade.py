@@ -125,8 +125,12 @@ def test_the_former_release_is_upgraded_and_rolled_back_under_a_service_that_sta
 
 
 @pytest.mark.parametrize("former", AFTER_ALPHA)
-@pytest.mark.parametrize("flag", ["--reuse-values", "--reset-then-reuse-values"])
-@pytest.mark.parametrize("registry", ["", "r.example.com/team"], ids=["loaded", "pushed"])
+@pytest.mark.parametrize(
+    "flag", ["--reuse-values", pytest.param("--reset-then-reuse-values", marks=pytest.mark.release)]
+)
+@pytest.mark.parametrize(
+    "registry", [pytest.param("", marks=pytest.mark.release), "r.example.com/team"], ids=["loaded", "pushed"]
+)
 def test_an_upgraded_installation_runs_its_own_images(
     release: Release, api: ApiClient, flag: str, registry: str, former: Path
 ) -> None:

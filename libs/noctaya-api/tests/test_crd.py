@@ -114,6 +114,7 @@ def test_a_gateway_needs_no_spec() -> None:
     assert schema["properties"]["spec"]["default"] == {}
 
 
+@pytest.mark.slow
 def test_the_command_writes_files_that_its_check_accepts(tmp_path: Path) -> None:
     options = ["--output", str(tmp_path / "crds"), "--docs", str(tmp_path / "crd.md")]
     assert main([*options, "--check"]) == 1

@@ -216,6 +216,7 @@ def test_paths_are_written_as_people_write_them() -> None:
     assert format_path(()) == ""
 
 
+@pytest.mark.slow
 def test_a_file_that_no_manifest_needs_is_not_read_to_its_end(tmp_path: Path) -> None:
     assert problems(tmp_path, SERVICE + "#" * (16 << 20)) == [
         "0.yaml: is larger than 16 MiB; split it into several files"
@@ -292,6 +293,7 @@ def listed(name: str) -> dict:
     return {**service, "status": {"phase": "Dreaming", "new": [{"field": number} for number in range(120)]}}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("kind", "count"), [("List", 1000), ("LLMServiceList", 2)])
 def test_the_services_of_a_cluster_are_read(tmp_path: Path, kind: str, count: int) -> None:
     items = [listed("chat")] * count

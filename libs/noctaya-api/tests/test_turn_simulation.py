@@ -297,7 +297,7 @@ def test_no_turn_cuts_an_answer_is_in_vain_or_takes_more_than_it_may(seed):
     random_cluster(seed, kept=seed % 2).run(500)
 
 
-@pytest.mark.parametrize("seed", range(300, 304))
+@pytest.mark.parametrize("seed", seed_cases(range(300, 304)))
 def test_the_same_holds_for_residents_that_wait_for_their_device(seed):
     cluster = random_cluster(seed, kept=seed % 2)
     for model in cluster.models.values():
@@ -329,6 +329,7 @@ def test_raising_all_its_priorities_gains_a_tenant_nothing(seed):
     assert raised.stops == usual.stops
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("starts", [(1, 1), (5, 100), (100, 100), (30, 30, 30, 30)])
 @pytest.mark.parametrize("priorities", [False, True])
 def test_models_in_use_all_get_turns_and_serve_half_of_the_time(starts, priorities):
@@ -342,7 +343,8 @@ def test_models_in_use_all_get_turns_and_serve_half_of_the_time(starts, prioriti
     assert min(shares) >= 0.2 / len(models)
 
 
-@pytest.mark.parametrize(("gpus", "small"), [(2, 3), (4, 5)])
+@pytest.mark.slow
+@pytest.mark.parametrize(("gpus", "small"), [(2, 3), pytest.param(4, 5, marks=pytest.mark.release)])
 def test_a_model_that_needs_a_whole_node_gets_turns_among_small_ones(gpus, small):
     models = [Model(f"small-{n}", start=5 + 7 * n, next_requests=[1 + 20 * n]) for n in range(small)]
     large = Model("large", gpus=gpus, next_requests=[150])

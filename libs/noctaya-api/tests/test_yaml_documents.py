@@ -98,6 +98,7 @@ def test_merges_of_merges_do_not_grow() -> None:
     assert value["m11"] == {"k": 1}
 
 
+@pytest.mark.slow
 def test_deep_nesting_is_refused_with_a_line() -> None:
     with pytest.raises(YamlError, match="is nested too deeply") as refused:
         values("a:\n " + "[" * 5000 + "]" * 5000)

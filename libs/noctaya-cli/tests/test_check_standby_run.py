@@ -101,7 +101,7 @@ async def test_residents_that_fit_together_swap_only_during_the_check(
     await eventually(lambda: shown_awake() == ["one", "two"])
 
 
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
+@pytest.mark.parametrize("number", [pytest.param(signal.SIGINT, marks=pytest.mark.release), signal.SIGKILL])
 def test_nothing_outlives_a_check_that_is_ended_during_a_start(
     device: Device, models: list[str], tmp_path: Path, number: signal.Signals
 ) -> None:

@@ -139,6 +139,7 @@ async def drain(port: int, directory: Path) -> None:
     await asked.close()
 
 
+@pytest.mark.slow
 async def test_a_drain_goes_on_while_the_gateway_is_slow_to_report(tmp_path: Path) -> None:
     idle = ServiceList(services=(ListedService(namespace="default", name="one", state=ServiceState.COLD),))
     body, questions = idle.to_json(), []

@@ -25,6 +25,7 @@ def test_a_stream_with_unicode_is_left_alone() -> None:
     assert stream.errors == "strict"
 
 
+@pytest.mark.slow
 def test_a_command_ends_as_it_should_where_output_is_ascii() -> None:
     done = subprocess.run(
         [sys.executable, "-m", "noctaya_cli", "validate", "fichier-é-✖.yaml"],

@@ -110,6 +110,7 @@ async def test_a_program_that_is_not_there_is_a_failure(client: ProbeClient) -> 
         await client(Probe(Exec(("no-such-program",))), port=1, env={})
 
 
+@pytest.mark.slow
 async def test_an_exec_that_hangs_is_killed(
     client: ProbeClient, tmp_path_factory: pytest.TempPathFactory
 ) -> None:

@@ -106,6 +106,7 @@ def test_the_period_follows_a_pin_and_is_only_for_an_engine_that_has_started(
     assert [scaling.polled(False, demand=0, now=at) for at in (ends - 1, ends)] == [1, 0]
 
 
+@pytest.mark.slow
 @settings(max_examples=25, deadline=None, derandomize=True)
 @given(
     accelerators=st.integers(1, 3),

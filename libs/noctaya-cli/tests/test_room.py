@@ -100,6 +100,7 @@ def test_the_host_memory_of_a_model_without_a_size_counts(
     assert Room(limits, [sized, whole], [holding], wanting={"whole"}).free_node(whole) is None
 
 
+@pytest.mark.slow
 @virtual_time
 async def test_a_stream_of_small_models_does_not_starve_a_large_one() -> None:
     async def keep_busy(model: Model, after: float) -> None:
@@ -114,6 +115,7 @@ async def test_a_stream_of_small_models_does_not_starve_a_large_one() -> None:
         assert await gpu(run, "large", 23).ask() < 150
 
 
+@pytest.mark.slow
 @virtual_time
 async def test_starts_queue_on_an_accelerator_but_not_in_host_memory() -> None:
     async with simulation(capacity=machine(24)) as run:
@@ -129,6 +131,7 @@ async def test_starts_queue_on_an_accelerator_but_not_in_host_memory() -> None:
         assert 99 < await queued < 102
 
 
+@pytest.mark.slow
 @virtual_time
 async def test_a_restart_after_a_crash_queues_too_and_keeps_its_memory() -> None:
     async with simulation(capacity=machine(24)) as run:
@@ -188,7 +191,7 @@ async def test_busy_models_get_an_accelerator_each_and_idle_ones_leave_one_free(
 async def test_a_model_waits_for_the_accelerator_that_is_large_enough_and_learns_what_is_missing() -> None:
     async with simulation(2, capacity=machine(8, 24)) as run:
         busy, late = gpu(run, "busy", 14), gpu(run, "late", 16)
-        busy.ask(200)
+        busy.ask(20)
         await asyncio.sleep(5)
         request = late.ask()
         await asyncio.sleep(5)
@@ -234,11 +237,16 @@ async def test_each_resident_can_wake_beside_the_remains_of_the_others(size: int
         assert running(run) == left
 
 
+@pytest.mark.parametrize(
+    ("count", "cards"), [(12, (24, 48)), pytest.param(40, (24, 24, 48, 80), marks=pytest.mark.release)]
+)
 @virtual_time
-async def test_forty_models_that_are_asked_at_once_are_all_answered() -> None:
+async def test_many_models_that_are_asked_at_once_are_all_answered(
+    count: int, cards: tuple[int, ...]
+) -> None:
     sizes = random.Random(36)
-    async with simulation(4, capacity=machine(24, 24, 48, 80, host=128)) as run:
-        models = [gpu(run, f"m{n}", sizes.randint(1, 20), host=sizes.randint(0, 8)) for n in range(40)]
+    async with simulation(len(cards), capacity=machine(*cards, host=128)) as run:
+        models = [gpu(run, f"m{n}", sizes.randint(1, 20), host=sizes.randint(0, 8)) for n in range(count)]
         began = now()
         await asyncio.gather(*(model.ask(1) for model in models))
         assert now() - began < 300

@@ -35,6 +35,7 @@ async def test_yield_after_idle_keeps_an_idle_model() -> None:
         assert await two.ask() == pytest.approx(31, abs=0.1)
 
 
+@pytest.mark.slow
 @virtual_time
 async def test_two_answers_of_200_seconds_both_arrive_in_about_400() -> None:
     async with simulation() as run:
@@ -43,6 +44,7 @@ async def test_two_answers_of_200_seconds_both_arrive_in_about_400() -> None:
         assert (one.starts, two.starts) == (1, 1)
 
 
+@pytest.mark.slow
 @virtual_time
 async def test_a_busy_model_holds_new_requests_after_max_wait_and_gets_the_next_turn() -> None:
     async with simulation() as run:
@@ -59,6 +61,7 @@ async def test_a_busy_model_holds_new_requests_after_max_wait_and_gets_the_next_
         assert await held == pytest.approx(201 + 6 + 0.5 + 1 - 80, abs=0.5)
 
 
+@pytest.mark.slow
 @virtual_time
 async def test_an_answer_is_ended_only_at_yield_timeout() -> None:
     async with simulation() as run:
@@ -151,6 +154,7 @@ async def test_of_two_waiting_services_the_higher_priority_starts_first() -> Non
         await first
 
 
+@pytest.mark.slow
 @virtual_time
 async def test_a_minimum_gets_its_accelerator_back_without_a_request() -> None:
     async with simulation() as run:
@@ -167,6 +171,7 @@ async def test_a_minimum_gets_its_accelerator_back_without_a_request() -> None:
         assert not equal.notice.queued
 
 
+@pytest.mark.slow
 @virtual_time
 async def test_two_busy_models_that_load_slowly_serve_half_of_the_time_and_stay_queued() -> None:
     async def keep_asking(model: Model) -> None:
@@ -267,6 +272,7 @@ async def test_events_say_for_whom_why_and_about_how_long() -> None:
         assert drains.details["givers"] == ["one"]
 
 
+@pytest.mark.slow
 @settings(max_examples=6)
 @given(
     services=st.lists(st.tuples(st.integers(1, 2), st.integers(0, 1)), min_size=2, max_size=4),

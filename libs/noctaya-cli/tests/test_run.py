@@ -73,6 +73,7 @@ async def test_a_stream_in_flight_ends_well_when_it_is_interrupted(
     assert await ending == 0
 
 
+@pytest.mark.release
 @pytest.mark.slow
 async def test_g8_scale_in_cuts_no_stream(run: Run, client: httpx.AsyncClient) -> None:
     run.add("one", maximum=2)
@@ -119,6 +120,7 @@ async def test_a_second_signal_ends_at_once(run: Run, client: httpx.AsyncClient)
     assert len([line for line in seen if "token" in line]) < 599
 
 
+@pytest.mark.slow
 async def test_a_killed_noctaya_leaves_no_process(
     run: Run, client: httpx.AsyncClient, tmp_path: Path
 ) -> None:
@@ -172,6 +174,7 @@ async def test_a_killed_gateway_comes_back(run: Run, client: httpx.AsyncClient) 
     assert run.end(signal.SIGTERM) == 0
 
 
+@pytest.mark.slow
 def test_a_port_in_use_is_told_before_anything_starts(tmp_path: Path) -> None:
     running = Run(tmp_path)
     (tmp_path / "models").mkdir()

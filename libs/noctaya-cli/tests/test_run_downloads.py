@@ -119,7 +119,7 @@ async def test_weights_that_were_deleted_during_a_run_are_fetched_for_the_next_r
     assert run.end(signal.SIGTERM) == 0
 
 
-@pytest.mark.parametrize("offline", [False, True])
+@pytest.mark.parametrize("offline", [False, pytest.param(True, marks=pytest.mark.release)])
 async def test_a_model_in_hugging_faces_cache_serves_without_a_request_until_it_is_deleted_there(
     run: Run, client: httpx.AsyncClient, hub: Hub, monkeypatch: pytest.MonkeyPatch, offline: bool
 ) -> None:

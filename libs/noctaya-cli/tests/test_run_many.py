@@ -67,6 +67,7 @@ async def test_of_two_models_with_one_name_the_first_has_it_and_an_alias_leads_t
     assert run.end(signal.SIGTERM) == 0
 
 
+@pytest.mark.release
 @pytest.mark.slow
 async def test_a_list_prefers_the_service_that_is_awake_and_an_exact_name_wins_over_a_pattern(
     run: Run, client: httpx.AsyncClient
@@ -125,6 +126,7 @@ async def test_a_service_that_the_gateway_refuses_ends_the_start_with_the_reason
     assert run.process.wait(60) == 1
 
 
+@pytest.mark.release
 @pytest.mark.slow
 async def test_status_shows_all_services_that_run_here(
     run: Run, client: httpx.AsyncClient, tmp_path: Path

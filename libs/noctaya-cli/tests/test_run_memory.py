@@ -107,6 +107,7 @@ def assert_one_line_and_no_failure(run: Run) -> None:
     assert "Degraded" not in [event["phase"] for event in run.events("phase")]
 
 
+@pytest.mark.release
 async def test_a_wrong_size_costs_one_start_and_the_next_run_knows_better(
     run: Run, client: httpx.AsyncClient, card: Device
 ) -> None:

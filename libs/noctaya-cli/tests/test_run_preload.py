@@ -34,6 +34,7 @@ async def test_manifests_without_sizes_all_start_but_for_one_that_fails(
     assert [each["service"] for each in run.events("process_started")].count("good") == 1
 
 
+@pytest.mark.release
 async def test_residents_are_preloaded_onto_standby_and_answer_without_a_start(
     run: Run, client: httpx.AsyncClient, device: Device
 ) -> None:

@@ -80,6 +80,7 @@ async def test_models_that_fit_stay_together_and_a_third_waits_for_an_answers_en
     assert residents(device) == ["chat", "embedder", "large"]
 
 
+@pytest.mark.release
 async def test_residents_that_fit_are_awake_together_and_sleep_for_a_model_without_standby(
     machine: Machine, client: httpx.AsyncClient, device: Device
 ) -> None:
@@ -95,6 +96,7 @@ async def test_residents_that_fit_are_awake_together_and_sleep_for_a_model_witho
     assert (residents(device), starts(device)) == (["one", "two"], ["one", "two", "plain"])
 
 
+@pytest.mark.release
 async def test_busy_residents_get_a_gpu_each_and_sleep_for_a_resident_of_both(
     machine: Machine, client: httpx.AsyncClient, device: Device
 ) -> None:

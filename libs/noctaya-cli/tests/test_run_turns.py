@@ -35,6 +35,7 @@ def waiting(run: Run) -> set[str]:
     return {event["service"] for event in run.events("awaits_accelerators")}
 
 
+@pytest.mark.release
 async def test_an_idle_model_yields_long_before_min_run_time_and_without_a_pre_stop_wait(
     run: Run, client: httpx.AsyncClient
 ) -> None:
@@ -77,6 +78,7 @@ async def test_an_answer_outlasts_drain_timeout_and_the_wait_for_it_outlasts_act
     assert run.end(signal.SIGKILL) != 0
 
 
+@pytest.mark.release
 async def test_past_yield_timeout_the_error_names_the_turn(run: Run, client: httpx.AsyncClient) -> None:
     for name in ("one", "two"):
         run.add(name, idle="300s", scaling=f"{IMPATIENT}, yieldTimeout: 500ms")
@@ -145,6 +147,7 @@ async def test_one_of_two_replicas_yields(run: Run, client: httpx.AsyncClient) -
     assert run.end(signal.SIGTERM) == 0
 
 
+@pytest.mark.release
 async def test_waiting_services_start_by_priority_and_a_minimum_waits_without_a_request(
     run: Run, client: httpx.AsyncClient
 ) -> None:

@@ -210,7 +210,7 @@ def test_what_a_manifest_says_never_controls_the_terminal(tmp_path: Path) -> Non
     ("streams", "code", "said"),
     [
         (">/dev/full", 1, "error: standard output: No space left on device"),
-        (">&-", 0, ""),
+        pytest.param(">&-", 0, "", marks=pytest.mark.release),
         ("<&- >&- 2>&-", 0, ""),
     ],
 )

@@ -176,12 +176,14 @@ async def test_no_api_server_to_be_found_is_a_clear_error(tmp_path: Path) -> Non
         await serve(settings(missing), Stop())
 
 
+@pytest.mark.slow
 async def test_the_program_says_what_is_missing_and_ends(tmp_path: Path) -> None:
     process = program(tmp_path, "--kubeconfig", str(tmp_path / "missing"), "--health-probe-bind-address=0")
     assert await asyncio.to_thread(process.wait, 60) == 1
     assert "can't go on: kubeconfig" in process.output()
 
 
+@pytest.mark.slow
 async def test_a_collector_s_address_with_a_password_ends_it_without_telling_it(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -13,6 +13,7 @@ from shared import document, shared_gateway
 pytestmark = pytest.mark.looptime
 
 
+@pytest.mark.slow
 async def test_one_write_of_many_config_maps_keeps_the_next_service_waiting_no_longer() -> None:
     async with Cluster() as cluster:
         await shared_gateway(cluster)

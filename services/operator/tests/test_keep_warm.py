@@ -114,6 +114,7 @@ async def test_a_pin_does_not_yield_and_counts_as_use() -> None:
         assert names.ANNOTATION_KEDA_FORCE_ACTIVATION in annotations_of(shared.scaled_object(model))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("most", [50, pending_pods.MAX_PODS])
 async def test_hopeless_pods_cost_no_write_or_poll_and_delay_no_other(most, monkeypatch) -> None:
     monkeypatch.setattr(pending_pods, "MAX_PODS", most)
@@ -134,7 +135,11 @@ async def test_hopeless_pods_cost_no_write_or_poll_and_delay_no_other(most, monk
         assert model.stops == ["one"]
 
 
-@pytest.mark.parametrize(("sizes", "stops"), [([1], [1, 0, 0]), ([2], [1, 1, 0]), ([1, 1], [1, 1, 0])])
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("sizes", "stops"),
+    [pytest.param([1], [1, 0, 0], marks=pytest.mark.release), ([2], [1, 1, 0]), ([1, 1], [1, 1, 0])],
+)
 async def test_the_fewest_stop_even_if_the_pods_are_never_placed(sizes, stops) -> None:
     async with sharing({"one": 3}) as (cluster, shared):
         models = [await used(cluster, shared, name) for name in ("c", "b", "a")]

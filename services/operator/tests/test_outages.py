@@ -195,6 +195,7 @@ async def test_a_node_that_kubernetes_does_not_taint_keeps_its_replica() -> None
         assert cluster.condition("Degraded") == NODE_LOST
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("given", "why"),
     [

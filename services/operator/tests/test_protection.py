@@ -37,6 +37,7 @@ async def member(cluster: Cluster) -> None:
     assert (leads_to(cluster), cluster.condition("Protected")) == ("red", ("True", "GatewayKeys"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("accident", ACCIDENTS)
 async def test_a_service_keeps_inherited_keys_until_its_owner_opens_it(accident: str) -> None:
     async with playing() as (cluster, workloads):

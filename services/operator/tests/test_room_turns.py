@@ -60,8 +60,16 @@ class BehindGates(Accelerators):
             super()._scheduler()
 
 
-@pytest.mark.parametrize(("played", "size"), [(UnderQuota, 2), (BehindGates, 1)])
-@pytest.mark.parametrize("answer_seconds", [1, 70])
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("played", "size", "answer_seconds"),
+    [
+        (UnderQuota, 2, 70),
+        (BehindGates, 1, 1),
+        pytest.param(UnderQuota, 2, 1, marks=pytest.mark.release),
+        pytest.param(BehindGates, 1, 70, marks=pytest.mark.release),
+    ],
+)
 async def test_the_waiting_model_starts_as_soon_as_the_other_has_answered_and_stopped(
     monkeypatch: pytest.MonkeyPatch, played: type[Accelerators], size: int, answer_seconds: int
 ) -> None:

@@ -88,8 +88,9 @@ async def test_a_new_service_gets_everything_at_once_and_then_rests() -> None:
         assert cluster.writes() == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("shared", [False, True], ids=["own gateway", "LLMGateway"])
-@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize("seed", [pytest.param(0, marks=pytest.mark.release), 1])
 async def test_y5_a_supervised_engine_never_has_a_gateway_that_does_not_ask(shared: bool, seed: int) -> None:
     async with playing(seed) as (cluster, workloads):
         await idle(cluster, scaling=OFF)

@@ -48,6 +48,7 @@ async def test_a_lone_user_waits_only_for_the_pods_and_nothing_comes_back() -> N
         assert not [url for url in cluster.asked if url.endswith(names.PATH_ACTIVITY)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("reachable", [True, False])
 async def test_two_answers_of_200_seconds_both_arrive(reachable: bool) -> None:
     async with sharing(reachable=reachable) as (cluster, shared):
@@ -148,6 +149,7 @@ async def test_one_replica_of_several_stops_and_it_is_the_one_that_was_drained()
         )
 
 
+@pytest.mark.slow
 async def test_the_higher_priority_gets_the_accelerator_although_the_scheduler_prefers_the_other() -> None:
     async with sharing() as (cluster, shared):
         low, high = await shared.add("low"), await shared.add("high", priority=1)
@@ -231,6 +233,7 @@ async def test_a_failed_poll_of_keda_is_not_taken_for_the_end_of_an_answer() -> 
         assert answer.outcome == "whole"
 
 
+@pytest.mark.slow
 async def test_a_replica_that_is_ready_again_after_a_failed_probe_has_not_started_anew() -> None:
     async with sharing() as (cluster, shared):
         second = await shared.add("second")
@@ -255,6 +258,7 @@ async def test_only_the_gateways_that_a_turn_waits_for_are_polled_often() -> Non
         assert [round(count / 10) for count in polls] == [2, 2, 4, 4]
 
 
+@pytest.mark.slow
 async def test_a_turn_outlives_the_operator() -> None:
     async with sharing() as (cluster, shared):
         second = await shared.add("second")

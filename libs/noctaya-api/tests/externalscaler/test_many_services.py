@@ -113,16 +113,18 @@ async def test_a_service_hears_what_concerns_it() -> None:
     assert totals == [1, 2, 1, 0]
 
 
-async def test_a_thousand_services_share_one_connection_without_waiting_for_each_other() -> None:
-    names = [f"model-{number}" for number in range(1000)]
+# Both counts are above the 100 streams to which HTTP/2 servers usually limit a connection.
+@pytest.mark.parametrize("count", [200, pytest.param(1000, marks=pytest.mark.release)])
+async def test_many_services_share_one_connection_without_waiting_for_each_other(count: int) -> None:
+    names = [f"model-{number}" for number in range(count)]
     services = {("default", name): DemandSignal(number) for number, name in enumerate(names)}
     async with scaler(table(services), repeat=3600) as (server, stub):
         streams = {name: stub.StreamIsActive(ref(name)) for name in names}
         first = await asyncio.gather(*(stream.read() for stream in streams.values()))
-        assert [answer.result for answer in first] == [False] + [True] * 999
-        assert server.streams == 1000
+        assert [answer.result for answer in first] == [False] + [True] * (count - 1)
+        assert server.streams == count
         # All streams stay open, and every unary call still comes through at the same time.
-        assert await asyncio.gather(*(metric(stub, ref(name)) for name in names)) == list(range(1000))
+        assert await asyncio.gather(*(metric(stub, ref(name)) for name in names)) == list(range(count))
         others = [asyncio.create_task(stream.read()) for stream in list(streams.values())[1:]]
         services["default", "model-0"].publish(1)
         assert (await streams["model-0"].read()).result is True

@@ -77,6 +77,7 @@ def test_clients_that_send_nothing_keep_no_probe_out(guarded: Model) -> None:
             client.close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("family", [Family.VLLM, Family.SGLANG])
 def test_only_the_supervisor_reaches_the_sleep_route_of_an_engine_with_a_key(
     node: Node, family: Family
@@ -99,6 +100,7 @@ def test_an_engine_without_completions_is_checked_by_the_next_request_that_works
     assert a.use().failed_wakes == 1
 
 
+@pytest.mark.slow
 def test_the_device_and_its_memory_come_from_the_vendors_tool(node: Node, tmp_path: Path) -> None:
     node.device.write_nvidia_smi(tmp_path)
     env = {"PATH": f"{tmp_path}{os.pathsep}{os.environ['PATH']}", "CUDA_VISIBLE_DEVICES": "0"}

@@ -78,6 +78,7 @@ def test_an_engine_that_dies_ends_the_supervisor_after_its_other_processes(node:
     assert gone(others)
 
 
+@pytest.mark.slow
 def test_y13_a_start_is_retried_while_a_crashed_holders_memory_is_taken(node: Node) -> None:
     a = node.resident("a", keep="pinned", env={"STUB_FREE_DELAY": "1h"})
     b = node.add("b", settings={"settle_seconds": 2})  # it retries for ten times as long
@@ -98,6 +99,7 @@ def test_a_start_that_keeps_failing_shows_its_output_and_code_without_retries(no
     assert a.log.read_text().count("no such model") == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "reason"),
     [("fail", "status 500"), ("hang", "no answer in time"), ("garbage", "another answer")],
@@ -137,6 +139,7 @@ def test_a_missed_start_budget_ends_engine_and_supervisor(node: Node) -> None:
     assert "start budget of 0.2 s" in a.log.read_text()
 
 
+@pytest.mark.slow
 def test_a_hung_engine_is_ended(node: Node) -> None:
     a = node.resident("a", settings={"health_period": 0.05, "health_timeout": 5, "health_failures": 2})
     (processes := a.processes())[0].suspend()
@@ -161,6 +164,7 @@ def test_a_signal_reaches_the_engine(node: Node, number: signal.Signals) -> None
     assert sorted(path.name for path in node.locks.iterdir()) == ["gpu0.holder", "gpu0.lock"]
 
 
+@pytest.mark.slow
 def test_a_sleeper_that_ignores_the_signal_stops_but_a_holder_may_finish(node: Node) -> None:
     a, b = (node.resident(name, env={"STUB_IGNORE_SIGTERM": "true"}) for name in "ab")
     for model in (b, a):

@@ -84,6 +84,7 @@ def test_a_leak_is_judged_by_differences(readings: tuple[int, int, int, int], ke
     assert program.kept_memory(**moments) == kept
 
 
+@pytest.mark.slow
 def test_sglang_sleeps_once_it_has_noticed_that_a_client_left(node: Node) -> None:
     a = node.resident("a", family=Family.SGLANG, keep="pinned")
     a.control(tokenDelay="1h")
@@ -96,6 +97,7 @@ def test_sglang_sleeps_once_it_has_noticed_that_a_client_left(node: Node) -> Non
     assert (reply.state, reply.failed_sleeps) == ("standby", 0)
 
 
+@pytest.mark.slow
 def test_sglang_that_stays_busy_is_ended(node: Node) -> None:
     a = node.resident("a", family=Family.SGLANG, keep="pinned", settings={"sleep_timeout": 1})
     a.control(tokenDelay="1h")

@@ -57,6 +57,7 @@ def test_models_that_fit_stay_awake_and_only_one_makes_room_for_a_third(node: No
     assert (node.device.awake(), slept(node), node.starts("a")) == (["a", "b"], ["a", "c"], 1)
 
 
+@pytest.mark.slow
 def test_a_waiter_learns_what_is_missing_and_gets_in_when_a_size_shrinks(node: Node) -> None:
     node.device.set_size("a", 4096)
     a = node.resident("a", keep="pinned")
@@ -71,6 +72,7 @@ def test_a_waiter_learns_what_is_missing_and_gets_in_when_a_size_shrinks(node: N
     assert node.device.awake() == ["a", "b"]
 
 
+@pytest.mark.slow
 def test_a_start_waits_for_another_start_but_a_wake_does_not(node: Node) -> None:
     a = used(sized(node, "a", 4, sleep_after=0))
     a.reaches("standby")
@@ -107,6 +109,7 @@ def test_the_entry_of_a_killed_supervisor_counts_until_its_last_process_is_gone(
     assert "did not leave cleanly" in b.log.read_text()
 
 
+@pytest.mark.slow
 def test_the_remains_of_a_sleeper_count_until_it_has_died(node: Node) -> None:
     """Unpinning many gigabytes takes a killed engine seconds; here it lasts while `dying` exists."""
     dying = node.folder / "dying"
@@ -131,6 +134,7 @@ def test_the_remains_of_a_sleeper_count_until_it_has_died(node: Node) -> None:
     large.reaches("starting")
 
 
+@pytest.mark.slow
 def test_a_frozen_lock_on_the_ledger_is_named_and_the_models_take_turns(node: Node) -> None:
     used(sized(node, "a", 4))
     with (node.locks / "gpu0.ledger").open() as ledger:
@@ -140,6 +144,7 @@ def test_a_frozen_lock_on_the_ledger_is_named_and_the_models_take_turns(node: No
     assert slept(node) == ["a"]
 
 
+@pytest.mark.slow
 def test_an_engine_that_can_not_sleep_makes_a_resident_sleep_and_keeps_its_room(node: Node) -> None:
     a = used(sized(node, "a", 16, keep="pinned"))
     plain = node.hold("plain", size=16 * GIB, capacity=24 * GIB)
@@ -184,6 +189,7 @@ def on_cards(node: Node, name: str, cards: str, gibibytes: int, **options: Any) 
     return sized(node, name, gibibytes, env=env, settings=settings, capacity=0, **options)
 
 
+@pytest.mark.slow
 def test_models_on_several_devices_swap_whatever_the_order_of_their_devices(node: Node) -> None:
     models = [
         used(on_cards(node, name, cards, 16)) for name, cards in zip("abc", ("0,1", "1,0", "1"), strict=True)
@@ -236,6 +242,7 @@ def test_every_device_stays_locked_for_a_process_that_has_only_the_standard_inpu
     second.gateway.until("starting", waiting=1)
 
 
+@pytest.mark.slow
 def test_a_neighbour_that_wakes_during_a_sleep_is_not_taken_for_a_leak(node: Node) -> None:
     node.device.write_nvidia_smi(node.folder)
     totals = f"{node.folder}/nvidia-smi --id=0 --query-gpu=memory.used --format=csv,noheader,nounits"

@@ -45,6 +45,7 @@ def test_a_start_is_not_interrupted_and_the_wait_is_outside_the_start_budget(nod
     assert [model.status(path) for model in (a, b) for path in ("/livez", "/readyz")] == [200, 503] * 2
 
 
+@pytest.mark.slow
 def test_y11_the_sleep_waits_for_every_gateway_with_a_permit(node: Node) -> None:
     a = node.add("a", **IMPATIENT)
     first, second = a.gateway, Gateway(a.port)
@@ -65,6 +66,7 @@ def test_y11_the_sleep_waits_for_every_gateway_with_a_permit(node: Node) -> None
     b.reaches("starting")
 
 
+@pytest.mark.slow
 def test_y11_a_gateway_that_died_blocks_the_sleep_only_until_its_permit_ends(node: Node) -> None:
     a = node.add("a", sleep_after=0)
     a.gateway.until("awake", waiting=1)
@@ -101,6 +103,7 @@ def test_a_drain_ends_when_the_waiters_client_leaves(node: Node) -> None:
     assert b.state == "standby"
 
 
+@pytest.mark.slow
 def test_y12_a_higher_priority_goes_first_and_a_hung_waiter_loses_its_place(node: Node) -> None:
     holder, waiters = node.resident("holder", keep="pinned"), []
     for rank, name in enumerate(["low", "high", "hung"]):
@@ -118,6 +121,7 @@ def test_y12_a_higher_priority_goes_first_and_a_hung_waiter_loses_its_place(node
     low.reaches("starting")
 
 
+@pytest.mark.slow
 def test_a_pin_wakes_until_it_ends_and_a_preference_takes_an_unused_device(node: Node) -> None:
     a, b = node.resident("a", sleep_after=0, min_run_time=0), node.resident("b", min_run_time=0)
     a.set_policy(keep="pinned")

@@ -169,6 +169,7 @@ def misnamed(shared: FakeApi) -> None:
     shared.collections[objects.ALL_GATEWAYS] = [gateway]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("broken", "level", "what"),
     [

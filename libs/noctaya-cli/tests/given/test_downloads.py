@@ -32,6 +32,7 @@ def download_of(host: Host, uri: str) -> Download:
     return plan.weights
 
 
+@pytest.mark.slow
 async def test_a_complete_model_starts_without_the_hub_until_a_file_changes(host: Host, hub: Hub) -> None:
     host.install("llama-server")
     # Otherwise each run makes up its own key for the engine.
@@ -120,6 +121,7 @@ async def test_a_manifest_gets_the_file_that_its_engine_names(host: Host, hub: H
     assert download_of(host, "hf://org/Tiny-GGUF") == default
 
 
+@pytest.mark.slow
 async def test_a_bucket(host: Host, hub: Hub) -> None:
     hub.bucket("models", {"llm/one.gguf": GGUF, "llm/two.gguf": GGUF})
     host.install("llama-server")
@@ -175,6 +177,7 @@ input()
     assert all((folder / "file").exists() for folder in foreign)
 
 
+@pytest.mark.slow
 def test_planning_protects_its_weights(host: Host, hub: Hub) -> None:
     download = download_of(host, "hf://org/Tiny")
     download.directory.mkdir()

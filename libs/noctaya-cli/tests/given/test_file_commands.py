@@ -118,6 +118,7 @@ def test_commands_take_the_names_of_the_file_and_of_ollama(host: Host) -> None:
     assert listed("state") == {}
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("hub")
 def test_a_download_stays_until_the_named_command_frees_it(weights_cache: Path) -> None:
     assert "download: " in noctaya("add hf://org/Tiny-GGUF:Q8_0 --name one")

@@ -54,6 +54,7 @@ def test_the_environment_is_read_as_huggingface_hub_reads_it() -> None:
     assert [(found.directory, found.offline) for found in map(find_hub_cache, cases)] == expected
 
 
+@pytest.mark.slow
 async def test_a_given_model_starts_offline_and_cleaning_spares_its_files(
     host: Host, hub: Hub, monkeypatch: pytest.MonkeyPatch, weights_cache: Path
 ) -> None:
@@ -80,6 +81,7 @@ async def test_a_given_model_starts_offline_and_cleaning_spares_its_files(
     assert original.read_bytes() == GGUF + b"8"
 
 
+@pytest.mark.slow
 async def test_a_manifest_names_the_cache_and_its_offline_switch_forbids_no_download(
     host: Host, hub: Hub
 ) -> None:
@@ -114,6 +116,7 @@ async def test_a_manifest_names_the_cache_and_its_offline_switch_forbids_no_down
     assert describe_location(download) == f"weights from {download.directory}"
 
 
+@pytest.mark.slow
 def test_in_a_terminal_cleaning_lists_the_models_and_asks(weights_cache: Path) -> None:
     entries = [weights_cache / f"hf-{digit * 16}" for digit in "01"]
     for entry, source in zip(entries, ("hf://org/a", "hf://org/a (*.json)"), strict=True):

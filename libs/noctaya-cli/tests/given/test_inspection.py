@@ -9,6 +9,7 @@ from noctaya_kit import beside
 from noctaya_model_hub import Hub, running_hub
 
 
+@pytest.mark.slow
 def test_a_gated_model_is_listed_only_with_its_token(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "json.py").write_text("raise SystemExit('a file of the current directory was imported')")
     monkeypatch.chdir(tmp_path)

@@ -27,6 +27,7 @@ def write_models(host: Host, count: int, embedders: int = 0) -> str:
     return str(host.write(f"{count}/models.yaml", f"models:\n{lines}".encode()))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("memory", ["4Gi", "16Ti"], ids=["in turns", "all at once"])
 def test_each_further_model_adds_the_same_work_to_a_start_and_an_edit(host: Host, memory: str) -> None:
     def calls(count: int) -> int:

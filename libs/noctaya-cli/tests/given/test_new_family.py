@@ -7,6 +7,7 @@ import sys
 from pathlib import Path
 
 import noctaya_api
+import pytest
 import yaml
 
 from .conftest import Host
@@ -50,6 +51,7 @@ runpy.run_module("noctaya_cli", run_name="__main__")
 """
 
 
+@pytest.mark.slow
 def test_a_made_up_family_is_chosen_and_gets_its_flags(host: Host) -> None:
     package = shutil.copytree(Path(noctaya_api.__file__).parent, host.folder / "noctaya_api")
     enum = package / "v1alpha1/inference_runtime.py"

@@ -17,6 +17,7 @@ from .test_settings import CHAT
 KEY = "sk-0123456789abcdef"
 
 
+@pytest.mark.slow
 async def test_a_run_waits_for_models_and_leaves_out_a_missing_one(
     run: Run, client: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -61,6 +62,7 @@ async def test_a_run_waits_for_models_and_leaves_out_a_missing_one(
     assert run.end(signal.SIGTERM) == 0
 
 
+@pytest.mark.slow
 async def test_a_failed_download_of_the_only_model_is_tried_again(
     run: Run, hub: Hub, monkeypatch: pytest.MonkeyPatch
 ) -> None:

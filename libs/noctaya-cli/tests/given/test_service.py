@@ -23,6 +23,7 @@ def service(host: Host, *words: str, **variables: str) -> Result:
     return CliRunner().invoke(app, ["service", *words], env=own | variables)
 
 
+@pytest.mark.slow
 def test_the_command_finds_models_and_engines_with_only_the_units_environment(host: Host) -> None:
     host.write(f"{ODD}/noctaya/models.yaml", b"models: {chat: ~/a.gguf}")
     result = service(host, "--for=systemd")

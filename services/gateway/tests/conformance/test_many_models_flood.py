@@ -76,7 +76,7 @@ async def test_uploads_that_never_end_leave_room_for_another(serve: Serve) -> No
     assert await others(rig, 10, 100_000) == [200] * 4
 
 
-@pytest.mark.parametrize("count", [200, pytest.param(4000, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("count", [200, pytest.param(4000, marks=pytest.mark.release)])
 async def test_held_streams_delay_no_other_model(serve: Serve, count: int) -> None:
     """While the others' answers come, most of them wait for their turn, awake or asleep."""
     # This process is all their clients and both engines: it has to find time for probes too.

@@ -44,6 +44,7 @@ def test_an_idle_engine_is_waited_for_no_longer(shell: str) -> None:
         assert running.returncode == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("host", ["127.0.0.1", "::1"])
 def test_an_answer_is_waited_for(host: str) -> None:
     with (

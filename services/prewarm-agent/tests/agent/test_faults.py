@@ -43,6 +43,7 @@ def test_m2_a_stalled_range_is_restarted(served: Served, hub: Hub, target: Path,
     assert run.progress.retries >= 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "effect",
     [
@@ -67,6 +68,7 @@ def test_m2_a_fault_that_passes_costs_only_time(
     assert_whole(target, hub)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("route", ["info", "tree", "resolve", "cdn"])
 def test_m2_429_is_retried_within_the_attempt_after_the_time_that_was_asked_for(
     served: Served, hub: Hub, target: Path, route: str
@@ -79,6 +81,7 @@ def test_m2_429_is_retried_within_the_attempt_after_the_time_that_was_asked_for(
     assert run.progress.snapshot().attempt == 1
 
 
+@pytest.mark.slow
 def test_m2_all_connections_keep_the_pause_that_one_was_asked_for(
     served: Served, hub: Hub, target: Path
 ) -> None:
@@ -255,6 +258,7 @@ def test_m2_a_link_that_fails_is_asked_for_anew(served: Served, hub: Hub, target
     assert len(hub.requests.of("resolve", "model.safetensors", method="GET")) == 3
 
 
+@pytest.mark.slow
 def test_many_files_and_many_connections(served: Served, hub: Hub, target: Path) -> None:
     files = {f"shard-{n}/part-{n}.bin": Pattern(size=1000 * n + 1, seed=n) for n in range(120)}
     hub.create("org/many", files)

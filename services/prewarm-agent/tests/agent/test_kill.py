@@ -74,7 +74,7 @@ def assert_honest(target: Path) -> bool:
 
 
 @pytest.mark.slow
-@settings(max_examples=8)
+@settings(max_examples=settings().max_examples // 7)  # each example starts two or three agents
 @given(kills=st.lists(st.tuples(STEPS, st.integers(0, 300_000)), min_size=1, max_size=2))
 def test_m1_a_kill_at_any_byte_is_survived(bucket: tuple[Hub, Served], kills: list[tuple[int, int]]) -> None:
     _, served = bucket
@@ -89,6 +89,7 @@ def test_m1_a_kill_at_any_byte_is_survived(bucket: tuple[Hub, Served], kills: li
         assert [path.name for path in target.parent.iterdir()] == [target.name]
 
 
+@pytest.mark.slow
 def test_m1_what_a_killed_run_fetched_is_not_fetched_again(
     bucket: tuple[Hub, Served], tmp_path: Path
 ) -> None:

@@ -117,6 +117,7 @@ def test_m6_progress_metrics_and_health_are_served_meanwhile(
     assert not target.exists()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("source", "code", "reason"),
     [
@@ -142,6 +143,7 @@ def test_a_failure_has_its_exit_code_and_its_reason(
     assert "Traceback" not in logs
 
 
+@pytest.mark.slow
 def test_m2_the_deadline_has_its_exit_code(served: Served, hub: Hub, target: Path, tmp_path: Path) -> None:
     hub.faults.add(Match(route="cdn"), Effect(stall_after=0))
     env = {"HF_ENDPOINT": served.url, "NOCTAYA_PREWARM_DEADLINE": "3s"}
@@ -170,6 +172,7 @@ def test_m3_a_token_is_nowhere_to_be_seen(hub: Hub, target: Path, tmp_path: Path
         assert "Signature=" not in text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("env", "arguments", "named"),
     [

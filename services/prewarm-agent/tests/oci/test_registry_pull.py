@@ -106,6 +106,7 @@ def test_a_second_job_after_a_restart(job: Job, registries: dict[str, tuple[str,
     assert job(*registries["open"]) == job(*registries["open"], tag="v1")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("key", "given"),
     [
@@ -217,6 +218,7 @@ def lies() -> dict[str, tuple[LyingRegistry, str]]:
 LIES = lies()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lie", LIES)
 @pytest.mark.parametrize("checks", [True, False])
 def test_m5_no_lie_of_a_registry_becomes_a_model(job: Job, tmp_path: Path, lie: str, checks: bool) -> None:
@@ -259,6 +261,7 @@ def serving(*blobs: bytes, tag: bytes = b"") -> LyingRegistry:
 NAMELESS = manifest_of([descriptor(b"weights", media_type="application/octet-stream")])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("document", "named"),
     [

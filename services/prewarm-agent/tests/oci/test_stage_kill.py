@@ -113,7 +113,8 @@ def calls(artifact: tuple[Path, str], tmp_path_factory: pytest.TempPathFactory) 
 
 
 # No shrinking: a failing kill is as good as a simpler one, and each costs a process.
-@settings(phases=[Phase.explicit, Phase.reuse, Phase.generate])
+@pytest.mark.slow
+@settings(phases=[Phase.explicit, Phase.reuse, Phase.generate], max_examples=settings().max_examples // 2)
 @pytest.mark.timeout(600)
 @given(data=st.data())
 def test_m1_a_kill_at_any_moment_never_leaves_a_marker_on_half_a_model(
