@@ -156,12 +156,22 @@ def test_validate_checks_the_default_file_with_its_sources_and_keys(
         "\nmodels:\n  a: a.gguf\n  key_file: keys.txt",
         "defaults:\n  env:\n    A: 1\n    keys: keys.txt",
         "\n\ndefaults:\n  args: |\n    --mlock\n    keys: keys.txt",
+        "\n\ndefaults:\n  args: >\n    --mlock\n    keys: keys.txt\n",
+        "\n\ndefaults:\n  args: >-\n    --mlock\n    keys:  'my keys.txt'",
         "\nx-small:\n  context: 4k\n  keys: keys.txt",
     ],
 )
 def test_a_misplaced_keys_is_a_mistake(text: str) -> None:
     with pytest.raises(OptionError, match=r"^f:4: .*write `keys:` at the start of its line"):
         parse_models_file(text, Path("f"))
+
+
+@pytest.mark.parametrize("args", ["--prompt 'Use the keys: a'", "SYSTEM Use the keys: a"])
+def test_a_prompt_may_speak_of_keys(args: str) -> None:
+    (entry,) = parse_models_file(
+        f"models:\n  a:\n    source: a.gguf\n    args: >\n      {args}", Path("f")
+    ).entries
+    assert entry.settings.args[-1].endswith("Use the keys: a")
 
 
 def test_keys_none_opens_the_models_unless_a_key_file_has_that_name(tmp_path: Path) -> None:

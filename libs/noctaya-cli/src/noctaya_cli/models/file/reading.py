@@ -33,6 +33,7 @@ NO_KEYS: Final = "none"
 DEFAULT_KEY_FILE: Final = "keys.txt"
 _MAX_PROBLEMS: Final = 20
 _KEYS_FIELD: Final = re.compile(r"(api[-_]?)?keys?([-_]?file)?", re.IGNORECASE)
+_KEYS_OR_QUOTED: Final = re.compile(r"""'[^']*+'|"[^"]*+"|(?P<keys>(?<!\S)keys:(?!\S))""")
 _MISPLACED_KEYS: Final = "write `keys:` at the start of its line, or the models ask for no key"
 _EXPECTED_KEYS: Final = "expected one path, such as keys.txt, or none; `noctaya keys add NAME` makes a key"
 _SWITCH_WORDS: Final = frozenset({"true", "false", "yes", "no", "on", "off"})
@@ -257,8 +258,15 @@ def _inner_keys(value: Any, place: FieldPath) -> Iterator[FieldPath]:
     if isinstance(value, dict):
         for name, each in value.items():
             yield from [(*place, name)] if name == "keys" else _inner_keys(each, (*place, name))
-    elif place[-1] == "args" and any(line.lstrip().startswith("keys:") for line in str(value).splitlines()):
+    elif place[-1] == "args" and _has_keys_line(str(value)):
         yield place
+
+
+def _has_keys_line(args: str) -> bool:
+    """Tell whether a line begins with `keys:`, or did so before `args: >` joined the lines."""
+    if any(line.lstrip().startswith("keys:") for line in args.splitlines()):
+        return True
+    return args.lstrip().startswith("-") and any(part["keys"] for part in _KEYS_OR_QUOTED.finditer(args))
 
 
 def _as_list(value: Any) -> list[Any]:
