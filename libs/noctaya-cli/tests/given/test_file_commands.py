@@ -140,6 +140,17 @@ def test_a_download_stays_until_the_named_command_frees_it(weights_cache: Path) 
     assert not weights.exists()
 
 
+def test_an_unusable_new_version_replaces_no_weights(hub: Hub, weights_cache: Path) -> None:
+    noctaya("add hf://org/Tiny-GGUF:Q8_0 --name chat")
+    (weights,) = weights_cache.glob("*/*.gguf")
+    earlier = weights.read_bytes()
+    hub.repositories["org/Tiny-GGUF"].commit({weights.name: b"not a model"})
+    said = noctaya("pull chat", code=1)
+    assert weights.read_bytes() == earlier
+    assert f"{weights.name} can't be read" in said
+    assert "the earlier weights stay" in said
+
+
 @pytest.mark.slow
 async def test_an_interrupted_download_adds_nothing(hub: Hub, weights_cache: Path) -> None:
     hub.create("org/big", {"config.json": CONFIG, "pytorch_model.bin": Pattern(size=12_000_000)})

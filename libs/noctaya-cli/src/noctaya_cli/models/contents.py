@@ -96,6 +96,14 @@ def read_contents(
     return _read_source(model)
 
 
+def read_newest(model: ModelSource | Path | OllamaModel, neighbours: Neighbours) -> Contents:
+    """List the version that a model's source has now. Without its answer, list the version in the cache."""
+    if isinstance(model, ModelSource) and not find_hub_cache(os.environ).offline:
+        with suppress(ModelUnavailable):
+            return _read_source(model, uses_hub_cache=False)  # that cache would answer with its own commit
+    return read_contents(model, neighbours)
+
+
 def _read_stored(model: OllamaModel) -> Contents:
     weights = model.files("model")[0]
     projector = next((each.name for each in model.files("projector")), "")
@@ -108,13 +116,12 @@ def _read_stored(model: OllamaModel) -> Contents:
     return Contents(label=model.uri, source=None, directory=weights.parent, listing=listing, ollama=model)
 
 
-def _read_source(model: ModelSource) -> Contents:
+def _read_source(model: ModelSource, *, uses_hub_cache: bool = True) -> Contents:
     environment = agent_environment(os.environ)
     if model.endpoint:
         environment["NOCTAYA_PREWARM_ENDPOINT"] = model.endpoint
-    inspect = partial(
-        inspect_model, model.uri, environment=environment, arguments=find_hub_cache(os.environ).arguments
-    )
+    arguments = find_hub_cache(os.environ).arguments if uses_hub_cache else []
+    inspect = partial(inspect_model, model.uri, environment=environment, arguments=arguments)
     listing, include = inspect(), tuple[str, ...]()
     if model.file:
         listing, include = with_projector(listing, lambda patterns: inspect(include=patterns))

@@ -88,10 +88,12 @@ def add_model(addition: Addition, *, say: Callable[[str], None]) -> None:
     plan = partial(plan_entry, after, entry, os.environ | base_environment(Path(sys.executable).parent))
     plans = plan()
     hold_weights(plans)
+    if any(each.weights is not None and is_complete(each.weights) for each in plans):
+        _check_newest(plan)
     updates = [_fetch(each, entry, say=say) for each in plans]
     if is_updated := any(updates):
         known = {note for each in plans for note in each.notes}
-        plans = plan()  # the new files may need other settings, or be unusable
+        plans = plan()  # the new files may need other settings
         for note in (note for each in plans for note in each.notes if note not in known):
             say(f"  with the new weights: {note}")
     earlier = runs_of(path)
@@ -120,6 +122,16 @@ def _with_source_of_name(addition: Addition, file: ModelsFile) -> Addition:
     local = path_in(file.path, entry.source)
     source = str(local) if os.path.lexists(local) else entry.source
     return replace(addition, source=source, name=addition.name or entry.name)
+
+
+def _check_newest(plan: Callable[..., object]) -> None:
+    """Plan the source's newest version, before an update deletes weights that work. Raises OptionError."""
+    try:
+        plan(newest=True)
+    except OptionError as error:
+        raise OptionError(
+            f"{error}\nthe newest version can't be used, so the earlier weights stay"
+        ) from error
 
 
 def _fetch(plan: ServicePlan, entry: Entry, *, say: Callable[[str], None]) -> bool:

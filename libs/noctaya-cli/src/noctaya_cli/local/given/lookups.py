@@ -11,7 +11,7 @@ from typing import Final
 
 from noctaya_api.model_source import ModelSource
 
-from noctaya_cli.models.contents import Contents, Neighbours, list_neighbours, read_contents
+from noctaya_cli.models.contents import Contents, Neighbours, list_neighbours, read_contents, read_newest
 from noctaya_cli.models.errors import ModelUnavailable
 from noctaya_cli.models.on_disk.sources import Located
 
@@ -33,9 +33,13 @@ class _Lookup:
 
 
 class Lookups:
-    """Lists each model once; again when its files change, and one that failed after `retry`."""
+    """Lists each model once; again when its files change, and one that failed after `retry`.
 
-    def __init__(self) -> None:
+    With `newest`, a source is asked even if the cache has its model.
+    """
+
+    def __init__(self, *, newest: bool = False) -> None:
+        self._newest = newest
         self._lookups: dict[Hashable, _Lookup] = {}
         self._inspections = threading.Semaphore(MAX_INSPECTIONS)
 
@@ -77,12 +81,14 @@ class Lookups:
 
     def _inspect(self, model: Located, lookup: _Lookup) -> None:
         with self._inspections:
-            _fill(model, lookup)
+            _fill(model, lookup, newest=self._newest)
 
 
-def _fill(model: Located, lookup: _Lookup, neighbours: Neighbours = list_neighbours) -> None:
+def _fill(
+    model: Located, lookup: _Lookup, neighbours: Neighbours = list_neighbours, *, newest: bool = False
+) -> None:
     try:
-        lookup.result = read_contents(model.model, neighbours)
+        lookup.result = (read_newest if newest else read_contents)(model.model, neighbours)
     except ModelUnavailable as error:
         lookup.result = error
     except Exception as error:  # noqa: BLE001 - the failure of one model, which its reader reports

@@ -105,13 +105,19 @@ def with_arguments(
     return _counted_for_manifests(options, environment)
 
 
-def plan_entry(file: ModelsFile, entry: Entry, environment: Mapping[str, str]) -> list[ServicePlan]:
-    """The plans of an entry's models, without the file's others. Raises OptionError if none can be served."""
+def plan_entry(
+    file: ModelsFile, entry: Entry, environment: Mapping[str, str], *, newest: bool = False
+) -> list[ServicePlan]:
+    """The plans of an entry's models, without the file's others. Raises OptionError if none can be served.
+
+    With `newest`, they are for the version that the source has now, even if the cache has another.
+    """
     hardware, written = detect_hardware(environment), load_manifests([])
     if any(run.live for run in read_runs()):  # its engines would pass for other programs
         hardware = replace(hardware, cards=tuple(replace(card, free_memory=0) for card in hardware.cards))
     options = RunOptions(files=[], models_file=file.path)
     lineup = Lineup(run=_circumstances(options, hardware, environment), asked=options, defaults=Settings())
+    lineup = replace(lineup, lookups=Lookups(newest=newest))
     lineup = lineup.with_file(replace(file, aliases={}), written, wait=None, entries=[entry])
     reasons = [reason.removeprefix(f"{entry.place}: ") for reason in lineup.left_out.values()]
     if not lineup.chosen:
