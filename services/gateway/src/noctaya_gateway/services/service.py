@@ -300,7 +300,7 @@ class Service:
 
     def _use_pool(self, pool: UpstreamPool) -> None:
         self.pool = pool
-        # Whoever writes a file of addresses has started those servers.
+        # The program that writes a file of addresses has started those servers.
         pool.is_direct = self.settings.endpoints.file is not None
 
     def cors_headers(self, request: RequestView) -> tuple[Header, ...]:

@@ -97,7 +97,7 @@ class KeyHistory:
                 self._had_keys[plan.name] = plan.endpoint.api_key_file not in {None, options.key_file}
 
     def refusal(self, plans: Sequence[ServicePlan], options: RunOptions) -> str:
-        """Say which services the plans would open without being told to; empty if there are none."""
+        """Say which services the plans would open although no file says so; empty if there are none."""
         new_ones_need_keys = set(self._had_keys.values()) == {True} and not options.file_is_open
         opened = [
             plan.name

@@ -72,7 +72,7 @@ class Fleet:
         self._absent = set(options.left_out)
         """Services that were removed or left out. Requests for them must not get another's weights."""
         self._described = asyncio.Event()
-        """Clear while the gateway is still to be told of a slot's change."""
+        """Clear until the gateway has received a slot's change."""
         self._described.set()
         self._has_served = False
         self._stopping = False
