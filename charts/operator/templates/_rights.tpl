@@ -1,4 +1,4 @@
-{{/* Generated from noctaya_api._operator_rights by `python -m noctaya_charts write`. */}}
+{{/* Generated from operator_rights.py by `python -m noctaya_charts write`. */}}
 
 {{- define "noctaya.rights.cluster" -}}
 - apiGroups: ["serving.noctaya.io"]

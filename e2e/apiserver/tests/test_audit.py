@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from noctaya_api._operator_rights import (
+from noctaya_api._shared.cluster.operator_rights import (
     CLUSTER_SCOPED,
     KEPT_IMAGES,
     LEADER_ELECTION,

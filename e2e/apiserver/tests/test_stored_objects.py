@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 import yaml
-from noctaya_api._standby import SUPERVISOR_FILE
+from noctaya_api._shared.standby import SUPERVISOR_FILE
 from noctaya_apiserver.follower import Follower
 from noctaya_apiserver.keda_stand_in import scale
 from noctaya_apiserver.operator_process import OperatorProcess

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 import yaml
-from noctaya_api._operator_rights import (
+from noctaya_api._shared.cluster.operator_rights import (
     CLUSTER_SCOPED,
     DEMAND_SECRETS,
     KEPT_IMAGES,

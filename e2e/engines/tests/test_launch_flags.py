@@ -13,8 +13,8 @@ from typing import IO, cast
 import gguf
 import httpx
 import pytest
-from noctaya_api.engine._description import CacheKind, Choice, Device, Format, Layers, Model
-from noctaya_api.engine._settings import CommandLine
+from noctaya_api._shared.engine.description import CacheKind, Choice, Device, Format, Layers, Model
+from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api.engine.families import FAMILIES, EngineTraits
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task

@@ -7,8 +7,8 @@ from importlib.resources import files
 from typing import Any
 
 import pytest
-from noctaya_api.engine._description import Choice, Device, Format, Model
-from noctaya_api.engine._settings import CommandLine
+from noctaya_api._shared.engine.description import Choice, Device, Format, Model
+from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api.engine.families import FAMILIES
 from noctaya_api.engine.families._chat_formats import FORMATS, UNKNOWN
 from noctaya_api.v1alpha1.inference_runtime import Family

@@ -9,8 +9,8 @@ from datetime import UTC, datetime
 
 import httpx
 import pytest
-from noctaya_api._gateway_usage import parse_gateway_usage
-from noctaya_api._usage import totals
+from noctaya_api._shared.usage.gateway_usage import parse_gateway_usage
+from noctaya_api._shared.usage.ledger import totals
 from noctaya_api.v1alpha1.llmservice_usage import UsageStatus
 from noctaya_apiserver.world import runtime
 from noctaya_kit import until

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from noctaya_api._aliases import alias_fields, parse_aliases
+from noctaya_api._shared.gateway.aliases import alias_fields, parse_aliases
 from noctaya_api.v1alpha1.llmgateway import LLMGatewaySpec
 from noctaya_api.yaml_documents import YamlError, read_documents
 

@@ -6,8 +6,15 @@ from pathlib import Path
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from noctaya_api._engine_errors import MAX_ERROR, MAX_EXCERPT, MAX_LOG, error_line, known_cause, log_excerpt
-from noctaya_api._log_text import MAX_LINE
+from noctaya_api._shared.engine.errors import (
+    MAX_ERROR,
+    MAX_EXCERPT,
+    MAX_LOG,
+    error_line,
+    known_cause,
+    log_excerpt,
+)
+from noctaya_api._shared.text.log_text import MAX_LINE
 
 LOGS = Path(__file__).with_name("engine_logs")
 POINTER = "RuntimeError: Engine core initialization failed. See root cause above. Failed core proc(s): {}"

@@ -5,8 +5,8 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from noctaya_api.engine._description import Choice, Device, Format, Launch, Model
-from noctaya_api.engine._settings import CommandLine
+from noctaya_api._shared.engine.description import Choice, Device, Format, Launch, Model
+from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task

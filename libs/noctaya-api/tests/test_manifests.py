@@ -5,7 +5,7 @@ from textwrap import dedent
 
 import pytest
 import yaml
-from noctaya_api import _field_hints
+from noctaya_api._shared.manifests import field_hints
 from noctaya_api.manifests import ManifestError, Manifests, format_path, load_manifests
 from noctaya_api.structural import structural_schema
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMGateway, LLMService
@@ -338,6 +338,6 @@ def test_hints_know_other_tools_and_other_places(tmp_path: Path, fields: str, hi
 
 def test_every_field_that_a_hint_names_exists() -> None:
     schemas = [structural_schema(model) for model in (LLMService, InferenceRuntime, LLMGateway)]
-    known = {".".join(path) for schema in schemas for path in _field_hints._fields(schema, ())}
-    hints = " ".join((*_field_hints._SERVICE_WORDS, *_field_hints._RUNTIME_WORDS))
+    known = {".".join(path) for schema in schemas for path in field_hints._fields(schema, ())}
+    hints = " ".join((*field_hints._SERVICE_WORDS, *field_hints._RUNTIME_WORDS))
     assert set(re.findall(r"spec(?:\.\w+)+", hints)) <= known

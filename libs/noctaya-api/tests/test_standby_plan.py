@@ -7,9 +7,9 @@ from datetime import UTC, datetime
 from typing import Any
 
 import pytest
-from noctaya_api._override import override_at
-from noctaya_api._standby.engines import DEVICES
-from noctaya_api._standby.plan import memory_note, pod_security_problem, policy, standby_problems
+from noctaya_api._shared.scaling.override import override_at
+from noctaya_api._shared.standby.engines import DEVICES
+from noctaya_api._shared.standby.plan import memory_note, pod_security_problem, policy, standby_problems
 from noctaya_api.engine.plan import EnginePlan, plan_engine
 from noctaya_api.engine.storage import cluster_storage
 from noctaya_api.keep import parse_keep

@@ -7,10 +7,10 @@ from dataclasses import replace
 from itertools import combinations
 
 import pytest
+from noctaya_api._shared.turns.gateways import TurnNotice
+from noctaya_api._shared.turns.history import History
+from noctaya_api._shared.turns.messages import describe_wait, waiting_notice, yielding_notice
 from noctaya_api.turns import Contender, Decision, Obstacle, Option, Replica, _cover, _victims, decide
-from noctaya_api.turns._gateways import TurnNotice
-from noctaya_api.turns._history import History
-from noctaya_api.turns._messages import describe_wait, waiting_notice, yielding_notice
 
 GPU = "nvidia.com/gpu"
 NOW = 10_000.0

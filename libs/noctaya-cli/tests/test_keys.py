@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from noctaya_api._key_file import ClientKey, KeyLimits, KeyLine, digest_of, parse_keys
+from noctaya_api._shared.keys.key_file import ClientKey, KeyLimits, KeyLine, digest_of, parse_keys
 from noctaya_cli.commands.keys import app
 from noctaya_cli.control import local_keys
 from noctaya_cli.local.runs import Run, RunState

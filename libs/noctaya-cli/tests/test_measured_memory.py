@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from noctaya_api.process._cgroup import memory_left
+from noctaya_api._shared.process.cgroup import memory_left
 from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_cli.local.memory import store
 from noctaya_cli.local.memory.exhaustion import Lack, find_lack

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import httpx
 import pytest
-from noctaya_api._override import Override
+from noctaya_api._shared.scaling.override import Override
 from noctaya_api.manifests import load_manifests
 from noctaya_api.schedules import parse_schedules
 from noctaya_cli.local.notices import asleep_notice

@@ -7,8 +7,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from noctaya_api._standby.engines import DEVICES
-from noctaya_api._standby.messages import ENV_DEVICE, Call, EngineSettings
+from noctaya_api._shared.standby.engines import DEVICES
+from noctaya_api._shared.standby.messages import ENV_DEVICE, Call, EngineSettings
 from noctaya_api.gateway_activations import ListedActivation, ListedSwap
 from noctaya_api.v1alpha1 import LLMService
 from noctaya_api.v1alpha1.inference_runtime import Family

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 import typer.main
-from noctaya_api._engine_errors import known_cause
+from noctaya_api._shared.engine.errors import known_cause
 from noctaya_api.keep import awake
 from noctaya_cli.local.replicas.failure import Failure
 from noctaya_cli.local.request_files import RequestFiles

@@ -16,10 +16,10 @@ from typing import Any
 
 import httpx
 import pytest
-from noctaya_api._usage import AlwaysOn, Holding, record
-from noctaya_api._usage_store import database
-from noctaya_api._usage_store.database import RowKey
-from noctaya_api._usage_store.writer import Batch, UsageWriter, write_batch
+from noctaya_api._shared.usage import database
+from noctaya_api._shared.usage.database import RowKey
+from noctaya_api._shared.usage.ledger import AlwaysOn, Holding, record
+from noctaya_api._shared.usage.writer import Batch, UsageWriter, write_batch
 from noctaya_api.v1alpha1.llmservice_usage import SpanState
 from noctaya_cli.commands.usage import parse_since
 from noctaya_cli.control.local_usage import Query, read_saved

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 
 import pytest
-from noctaya_api._usage import Totals, totals
+from noctaya_api._shared.usage.ledger import Totals, totals
 from noctaya_api.gateway_services import ListedStandby
 from noctaya_api.v1alpha1.llmservice_usage import UsageAmounts, UsageStatus
 from noctaya_cli.local.plan.scaling_policy import ScalingPolicy

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from cluster import NAMESPACE, SECONDS, Cluster, pod, running, waiting
 from noctaya_api import names
-from noctaya_api._gateway_usage import GatewayUsage, ServiceUsage
+from noctaya_api._shared.usage.gateway_usage import GatewayUsage, ServiceUsage
 from noctaya_api.gateway_services import (
     FailingReplica,
     ListedService,

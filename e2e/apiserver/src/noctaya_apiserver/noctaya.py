@@ -6,7 +6,12 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any, Final
 
-from noctaya_api._operator_rights import CLUSTER_SCOPED, KEPT_IMAGES, LEADER_ELECTION, NAMESPACED
+from noctaya_api._shared.cluster.operator_rights import (
+    CLUSTER_SCOPED,
+    KEPT_IMAGES,
+    LEADER_ELECTION,
+    NAMESPACED,
+)
 from noctaya_kit import ApiClient, Object, load_objects
 from noctaya_parts import Report
 
@@ -17,7 +22,7 @@ from .users import User
 REPOSITORY: Final = Path(__file__).parents[4]
 CRD_FOLDER: Final = REPOSITORY / "charts" / "operator" / "files" / "crds"
 OPERATOR: Final = "operator"
-"""User with the rights of `noctaya_api._operator_rights` and no other."""
+"""User with the rights of `noctaya_api._shared.cluster.operator_rights` and no other."""
 SYSTEM: Final = "noctaya-system"
 """Namespace of the operator's own Lease."""
 
@@ -42,7 +47,7 @@ def new_namespace(api: ApiClient) -> str:
 
 
 def operator_rights(user: str, *, without: tuple[str, str] = ("", "")) -> list[Object]:
-    """The rules of `noctaya_api._operator_rights` for a user, `without` one group and resource."""
+    """The operator's rules for a user, `without` one group and resource."""
     rules = [
         {**rule.manifest(), "resources": resources}
         for rule in (*CLUSTER_SCOPED, *NAMESPACED)

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Final
 
 import yaml
-from noctaya_api._operator_rights import (
+from noctaya_api._shared.cluster.operator_rights import (
     CLUSTER_SCOPED,
     DEMAND_SECRETS,
     ENGINE_LOGS,
@@ -78,7 +78,7 @@ def render_readme(text: str, values: list[Value]) -> str:
 
 
 def _rights() -> Iterator[str]:
-    yield "{{/* Generated from noctaya_api._operator_rights by `python -m noctaya_charts write`. */}}"
+    yield "{{/* Generated from operator_rights.py by `python -m noctaya_charts write`. */}}"
     for name, rules in RIGHTS.items():
         yield '\n{{- define "noctaya.rights.' + name + '" -}}'
         for rule in rules:

@@ -16,9 +16,9 @@ from noctaya_aggregate_scaler.aggregate import Aggregate
 from noctaya_aggregate_scaler.api import build_api
 from noctaya_aggregate_scaler.metrics import ScalerCollector, ScalerMetrics
 from noctaya_api import names
-from noctaya_api._key_file import UNLIMITED, ClientKey
-from noctaya_api._standby.messages import Reply, SupervisorState
-from noctaya_api._usage import AlwaysOn, record, totals
+from noctaya_api._shared.keys.key_file import UNLIMITED, ClientKey
+from noctaya_api._shared.standby.messages import Reply, SupervisorState
+from noctaya_api._shared.usage.ledger import AlwaysOn, record, totals
 from noctaya_api.demand.ledger import DemandLedger
 from noctaya_api.demand.report import ServicesReport
 from noctaya_api.process.supervisor import Supervisor

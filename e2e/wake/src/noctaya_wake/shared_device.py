@@ -18,8 +18,8 @@ from typing import Any, Final, Self
 
 import httpx
 from noctaya_api import names
-from noctaya_api._standby import SUPERVISOR_FILE, messages
-from noctaya_api._standby.messages import Policy, Reply, Report
+from noctaya_api._shared.standby import SUPERVISOR_FILE, messages
+from noctaya_api._shared.standby.messages import Policy, Reply, Report
 from noctaya_api.engine.plan import EnginePlan, plan_engine
 from noctaya_api.engine.storage import Storage
 from noctaya_api.model_source import parse_model_source

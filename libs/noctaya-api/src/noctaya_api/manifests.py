@@ -19,9 +19,9 @@ from typing import Any, Final
 
 from pydantic import ValidationError
 
-from noctaya_api import _manifest_files, _printable
-from noctaya_api._field_hints import unknown_field
-from noctaya_api._manifest_files import (
+from noctaya_api._shared.manifests import files as _files
+from noctaya_api._shared.manifests.field_hints import unknown_field
+from noctaya_api._shared.manifests.files import (
     UnusableFile,
     is_kustomization,
     manifest_files,
@@ -29,6 +29,7 @@ from noctaya_api._manifest_files import (
     read_text,
     subfolders,
 )
+from noctaya_api._shared.text import printable as _printable
 from noctaya_api.names import (
     API_VERSION,
     GROUP,
@@ -42,7 +43,7 @@ from noctaya_api.structural import Path, Schema, format_path, structural_schema,
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMGateway, LLMService
 from noctaya_api.yaml_documents import Document, YamlError, read_documents
 
-LARGEST_FILE: Final = _manifest_files.LARGEST_FILE
+LARGEST_FILE: Final = _files.LARGEST_FILE
 """Bytes of one file."""
 
 
@@ -138,7 +139,7 @@ def load_manifests(paths: Iterable[FilePath | str], *, recursive: bool = False) 
     for path in map(FilePath, paths):
         if is_kustomization(path):
             loading.notes.append(Note(file=str(path), message=_not_built(path.parent)))
-        elif path == _manifest_files.STANDARD_INPUT or not os.path.isdir(path):  # noqa: PTH112
+        elif path == _files.STANDARD_INPUT or not os.path.isdir(path):  # noqa: PTH112
             loading.read(path)
         else:
             loading.read_tree(path, recursive=recursive)
@@ -344,7 +345,7 @@ def _refuse_undecodable(document: Document, path: Path, value: Any) -> None:
     if isinstance(value, dict | list) and path[-1:] != ("status",):
         for step, item in value.items() if isinstance(value, dict) else enumerate(value):
             _refuse_undecodable(document, (*path, step), item)
-    elif isinstance(value, str) and _manifest_files.UNDECODABLE in value:
+    elif isinstance(value, str) and _files.UNDECODABLE in value:
         raise YamlError("is not UTF-8 text; save the file as UTF-8", line=document.line_of(path))
 
 

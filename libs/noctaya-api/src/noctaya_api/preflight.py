@@ -8,7 +8,7 @@ before they reach a cluster wants to know at once, with the field.
 import re
 from collections.abc import Iterable, Iterator, Sequence
 
-from noctaya_api._sharing import fraction_problems
+from noctaya_api._shared.cluster.sharing import fraction_problems
 from noctaya_api.model_source import ModelSource, ModelSourceError, Scheme
 from noctaya_api.pod_template.engine import runtime_conflicts
 from noctaya_api.pod_template.refusals import template_problems

@@ -19,7 +19,7 @@ try:
 except ImportError as error:
     raise ImportError("reading YAML needs PyYAML: install pyyaml") from error
 
-from noctaya_api._yaml_scalars import plain_value
+from noctaya_api._shared.manifests.yaml_scalars import plain_value
 from noctaya_api.structural import Path
 
 MOST_VALUES: Final = 300_000

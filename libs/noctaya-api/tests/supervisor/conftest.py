@@ -19,9 +19,9 @@ from typing import Any
 
 import psutil
 import pytest
-from noctaya_api._standby import SUPERVISOR_FILE
-from noctaya_api._standby.engines import KEY_FLAG, SLEEP_TRAITS
-from noctaya_api._standby.messages import (
+from noctaya_api._shared.standby import SUPERVISOR_FILE
+from noctaya_api._shared.standby.engines import KEY_FLAG, SLEEP_TRAITS
+from noctaya_api._shared.standby.messages import (
     ENV_DEVICE,
     DeviceQuery,
     EngineSettings,
@@ -30,7 +30,7 @@ from noctaya_api._standby.messages import (
     Report,
     parse_reply,
 )
-from noctaya_api._standby.plan import hold_arguments, supervisor_arguments
+from noctaya_api._shared.standby.plan import hold_arguments, supervisor_arguments
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_kit import until

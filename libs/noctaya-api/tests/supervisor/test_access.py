@@ -14,9 +14,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from noctaya_api._standby import SUPERVISOR_FILE
-from noctaya_api._standby.engines import DEVICES, SLEEP_TRAITS
-from noctaya_api._standby.messages import ENV_DEVICE, ENV_TOKEN, DeviceQuery, Report
+from noctaya_api._shared.standby import SUPERVISOR_FILE
+from noctaya_api._shared.standby.engines import DEVICES, SLEEP_TRAITS
+from noctaya_api._shared.standby.messages import ENV_DEVICE, ENV_TOKEN, DeviceQuery, Report
 from noctaya_api.v1alpha1.inference_runtime import Family, Vendor
 
 from .conftest import IDLE_ENGINE, Model, Node, fetch, program, wait

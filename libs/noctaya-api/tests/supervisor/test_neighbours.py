@@ -9,8 +9,8 @@ from contextlib import closing
 from typing import Any
 
 import pytest
-from noctaya_api._standby.engines import DEVICES
-from noctaya_api._standby.messages import DeviceQuery
+from noctaya_api._shared.standby.engines import DEVICES
+from noctaya_api._shared.standby.messages import DeviceQuery
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_kit.waiting import during

@@ -9,8 +9,9 @@ from typing import Any
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from noctaya_api._standby import SUPERVISOR_FILE, messages
-from noctaya_api.turns import _limits, _order
+from noctaya_api._shared.standby import SUPERVISOR_FILE, messages
+from noctaya_api._shared.turns import limits
+from noctaya_api.turns import _order
 from noctaya_api.turns._victims import Holder
 from noctaya_api.turns.facts import Contender
 
@@ -24,7 +25,7 @@ SECONDS = st.sampled_from([0.0, 0.25, 7.0, 60.0, 61.0, 599.0, 3000.0])
 def test_its_constants_are_those_of_turns_and_of_the_messages() -> None:
     shared = {
         name: getattr(module, name)
-        for module in (_limits, messages)
+        for module in (limits, messages)
         for name in vars(module)
         if name.isupper() and hasattr(program, name)
     }

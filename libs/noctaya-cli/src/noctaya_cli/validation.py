@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 
-from noctaya_api._keep_warm import warm_stay
+from noctaya_api._shared.scaling.keep_warm import warm_stay
 from noctaya_api.engine.probes import startup_budget
 from noctaya_api.engine.storage import cluster_storage
 from noctaya_api.manifests import ManifestError, Manifests, load_manifests, printable

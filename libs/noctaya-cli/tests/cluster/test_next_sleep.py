@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 from noctaya_api import names
-from noctaya_api._override import override_at
+from noctaya_api._shared.scaling.override import override_at
 from noctaya_api.keep import parse_keep
 from noctaya_api.schedules import parse_schedules
 from noctaya_api.v1alpha1.llmservice_schedule import Schedule

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 
 import pytest
-from noctaya_api._model_listing import ModelListing
+from noctaya_api._shared.weights.listing import ModelListing
 from noctaya_cli.deploy import model
 from noctaya_cli.main import app
 from noctaya_cli.models.errors import ModelUnavailable

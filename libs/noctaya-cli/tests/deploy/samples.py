@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from noctaya_api._model_listing import ListedFile, ModelListing
+from noctaya_api._shared.weights.listing import ListedFile, ModelListing
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_cli.manifests.runtimes import runtime_manifest
 

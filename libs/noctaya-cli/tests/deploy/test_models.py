@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 import pytest
-from noctaya_api._model_listing import ModelListing
+from noctaya_api._shared.weights.listing import ModelListing
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_cli.deploy import model
 

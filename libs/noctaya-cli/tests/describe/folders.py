@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from noctaya_api.engine._description import Model
+from noctaya_api._shared.engine.description import Model
 from noctaya_cli.models.describe import describe
 from noctaya_cli.models.local_listing import list_path
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import psutil
 import pytest
-from noctaya_api.engine._description import Device
+from noctaya_api._shared.engine.description import Device
 from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_cli.local.replicas.accelerators import Accelerators, Share
 from noctaya_cli.models.devices import host, nvidia, tools

@@ -3,8 +3,8 @@
 from dataclasses import replace
 from typing import Any
 
-from noctaya_api._model_listing import ListedFile, ModelListing
-from noctaya_api.engine._description import Device, Model
+from noctaya_api._shared.engine.description import Device, Model
+from noctaya_api._shared.weights.listing import ListedFile, ModelListing
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_cli.models.describe import describe

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from noctaya_api.engine._description import CacheKind, Device, Format, Layers, Model
+from noctaya_api._shared.engine.description import CacheKind, Device, Format, Layers, Model
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_cli.models.fit import Fit

@@ -4,7 +4,7 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from noctaya_api.engine._description import Model
+from noctaya_api._shared.engine.description import Model
 from noctaya_cli.models.describe import describe
 from noctaya_cli.text.sizes import GIB, MIB
 

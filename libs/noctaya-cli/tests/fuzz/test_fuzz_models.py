@@ -8,9 +8,9 @@ from typing import Any
 
 from hypothesis import given
 from hypothesis import strategies as st
-from noctaya_api._listing_reader import read_details
-from noctaya_api._model_listing import ListedFile, ModelListing
-from noctaya_api.engine._description import Model
+from noctaya_api._shared.engine.description import Model
+from noctaya_api._shared.weights.listing import ListedFile, ModelListing
+from noctaya_api._shared.weights.listing_reader import read_details
 from noctaya_cli.models.describe import caches, checkpoint, describe, gguf, tasks
 from noctaya_cli.models.describe.architectures import GGUF_ARCHITECTURES, MODEL_TYPES
 from noctaya_cli.models.errors import ModelUnavailable

@@ -9,7 +9,7 @@ from xml.etree import ElementTree
 
 from hypothesis import example, given
 from hypothesis import strategies as st
-from noctaya_api._engine_errors import error_line
+from noctaya_api._shared.engine.errors import error_line
 from noctaya_cli.cluster.demand import parse_metrics
 from noctaya_cli.cluster.pod_metrics import parse_samples
 from noctaya_cli.local.display.view import LiveView, PlainLines

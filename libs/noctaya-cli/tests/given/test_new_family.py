@@ -13,8 +13,8 @@ import yaml
 from .conftest import Host
 
 FACTS = """
-from noctaya_api.engine._description import Format, Launch
-from noctaya_api.engine._settings import Option, Sizing
+from noctaya_api._shared.engine.description import Format, Launch
+from noctaya_api._shared.engine.settings import Option, Sizing
 from noctaya_api.engine.families._traits import EngineTraits
 from noctaya_api.v1alpha1.task import Task
 

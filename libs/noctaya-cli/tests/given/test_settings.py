@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 import yaml
-from noctaya_api._model_listing import ModelListing
+from noctaya_api._shared.weights.listing import ModelListing
 from noctaya_api.manifests import load_manifests
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_cli.local.plan.service_plan import ServicePlan

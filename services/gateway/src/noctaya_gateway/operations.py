@@ -20,7 +20,8 @@ from typing import Annotated
 from fastapi import FastAPI, Query, Request, Response
 from fastapi.exceptions import HTTPException
 from fastapi.responses import JSONResponse, PlainTextResponse
-from noctaya_api._gateway_usage import GatewayUsage
+from noctaya_api._shared.turns.gateways import ActivityReport
+from noctaya_api._shared.usage.gateway_usage import GatewayUsage
 from noctaya_api.gateway_activations import ActivationList
 from noctaya_api.gateway_services import ServiceList
 from noctaya_api.names import (
@@ -35,7 +36,6 @@ from noctaya_api.names import (
     PATH_USAGE,
 )
 from noctaya_api.process.supervisor import Supervisor
-from noctaya_api.turns._gateways import ActivityReport
 from starlette.exceptions import HTTPException as StarletteHTTPException
 
 from noctaya_gateway import __version__

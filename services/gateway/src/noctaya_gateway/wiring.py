@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
-from noctaya_api.process._cgroup import memory_limit
+from noctaya_api._shared.process.cgroup import memory_limit
 from noctaya_api.process.http_server import HttpServer
 from noctaya_api.process.supervisor import Supervisor
 from noctaya_api.process.token_file import TokenFile

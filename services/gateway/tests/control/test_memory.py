@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from noctaya_api.process._cgroup import memory_limit
+from noctaya_api._shared.process.cgroup import memory_limit
 from noctaya_gateway.exchange.memory import DEFAULT_BUDGET, LEAST_BUDGET, body_budget
 
 MIB = 1024 * 1024

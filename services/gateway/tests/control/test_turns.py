@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from noctaya_api.turns._gateways import RENEW_SECONDS, STALE_SECONDS, Activity, Drain, TurnNotice
+from noctaya_api._shared.turns.gateways import RENEW_SECONDS, STALE_SECONDS, Activity, Drain, TurnNotice
 from noctaya_gateway.client.frames import FrameBoundaries, close_frame
 from noctaya_gateway.errors import ActivationFailed, ActivationTimeout, Asleep
 from noctaya_gateway.exchange.exchange import Exchange

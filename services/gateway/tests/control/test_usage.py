@@ -5,8 +5,8 @@ from __future__ import annotations
 from datetime import UTC, datetime
 
 import pytest
-from noctaya_api._gateway_usage import KeyUsage, NotAUsagePage, ServiceUsage, parse_gateway_usage
-from noctaya_api._key_file import UNLIMITED, ClientKey, KeyLimits, digest_of, parse_keys
+from noctaya_api._shared.keys.key_file import UNLIMITED, ClientKey, KeyLimits, digest_of, parse_keys
+from noctaya_api._shared.usage.gateway_usage import KeyUsage, NotAUsagePage, ServiceUsage, parse_gateway_usage
 from noctaya_gateway.keys.limits import NAMED
 from noctaya_gateway.keys.usage import NO_USAGE, Usage
 from noctaya_gateway.reports.activity import activity_of

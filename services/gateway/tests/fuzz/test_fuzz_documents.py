@@ -7,7 +7,7 @@ from typing import Any, NoReturn
 
 from hypothesis import example, given
 from hypothesis import strategies as st
-from noctaya_api._key_file import parse_keys
+from noctaya_api._shared.keys.key_file import parse_keys
 from noctaya_gateway.client.responses import (
     DONE_EVENT,
     render_error,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 
 from noctaya_api import names
-from noctaya_api._usage import STATES, Totals
+from noctaya_api._shared.usage.ledger import STATES, Totals
 from noctaya_api.conditions import Phase
 from noctaya_api.process.supervisor import Supervisor
 from noctaya_api.v1alpha1.llmservice_status import TurnState

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from noctaya_api._operations_port import operations_port
+from noctaya_api._shared.gateway.operations_port import operations_port
 
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.pods import address_of

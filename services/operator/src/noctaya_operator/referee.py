@@ -15,10 +15,10 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Any, Final
 
+from noctaya_api._shared.turns.history import History
+from noctaya_api._shared.turns.limits import RENEW_SECONDS
+from noctaya_api._shared.turns.messages import HOPELESS
 from noctaya_api.turns import Decision, Obstacle, Wait
-from noctaya_api.turns._history import History
-from noctaya_api.turns._limits import RENEW_SECONDS
-from noctaya_api.turns._messages import HOPELESS
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus, TurnState
 
 from noctaya_operator.decide.contenders import (

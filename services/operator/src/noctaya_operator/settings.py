@@ -16,7 +16,7 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import Annotated, Any, Final, Literal
 
-from noctaya_api._operations_port import HIGHEST, LOWEST, RESERVED, RESERVED_MESSAGE
+from noctaya_api._shared.gateway.operations_port import HIGHEST, LOWEST, RESERVED, RESERVED_MESSAGE
 from noctaya_api.pod_template.engine import Allow
 from noctaya_api.process.listen import parse_listen
 from noctaya_api.process.settings import SETTINGS_CONFIG, GoDuration, explain

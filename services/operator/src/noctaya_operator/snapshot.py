@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from noctaya_api import names
-from noctaya_api._traffic import TrafficReading, creation_time
+from noctaya_api._shared.usage.traffic import TrafficReading, creation_time
 from noctaya_api.gateway_activations import ListedActivation
 from noctaya_api.gateway_services import ListedService
 from noctaya_api.v1alpha1 import LLMGateway

@@ -4,7 +4,7 @@ import json
 
 import pytest
 from noctaya_api import names
-from noctaya_api._sharing import sharing_warnings
+from noctaya_api._shared.cluster.sharing import sharing_warnings
 from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.error import PlanError

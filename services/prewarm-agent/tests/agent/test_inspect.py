@@ -10,9 +10,9 @@ from typing import Any
 
 import gguf
 import pytest
-from noctaya_api._gguf_header import BadHeader, read_header
-from noctaya_api._listing_reader import MAX_CONFIG_BYTES
-from noctaya_api._model_listing import ModelListing
+from noctaya_api._shared.weights.gguf_header import BadHeader, read_header
+from noctaya_api._shared.weights.listing import ModelListing
+from noctaya_api._shared.weights.listing_reader import MAX_CONFIG_BYTES
 from noctaya_model_hub import Hub, Served
 from noctaya_prewarm.errors import NotAuthorised, NotFound
 from noctaya_prewarm.inspection.listing import inspect

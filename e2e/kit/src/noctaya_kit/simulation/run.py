@@ -9,7 +9,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from noctaya_api.turns._gateways import Activity, TurnNotice
+from noctaya_api._shared.turns.gateways import Activity, TurnNotice
 from noctaya_cli.local.events import Event, EventKind, EventLog
 from noctaya_cli.local.plan.probes import HttpGet, Probe, Probes
 from noctaya_cli.local.plan.scaling_policy import Scaling, ScalingPolicy

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
-from noctaya_api.engine._expansion import substitute
+from noctaya_api._shared.engine.expansion import substitute
 from noctaya_api.engine._served_names import VARIABLES
 from noctaya_api.engine._shell import UNKNOWN, Command, Script, ShellSyntaxError
 

@@ -4,8 +4,8 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
-from noctaya_api._gguf_names import is_model
-from noctaya_api.engine._options import options
+from noctaya_api._shared.engine.options import options
+from noctaya_api._shared.weights.gguf_names import is_model
 from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.inference_runtime import Family

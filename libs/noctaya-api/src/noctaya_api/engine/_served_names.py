@@ -8,8 +8,8 @@ from dataclasses import dataclass, field, replace
 from itertools import pairwise
 from typing import Final
 
-from noctaya_api._aliases import is_model_name
-from noctaya_api.engine._options import listed
+from noctaya_api._shared.engine.options import listed
+from noctaya_api._shared.gateway.aliases import is_model_name
 from noctaya_api.engine._shell import UNKNOWN, Command
 from noctaya_api.engine.families import FAMILIES, NAME_FLAG
 from noctaya_api.engine.families._traits import RUN_TIME, Naming

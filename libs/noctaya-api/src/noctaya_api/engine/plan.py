@@ -5,15 +5,15 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_api._aliases import is_model_name
-from noctaya_api._standby.messages import EngineSettings
-from noctaya_api._standby.plan import plan_standby, standby_notes
+from noctaya_api._shared.engine.options import names_repository, options
+from noctaya_api._shared.gateway.aliases import is_model_name
+from noctaya_api._shared.standby.messages import EngineSettings
+from noctaya_api._shared.standby.plan import plan_standby, standby_notes
 from noctaya_api.engine._command_line import container_commands
 from noctaya_api.engine._downloads import download_args
 from noctaya_api.engine._environment import compile_directory, family_env, generic_env
 from noctaya_api.engine._kernels import kernel_env
 from noctaya_api.engine._model_files import Container, model_file
-from noctaya_api.engine._options import names_repository, options
 from noctaya_api.engine._served_names import ServedNames, read_names
 from noctaya_api.engine.drain import Drain, plan_drain
 from noctaya_api.engine.families import FAMILIES, NAME_FLAG, REVISION_FLAG

@@ -6,7 +6,7 @@ from enum import StrEnum
 from typing import Any
 
 from noctaya_api import names
-from noctaya_api._sharing import CLAIM_NAME, fraction_limits
+from noctaya_api._shared.cluster.sharing import CLAIM_NAME, fraction_limits
 from noctaya_api.pod_template.merge import merge_templates
 from noctaya_api.pod_template.refusals import (
     OWN_INIT_CONTAINERS,

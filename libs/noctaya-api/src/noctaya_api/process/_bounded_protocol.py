@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol, RequestResponseCycle
 
-from noctaya_api.process._client_limits import (
+from noctaya_api._shared.process.client_limits import (
     HEADER_OVERHEAD,
     MAX_HEADERS,
     MIB,

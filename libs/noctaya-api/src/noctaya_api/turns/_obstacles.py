@@ -6,7 +6,7 @@ import math
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from noctaya_api.turns import _limits
+from noctaya_api._shared.turns import limits
 from noctaya_api.turns._cover import covers
 from noctaya_api.turns._order import waiting_since
 from noctaya_api.turns._victims import Holder, Holders, Lack
@@ -59,9 +59,7 @@ def has_failed(contender: Contender, now: float) -> bool:
         each.gone_by is None for each in contender.replicas or ()
     )
     return (
-        contender.backoff is not None
-        and not placed
-        and now < contender.backoff.until + _limits.BACKOFF_MEMORY
+        contender.backoff is not None and not placed and now < contender.backoff.until + limits.BACKOFF_MEMORY
     )
 
 

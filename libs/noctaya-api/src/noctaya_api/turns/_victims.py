@@ -7,7 +7,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from noctaya_api.turns import _limits
+from noctaya_api._shared.turns import limits
 from noctaya_api.turns._cover import covers, smallest_cover
 from noctaya_api.turns._order import victims_in_order, waiting_since
 from noctaya_api.turns.facts import Contender, Option, Place, Replica, Turn
@@ -41,9 +41,9 @@ class Holder:
             return service.idle_since
         started = service.idle_since if service.serving_since is None else service.serving_since
         start = min(started - service.held_since - service.device_wait, service.start_limit)
-        seconds = _limits.idle_seconds(service.yield_after_idle, start=start)
+        seconds = limits.idle_seconds(service.yield_after_idle, start=start)
         if service.tenant != preemptor.tenant:
-            seconds = min(seconds, _limits.FOREIGN_MAX_PROTECTION)
+            seconds = min(seconds, limits.FOREIGN_MAX_PROTECTION)
         return service.idle_since + seconds
 
     def overdue_at(self, preemptor: Contender) -> float:
@@ -54,13 +54,12 @@ class Holder:
         if outranks or not service.drains:
             return math.inf
         if foreign and (
-            service.min_run > _limits.FOREIGN_MAX_PROTECTION
-            or service.start_limit > _limits.FOREIGN_MAX_START
+            service.min_run > limits.FOREIGN_MAX_PROTECTION or service.start_limit > limits.FOREIGN_MAX_START
         ):
             service = replace(
                 service,
-                min_run=min(service.min_run, _limits.FOREIGN_MAX_PROTECTION),
-                start_limit=min(service.start_limit, _limits.FOREIGN_MAX_START),
+                min_run=min(service.min_run, limits.FOREIGN_MAX_PROTECTION),
+                start_limit=min(service.start_limit, limits.FOREIGN_MAX_START),
             )
         return max(service.protected_until, waiting_since(preemptor) + max_wait(preemptor, foreign=foreign))
 
@@ -89,7 +88,7 @@ class Holder:
 
 def max_wait(preemptor: Contender, *, foreign: bool) -> float:
     """How long a service waits before one in use yields to it."""
-    return max(preemptor.max_wait, _limits.FOREIGN_MIN_WAIT) if foreign else preemptor.max_wait
+    return max(preemptor.max_wait, limits.FOREIGN_MIN_WAIT) if foreign else preemptor.max_wait
 
 
 @dataclass(frozen=True)
@@ -178,7 +177,7 @@ def turn_for(
     since = before.since if before is not None and same else now
     timeout = victim.yield_timeout
     if victim.tenant != preemptor.tenant:
-        timeout = min(timeout, _limits.YIELD_TIMEOUT)
+        timeout = min(timeout, limits.YIELD_TIMEOUT)
     # Callers that describe a service by `holds` stop it at once.
     deadline = math.inf if victim.holds else since + timeout
     return Turn(

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from itertools import takewhile
 from typing import Final
 
-from noctaya_api.turns import _limits
+from noctaya_api._shared.turns import limits
 from noctaya_api.turns._obstacles import Finding, has_failed, lasting_obstacle, protection, with_stalls
 from noctaya_api.turns._order import queue, waiting_since
 from noctaya_api.turns._pools import Availability, Pools
@@ -96,9 +96,7 @@ class _Round:
             if contender.name not in self._turns and (turn := self._continued(contender)) is not None:
                 self._turns[contender.name] = turn
         for since in (*(each.since for each in self._turns.values()), *map(waiting_since, waiting)):
-            self._alarms.append(
-                self._now + _limits.RENEW_SECONDS - (self._now - since) % _limits.RENEW_SECONDS
-            )
+            self._alarms.append(self._now + limits.RENEW_SECONDS - (self._now - since) % limits.RENEW_SECONDS)
         return Decision(
             turns=tuple(turn for _, turn in sorted(self._turns.items())),
             waits=with_stalls(self._waits.values(), self._contenders),
@@ -121,7 +119,7 @@ class _Round:
                     self._pools.add(replica, Availability.STOPPING)
             elif turn is None or turn.stopped_at is None or not turn.drain or not turn.stops(replica):
                 live.append(replica)
-            elif self._reached(turn.stopped_at + _limits.VICTIM_TIMEOUT):
+            elif self._reached(turn.stopped_at + limits.VICTIM_TIMEOUT):
                 self._back_off(turn.taker, avoid={contender.name})
                 live.append(replica)
             else:
@@ -144,7 +142,7 @@ class _Round:
     def _back_off(self, name: str, *, avoid: Iterable[str] = ()) -> None:
         backoff = self._backoffs.get(name, Backoff(failures=0, until=self._now))
         if backoff.until <= self._now:
-            delay = _limits.BACKOFFS[min(backoff.failures, len(_limits.BACKOFFS) - 1)]
+            delay = limits.BACKOFFS[min(backoff.failures, len(limits.BACKOFFS) - 1)]
             backoff = replace(backoff, failures=backoff.failures + 1, until=self._now + delay)
         self._backoffs[name] = replace(backoff, avoid=backoff.avoid.union(avoid))
 
@@ -224,7 +222,7 @@ class _Round:
         """Keep a wait. Its estimate changes only when it is off by much, since each change is written."""
         before = preemptor.wait
         if before and before.until and wait.until and before.obstacle == wait.obstacle:
-            least, share = _limits.ESTIMATE_TOLERANCE
+            least, share = limits.ESTIMATE_TOLERANCE
             if abs(wait.until - before.until) <= max(least, share * (wait.until - self._now)):
                 wait = replace(wait, until=before.until)
         self._waits[wait.name] = wait
@@ -275,7 +273,7 @@ class _Round:
         """Keep holders and free room from later services, or smaller ones would take them one by one."""
         foreign = any(holder.service.tenant != preemptor.tenant for holder in prospect.blockers)
         overdue = self._now >= waiting_since(preemptor) + max_wait(preemptor, foreign=foreign)
-        if overdue and self._reached(prospect.due - _limits.RESERVE_AHEAD):
+        if overdue and self._reached(prospect.due - limits.RESERVE_AHEAD):
             option, lacking = prospect.lack
             there = {place: max(0, need - lacking.get(place, 0)) for place, need in option.needs.items()}
             self._pools.reserve(replace(option, needs=there), Availability.DRAINING)
@@ -287,7 +285,7 @@ class _Round:
         ahead = self._last_in_queue.get(preemptor.resource)
         if ahead is None:
             return Finding(Obstacle.TAKEN)
-        run = min(self._contenders[ahead.name].min_run, _limits.FOREIGN_MAX_PROTECTION)
+        run = min(self._contenders[ahead.name].min_run, limits.FOREIGN_MAX_PROTECTION)
         share = run / max(1, len(preemptor.options or ()))
         return Finding(Obstacle.TAKEN, (ahead.name,), max(self._now, ahead.until or self._now) + share)
 
@@ -303,7 +301,7 @@ class _Round:
         self._full.clear()
         # Nobody knows how long an answer takes. One that has run for a while is taken to run as long again.
         ends = (
-            min(each.deadline, 2 * self._now - each.since + _limits.ANSWER_ESTIMATE)
+            min(each.deadline, 2 * self._now - each.since + limits.ANSWER_ESTIMATE)
             for each in draining
             if each.busy
         )
@@ -312,7 +310,7 @@ class _Round:
     def _has_drained(self, turn: Turn) -> bool:
         victim = self._contenders[turn.giver]
         confirmed = victim.drained and victim.turn is not None and victim.turn.since == turn.since
-        return confirmed or self._reached(turn.deadline + _limits.DRAIN_MARGIN)
+        return confirmed or self._reached(turn.deadline + limits.DRAIN_MARGIN)
 
     def _is_handing_over(self, name: str) -> bool:
         """Whether the replicas of a service's turn are terminating, or have just gone."""
@@ -356,9 +354,9 @@ class _Round:
         taker, lapsed_at = self._contenders.get(turn.taker), turn.lapsed_at or self._now
         left = taker is not None and taker.waiting_since is None and not taker.replicas
         draining = turn.drain and turn.stopped_at is None and not (victim.drained or victim.pinned)
-        if not (left and draining and turn.since + _limits.RETRY_GAP <= lapsed_at):
+        if not (left and draining and turn.since + limits.RETRY_GAP <= lapsed_at):
             return None
-        return None if self._reached(lapsed_at + _limits.RETRY_GAP) else replace(turn, lapsed_at=lapsed_at)
+        return None if self._reached(lapsed_at + limits.RETRY_GAP) else replace(turn, lapsed_at=lapsed_at)
 
     def _deferred(self) -> frozenset[str]:
         """The services whose unplaced replicas a scheduler could put into room that is reserved."""

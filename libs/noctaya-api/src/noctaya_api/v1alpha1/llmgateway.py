@@ -7,8 +7,8 @@ from typing import Annotated, ClassVar, Literal
 
 from pydantic import Field
 
-from noctaya_api import _aliases
-from noctaya_api._operations_port import HIGHEST, LOWEST, RESERVED, RESERVED_MESSAGE
+from noctaya_api._shared.gateway import aliases
+from noctaya_api._shared.gateway.operations_port import HIGHEST, LOWEST, RESERVED, RESERVED_MESSAGE
 from noctaya_api.names import MAX_LLMGATEWAY_NAME_LENGTH
 from noctaya_api.v1alpha1.base import LIST_MAP_KEYS, LIST_TYPE, Condition, KubeModel, ObjectMeta, Rule
 from noctaya_api.v1alpha1.core import LocalObjectReference
@@ -59,7 +59,7 @@ class LLMGatewaySpec(KubeModel):
         default_factory=dict,
         exclude_if=lambda value: not value,
         description="Maps extra model names to an LLMService's name, or to a list of up to "
-        f"{_aliases.MAX_TARGETS}, of which the first that is awake answers. A * in a key matches any text. "
+        f"{aliases.MAX_TARGETS}, of which the first that is awake answers. A * in a key matches any text. "
         "An invalid alias is ignored, and reported in status.unreachableNames.",
     )
     cors: Cors | None = Field(

@@ -8,7 +8,7 @@ from typing import Annotated, ClassVar, Final
 
 from pydantic import Field
 
-from noctaya_api import _aliases
+from noctaya_api._shared.gateway import aliases
 from noctaya_api.model_source import FileFilter, ModelSource, parse_model_source
 from noctaya_api.v1alpha1.base import KubeModel, Rule
 from noctaya_api.v1alpha1.core import LocalObjectReference
@@ -18,7 +18,7 @@ from noctaya_api.v1alpha1.task import Task
 _HUB_OR_BUCKET: Final = "(?i)^(hf|huggingface|modelscope|s3)://"
 Glob = Annotated[str, Field(min_length=1, max_length=256)]
 Globs = Annotated[list[Glob], Field(max_length=64)]
-_ServedName = Annotated[str, Field(max_length=_aliases.MAX_NAME_LENGTH, pattern=r"^[^\s,]+( [^\s,]+)*$")]
+_ServedName = Annotated[str, Field(max_length=aliases.MAX_NAME_LENGTH, pattern=r"^[^\s,]+( [^\s,]+)*$")]
 
 
 def _begins(uri: str, pattern: str) -> bool:
@@ -154,7 +154,7 @@ class Model(KubeModel):
         default=None,
         description="Reserved; setting it makes the service Degraded.",
     )
-    served_names: Annotated[list[_ServedName], Field(max_length=_aliases.MAX_NAMES)] = Field(
+    served_names: Annotated[list[_ServedName], Field(max_length=aliases.MAX_NAMES)] = Field(
         default_factory=list,
         exclude_if=lambda value: not value,
         description="The names that the engine serves, without commas: the main one, then further names and "

@@ -166,4 +166,4 @@ StringMap = Annotated[dict[str, str], BeforeValidator(_without_nulls)]
 BoundedStringMap = Annotated[dict[str, str], Field(max_length=1000), BeforeValidator(_without_nulls)]
 _Untyped = Annotated[Any, WithJsonSchema({"x-kubernetes-preserve-unknown-fields": True})]
 _AliasMap = Annotated[dict[str, _Untyped], Field(max_length=1000), BeforeValidator(_without_nulls)]
-"""A structural schema has no type for "a name or a list", so `noctaya_api._aliases` checks the values."""
+"""A structural schema has no type for "a name or a list", so `parse_aliases` checks the values."""

@@ -17,7 +17,7 @@ from typing import Any, Final, Protocol
 from urllib.parse import quote
 
 from noctaya_api import names
-from noctaya_api._socks import standard_proxy_url
+from noctaya_api._shared.weights.socks import standard_proxy_url
 
 from noctaya_cli.cluster.credential import remark
 from noctaya_cli.cluster.unreachable import short, why

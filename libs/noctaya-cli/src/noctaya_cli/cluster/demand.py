@@ -14,7 +14,7 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from noctaya_api import names
-from noctaya_api._operations_port import operations_port
+from noctaya_api._shared.gateway.operations_port import operations_port
 from noctaya_api.gateway_services import ListedService, NotAServiceList, parse_service_list
 
 from noctaya_cli.cluster.access import ClusterError, NotAllowed, Reader, core_path

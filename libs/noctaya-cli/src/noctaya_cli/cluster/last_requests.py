@@ -9,8 +9,8 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 
 from noctaya_api import names
-from noctaya_api._operations_port import operations_port
-from noctaya_api.turns._gateways import Activity
+from noctaya_api._shared.gateway.operations_port import operations_port
+from noctaya_api._shared.turns.gateways import Activity
 
 from noctaya_cli.cluster.access import ClusterError, Reader
 from noctaya_cli.cluster.demand import AT_ONCE, Key, gateway_of, gateways_of, pod_path

@@ -6,7 +6,7 @@ The operator does all the rest, so the command may be killed at any moment.
 from __future__ import annotations
 
 from noctaya_api import names
-from noctaya_api._stop import VALID_FOR, StopRequest, parse_stop
+from noctaya_api._shared.scaling.stop import VALID_FOR, StopRequest, parse_stop
 from noctaya_api.v1alpha1.llmservice_status import StopState
 
 from noctaya_cli.cluster.absent import absent

@@ -11,9 +11,9 @@ from datetime import UTC, datetime
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._gateway_usage import GatewayUsage, NotAUsagePage
-from noctaya_api._operations_port import operations_port
-from noctaya_api._traffic import TrafficReading, creation_time, reading_of, sums
+from noctaya_api._shared.gateway.operations_port import operations_port
+from noctaya_api._shared.usage.gateway_usage import GatewayUsage, NotAUsagePage
+from noctaya_api._shared.usage.traffic import TrafficReading, creation_time, reading_of, sums
 from noctaya_api.v1alpha1.llmservice_usage import TrafficStatus
 
 from noctaya_cli.cluster.access import Cluster, ClusterError, NotAllowed

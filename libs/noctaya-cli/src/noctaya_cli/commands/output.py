@@ -7,7 +7,7 @@ import sys
 from collections.abc import Iterable
 
 import typer
-from noctaya_api._printable import printable
+from noctaya_api._shared.text.printable import printable
 
 from noctaya_cli.cluster.access import ClusterError, NotAllowed
 from noctaya_cli.commands.complaint import complain, fail

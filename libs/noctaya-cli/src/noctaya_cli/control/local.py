@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final
 
 from noctaya_api import names
-from noctaya_api._gateway_usage import NotAUsagePage, parse_gateway_usage
+from noctaya_api._shared.usage.gateway_usage import NotAUsagePage, parse_gateway_usage
 from noctaya_api.keep import Keep, keep_of, time_text
 
 from noctaya_cli.cluster.access import ClusterError, NotThere, Outdated

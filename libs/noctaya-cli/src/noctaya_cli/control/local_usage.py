@@ -10,9 +10,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime
 from typing import Final
 
-from noctaya_api._gateway_usage import KeyUsage
-from noctaya_api._usage import STATES
-from noctaya_api._usage_store.database import (
+from noctaya_api._shared.usage.database import (
     COLUMNS,
     EXTREMES,
     FILE_NAME,
@@ -24,6 +22,8 @@ from noctaya_api._usage_store.database import (
     accumulate,
     transaction,
 )
+from noctaya_api._shared.usage.gateway_usage import KeyUsage
+from noctaya_api._shared.usage.ledger import STATES
 
 from noctaya_cli.cluster.access import ClusterError
 from noctaya_cli.control.local import LocalControl

@@ -4,7 +4,7 @@ import json
 from collections.abc import Container, Mapping
 from typing import Any
 
-from noctaya_api._aliases import Targets, is_model_name, parse_aliases
+from noctaya_api._shared.gateway.aliases import Targets, is_model_name, parse_aliases
 from noctaya_api.model_source import ModelSourceError, parse_model_source
 
 from noctaya_cli.deploy.ownership import ANNOTATION, value_at

@@ -7,7 +7,7 @@ from itertools import product
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_api.engine._settings import CommandLine
+from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.inference_runtime import Family

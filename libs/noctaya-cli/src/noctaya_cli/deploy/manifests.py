@@ -7,8 +7,8 @@ from typing import Any, Final
 
 import yaml
 from noctaya_api import names
+from noctaya_api._shared.engine.description import Launch, Model
 from noctaya_api.duration import parse_duration
-from noctaya_api.engine._description import Launch, Model
 from noctaya_api.engine.families import NAME_FLAG
 from noctaya_api.quantity import canonical_quantity
 from noctaya_api.v1alpha1 import LLMGateway

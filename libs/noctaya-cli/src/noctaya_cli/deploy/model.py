@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._model_listing import ModelListing
-from noctaya_api.engine._description import Format, Model
+from noctaya_api._shared.engine.description import Format, Model
+from noctaya_api._shared.weights.listing import ModelListing
 from noctaya_api.engine.families import FAMILIES
 from noctaya_api.model_source import Scheme, parse_model_source
 from noctaya_api.v1alpha1.inference_runtime import Family

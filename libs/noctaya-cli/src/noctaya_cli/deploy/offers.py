@@ -7,9 +7,9 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_api._standby.plan import memory_flag
+from noctaya_api._shared.engine.settings import CommandLine
+from noctaya_api._shared.standby.plan import memory_flag
 from noctaya_api.conditions import ConditionStatus
-from noctaya_api.engine._settings import CommandLine
 from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.inference_runtime import Family, SharingMethod

@@ -4,9 +4,9 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from noctaya_api._standby.plan import host_memory, sleeping_bytes
-from noctaya_api.engine._description import Device, Model
-from noctaya_api.engine._settings import CommandLine
+from noctaya_api._shared.engine.description import Device, Model
+from noctaya_api._shared.engine.settings import CommandLine
+from noctaya_api._shared.standby.plan import host_memory, sleeping_bytes
 from noctaya_api.engine.families import FAMILIES, EngineTraits
 from noctaya_api.v1alpha1.inference_runtime import Family
 

@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any
 
 from noctaya_api import names
-from noctaya_api._standby.plan import standby_notes, standby_problems
+from noctaya_api._shared.standby.plan import standby_notes, standby_problems
 from noctaya_api.engine.storage import cluster_storage
 from noctaya_api.v1alpha1 import LLMGateway, LLMService
 from pydantic import ValidationError

@@ -4,8 +4,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
-from noctaya_api._standby.plan import MAX_MEMORY_SHARE, memory_flag
-from noctaya_api.engine._settings import CommandLine
+from noctaya_api._shared.engine.settings import CommandLine
+from noctaya_api._shared.standby.plan import MAX_MEMORY_SHARE, memory_flag
 from noctaya_api.engine.families import FAMILIES
 
 from noctaya_cli.deploy.inventory import DRA_DEVICES, Inventory

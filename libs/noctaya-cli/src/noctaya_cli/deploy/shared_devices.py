@@ -6,8 +6,8 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
-from noctaya_api import _dra
-from noctaya_api._vgpu import registered_gpus
+from noctaya_api._shared.cluster import dra
+from noctaya_api._shared.cluster.vgpu import registered_gpus
 from noctaya_api.v1alpha1.inference_runtime import SharingMethod
 from noctaya_api.v1alpha1.vendor import Vendor
 
@@ -55,12 +55,12 @@ def with_device_classes(
     nodes: Sequence[Node], classes: Sequence[Object], slices: Sequence[Object]
 ) -> tuple[Node, ...]:
     """The nodes with an accelerator for each DeviceClass that has devices there, under the class's name."""
-    devices = [each for each in _dra.devices_of(slices) if not each.taints]
+    devices = [each for each in dra.devices_of(slices) if not each.taints]
     found = {node.name: dict(node.accelerators) for node in nodes}
     for device_class in classes:
         name, by_node = device_class["metadata"]["name"], defaultdict(list)
-        with suppress(_dra.SelectorError):
-            for device in _dra.of_class(device_class, devices):
+        with suppress(dra.SelectorError):
+            for device in dra.of_class(device_class, devices):
                 by_node[device.node].append(device)
         own = {node.name: _claimed(node, name, by_node[node.name]) for node in nodes if by_node[node.name]}
         for node, selector in _selectors(nodes, own):
@@ -68,7 +68,7 @@ def with_device_classes(
     return tuple(replace(node, accelerators=found[node.name]) for node in nodes)
 
 
-def _claimed(node: Node, name: str, devices: Sequence[_dra.Device]) -> Accelerator:
+def _claimed(node: Node, name: str, devices: Sequence[dra.Device]) -> Accelerator:
     least = min(devices, key=lambda each: each.memory or 0)
     own = _accelerator(node, name, least.product, len(devices))
     if least.memory:

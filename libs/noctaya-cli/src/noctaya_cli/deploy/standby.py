@@ -4,7 +4,7 @@ import math
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from noctaya_api._standby.plan import beyond_share, memory_flag, pod_security_problem
+from noctaya_api._shared.standby.plan import beyond_share, memory_flag, pod_security_problem
 from noctaya_api.v1alpha1.inference_runtime import Family
 
 from noctaya_cli.deploy.request import DeployError, Request

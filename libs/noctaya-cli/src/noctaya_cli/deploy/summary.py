@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Any, Final
 
-from noctaya_api.engine._description import Format
+from noctaya_api._shared.engine.description import Format
 from noctaya_api.engine.probes import startup_budget
 from noctaya_api.v1alpha1.task import Task
 

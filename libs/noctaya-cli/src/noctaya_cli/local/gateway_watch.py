@@ -6,7 +6,7 @@ import math
 import time
 from collections.abc import Callable, Sequence
 
-from noctaya_api._standby.messages import SupervisorState
+from noctaya_api._shared.standby.messages import SupervisorState
 from noctaya_api.gateway_services import ListedStandby
 
 from noctaya_cli.local.display.sentences import describe_wake

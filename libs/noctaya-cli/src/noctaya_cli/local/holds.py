@@ -9,9 +9,9 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from noctaya_api._standby import SUPERVISOR_FILE
-from noctaya_api._standby.messages import ENV_DEVICE, Policy
-from noctaya_api._standby.plan import hold_arguments, hold_wait
+from noctaya_api._shared.standby import SUPERVISOR_FILE
+from noctaya_api._shared.standby.messages import ENV_DEVICE, Policy
+from noctaya_api._shared.standby.plan import hold_arguments, hold_wait
 from noctaya_api.v1alpha1.vendor import Vendor
 
 from noctaya_cli.local.control_file import ControlFile

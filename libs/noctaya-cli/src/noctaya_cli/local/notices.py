@@ -4,7 +4,7 @@ import json
 from datetime import datetime, timedelta
 
 from noctaya_api import names
-from noctaya_api._override import Override
+from noctaya_api._shared.scaling.override import Override
 from noctaya_api.keep import time_text
 from noctaya_api.v1alpha1.llmservice_status import PrewarmState, PrewarmStatus
 

@@ -9,8 +9,9 @@ from difflib import get_close_matches
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
-from noctaya_api import _aliases, names
-from noctaya_api._aliases import Targets
+from noctaya_api import names
+from noctaya_api._shared.gateway.aliases import Targets
+from noctaya_api._shared.gateway.aliases import parse_aliases as usable_aliases
 from noctaya_api.duration import parse_duration
 
 from noctaya_cli.models.errors import OptionError
@@ -153,7 +154,7 @@ def parse_aliases(values: list[str]) -> Targets:
         if name in found:
             raise OptionError(f"--alias {name} is given twice; for a list, write {name}=FIRST,SECOND")
         found[name] = [service.strip() for service in services.split(",")]
-    aliases = _aliases.parse_aliases(found)
+    aliases = usable_aliases(found)
     if aliases.problems:
         lines = (f"--alias {printable(name)}: {problem}" for name, problem in aliases.problems.items())
         raise OptionError("\n".join(lines))

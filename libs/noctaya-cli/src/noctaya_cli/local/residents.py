@@ -3,7 +3,7 @@
 import math
 from typing import Final
 
-from noctaya_api._standby.plan import SLEEPER_BYTES, beyond_share, host_memory
+from noctaya_api._shared.standby.plan import SLEEPER_BYTES, beyond_share, host_memory
 from noctaya_api.v1alpha1.inference_runtime import Family
 
 GIB: Final = 1 << 30

@@ -14,7 +14,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Final
 
-from noctaya_api._override import Override
+from noctaya_api._shared.scaling.override import Override
 from noctaya_api.v1alpha1.llmservice_status import PrewarmStatus, StopState
 
 from noctaya_cli.local import notices

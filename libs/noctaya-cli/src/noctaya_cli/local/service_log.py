@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from noctaya_api._override import Override
+from noctaya_api._shared.scaling.override import Override
 
 from noctaya_cli.local.events import EventKind, EventLog, note_event
 from noctaya_cli.local.plan.service_plan import ServicePlan

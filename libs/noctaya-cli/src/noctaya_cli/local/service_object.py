@@ -5,10 +5,10 @@ from datetime import UTC, datetime
 from typing import Any
 
 from noctaya_api import names
+from noctaya_api._shared.engine.tasks import stated_task
 from noctaya_api.activation_timeline import swap_fields, wake_record
 from noctaya_api.conditions import ConditionType, KeepReason, Phase, StepReason
 from noctaya_api.duration import format_duration
-from noctaya_api.engine._tasks import stated_task
 from noctaya_api.keep import Keep, time_text
 from noctaya_api.v1alpha1.llmservice_status import ActivationOutcome, PrewarmState, StandbyState, StopState
 from pydantic.alias_generators import to_camel

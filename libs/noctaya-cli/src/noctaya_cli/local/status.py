@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from noctaya_api._standby.messages import SupervisorState
+from noctaya_api._shared.standby.messages import SupervisorState
 from noctaya_api.conditions import Phase
 from noctaya_api.gateway_services import ListedStandby
 from noctaya_api.keep import Keep

@@ -11,11 +11,11 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from noctaya_api._override import Override
-from noctaya_api._standby import SUPERVISOR_FILE
-from noctaya_api._standby.engines import DEVICES
-from noctaya_api._standby.messages import ENV_DEVICE, ENV_TOKEN, PATH_LIVE, PATH_READY, Policy
-from noctaya_api._standby.plan import policy, supervisor_arguments
+from noctaya_api._shared.scaling.override import Override
+from noctaya_api._shared.standby import SUPERVISOR_FILE
+from noctaya_api._shared.standby.engines import DEVICES
+from noctaya_api._shared.standby.messages import ENV_DEVICE, ENV_TOKEN, PATH_LIVE, PATH_READY, Policy
+from noctaya_api._shared.standby.plan import policy, supervisor_arguments
 from noctaya_api.v1alpha1.vendor import Vendor
 
 from noctaya_cli.local.control_file import ControlFile

@@ -11,7 +11,16 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any, Final
 
-from noctaya_api._usage import CLOCK_JUMP, CPU, RESIDENT_STATES, AlwaysOn, Holding, moved, record, settle
+from noctaya_api._shared.usage.ledger import (
+    CLOCK_JUMP,
+    CPU,
+    RESIDENT_STATES,
+    AlwaysOn,
+    Holding,
+    moved,
+    record,
+    settle,
+)
 from noctaya_api.gateway_services import ListedStandby
 from noctaya_api.v1alpha1.llmservice_usage import SpanState, UsageStatus
 from noctaya_api.v1alpha1.vendor import Vendor

@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._usage_store.database import FILE_NAME, Rates, RowKey, day_of
-from noctaya_api._usage_store.writer import UsageWriter
+from noctaya_api._shared.usage.database import FILE_NAME, Rates, RowKey, day_of
+from noctaya_api._shared.usage.writer import UsageWriter
 from noctaya_api.v1alpha1.llmservice_usage import SpanState, UsageStatus
 
 from noctaya_cli.local.events import RUN, EventKind, EventLog

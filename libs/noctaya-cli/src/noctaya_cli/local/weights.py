@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final
 
 import httpx
-from noctaya_api._hub_cache import repository_folder
+from noctaya_api._shared.weights.hub_cache import repository_folder
 from noctaya_api.model_source import parse_model_source
 from rich.filesize import decimal
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 
 from noctaya_api import names
-from noctaya_api._aliases import parse_aliases
+from noctaya_api._shared.gateway.aliases import parse_aliases
 from noctaya_api.engine.storage import cluster_storage
 from noctaya_api.manifests import Manifests, Note
 from noctaya_api.v1alpha1 import LLMGateway, LLMService

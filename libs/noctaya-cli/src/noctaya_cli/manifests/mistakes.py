@@ -7,9 +7,9 @@ from itertools import pairwise
 from math import prod
 from typing import Final
 
-from noctaya_api._sharing import sharing_problems, sharing_warnings
+from noctaya_api._shared.cluster.sharing import sharing_problems, sharing_warnings
+from noctaya_api._shared.engine.options import options
 from noctaya_api.engine._command_line import container_commands
-from noctaya_api.engine._options import options
 from noctaya_api.engine.families import FAMILIES
 from noctaya_api.engine.plan import EnginePlan
 from noctaya_api.quantity import parse_quantity

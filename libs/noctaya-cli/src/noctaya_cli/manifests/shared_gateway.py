@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from noctaya_api._aliases import Targets, parse_aliases
+from noctaya_api._shared.gateway.aliases import Targets, parse_aliases
 from noctaya_api.manifests import printable
 from noctaya_api.v1alpha1 import LLMGateway, LLMService
 from noctaya_api.v1alpha1.llmservice_scaling import Authentication

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from noctaya_api._standby.plan import pod_security_problem, standby_problems
+from noctaya_api._shared.standby.plan import pod_security_problem, standby_problems
 from noctaya_api.manifests import Manifests
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.inference_runtime import Family

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Final
 
-from noctaya_api.engine._memory import FREE_SHARE
+from noctaya_api._shared.engine.memory import FREE_SHARE
 from noctaya_api.v1alpha1.vendor import Vendor
 
 from noctaya_cli.models.errors import OptionError

@@ -7,8 +7,8 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
-from noctaya_api._gguf_names import is_gguf, is_projector
-from noctaya_api._model_listing import ListedFile, ModelListing
+from noctaya_api._shared.weights.gguf_names import is_gguf, is_projector
+from noctaya_api._shared.weights.listing import ListedFile, ModelListing
 from noctaya_api.model_source import FileFilter, ModelSource
 
 from noctaya_cli.models.errors import ModelUnavailable

@@ -6,8 +6,8 @@ from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 from typing import Final
 
-from noctaya_api.engine._description import CacheKind, Choice, Device, Model
-from noctaya_api.engine._settings import CommandLine
+from noctaya_api._shared.engine.description import CacheKind, Choice, Device, Model
+from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api.engine.families import FAMILIES, EngineTraits
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task

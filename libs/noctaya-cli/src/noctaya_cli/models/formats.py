@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from noctaya_api._gguf_names import first_shard, is_model, shards
+from noctaya_api._shared.weights.gguf_names import first_shard, is_model, shards
 
 _LISTED_FILES: Final = 8
 

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
-from noctaya_api.engine._description import Device
+from noctaya_api._shared.engine.description import Device
 from noctaya_api.v1alpha1.vendor import Vendor
 
 from noctaya_cli.models.devices.amd import find_amd

@@ -3,9 +3,9 @@
 from collections.abc import Mapping
 from pathlib import Path
 
-from noctaya_api._gguf_names import first_shard, is_model, is_projector, shards
-from noctaya_api._listing_reader import read_details
-from noctaya_api._model_listing import ListedFile, ModelListing
+from noctaya_api._shared.weights.gguf_names import first_shard, is_model, is_projector, shards
+from noctaya_api._shared.weights.listing import ListedFile, ModelListing
+from noctaya_api._shared.weights.listing_reader import read_details
 
 from noctaya_cli.models.errors import ModelUnavailable
 from noctaya_cli.models.incomplete import incomplete_weights

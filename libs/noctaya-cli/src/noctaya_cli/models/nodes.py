@@ -5,8 +5,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from noctaya_api import _dra
-from noctaya_api.engine._description import Device
+from noctaya_api._shared.cluster import dra
+from noctaya_api._shared.engine.description import Device
 from noctaya_api.quantity import parse_quantity
 from noctaya_api.v1alpha1.inference_runtime import SharingMethod
 from noctaya_api.v1alpha1.vendor import Vendor
@@ -57,7 +57,7 @@ class Accelerator:
     """What divides each device by memory."""
     slots: int = 0
     """The most Pods on each device that is shared; 0 if no limit is known."""
-    claimed: _dra.Device | None = None
+    claimed: dra.Device | None = None
     """The smallest device, if `resource` is a DeviceClass."""
 
     def device(self, vendor: Vendor = Vendor.NVIDIA) -> Device:

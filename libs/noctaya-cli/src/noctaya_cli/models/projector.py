@@ -7,9 +7,16 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
-from noctaya_api._gguf_names import QUANTIZATION, is_gguf, is_model, is_projector, quantization, stem
-from noctaya_api._model_listing import ModelListing
-from noctaya_api.engine._description import Model
+from noctaya_api._shared.engine.description import Model
+from noctaya_api._shared.weights.gguf_names import (
+    QUANTIZATION,
+    is_gguf,
+    is_model,
+    is_projector,
+    quantization,
+    stem,
+)
+from noctaya_api._shared.weights.listing import ModelListing
 
 from noctaya_cli.models.errors import ModelUnavailable
 

@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Final
 
-from noctaya_api._gguf_names import is_model, quantization, stem
-from noctaya_api._model_listing import ModelListing
-from noctaya_api.engine._description import Format, Model
+from noctaya_api._shared.engine.description import Format, Model
+from noctaya_api._shared.weights.gguf_names import is_model, quantization, stem
+from noctaya_api._shared.weights.listing import ModelListing
 from noctaya_api.engine.families import EngineTraits
 from noctaya_api.model_source import parse_model_source
 

@@ -22,7 +22,7 @@ from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 from typing import Final
 
-from noctaya_api._hub_cache import are_unchanged
+from noctaya_api._shared.weights.hub_cache import are_unchanged
 from noctaya_api.model_source import ALL_FILES, FileFilter, ModelSource, cache_dir
 from noctaya_api.names import READY_MARKER
 

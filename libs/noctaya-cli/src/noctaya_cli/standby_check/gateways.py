@@ -8,7 +8,7 @@ from typing import Any, Final, Protocol
 
 import httpx
 from noctaya_api import names
-from noctaya_api._operations_port import operations_port
+from noctaya_api._shared.gateway.operations_port import operations_port
 from noctaya_api.gateway_activations import ListedActivation, NotAnActivationList, parse_activation_list
 from noctaya_api.gateway_services import ListedService, NotAServiceList, parse_service_list
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from typing import Final
 
-from noctaya_api._standby.messages import Policy
+from noctaya_api._shared.standby.messages import Policy
 
 from noctaya_cli.cluster.access import ClusterError
 from noctaya_cli.control.interface import Control

@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final
 
-from noctaya_api._standby.messages import SupervisorState
+from noctaya_api._shared.standby.messages import SupervisorState
 from noctaya_api.conditions import ConditionType, Phase
 from noctaya_api.duration import parse_duration
 from noctaya_api.gateway_activations import ListedActivation

@@ -6,7 +6,7 @@ import math
 from collections.abc import Mapping
 from datetime import datetime
 
-from noctaya_api.turns._gateways import Activity, ActivityReport
+from noctaya_api._shared.turns.gateways import Activity, ActivityReport
 from pydantic import ValidationError
 
 from noctaya_cli.views.next_sleep import LastRequest

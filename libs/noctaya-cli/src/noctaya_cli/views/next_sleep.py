@@ -10,8 +10,8 @@ from datetime import UTC, datetime
 from enum import StrEnum
 from typing import Any, Final, NamedTuple
 
-from noctaya_api._keep_warm import warm_stay
-from noctaya_api._override import override_at
+from noctaya_api._shared.scaling.keep_warm import warm_stay
+from noctaya_api._shared.scaling.override import override_at
 from noctaya_api.conditions import Phase
 from noctaya_api.keep import Keep, KeepError, keep_of, time_text
 from noctaya_api.schedules import Window, parse_schedules

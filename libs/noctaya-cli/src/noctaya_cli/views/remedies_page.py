@@ -7,7 +7,7 @@ import sys
 from collections.abc import Iterable
 from pathlib import Path
 
-from noctaya_api._engine_errors import CAUSES
+from noctaya_api._shared.engine.errors import CAUSES
 from noctaya_api.conditions import KeepReason, ObservationReason, ProtectionReason, Reason, StepReason
 
 from noctaya_cli.views.remedies import CommandReason, remedy

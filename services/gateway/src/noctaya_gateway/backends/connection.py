@@ -14,7 +14,7 @@ import contextlib
 from collections.abc import Callable
 
 import httptools
-from noctaya_api.process._client_limits import MAX_HEADERS
+from noctaya_api._shared.process.client_limits import MAX_HEADERS
 
 from noctaya_gateway.backends.arrival import (
     UNREACHABLE,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Iterable
 
-from noctaya_api._standby.messages import PATH_WANTED, NotAReply, Reply, Report, parse_reply
+from noctaya_api._shared.standby.messages import PATH_WANTED, NotAReply, Reply, Report, parse_reply
 
 from noctaya_gateway.backends.balancer import Address
 from noctaya_gateway.backends.json_client import Response, Unreadable, exchange

@@ -19,7 +19,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from typing import Final, NamedTuple, Protocol
 
-from noctaya_api._standby.messages import POLL_SECONDS, REPORT_SECONDS, Reply, Report, SupervisorState
+from noctaya_api._shared.standby.messages import POLL_SECONDS, REPORT_SECONDS, Reply, Report, SupervisorState
 
 from noctaya_gateway.backends.balancer import Address
 from noctaya_gateway.backends.failing import Failing

@@ -6,7 +6,7 @@ from abc import abstractmethod
 from collections import deque
 from typing import Any
 
-from noctaya_api.process._client_limits import (
+from noctaya_api._shared.process.client_limits import (
     HEADER_OVERHEAD,
     MIB,
     REQUEST_OVERHEAD,

@@ -15,7 +15,7 @@ from collections.abc import Collection
 from typing import Any, Final
 
 import httptools
-from noctaya_api.process._client_limits import MAX_HEADERS
+from noctaya_api._shared.process.client_limits import MAX_HEADERS
 
 from noctaya_gateway.client.departure import PausableReading
 from noctaya_gateway.client.head_pattern import FIRST_PATTERN, NEXT_PATTERN, UnfitHead

@@ -18,7 +18,7 @@ import math
 from typing import Any
 
 import httptools
-from noctaya_api.process._client_limits import MAX_HEADERS
+from noctaya_api._shared.process.client_limits import MAX_HEADERS
 from noctaya_api.process.head_timeout import HeadTimeout
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol, RequestResponseCycle
 from uvicorn.protocols.utils import get_local_addr, get_remote_addr, is_ssl

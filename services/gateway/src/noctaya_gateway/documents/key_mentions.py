@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable
 from typing import Final
 
-from noctaya_api.process._secret_file import numbered_lines
+from noctaya_api._shared.process.secret_file import numbered_lines
 
 from noctaya_gateway.documents.reader import LARGEST_FILE
 

@@ -16,7 +16,7 @@ from noctaya_gateway.reports.access_log import AccessRecord
 if TYPE_CHECKING:
     import asyncio
 
-    from noctaya_api._key_file import ClientKey
+    from noctaya_api._shared.keys.key_file import ClientKey
 
     from noctaya_gateway.backends.balancer import Address, Preference
     from noctaya_gateway.client.responses import Reply

@@ -14,8 +14,8 @@ import contextlib
 from collections.abc import Callable, Container, Iterator
 from typing import Final, NoReturn
 
-from noctaya_api._bearer import bearer_token
-from noctaya_api._key_file import UNLIMITED, ClientKey, KeyLimits, KeySet, digest_of
+from noctaya_api._shared.keys.bearer import bearer_token
+from noctaya_api._shared.keys.key_file import UNLIMITED, ClientKey, KeyLimits, KeySet, digest_of
 
 from noctaya_gateway.client.subprotocols import HEADER as SUBPROTOCOLS
 from noctaya_gateway.client.subprotocols import keys_of

@@ -6,7 +6,7 @@ import math
 from collections.abc import Collection
 from typing import Final
 
-from noctaya_api._key_file import KeySet
+from noctaya_api._shared.keys.key_file import KeySet
 
 from noctaya_gateway.errors import AuthenticationUnavailable, GatewayError, Unauthorized
 from noctaya_gateway.keys.authenticator import FORMS, is_cacheable, presented_digests

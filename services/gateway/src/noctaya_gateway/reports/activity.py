@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from noctaya_api.turns._gateways import Activity, ActivityReport
+from noctaya_api._shared.turns.gateways import Activity, ActivityReport
 
 from noctaya_gateway.reports.time_slice import TimeSlice
 from noctaya_gateway.services.service import Service

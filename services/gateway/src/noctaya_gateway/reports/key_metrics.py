@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from noctaya_api._gateway_usage import NO_KEY, OTHER_KEYS
+from noctaya_api._shared.usage.gateway_usage import NO_KEY, OTHER_KEYS
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 from prometheus_client.metrics_core import Metric
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from datetime import UTC, datetime
 
-from noctaya_api._gateway_usage import GatewayUsage, KeyUsage, ServiceUsage
+from noctaya_api._shared.usage.gateway_usage import GatewayUsage, KeyUsage, ServiceUsage
 
 from noctaya_gateway.keys.usage import Tally
 from noctaya_gateway.reports.time_slice import TimeSlice

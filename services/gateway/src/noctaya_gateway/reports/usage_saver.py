@@ -9,8 +9,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from noctaya_api._usage_store.database import EXTREMES, Numbers, RowKey, day_of
-from noctaya_api._usage_store.writer import UsageWriter
+from noctaya_api._shared.usage.database import EXTREMES, Numbers, RowKey, day_of
+from noctaya_api._shared.usage.writer import UsageWriter
 
 from noctaya_gateway.reports.time_slice import TimeSlice
 from noctaya_gateway.reports.usage import key_usage

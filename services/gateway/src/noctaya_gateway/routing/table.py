@@ -9,7 +9,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, Final
 
-from noctaya_api._key_file import ClientKey
+from noctaya_api._shared.keys.key_file import ClientKey
 from noctaya_api.process.supervisor import Supervisor
 
 from noctaya_gateway.client.responses import Reply

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from noctaya_api._standby.messages import SupervisorState
+from noctaya_api._shared.standby.messages import SupervisorState
 
 from noctaya_gateway.client.responses import Reply
 from noctaya_gateway.errors import ColdStart, GatewayError, PageNotFound

@@ -10,8 +10,8 @@ from typing import Annotated, Any, Literal
 from urllib.parse import SplitResult, urlsplit
 
 from noctaya_api import names
-from noctaya_api._key_file import LARGEST, KeyLimits
-from noctaya_api.process._secret_file import WatchedFile
+from noctaya_api._shared.keys.key_file import LARGEST, KeyLimits
+from noctaya_api._shared.process.secret_file import WatchedFile
 from noctaya_api.process.settings import GoDuration
 from noctaya_api.process.token_file import TokenFile, TokenUnavailable
 from noctaya_api.v1alpha1.task import Task

@@ -15,7 +15,7 @@ from contextlib import contextmanager
 from functools import partial
 from typing import Final, Protocol
 
-from noctaya_api._standby.messages import Acquisition, Reply, SupervisorState
+from noctaya_api._shared.standby.messages import Acquisition, Reply, SupervisorState
 from noctaya_api.process.supervisor import Supervisor
 from noctaya_api.process.token_file import TokenFile, TokenUnavailable
 

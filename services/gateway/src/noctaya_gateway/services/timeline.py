@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import NamedTuple, Protocol
 
-from noctaya_api._standby.messages import Acquisition
+from noctaya_api._shared.standby.messages import Acquisition
 
 from noctaya_gateway.services.activation import Outcome
 

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._operations_port import operations_port
+from noctaya_api._shared.gateway.operations_port import operations_port
 from noctaya_api.conditions import StepReason
 from noctaya_api.gateway_services import NotAServiceList, parse_service_list
 

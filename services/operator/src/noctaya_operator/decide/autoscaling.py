@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._keep_warm import warm_stay
+from noctaya_api._shared.scaling.keep_warm import warm_stay
 
 from noctaya_operator.decide.contenders import changed_at
 from noctaya_operator.decide.cooldown import safe_cooldown

@@ -10,13 +10,13 @@ from datetime import datetime
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_api._keep_warm import usual_stay, warm_stay
+from noctaya_api._shared.scaling.keep_warm import usual_stay, warm_stay
+from noctaya_api._shared.turns.limits import YIELD_TIMEOUT
+from noctaya_api._shared.turns.messages import turn_id
 from noctaya_api.conditions import ConditionType, ObservationReason
 from noctaya_api.keep import KeepError, keep_of
 from noctaya_api.schedules import ScheduleError, agenda_at, parse_schedules
 from noctaya_api.turns import Contender, Place, Replica, Turn
-from noctaya_api.turns._limits import YIELD_TIMEOUT
-from noctaya_api.turns._messages import turn_id
 from noctaya_api.v1alpha1.llmservice_scaling import Scaling
 from noctaya_api.v1alpha1.llmservice_status import ActivationRecord, LLMServiceStatus
 from pydantic import ValidationError

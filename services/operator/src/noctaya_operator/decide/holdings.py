@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._usage import CPU, RESIDENT_STATES, AlwaysOn, Holding
+from noctaya_api._shared.usage.ledger import CPU, RESIDENT_STATES, AlwaysOn, Holding
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus, TurnState
 from noctaya_api.v1alpha1.llmservice_usage import SpanState, UsageSpan
 

@@ -7,7 +7,8 @@ from collections import Counter
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
-from noctaya_api import _dra, names
+from noctaya_api import names
+from noctaya_api._shared.cluster import dra
 
 from noctaya_operator.kube.objects import Key, Object, key_of, labels_of, metadata_of
 
@@ -98,15 +99,15 @@ def _request(request: Object) -> DeviceRequest:
     return DeviceRequest(
         device_class=request.get("deviceClassName", ""),
         number=request.get("count", 1),
-        selectors=_dra.selectors_of(request),
-        capacity=tuple(_dra.amounts((request.get("capacity") or {}).get("requests")).items()),
+        selectors=dra.selectors_of(request),
+        capacity=tuple(dra.amounts((request.get("capacity") or {}).get("requests")).items()),
         tolerations=json.dumps(request.get("tolerations") or []),
         admin=bool(request.get("adminAccess")),
     )
 
 
 def _allocation(result: Object) -> Allocation:
-    consumed = tuple(_dra.amounts(result.get("consumedCapacity")).items())
+    consumed = tuple(dra.amounts(result.get("consumedCapacity")).items())
     return Allocation(f"{result['driver']}/{result['pool']}/{result['device']}", consumed or None)
 
 

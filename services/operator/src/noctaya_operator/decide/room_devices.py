@@ -14,7 +14,7 @@ from functools import cached_property
 from itertools import islice
 from typing import Final
 
-from noctaya_api._dra import Device, SelectorError, amounts
+from noctaya_api._shared.cluster.dra import Device, SelectorError, amounts
 from noctaya_api.turns import Place
 
 from noctaya_operator.decide.placement import tolerated

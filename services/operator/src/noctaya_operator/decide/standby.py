@@ -13,7 +13,7 @@ from datetime import datetime
 from typing import Final, TypeVar
 
 from noctaya_api import names
-from noctaya_api._standby.plan import pod_security_problem
+from noctaya_api._shared.standby.plan import pod_security_problem
 from noctaya_api.conditions import StepReason
 from noctaya_api.gateway_environment import document_settings
 

@@ -12,10 +12,10 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._stop import MAX_LENGTH, VALID_FOR, StopRequest, parse_stop
+from noctaya_api._shared.scaling.stop import MAX_LENGTH, VALID_FOR, StopRequest, parse_stop
+from noctaya_api._shared.turns.limits import DRAIN_MARGIN, VICTIM_TIMEOUT, YIELD_TIMEOUT
 from noctaya_api.keep import time_text
 from noctaya_api.turns import Turn
-from noctaya_api.turns._limits import DRAIN_MARGIN, VICTIM_TIMEOUT, YIELD_TIMEOUT
 from noctaya_api.turns.rules import REST
 from noctaya_api.v1alpha1.llmservice_status import StopState, StopStatus
 

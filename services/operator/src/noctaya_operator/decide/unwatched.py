@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from noctaya_api import names
-from noctaya_api._usage import COUNTS_AS, CPU, Holding
+from noctaya_api._shared.usage.ledger import COUNTS_AS, CPU, Holding
 from noctaya_api.gateway_activations import ListedActivation
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 from noctaya_api.v1alpha1.llmservice_usage import SpanState, UsageStatus

@@ -6,8 +6,8 @@ from collections.abc import Container, Iterable, Sequence
 from datetime import datetime, timedelta
 from typing import Final
 
-from noctaya_api._traffic import is_inherited, record_traffic, unrecorded
-from noctaya_api._usage import WRITE_INTERVAL, AlwaysOn, Holding, moved, record, settle
+from noctaya_api._shared.usage.ledger import WRITE_INTERVAL, AlwaysOn, Holding, moved, record, settle
+from noctaya_api._shared.usage.traffic import is_inherited, record_traffic, unrecorded
 from noctaya_api.v1alpha1.llmservice_status import ActivationOutcome, LLMServiceStatus
 from noctaya_api.v1alpha1.llmservice_usage import (
     COUNTED_GATEWAYS,

@@ -12,9 +12,9 @@ from datetime import datetime
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._operations_port import operations_port
+from noctaya_api._shared.gateway.operations_port import operations_port
+from noctaya_api._shared.turns.gateways import Activity, ActivityReport
 from noctaya_api.process.supervisor import Supervisor
-from noctaya_api.turns._gateways import Activity, ActivityReport
 from pydantic import ValidationError
 
 from noctaya_operator.decide.contenders import Requests

@@ -12,8 +12,8 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._gateway_usage import NotAUsagePage, parse_gateway_usage
-from noctaya_api._traffic import reading_of, unrecorded
+from noctaya_api._shared.usage.gateway_usage import NotAUsagePage, parse_gateway_usage
+from noctaya_api._shared.usage.traffic import reading_of, unrecorded
 from noctaya_api.gateway_activations import ListedActivation, NotAnActivationList, parse_activation_list
 from noctaya_api.gateway_services import ListedService, NotAServiceList, parse_service_list
 from noctaya_api.process.supervisor import Supervisor

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from noctaya_api._sharing import CLAIM_NAME
+from noctaya_api._shared.cluster.sharing import CLAIM_NAME
 from noctaya_api.conditions import StepReason
 
 from noctaya_operator.kube.client import KubeClient

@@ -10,8 +10,8 @@ from datetime import datetime
 from typing import Final
 
 from noctaya_api import names
+from noctaya_api._shared.turns.messages import turn_id
 from noctaya_api.turns import Turn
-from noctaya_api.turns._messages import turn_id
 
 from noctaya_operator.decide.contenders import (
     NO_TURNS,

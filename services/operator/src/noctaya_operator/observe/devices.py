@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Final
 
-from noctaya_api._dra import MEMORY, Device, devices_of, selectors_of
+from noctaya_api._shared.cluster.dra import MEMORY, Device, devices_of, selectors_of
 
 from noctaya_operator.decide.room_accounts import Accounts, Claims, Wanted
 from noctaya_operator.decide.room_claims import Allocation, Claim, claim_keys, claim_of, device_class_of

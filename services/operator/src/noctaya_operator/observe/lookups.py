@@ -13,8 +13,8 @@ from functools import partial
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._engine_errors import MAX_LOG
-from noctaya_api._standby.plan import pod_security_problem
+from noctaya_api._shared.engine.errors import MAX_LOG
+from noctaya_api._shared.standby.plan import pod_security_problem
 from noctaya_api.v1alpha1.llmservice_status import EngineFailure
 
 from noctaya_operator.kube.client import KubeClient

@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 from typing import Final, TypeVar
 
 from noctaya_api import names
-from noctaya_api._usage import CLOCK_JUMP, Totals, totals
+from noctaya_api._shared.usage.ledger import CLOCK_JUMP, Totals, totals
 from noctaya_api.gateway_services import ListedService
 from noctaya_api.process.supervisor import Supervisor
 from noctaya_api.v1alpha1.llmservice_usage import UsageAmounts, UsageStatus

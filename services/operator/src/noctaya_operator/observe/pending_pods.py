@@ -15,8 +15,8 @@ from dataclasses import dataclass, field
 from itertools import islice
 from typing import Final
 
+from noctaya_api._shared.turns.messages import OTHER_WORKLOAD
 from noctaya_api.process.supervisor import Supervisor
-from noctaya_api.turns._messages import OTHER_WORKLOAD
 
 from noctaya_operator.decide.room import lacks_room
 from noctaya_operator.decide.room_pods import is_replica

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from noctaya_api._sharing import CLAIM_NAME, fraction_bytes, sharing_problems
+from noctaya_api._shared.cluster.sharing import CLAIM_NAME, fraction_bytes, sharing_problems
 from noctaya_api.conditions import StepReason
 from noctaya_api.quantity import canonical_quantity
 from noctaya_api.structural import format_path

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._keep_warm import warm_stay
+from noctaya_api._shared.scaling.keep_warm import warm_stay
 
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.frontend import FrontendPlan

@@ -10,9 +10,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
-from noctaya_api._override import Override
+from noctaya_api._shared.engine.tasks import task_environment
+from noctaya_api._shared.scaling.override import Override
 from noctaya_api.conditions import StepReason
-from noctaya_api.engine._tasks import task_environment
 from noctaya_api.engine.plan import EnginePlan
 from noctaya_api.engine.probes import gateway_judges, health_path
 from noctaya_api.gateway_environment import adapter_environment, optional_environment

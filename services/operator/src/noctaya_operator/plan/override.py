@@ -11,7 +11,7 @@ from __future__ import annotations
 from datetime import datetime
 from typing import Final
 
-from noctaya_api._override import Override, override_at
+from noctaya_api._shared.scaling.override import Override, override_at
 from noctaya_api.conditions import StepReason
 from noctaya_api.keep import KeepError, keep_of
 from noctaya_api.schedules import ScheduleError, agenda_at, parse_schedules

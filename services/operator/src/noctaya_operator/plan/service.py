@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
-from noctaya_api._override import Override
-from noctaya_api._sharing import fraction_limits
-from noctaya_api._standby.plan import standby_problems
+from noctaya_api._shared.cluster.sharing import fraction_limits
+from noctaya_api._shared.scaling.override import Override
+from noctaya_api._shared.standby.plan import standby_problems
 from noctaya_api.conditions import StepReason
 from noctaya_api.engine.plan import EnginePlan, EnginePlanError, plan_engine
 from noctaya_api.engine.storage import cluster_storage

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._sharing import CLAIM_NAME
+from noctaya_api._shared.cluster.sharing import CLAIM_NAME
 from noctaya_api.engine.drain import NOTICE, Drain
 from noctaya_api.engine.probes import engine_probes, startup_budget
 from noctaya_api.quantity import canonical_quantity

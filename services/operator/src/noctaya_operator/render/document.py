@@ -6,7 +6,7 @@ import json
 from collections.abc import Iterable
 
 from noctaya_api import names
-from noctaya_api._aliases import Targets, alias_fields, parse_aliases
+from noctaya_api._shared.gateway.aliases import Targets, alias_fields, parse_aliases
 from noctaya_api.gateway_environment import document_settings
 from noctaya_api.v1alpha1 import LLMGateway, LLMService
 

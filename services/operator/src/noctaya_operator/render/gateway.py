@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._standby import SUPERVISOR_PORT
+from noctaya_api._shared.standby import SUPERVISOR_PORT
 from noctaya_api.duration import format_duration_ns
 from noctaya_api.gateway_environment import model_environment, optional_environment
 

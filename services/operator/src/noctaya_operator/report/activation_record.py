@@ -15,7 +15,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_api._log_text import safe_line
+from noctaya_api._shared.text.log_text import safe_line
 from noctaya_api.activation_timeline import phases, swap_fields
 from noctaya_api.duration import format_duration
 from noctaya_api.gateway_activations import ListedActivation

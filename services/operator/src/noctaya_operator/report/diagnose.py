@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
 from noctaya_api import names
-from noctaya_api._standby.problems import LOCKS_VOLUME
+from noctaya_api._shared.standby.problems import LOCKS_VOLUME
 from noctaya_api.conditions import ObservationReason
 from noctaya_api.pull_failure import pull_failure
 

@@ -12,7 +12,7 @@ from datetime import datetime
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._engine_errors import error_line, known_cause, log_excerpt
+from noctaya_api._shared.engine.errors import error_line, known_cause, log_excerpt
 from noctaya_api.keep import time_text
 from noctaya_api.v1alpha1.llmservice_status import EngineFailure
 

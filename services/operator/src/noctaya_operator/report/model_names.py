@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from heapq import nsmallest
 from typing import Final
 
-from noctaya_api._aliases import MAX_NAME_LENGTH, parse_aliases
+from noctaya_api._shared.gateway.aliases import MAX_NAME_LENGTH, parse_aliases
 from noctaya_api.preflight import secret_reference_problem
 
 from noctaya_operator.render.shards import DOCUMENT, KEYS, services_of

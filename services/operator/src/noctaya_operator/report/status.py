@@ -11,7 +11,7 @@ from datetime import datetime
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_api._standby.plan import memory_note
+from noctaya_api._shared.standby.plan import memory_note
 from noctaya_api.conditions import (
     ConditionStatus,
     ConditionType,

@@ -7,10 +7,8 @@ from datetime import UTC, datetime
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._keep_warm import warm_stay
-from noctaya_api.keep import time_text
-from noctaya_api.turns import Obstacle
-from noctaya_api.turns._messages import (
+from noctaya_api._shared.scaling.keep_warm import warm_stay
+from noctaya_api._shared.turns.messages import (
     HOPELESS,
     OTHER_WORKLOAD,
     describe_turn,
@@ -19,6 +17,8 @@ from noctaya_api.turns._messages import (
     waiting_notice,
     yielding_notice,
 )
+from noctaya_api.keep import time_text
+from noctaya_api.turns import Obstacle
 from noctaya_api.v1alpha1.llmservice_status import TURN_SERVICES, LLMServiceStatus, TurnState, TurnStatus
 
 from noctaya_operator.kube.objects import Key, Object, annotations_of, key_of, labels_of

@@ -10,7 +10,7 @@ import urllib.request
 from dataclasses import dataclass, field
 from typing import Final
 
-from noctaya_api._socks import standard_proxy_url
+from noctaya_api._shared.weights.socks import standard_proxy_url
 from noctaya_api.no_proxy import is_exempt
 
 from noctaya_prewarm.errors import BadSettings

@@ -3,10 +3,10 @@
 from collections.abc import Iterable
 from contextlib import AbstractContextManager, closing, nullcontext
 
-from noctaya_api._gguf_header import Stream
-from noctaya_api._gguf_names import is_projector
-from noctaya_api._listing_reader import read_details
-from noctaya_api._model_listing import ListedFile, ModelListing
+from noctaya_api._shared.weights.gguf_header import Stream
+from noctaya_api._shared.weights.gguf_names import is_projector
+from noctaya_api._shared.weights.listing import ListedFile, ModelListing
+from noctaya_api._shared.weights.listing_reader import read_details
 
 from noctaya_prewarm.cache.listing import RemoteFile
 from noctaya_prewarm.http.transport import Client

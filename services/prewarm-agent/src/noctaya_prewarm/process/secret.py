@@ -3,7 +3,7 @@
 import os
 from pathlib import Path
 
-from noctaya_api.process._secret_file import outgoing_secrets
+from noctaya_api._shared.process.secret_file import outgoing_secrets
 
 from noctaya_prewarm.errors import BadSettings
 

@@ -7,7 +7,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path, PurePosixPath
 
-from noctaya_api._hub_cache import are_unchanged
+from noctaya_api._shared.weights.hub_cache import are_unchanged
 from noctaya_api.model_source import ModelSource
 
 from noctaya_prewarm.cache.disk import check_room, explained

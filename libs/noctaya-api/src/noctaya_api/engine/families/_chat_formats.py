@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
-from noctaya_api.engine._description import Format, Model
+from noctaya_api._shared.engine.description import Format, Model
 
 
 class Parsers(NamedTuple):

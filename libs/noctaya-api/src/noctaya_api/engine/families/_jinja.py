@@ -3,7 +3,7 @@
 import re
 from typing import Final
 
-from noctaya_api.engine._description import Model
+from noctaya_api._shared.engine.description import Model
 
 _THOUGHTS: Final = re.compile(r"<(?:seed:)?think>|\[THINK\]|<\|channel\|?>|enable_thinking|reasoning_content")
 

@@ -5,8 +5,8 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
 
-from noctaya_api.engine._description import Choice, Device, Launch, Model
-from noctaya_api.engine._settings import CommandLine, Option, Sizing
+from noctaya_api._shared.engine.description import Choice, Device, Launch, Model
+from noctaya_api._shared.engine.settings import CommandLine, Option, Sizing
 from noctaya_api.v1alpha1.task import Task
 
 CONFIG: Final = Option("--config")

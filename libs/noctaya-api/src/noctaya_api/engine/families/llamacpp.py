@@ -5,13 +5,13 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from noctaya_api._gguf_names import LINKS_DIR
-from noctaya_api.engine import _memory
-from noctaya_api.engine._description import CacheKind, Choice, Device, Format, Launch, Model
-from noctaya_api.engine._memory import MemoryUse, ggml_memory
+from noctaya_api._shared.engine import memory
+from noctaya_api._shared.engine.description import CacheKind, Choice, Device, Format, Launch, Model
+from noctaya_api._shared.engine.memory import MemoryUse, ggml_memory
+from noctaya_api._shared.engine.options import listed, options
+from noctaya_api._shared.engine.settings import ALL_LAYERS, CommandLine, Option, Settings, Sizing
+from noctaya_api._shared.weights.gguf_names import LINKS_DIR
 from noctaya_api.engine._model_files import Container, ModelArguments, literal, model_file
-from noctaya_api.engine._options import listed, options
-from noctaya_api.engine._settings import ALL_LAYERS, CommandLine, Option, Settings, Sizing
 from noctaya_api.engine.families._jinja import template_features, template_notes
 from noctaya_api.engine.families._traits import EngineTraits, FilePath, Naming
 from noctaya_api.model_source import ModelSource, Scheme
@@ -202,7 +202,7 @@ def _bounds(model: Model, choice: Choice, line: CommandLine) -> tuple[str, ...]:
         args += line.default(_SPLIT, ",".join("1" * len(choice.devices)))
     has_checkpoints = any(each.kind in {CacheKind.WINDOW, CacheKind.RECURRENT} for each in model.layers)
     if has_checkpoints and _has_option(choice, _PROMPT_CACHE):
-        args += line.default(_CHECKPOINTS, max(1, _memory.CHECKPOINTS // _slots(line)))
+        args += line.default(_CHECKPOINTS, max(1, memory.CHECKPOINTS // _slots(line)))
     return args
 
 

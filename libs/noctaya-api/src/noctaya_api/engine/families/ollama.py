@@ -6,10 +6,10 @@ from dataclasses import replace
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._aliases import is_model_name
-from noctaya_api.engine._description import Choice, Device, Format, Launch, Model
-from noctaya_api.engine._memory import MemoryUse, ggml_memory
-from noctaya_api.engine._settings import CommandLine, Option, Settings, Sizing
+from noctaya_api._shared.engine.description import Choice, Device, Format, Launch, Model
+from noctaya_api._shared.engine.memory import MemoryUse, ggml_memory
+from noctaya_api._shared.engine.settings import CommandLine, Option, Settings, Sizing
+from noctaya_api._shared.gateway.aliases import is_model_name
 from noctaya_api.engine._shell import Command
 from noctaya_api.engine.families import llamacpp
 from noctaya_api.engine.families._jinja import template_features, template_notes

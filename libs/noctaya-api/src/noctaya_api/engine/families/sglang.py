@@ -4,12 +4,12 @@ import re
 from dataclasses import replace
 from typing import Final
 
-from noctaya_api._standby.messages import SECRET_PLACEHOLDER, Call
-from noctaya_api._standby.sleep import CHECK_PROMPT, SleepTraits
-from noctaya_api.engine import _memory
-from noctaya_api.engine._description import CacheKind, Choice, Device, Format, Launch, Model
-from noctaya_api.engine._memory import MemoryUse, torch_memory
-from noctaya_api.engine._settings import CommandLine, Option, Settings, Sizing
+from noctaya_api._shared.engine import memory
+from noctaya_api._shared.engine.description import CacheKind, Choice, Device, Format, Launch, Model
+from noctaya_api._shared.engine.memory import MemoryUse, torch_memory
+from noctaya_api._shared.engine.settings import CommandLine, Option, Settings, Sizing
+from noctaya_api._shared.standby.messages import SECRET_PLACEHOLDER, Call
+from noctaya_api._shared.standby.sleep import CHECK_PROMPT, SleepTraits
 from noctaya_api.engine.families import _chat_formats, _pytorch
 from noctaya_api.engine.families._pytorch import CHAT_TEMPLATE, REASONING_PARSER, TOOL_PARSER, abbreviations
 from noctaya_api.engine.families._traits import (
@@ -97,7 +97,7 @@ def _launch(model: Model, choice: Choice, line: CommandLine, _path: FilePath) ->
     cache: tuple[str, ...] = ()
     if choice.cache_tokens:
         cache = line.default(_CACHE_TOKENS, choice.cache_tokens)
-        choice = replace(choice, memory_fraction=_memory.FREE_SHARE)
+        choice = replace(choice, memory_fraction=memory.FREE_SHARE)
     size = Launch(args=_pytorch.sizing_args(_SIZING, model, choice, line) + cache)
     return _pytorch.unless_configured(_pytorch.joined(size, task), line)
 

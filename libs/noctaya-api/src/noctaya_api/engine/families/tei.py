@@ -4,9 +4,9 @@ import re
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api.engine._description import Choice, Device, Format, Launch, Model
-from noctaya_api.engine._memory import MemoryUse
-from noctaya_api.engine._settings import CommandLine, Option
+from noctaya_api._shared.engine.description import Choice, Device, Format, Launch, Model
+from noctaya_api._shared.engine.memory import MemoryUse
+from noctaya_api._shared.engine.settings import CommandLine, Option
 from noctaya_api.engine.families._traits import (
     NAME_FLAG,
     REVISION_FLAG,

@@ -10,11 +10,11 @@ from typing import Final
 from pydantic import JsonValue
 
 from noctaya_api import names
-from noctaya_api._standby.messages import GUARD_MIDDLEWARE, Call
-from noctaya_api._standby.sleep import CHECK_PROMPT, SleepTraits
-from noctaya_api.engine._description import Choice, Device, Format, Launch, Model
-from noctaya_api.engine._memory import MemoryUse, torch_memory
-from noctaya_api.engine._settings import CommandLine, Option, Settings, Sizing
+from noctaya_api._shared.engine.description import Choice, Device, Format, Launch, Model
+from noctaya_api._shared.engine.memory import MemoryUse, torch_memory
+from noctaya_api._shared.engine.settings import CommandLine, Option, Settings, Sizing
+from noctaya_api._shared.standby.messages import GUARD_MIDDLEWARE, Call
+from noctaya_api._shared.standby.sleep import CHECK_PROMPT, SleepTraits
 from noctaya_api.engine.families import _chat_formats, _pytorch
 from noctaya_api.engine.families._chat_formats import Parsers
 from noctaya_api.engine.families._pytorch import (

@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._operations_port import operations_port
+from noctaya_api._shared.gateway.operations_port import operations_port
 
 from noctaya_cli.cluster.access import ClusterError, NotAllowed, NotThere, Reader, core_path
 from noctaya_cli.cluster.doctor.finding import Finding, Level, good, problem, warning

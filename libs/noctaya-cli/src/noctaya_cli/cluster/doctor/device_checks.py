@@ -7,8 +7,8 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import Final, NamedTuple
 
-from noctaya_api._dra import MEMORY, Device, SelectorError, devices_of, of_class
-from noctaya_api._sharing import fraction_bytes
+from noctaya_api._shared.cluster.dra import MEMORY, Device, SelectorError, devices_of, of_class
+from noctaya_api._shared.cluster.sharing import fraction_bytes
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.inference_runtime import Accelerator, SharingMethod
 from pydantic import ValidationError

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._operations_port import operations_port
+from noctaya_api._shared.gateway.operations_port import operations_port
 
 from noctaya_cli.cluster.access import ClusterError, NotAllowed, Reader, core_path
 from noctaya_cli.cluster.demand import list_services

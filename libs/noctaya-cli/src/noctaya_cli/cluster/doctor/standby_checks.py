@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._standby.plan import pod_security_problem
+from noctaya_api._shared.standby.plan import pod_security_problem
 from noctaya_api.keep import KeepError, keep_of
 from noctaya_api.pod_template.merge import container_of
 from noctaya_api.v1alpha1.llmservice_status import StandbyState

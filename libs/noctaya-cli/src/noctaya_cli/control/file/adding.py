@@ -11,7 +11,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
-from noctaya_api._aliases import is_model_name
+from noctaya_api._shared.gateway.aliases import is_model_name
 from noctaya_api.model_source import ModelSource
 from pydantic import ValidationError
 from pydantic.alias_generators import to_snake

@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
-from noctaya_api._aliases import Targets
+from noctaya_api._shared.gateway.aliases import Targets
 from noctaya_api.manifests import printable
 
 from noctaya_cli.cluster.access import Cluster, NotAllowed, NotThere, services_path

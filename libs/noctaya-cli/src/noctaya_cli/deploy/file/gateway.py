@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
-from noctaya_api._aliases import Targets
+from noctaya_api._shared.gateway.aliases import Targets
 from noctaya_api.v1alpha1 import LLMGateway
 from pydantic import ValidationError
 

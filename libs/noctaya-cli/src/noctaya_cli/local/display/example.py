@@ -1,7 +1,7 @@
 """A first request that a user can paste into a shell. Pure."""
 
-from noctaya_api.engine._settings import CommandLine
-from noctaya_api.engine._tasks import stated_task
+from noctaya_api._shared.engine.settings import CommandLine
+from noctaya_api._shared.engine.tasks import stated_task
 from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task

@@ -13,9 +13,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from noctaya_api import names
+from noctaya_api._shared.turns.gateways import Activity
 from noctaya_api.externalscaler.client import ExternalScalerClient
 from noctaya_api.gateway_activations import ListedActivation
-from noctaya_api.turns._gateways import Activity
 
 from noctaya_cli.local.events import RUN, EventKind, EventLog
 from noctaya_cli.local.gateway.documents import REVISION, Documents

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 
 import httpx
 from noctaya_api import names
+from noctaya_api._shared.turns.gateways import Activity, ActivityReport
 from noctaya_api.gateway_activations import ListedActivation, NotAnActivationList, parse_activation_list
 from noctaya_api.gateway_services import (
     FailingReplica,
@@ -15,7 +16,6 @@ from noctaya_api.gateway_services import (
     UnresponsiveReplica,
     parse_service_list,
 )
-from noctaya_api.turns._gateways import Activity, ActivityReport
 from pydantic import ValidationError
 
 TIMEOUT = 2.0

@@ -4,9 +4,9 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from noctaya_api.engine._description import Device, Launch, Model
-from noctaya_api.engine._options import options as flags_of
-from noctaya_api.engine._settings import CommandLine
+from noctaya_api._shared.engine.description import Device, Launch, Model
+from noctaya_api._shared.engine.options import options as flags_of
+from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task

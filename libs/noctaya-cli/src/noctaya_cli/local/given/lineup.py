@@ -6,8 +6,8 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from noctaya_api._aliases import Targets
-from noctaya_api._standby.plan import memory_flag
+from noctaya_api._shared.gateway.aliases import Targets
+from noctaya_api._shared.standby.plan import memory_flag
 from noctaya_api.manifests import Manifests, load_manifests
 from noctaya_api.v1alpha1.inference_runtime import Family
 from pydantic import ValidationError

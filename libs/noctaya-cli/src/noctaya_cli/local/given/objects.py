@@ -4,8 +4,8 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
 
-from noctaya_api._aliases import is_model_name
-from noctaya_api._keep_warm import MAX_STABILIZATION
+from noctaya_api._shared.gateway.aliases import is_model_name
+from noctaya_api._shared.scaling.keep_warm import MAX_STABILIZATION
 from noctaya_api.duration import format_duration
 from noctaya_api.engine.families import FAMILIES
 from noctaya_api.model_source import ModelSource

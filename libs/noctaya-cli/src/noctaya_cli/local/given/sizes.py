@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Final
 
-from noctaya_api._standby.plan import SLEEPER_BYTES, host_memory
+from noctaya_api._shared.standby.plan import SLEEPER_BYTES, host_memory
 from noctaya_api.engine.families import FAMILIES
 from noctaya_api.manifests import Manifests
 from noctaya_api.v1alpha1.vendor import Vendor

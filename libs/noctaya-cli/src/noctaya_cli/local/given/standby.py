@@ -4,8 +4,8 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Final
 
-from noctaya_api._standby.plan import memory_flag, sleeping_bytes
-from noctaya_api.engine._options import options as flags_of
+from noctaya_api._shared.engine.options import options as flags_of
+from noctaya_api._shared.standby.plan import memory_flag, sleeping_bytes
 from noctaya_api.v1alpha1 import LLMService
 from noctaya_api.v1alpha1.vendor import Vendor
 

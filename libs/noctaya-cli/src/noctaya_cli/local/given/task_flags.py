@@ -4,8 +4,8 @@ import re
 from collections.abc import Collection, Sequence
 from typing import Final
 
-from noctaya_api.engine._description import Model
-from noctaya_api.engine._settings import CommandLine
+from noctaya_api._shared.engine.description import Model
+from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api.engine.families import EngineTraits
 from noctaya_api.v1alpha1.task import Task
 

@@ -5,7 +5,7 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Final
 
-from noctaya_api._aliases import Targets
+from noctaya_api._shared.gateway.aliases import Targets
 
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.fields import DEFAULT_SLEEP_AFTER, Settings

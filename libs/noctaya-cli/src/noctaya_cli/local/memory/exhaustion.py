@@ -3,7 +3,7 @@
 from enum import Enum
 from typing import Final
 
-from noctaya_api._engine_errors import error_line, known_cause
+from noctaya_api._shared.engine.errors import error_line, known_cause
 from noctaya_api.engine.families import FAMILIES
 
 _KILLED: Final = frozenset({"killed by SIGKILL", "exit code 137"})

@@ -5,8 +5,8 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
 from typing import Final
 
-from noctaya_api._standby.messages import SupervisorState
-from noctaya_api.engine._settings import CommandLine
+from noctaya_api._shared.engine.settings import CommandLine
+from noctaya_api._shared.standby.messages import SupervisorState
 from noctaya_api.engine.families import FAMILIES
 from noctaya_api.gateway_services import ListedStandby
 

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import replace
 from typing import Final
 
-from noctaya_api.turns._gateways import Activity
+from noctaya_api._shared.turns.gateways import Activity
 
 from noctaya_cli.local.events import EventLog
 from noctaya_cli.local.memory.experience import foreign_use

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api.engine._options import options as flags_of
+from noctaya_api._shared.engine.options import options as flags_of
 from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
 

@@ -12,7 +12,7 @@ from datetime import datetime
 from pathlib import Path
 
 from noctaya_api import names
-from noctaya_api._aliases import Targets, alias_fields
+from noctaya_api._shared.gateway.aliases import Targets, alias_fields
 from noctaya_api.duration import format_duration
 from noctaya_api.gateway_environment import document_settings
 from noctaya_api.v1alpha1.llmservice_scaling import AccessLog

@@ -5,7 +5,7 @@ from collections import Counter, defaultdict
 from collections.abc import Sequence
 from dataclasses import replace
 
-from noctaya_api._aliases import Targets
+from noctaya_api._shared.gateway.aliases import Targets
 from noctaya_api.engine.families import FAMILIES
 from noctaya_api.manifests import Manifests, load_manifests
 from noctaya_api.names import ENV_FIXED_MODEL

@@ -11,16 +11,16 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from noctaya_api._keep_warm import warm_stay
-from noctaya_api._standby.plan import beyond_share, has_default_slice
-from noctaya_api.engine._settings import CommandLine
-from noctaya_api.engine._tasks import task_environment
+from noctaya_api._shared.engine.settings import CommandLine
+from noctaya_api._shared.engine.tasks import task_environment
+from noctaya_api._shared.scaling.keep_warm import warm_stay
+from noctaya_api._shared.standby.plan import beyond_share, has_default_slice
+from noctaya_api._shared.turns.limits import YIELD_TIMEOUT
 from noctaya_api.engine.families import FAMILIES
 from noctaya_api.engine.plan import EnginePlan
 from noctaya_api.engine.probes import engine_probes, health_path
 from noctaya_api.gateway_environment import adapter_environment, model_environment, optional_environment
 from noctaya_api.schedules import parse_schedules
-from noctaya_api.turns._limits import YIELD_TIMEOUT
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.core import Probe as ApiProbe
 from noctaya_api.v1alpha1.llmservice_scaling import EngineKeyRef, SecretKeyRef

@@ -6,12 +6,12 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Protocol
 
-from noctaya_api._aliases import Targets
-from noctaya_api._standby.messages import EngineSettings
-from noctaya_api.engine._expansion import expand, expand_environment
+from noctaya_api._shared.engine.expansion import expand, expand_environment
+from noctaya_api._shared.gateway.aliases import Targets
+from noctaya_api._shared.standby.messages import EngineSettings
+from noctaya_api._shared.turns.limits import YIELD_TIMEOUT
 from noctaya_api.keep import Keep
 from noctaya_api.schedules import Window
-from noctaya_api.turns._limits import YIELD_TIMEOUT
 from noctaya_api.v1alpha1 import LLMService
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor

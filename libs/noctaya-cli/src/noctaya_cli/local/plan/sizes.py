@@ -1,6 +1,6 @@
 """The size of a service's replicas, from its manifest. Pure."""
 
-from noctaya_api._standby.plan import sleeper_remains
+from noctaya_api._shared.standby.plan import sleeper_remains
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.vendor import Vendor
 

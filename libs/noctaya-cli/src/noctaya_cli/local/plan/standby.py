@@ -2,9 +2,9 @@
 
 from pathlib import Path
 
-from noctaya_api._standby.plan import memory_flag, standby_problems
+from noctaya_api._shared.engine.options import options
+from noctaya_api._shared.standby.plan import memory_flag, standby_problems
 from noctaya_api.duration import format_duration
-from noctaya_api.engine._options import options
 from noctaya_api.engine.plan import EnginePlan
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.vendor import Vendor

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from pathlib import Path
 
-from noctaya_api.engine._expansion import expand_environment
+from noctaya_api._shared.engine.expansion import expand_environment
 from noctaya_api.engine.families import FAMILIES
 from noctaya_api.engine.plan import EnginePlan
 from noctaya_api.engine.storage import Storage, is_prewarmed, token_secret

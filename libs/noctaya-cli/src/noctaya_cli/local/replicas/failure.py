@@ -5,7 +5,7 @@ import time
 from dataclasses import dataclass
 from pathlib import Path
 
-from noctaya_api._engine_errors import Cause, error_line, known_cause
+from noctaya_api._shared.engine.errors import Cause, error_line, known_cause
 
 from noctaya_cli.local.machine import write_atomically
 from noctaya_cli.local.replicas.log_tail import read_end

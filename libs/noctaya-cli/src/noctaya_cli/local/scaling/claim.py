@@ -8,12 +8,12 @@ from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Final
 
-from noctaya_api.turns import Contender, Option, Replica, Turn, Wait
-from noctaya_api.turns._gateways import Activity, TurnNotice
-from noctaya_api.turns._messages import (
+from noctaya_api._shared.turns.gateways import Activity, TurnNotice
+from noctaya_api._shared.turns.messages import (
     turn_id,
     yielding_notice,
 )
+from noctaya_api.turns import Contender, Option, Replica, Turn, Wait
 from noctaya_api.v1alpha1.llmservice_status import TurnStatus
 
 from noctaya_cli.local.plan.scaling_policy import Keeper, Scaling

@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
 from typing import Final
 
-from noctaya_api._override import Override, override_at
+from noctaya_api._shared.scaling.override import Override, override_at
 from noctaya_api.keep import Keep
 from noctaya_api.schedules import Window
 

@@ -18,7 +18,7 @@ from dataclasses import dataclass, field
 from itertools import combinations, islice
 from typing import Final
 
-from noctaya_api._standby.plan import SLEEPER_BYTES
+from noctaya_api._shared.standby.plan import SLEEPER_BYTES
 from noctaya_api.turns import Option, Place
 
 from noctaya_cli.local.residents import ASSUMED_BYTES, DRIVER_BYTES

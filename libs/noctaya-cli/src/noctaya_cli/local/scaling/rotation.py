@@ -14,10 +14,10 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
+from noctaya_api._shared.turns.gateways import Activity
+from noctaya_api._shared.turns.history import History
+from noctaya_api._shared.turns.messages import describe_turn, describe_wait
 from noctaya_api.turns import Decision, Turn, Wait
-from noctaya_api.turns._gateways import Activity
-from noctaya_api.turns._history import History
-from noctaya_api.turns._messages import describe_turn, describe_wait
 
 from noctaya_cli.local.events import EventKind, EventLog
 from noctaya_cli.local.plan.service_plan import TurnPolicy

@@ -5,9 +5,9 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 from typing import Final
 
+from noctaya_api._shared.turns.gateways import Activity
+from noctaya_api._shared.turns.messages import turn_id, yielding_notice
 from noctaya_api.turns import Turn
-from noctaya_api.turns._gateways import Activity
-from noctaya_api.turns._messages import turn_id, yielding_notice
 from noctaya_api.v1alpha1.llmservice_status import StopState
 
 from noctaya_cli.local.replicas.replica_set import ReplicaSet

@@ -5,10 +5,16 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Final
 
+from noctaya_api._shared.turns.gateways import TurnNotice
+from noctaya_api._shared.turns.messages import (
+    MAX_NAMES,
+    describe_turn,
+    describe_wait,
+    expected_at,
+    waiting_notice,
+)
 from noctaya_api.keep import time_text
 from noctaya_api.turns import Obstacle, Turn, Wait
-from noctaya_api.turns._gateways import TurnNotice
-from noctaya_api.turns._messages import MAX_NAMES, describe_turn, describe_wait, expected_at, waiting_notice
 from noctaya_api.v1alpha1.llmservice_status import TURN_SERVICES, TurnState, TurnStatus
 
 from noctaya_cli.local.plan.scaling_policy import Keeper

@@ -3,9 +3,9 @@
 import re
 from typing import Final
 
-from noctaya_api._gguf_names import first_shard, is_gguf, is_model, shards, stem
-from noctaya_api._model_listing import ModelListing
-from noctaya_api.engine._description import Format, Model
+from noctaya_api._shared.engine.description import Format, Model
+from noctaya_api._shared.weights.gguf_names import first_shard, is_gguf, is_model, shards, stem
+from noctaya_api._shared.weights.listing import ModelListing
 
 from noctaya_cli.models.describe.checkpoint import checkpoint_format, describe_checkpoint, weight_files
 from noctaya_cli.models.describe.gguf import describe_gguf

@@ -4,9 +4,9 @@ import re
 from collections.abc import Collection
 from typing import Final
 
-from noctaya_api._gguf_names import is_gguf
-from noctaya_api._model_listing import ModelListing
-from noctaya_api.engine._description import Format, Model
+from noctaya_api._shared.engine.description import Format, Model
+from noctaya_api._shared.weights.gguf_names import is_gguf
+from noctaya_api._shared.weights.listing import ModelListing
 from noctaya_api.v1alpha1.task import Task
 
 from noctaya_cli.models.describe.architectures import MODEL_TYPES, Architecture

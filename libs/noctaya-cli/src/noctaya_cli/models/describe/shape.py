@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Final
 
-from noctaya_api.engine._description import CacheKind, Layers
+from noctaya_api._shared.engine.description import CacheKind, Layers
 
 _EXPERT_SHARE: Final = 0.9
 """Of a mixture whose tensors are unknown."""

@@ -4,7 +4,7 @@ import re
 from dataclasses import dataclass
 from typing import Final
 
-from noctaya_api._model_listing import ModelListing
+from noctaya_api._shared.weights.listing import ModelListing
 from noctaya_api.v1alpha1.task import Task
 
 from noctaya_cli.models.describe.architectures import Architecture

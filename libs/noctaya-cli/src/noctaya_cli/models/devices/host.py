@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Final
 
 import psutil
-from noctaya_api.process._cgroup import memory_left, memory_limit
+from noctaya_api._shared.process.cgroup import memory_left, memory_limit
 
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.text.amounts import bytes_of

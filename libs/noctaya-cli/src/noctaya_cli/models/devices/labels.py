@@ -4,7 +4,7 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from noctaya_api.engine._description import Device
+from noctaya_api._shared.engine.description import Device
 from noctaya_api.v1alpha1.vendor import Vendor
 
 from noctaya_cli.models.devices.products import find_product, memory_by_name, parse_version

@@ -5,7 +5,7 @@ from itertools import pairwise
 from typing import Any, Final
 
 import yaml
-from noctaya_api._manifest_files import UNDECODABLE
+from noctaya_api._shared.manifests.files import UNDECODABLE
 from noctaya_api.yaml_documents import Document, YamlError, read_documents
 
 from noctaya_cli.models.file.arguments import SPLIT_FLAGS, has_comment, is_instruction, takes_many_values

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
-from noctaya_api._aliases import Targets, is_model_name, parse_aliases
-from noctaya_api._manifest_files import UnusableFile, read_text
+from noctaya_api._shared.gateway.aliases import Targets, is_model_name, parse_aliases
+from noctaya_api._shared.manifests.files import UnusableFile, read_text
 from noctaya_api.manifests import printable
 from noctaya_api.structural import Path as FieldPath
 from noctaya_api.yaml_documents import Document, YamlError

@@ -14,8 +14,8 @@ from operator import getitem
 from typing import Any, Final
 
 import yaml
-from noctaya_api._manifest_files import UNDECODABLE
-from noctaya_api._yaml_scalars import plain_value
+from noctaya_api._shared.manifests.files import UNDECODABLE
+from noctaya_api._shared.manifests.yaml_scalars import plain_value
 from noctaya_api.structural import Path
 from noctaya_api.yaml_documents import YamlError
 

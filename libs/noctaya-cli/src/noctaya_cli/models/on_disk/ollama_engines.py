@@ -4,7 +4,7 @@ import sys
 from dataclasses import replace
 from typing import Any, Final
 
-from noctaya_api.engine._description import Model
+from noctaya_api._shared.engine.description import Model
 from noctaya_api.engine.families import EngineTraits
 
 from noctaya_cli.models.on_disk import ollama_links

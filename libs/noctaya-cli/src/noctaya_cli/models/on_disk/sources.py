@@ -12,8 +12,8 @@ from itertools import takewhile
 from pathlib import Path
 from typing import Final
 
-from noctaya_api._aliases import is_model_name
-from noctaya_api._hub_page import read_address
+from noctaya_api._shared.gateway.aliases import is_model_name
+from noctaya_api._shared.weights.hub_page import read_address
 from noctaya_api.model_source import ModelSource, ModelSourceError, Scheme, parse_model_source
 
 from noctaya_cli.models.errors import OptionError

@@ -14,8 +14,13 @@ from functools import reduce
 from operator import add
 from typing import Final, NamedTuple
 
-from noctaya_api._gateway_usage import GatewayUsage, NotAUsagePage, ServiceUsage, parse_gateway_usage
-from noctaya_api._usage import STATES, totals
+from noctaya_api._shared.usage.gateway_usage import (
+    GatewayUsage,
+    NotAUsagePage,
+    ServiceUsage,
+    parse_gateway_usage,
+)
+from noctaya_api._shared.usage.ledger import STATES, totals
 from noctaya_api.v1alpha1.llmservice_usage import UsageStatus
 
 from noctaya_cli.views.objects import Object

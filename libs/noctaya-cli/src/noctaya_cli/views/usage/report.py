@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from datetime import UTC, date, datetime
 from typing import Any
 
-from noctaya_api._gateway_usage import KeyUsage
-from noctaya_api._usage import STATES
+from noctaya_api._shared.usage.gateway_usage import KeyUsage
+from noctaya_api._shared.usage.ledger import STATES
 
 
 @dataclass(frozen=True, kw_only=True)

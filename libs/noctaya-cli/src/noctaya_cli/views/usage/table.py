@@ -10,7 +10,7 @@ from itertools import groupby
 from operator import add
 from typing import Final
 
-from noctaya_api._usage import STATES
+from noctaya_api._shared.usage.ledger import STATES
 from noctaya_api.keep import time_text
 from noctaya_api.manifests import printable
 

@@ -1,0 +1,1 @@
+"""A cluster's devices, the ways to share them, and the operator's rights."""

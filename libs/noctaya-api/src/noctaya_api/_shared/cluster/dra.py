@@ -1,0 +1,173 @@
+"""The devices of dynamic resource allocation (resource.k8s.io/v1), from ResourceSlices and DeviceClasses."""
+
+from __future__ import annotations
+
+import math
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from decimal import Decimal
+from functools import cached_property
+from typing import Any, Final
+
+from noctaya_api._shared.cluster.device_selector import SelectorError, selects
+from noctaya_api.quantity import parse_quantity
+
+__all__ = ["MEMORY", "Device", "SelectorError", "amounts", "devices_of", "of_class", "selectors_of"]
+
+MEMORY: Final = "memory"
+_Object = Mapping[str, Any]
+
+
+@dataclass(frozen=True, kw_only=True)
+class Device:
+    """One device. Names of capacities and attributes have no domain if it is the driver's."""
+
+    driver: str
+    pool: str
+    node: str
+    """Empty if it does not belong to one node."""
+    entry: _Object
+    """As its ResourceSlice lists it."""
+    counter_sets: Mapping[str, _Object]
+    """The counters that the partitions in its pool draw from, by the name of their set."""
+
+    @property
+    def id(self) -> str:
+        """DRIVER/POOL/NAME, which is unique in a cluster."""
+        return f"{self.driver}/{self.pool}/{self.entry['name']}"
+
+    @cached_property
+    def capacity(self) -> dict[str, int]:
+        """The size of each capacity."""
+        return amounts(self.unqualified(self.entry.get("capacity")))
+
+    @property
+    def memory(self) -> int | None:
+        """Its memory in bytes, if the driver tells."""
+        return self.capacity.get(MEMORY)
+
+    @property
+    def product(self) -> str:
+        """The name of its model; empty if the driver does not tell."""
+        attributes = self._variable["attributes"][self.driver]
+        return str(attributes.get("productName") or attributes.get("model") or "")
+
+    @property
+    def consumable(self) -> bool:
+        """Whether several claims can have it, each with a part of its capacities."""
+        return bool(self.entry.get("allowMultipleAllocations"))
+
+    @property
+    def shareable(self) -> bool:
+        """Whether claims can share it by memory."""
+        return self.consumable and bool(self.memory)
+
+    @property
+    def taints(self) -> list[_Object]:
+        """The taints that keep claims off it."""
+        taints = self.entry.get("taints") or ()
+        return [taint for taint in taints if taint.get("effect") in {"NoSchedule", "NoExecute"}]
+
+    def unqualified(self, named: _Object | None) -> dict[str, Any]:
+        """A mapping without the driver's domain in its keys."""
+        return {name.removeprefix(f"{self.driver}/"): value for name, value in (named or {}).items()}
+
+    def consumption(self, requests: Mapping[str, int]) -> dict[str, int] | None:
+        """What a request takes of each capacity, after defaults and rounding; None if it can't be met."""
+        asked = self.unqualified(requests)
+        if any(amount > self.capacity.get(name, -1) for name, amount in asked.items()):
+            return None
+        taken = dict(self.capacity)
+        for name, stated in self.unqualified(self.entry.get("capacity")).items() if self.consumable else ():
+            policy, whole = stated.get("requestPolicy") or {}, self.capacity[name]
+            amount = _rounded(asked[name], policy) if name in asked else _amount(policy.get("default", whole))
+            if amount is None or amount > whole:
+                return None
+            taken[name] = amount
+        return taken
+
+    def passes(self, selectors: Iterable[str]) -> bool:
+        """Whether all of these CEL expressions select it. Raises SelectorError."""
+        return all(selects(expression, self._variable) for expression in selectors)
+
+    @cached_property
+    def _variable(self) -> _Object:
+        attributes = {
+            # Other types, such as versions, equal nothing and have no methods here.
+            name: next((typed[kind] for kind in ("string", "int", "bool") if kind in typed), object())
+            for name, typed in (self.entry.get("attributes") or {}).items()
+        }
+        return {
+            "driver": self.driver,
+            "allowMultipleAllocations": self.consumable,
+            "attributes": self._by_domain(attributes),
+            "capacity": self._by_domain({name: Decimal(size) for name, size in self.capacity.items()}),
+        }
+
+    def _by_domain(self, values: _Object) -> _Object:
+        domains = _Domains()
+        for qualified, value in values.items():
+            domain, _, name = qualified.rpartition("/")
+            domains.setdefault(domain or self.driver, {})[name] = value
+        return domains
+
+
+class _Domains(dict[str, dict[str, Any]]):
+    """Values by domain. To a selector an unknown domain is empty."""
+
+    def __missing__(self, domain: str) -> dict[str, Any]:
+        return {}
+
+
+def devices_of(slices: Iterable[_Object]) -> list[Device]:
+    """The devices in the newest generation of each pool, if all of its slices are there."""
+    pools: defaultdict[tuple[str, str], list[_Object]] = defaultdict(list)
+    for spec in (each["spec"] for each in slices):
+        pools[spec["driver"], spec["pool"]["name"]].append(spec)
+    found = []
+    for (driver, pool), specs in sorted(pools.items()):
+        newest = max(spec["pool"].get("generation", 0) for spec in specs)
+        current = [spec for spec in specs if spec["pool"].get("generation", 0) == newest]
+        if len(current) < current[0]["pool"].get("resourceSliceCount", 1):
+            continue
+        sets = {each["name"]: each["counters"] for spec in current for each in spec.get("sharedCounters", ())}
+        for spec in current:
+            for entry in spec.get("devices") or ():
+                node = spec.get("nodeName") or entry.get("nodeName") or ""
+                found.append(Device(driver=driver, pool=pool, node=node, entry=entry, counter_sets=sets))
+    return found
+
+
+def selectors_of(spec: _Object) -> tuple[str, ...]:
+    """The CEL expressions of a request, or of a DeviceClass's spec."""
+    return tuple((each.get("cel") or {}).get("expression", "") for each in spec.get("selectors") or ())
+
+
+def of_class(device_class: _Object, devices: Sequence[Device]) -> list[Device]:
+    """The devices that a DeviceClass selects. Raises SelectorError."""
+    selectors = selectors_of(device_class.get("spec") or {})
+    return [device for device in devices if device.passes(selectors)]
+
+
+def amounts(quantities: _Object | None) -> dict[str, int]:
+    """Quantities, bare or in a field `value`, rounded up to whole numbers."""
+    return {
+        name: _amount(each["value"] if isinstance(each, Mapping) else each)
+        for name, each in (quantities or {}).items()
+    }
+
+
+def _amount(quantity: str | int) -> int:
+    return math.ceil(parse_quantity(quantity))
+
+
+def _rounded(amount: int, policy: _Object) -> int | None:
+    """The least amount from `amount` on that a request policy allows."""
+    if values := policy.get("validValues"):
+        return min((value for value in map(_amount, values) if value >= amount), default=None)
+    limits = amounts(policy.get("validRange"))
+    least, step = limits.get("min", 0), limits.get("step") or 1
+    rounded = max(amount, least)
+    rounded += (least - rounded) % step
+    return rounded if rounded <= limits.get("max", rounded) else None

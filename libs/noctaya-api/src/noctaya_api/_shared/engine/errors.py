@@ -1,0 +1,255 @@
+"""Finds an engine's own error in its log, and knows the remedies for common ones.
+
+A log is untrusted and may hold secrets, so all text that leaves this module has passed `safe_line`.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from noctaya_api._shared.text.log_text import log_lines, safe_line
+
+MAX_LOG: Final = 256 * 1024
+"""Characters at the end of a log that are searched. vLLM prints several tracebacks after its root cause."""
+MAX_ERROR: Final = 600
+"""Characters of an error line."""
+MAX_EXCERPT: Final = 6000
+"""Characters of an excerpt."""
+LAST_LINES: Final = 24
+"""An error further from the end than this many lines is one that the engine has survived."""
+
+_PREFIX: Final = re.compile(
+    r"(?:\([\w-]{1,40} pid=\d{1,10}\) ?|\[rank\d{1,5}\]: ?){0,4}"
+    r"(?:(?P<level>[A-Z]{4,8}) \d\d-\d\d [\d:.]{8,15} \[[^\]]{1,120}\] ?)?"
+)
+"""vLLM's process name, and the level, time and place of its logger."""
+_INFO: Final = re.compile(r"(?:\([\w-]{1,40} pid=\d{1,10}\) )?INFO \d")
+_LLAMACPP_ERROR: Final = re.compile(r"\d{1,9}(?:\.\d{1,3}){3} E (.+)")
+_EXCEPTION: Final = re.compile(r"[\w.]{0,120}(?:Error|Exception): | +Value error, ")
+_ERROR: Final = re.compile(r"(?:[\w. -]{1,40}: )?(?:error|fatal|panic)(?::| while )", re.IGNORECASE)
+_CONSEQUENCE: Final = re.compile(r"root cause|Engine process failed to start|EngineDeadError")
+_SUPERVISOR_NOTE: Final = re.compile(r"noctaya supervisor: (?!error: )")
+"""The standby supervisor shares the engine's log, and reports its waits there."""
+_VALIDATION: Final = re.compile(r"validation errors? for \w+$")
+
+
+@dataclass(frozen=True, kw_only=True)
+class Cause:
+    """A common reason why an engine does not start."""
+
+    name: str
+    remedy: str
+    """A sentence without a full stop that holds on one machine and on a cluster."""
+    signs: tuple[str, ...]
+    """Parts of error lines, in lower case."""
+
+
+CAUSES: Final = (
+    Cause(
+        name="ContextTooLarge",
+        remedy="the context does not fit into memory beside the weights: shorten it (vLLM: "
+        "--max-model-len auto; llama.cpp: --ctx-size)",
+        signs=("larger than the available kv cache", "can be stored in kv cache", "buffer for kv cache"),
+    ),
+    Cause(
+        name="ContextBeyondModel",
+        remedy="the model does not support so long a context: lower --max-model-len, or set it to auto",
+        signs=("greater than the derived max_model_len",),
+    ),
+    Cause(
+        name="AcceleratorInUse",
+        remedy="another process holds accelerator memory: stop it, or lower --gpu-memory-utilization",
+        signs=("free memory on device",),
+    ),
+    Cause(
+        name="AcceleratorMemory",
+        remedy="the accelerator has too little memory: use a quantised or smaller model, a shorter context, "
+        "or more accelerators",
+        signs=(
+            *(
+                "outofmemoryerror",
+                "cuda out of memory",
+                "hip out of memory",
+                "npu out of memory",
+            ),
+            "cuda error: out of memory",
+            *("cudamalloc failed", "unable to allocate cuda", "outofdevicememory", "not enough gpu memory"),
+            "no available memory for the cache blocks",
+        ),
+    ),
+    Cause(
+        name="HostMemory",
+        remedy="there is too little memory: give the engine more, or use a shorter context or a quantised or "
+        "smaller model",
+        signs=(
+            *("insufficient memory", "failed to allocate", "cannot allocate memory", "can't allocate memory"),
+            *("requires more system memory", "std::bad_alloc", "available memory on node"),
+        ),
+    ),
+    Cause(
+        name="AcceleratorCount",
+        remedy="--tensor-parallel-size must equal the number of accelerators and divide the model's "
+        "attention heads",
+        signs=("larger than the number of available gpus", "divisible by tensor parallel size"),
+    ),
+    Cause(
+        name="AcceleratorTooOld",
+        remedy="the accelerator does not support this number format: use --dtype float16 or another "
+        "quantisation",
+        signs=("bfloat16 is only supported on gpus", "not supported for the current gpu"),
+    ),
+    Cause(
+        name="NoAccelerator",
+        remedy="the engine finds no accelerator that it can use: give it one, and check that the driver is "
+        "recent enough for this build of the engine",
+        signs=(
+            *("failed to infer device type", "no cuda gpus are available", "found no nvidia driver"),
+            *("driver on your system is too old", "driver version is insufficient", "libcuda.so"),
+        ),
+    ),
+    Cause(
+        name="BadArgument",
+        remedy="the engine refuses an argument: compare the arguments with its --help (Ollama takes lines of "
+        "a Modelfile)",
+        signs=(
+            *("unrecognized arguments", "error: argument ", "error: invalid argument", "unexpected argument"),
+            *("error while handling argument", "unknown parameter", "command must be one of"),
+        ),
+    ),
+    Cause(
+        name="RemoteCode",
+        remedy="the model runs its own code: if you trust it, add --trust-remote-code",
+        signs=("trust_remote_code=true", "contains custom code"),
+    ),
+    Cause(
+        name="UnknownArchitecture",
+        remedy="this version of the engine does not know the model's architecture: use a newer version or "
+        "another engine",
+        signs=("unknown model architecture", "does not recognize this architecture", "model architectures ["),
+    ),
+    Cause(
+        name="AccessDenied",
+        remedy="the model is gated or private: accept its terms on the hub, and give the engine a token "
+        "(HF_TOKEN)",
+        signs=("gated repo", "401 client error"),
+    ),
+    Cause(
+        name="BrokenWeights",
+        remedy="the weights are damaged or in another format: check the file, and download it again",
+        signs=(
+            *("corrupted or incomplete", "invalid magic", "not in gguf format", "exceeds file size"),
+            "error while deserializing header",
+        ),
+    ),
+    Cause(
+        name="MissingWeights",
+        remedy="the engine finds no weights in its format: check the model's URI and include patterns "
+        "(llama.cpp and Ollama need a GGUF file)",
+        signs=(
+            *("failed to open gguf file", "there is no .gguf file", "cannot find any model weights"),
+            "invalid repository id or local directory",
+        ),
+    ),
+)
+"""The first that matches counts, so the more specific ones come first."""
+
+
+def error_line(log: str) -> str:
+    """The line that best says why an engine ended, else its last line; empty for an empty log."""
+    lines = [line for line in _last_lines(log) if not _SUPERVISOR_NOTE.match(line)]
+    return safe_line(_find_error(lines)[1].strip(), limit=MAX_ERROR) if lines else ""
+
+
+def known_cause(log_or_line: str) -> Cause | None:
+    """The cause of the error in a log, in a result of `error_line`, or in a message that quotes one."""
+    lines = _last_lines(log_or_line)
+    error = _find_error(lines)[1].lower() if lines else ""
+    return next((cause for cause in CAUSES if any(sign in error for sign in cause.signs)), None)
+
+
+def log_excerpt(log: str) -> str:
+    """The end of a log. If its error is further up, half of the excerpt is what leads to the error."""
+    lines = _last_lines(log)
+    if not lines:
+        return ""
+    error, end = _find_error(lines)[0], _tail(lines, MAX_EXCERPT)
+    if error >= len(lines) - len(end):
+        return "\n".join(end)
+    start, end = _tail(lines[: error + 1], MAX_EXCERPT // 2), _tail(lines, MAX_EXCERPT // 2 - 40)
+    return "\n".join([*start, f"[{len(lines) - len(end) - error - 1} lines left out]", *end])
+
+
+def _last_lines(log: str) -> list[str]:
+    if len(log) <= MAX_LOG:
+        return log_lines(log)
+    # The rest of a line that was cut may be the rest of a secret.
+    return log_lines(log[-MAX_LOG:].partition("\n")[2]) or ["…"]
+
+
+def _tail(lines: Sequence[str], size: int) -> list[str]:
+    """The last lines that fit into `size` characters."""
+    kept = []
+    for line in reversed(lines):
+        safe = safe_line(line, limit=MAX_ERROR)
+        if (size := size - len(safe) - 1) < 0:
+            break
+        kept.append(safe)
+    return kept[::-1]
+
+
+def _find_error(lines: Sequence[str]) -> tuple[int, str]:
+    """The index and the text of the error among lines of which there is at least one."""
+    last = range(max(0, len(lines) - LAST_LINES), len(lines))
+    for index in last:  # llama.cpp names the cause first, and then each of its consequences
+        # With `--offline` it always misses an optional file of presets.
+        if (found := _LLAMACPP_ERROR.match(lines[index])) and not found[1].endswith("preset.ini"):
+            return index, found[1]
+    errors = _errors(lines)
+    index, message = next(errors, (-1, ""))
+    if index < last.start:
+        return len(lines) - 1, _json_message(_message(lines[-1]))
+    if _CONSEQUENCE.search(message):  # vLLM's API server only points to the error of its core or a worker
+        index = next((index for index, message in errors if not _CONSEQUENCE.search(message)), index)
+    return _with_details(lines, index)
+
+
+def _errors(lines: Sequence[str]) -> Iterator[tuple[int, str]]:
+    """Index and text of each error, last first. A bare traceback is harmless if the engine logs on."""
+    went_on = False
+    for index in reversed(range(len(lines))):
+        message = _message(lines[index])
+        went_on = went_on or bool(_INFO.match(message))
+        if (_EXCEPTION.match(message) or _ERROR.match(message)) and not (went_on and message == lines[index]):
+            yield index, message
+
+
+def _with_details(lines: Sequence[str], index: int) -> tuple[int, str]:
+    """An error. Pydantic gives it below its heading, after the name of the field if there is one."""
+    message = _message(lines[index])
+    if not _VALIDATION.search(message):
+        return index, message.partition(" [type=")[0]
+    details = []
+    for last in range(index + 1, min(index + 3, len(lines))):
+        details.append(_message(lines[last]))
+        if details[-1].startswith(" "):
+            return last, ": ".join(part.strip() for part in details).partition(" [type=")[0]
+    return index, message
+
+
+def _message(line: str) -> str:
+    """A line without its prefix. A warning keeps it, so that a traceback in it is not taken for an error."""
+    prefix = _PREFIX.match(line)
+    return line if prefix is None or prefix["level"] in {"DEBUG", "INFO", "WARNING"} else line[prefix.end() :]
+
+
+def _json_message(line: str) -> str:
+    """The `msg` or `message` of a line of JSON; any other line as it is."""
+    try:
+        record = json.loads(line)
+    except (ValueError, RecursionError):
+        return line
+    return str(record.get("msg") or record.get("message") or line) if isinstance(record, dict) else line

@@ -1,0 +1,27 @@
+"""The tasks whose requests a gateway passes on to an engine."""
+
+from collections.abc import Mapping
+
+from noctaya_api import names
+from noctaya_api._shared.engine.settings import CommandLine
+from noctaya_api.engine.families import FAMILIES
+from noctaya_api.engine.plan import EnginePlan
+from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_api.v1alpha1.task import Task
+
+
+def task_environment(task: Task | None, family: Family, engine: EnginePlan) -> dict[str, str]:
+    """The gateway's variable with the model's task, then those that its engine may answer too, by itself or
+    by a flag such as `--embeddings`. Empty if the task is unknown."""
+    if task is None:
+        return {}
+    traits = FAMILIES[family]
+    env = {entry["name"]: str(entry.get("value", "")) for entry in engine.env}
+    flagged = traits.settings(CommandLine((*engine.command, *engine.args), env)).tasks
+    tasks = (task, *traits.side_tasks.get(task, ()), *(() if task in flagged else sorted(flagged)))
+    return {names.ENV_TASKS: ",".join(dict.fromkeys(tasks))}
+
+
+def stated_task(variables: Mapping[str, str]) -> str:
+    """The model's task in a gateway's variables; empty if they have none."""
+    return variables.get(names.ENV_TASKS, "").partition(",")[0]

@@ -1,0 +1,1 @@
+"""Client keys: their file, their names and their header."""

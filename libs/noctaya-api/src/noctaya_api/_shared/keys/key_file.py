@@ -1,0 +1,247 @@
+"""The format of a file of client keys (rule G10, decision 0021).
+
+One key a line, followed by optional attributes and a comment:
+
+    sk-6f1c...  name=batch rpm=60 tpm=20000 concurrent=4  # nightly jobs
+
+`name` is what logs and metrics call the key; without it, it is `key-N` (see `_key_numbers`). `rpm`
+and `concurrent` limit the requests a minute and at a time; 0 is no limit, and what is not given is the
+service's default. `tpm` limits the tokens a minute and has no default. Keys of one name are one client's and
+share the strictest of their limits. `admin=true` opens the engine's administrative routes.
+
+Each line is judged alone and without the service's defaults, so a mistake affects one key, and no later
+change of a service can make a file invalid.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from typing import Final
+
+from noctaya_api._shared.keys.key_numbers import KeyNumbers
+from noctaya_api._shared.process.secret_file import numbered_lines, why_empty
+
+NAME = re.compile(r"[A-Za-z0-9]([-._A-Za-z0-9]{0,61}[A-Za-z0-9])?")
+"""What a name may look like: a label value of Kubernetes."""
+NAME_RULE: Final = (
+    "a name is 1 to 63 letters, digits, dashes, dots and underscores, and begins and ends with a "
+    "letter or digit"
+)
+LARGEST = 1_000_000
+"""Largest limit of requests."""
+LARGEST_TPM: Final = 1_000_000_000
+SHORT: Final = 16
+"""Keys with fewer characters get a warning."""
+
+_ATTRIBUTES: Final = ("name", "rpm", "tpm", "concurrent", "admin")
+_ATTRIBUTE: Final = re.compile(b"(%b)=" % "|".join(_ATTRIBUTES).encode(), re.IGNORECASE)
+_HEADING: Final = re.compile(rb"[-=*_~+.]+|\[.*\]|.*:|(//|;).{0,13}")
+"""Rules, section names, labels, and short comments of other languages."""
+_NOT_ONE_KEY: Final = {
+    re.compile(rb"(?i)(?=\w*(key|token|secret))\w+=[^=].*"): "NAME= before it; write the key alone",
+    re.compile(rb"[\w-]+([,;][\w-]*)+"): "commas or semicolons; write one key on each line",
+    re.compile(rb"\[?(\"|'|\xe2\x80\x9c).+(\"|'|\xe2\x80\x9d)[],]?"): "quotes; write the key alone",
+}
+"""Pastes from an environment file or a list. Such a word stays one key, since a client may be sending it."""
+_CONTROL: Final = re.compile(rb"[\x00-\x1f\x7f]")
+
+
+@dataclass(frozen=True)
+class KeyLimits:
+    """Requests a minute and at a time, and tokens a minute; 0 is no limit."""
+
+    requests_per_minute: int = 0
+    concurrent: int = 0
+    tokens_per_minute: int = 0
+
+
+UNLIMITED = KeyLimits()
+
+
+@dataclass(frozen=True)
+class ClientKey:
+    """A key that was accepted: its name, its limits at the service, and whether it may administer."""
+
+    name: str
+    limits: KeyLimits
+    admin: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class KeyLine:
+    """The attributes on one line; a limit of None stands for the service's default."""
+
+    name: str
+    rpm: int | None
+    concurrent: int | None
+    admin: bool
+    tpm: int | None = None
+    numbered: bool = False
+    """Whether the name was assigned, for lack of `name=`."""
+
+
+_IGNORED: Final = KeyLine("(ignored)", None, None, admin=False)
+"""A line without a usable key, which still has a position."""
+
+
+@dataclass(eq=False)
+class KeySet:
+    """One version of a key file. It holds digests instead of keys, so a lookup's time reveals no key."""
+
+    lines: dict[bytes, KeyLine] = field(default_factory=dict)
+    """By the digest of the key."""
+    by_name: dict[str, list[KeyLine]] = field(default_factory=dict)
+    errors: list[str] = field(default_factory=list)
+    """Mistakes, each with its line number and without a key."""
+    weak: list[int] = field(default_factory=list)
+    """Numbers of the lines whose key is short or not ASCII: often a heading or a paste that went wrong."""
+    renamed: dict[str, str] = field(default_factory=dict)
+    """Each `key-N` that a gateway which starts now would not give to the same key: that key's name there, or
+    empty text if the key was removed."""
+
+    def find(self, digest: bytes, default: KeyLimits = UNLIMITED) -> ClientKey | None:
+        """The key with this digest at a service with these default limits."""
+        line = self.lines.get(digest)
+        if line is None:
+            return None
+        same = self.by_name[line.name]
+        limits = KeyLimits(
+            _strictest((other.rpm for other in same), default.requests_per_minute),
+            _strictest((other.concurrent for other in same), default.concurrent),
+            _strictest((other.tpm for other in same), 0),
+        )
+        return ClientKey(line.name, limits, line.admin)
+
+
+def digest_of(secret: bytes) -> bytes:
+    """What a key is stored and looked up by."""
+    return hashlib.sha256(secret).digest()
+
+
+def parse_keys(
+    content: bytes, previous: Mapping[bytes, KeyLine] | None = None, numbers: KeyNumbers | None = None
+) -> KeySet:
+    """The keys of a file; `numbers` has named those of its earlier versions.
+
+    Whether the key on an invalid line works depends on that line alone, so a restart brings no outage. If
+    it works, it has the name and limits of its `previous` line, or else the line's valid ones. It never has
+    `admin`, which the edit may have been meant to take away.
+
+    Raises:
+        ValueError: no key is usable. The message holds no key.
+    """
+    keys = KeySet()
+    found: list[tuple[int, bytes, KeyLine]] = []
+    for number, text in numbered_lines(content):
+        secret, *words = text.split()
+        digest = digest_of(secret)
+        try:
+            line = _parse_line(secret, words)
+        except ValueError as error:
+            if not _begins_with_key(secret, words):
+                keys.errors.append(f"line {number}: {error}; the line is ignored")
+                found.append((number, b"", _IGNORED))
+                continue
+            keys.errors.append(f"line {number}: {error}; its key works, but maybe with other limits")
+            line = replace((previous or {}).get(digest) or _valid_part(secret, words), admin=False)
+        else:
+            if extra := next((text for form, text in _NOT_ONE_KEY.items() if form.fullmatch(secret)), ""):
+                keys.errors.append(f"line {number}: the whole word counts as one key, with the {extra}")
+        if len(secret) < SHORT or not secret.isascii():
+            keys.weak.append(number)
+        found.append((number, digest, line))
+    if all(line is _IGNORED for _, _, line in found):
+        raise ValueError(keys.errors[0] if keys.errors else why_empty(content, "key"))
+    _add_named(keys, found, numbers or KeyNumbers())
+    return keys
+
+
+def _add_named(keys: KeySet, found: list[tuple[int, bytes, KeyLine]], numbers: KeyNumbers) -> None:
+    """Add the lines, each given with its number and its key's digest, under their final names."""
+    given = [(digest, "" if line.numbered else line.name) for _, digest, line in found]
+    first_of_name: dict[str, tuple[int, KeyLine]] = {}
+    after_restart: dict[bytes, str] = {}
+    for (number, digest, parsed), name, fresh_name in zip(
+        found, numbers.assign(given), KeyNumbers().assign(given), strict=True
+    ):
+        if parsed is _IGNORED:
+            continue
+        line = replace(parsed, name=name) if parsed.numbered else parsed
+        first_number, first = first_of_name.setdefault(name, (number, line))
+        if any(map(_differ, (first.rpm, first.tpm, first.concurrent), (line.rpm, line.tpm, line.concurrent))):
+            keys.errors.append(
+                f"line {number}: line {first_number} has the same name and other limits; the stricter apply"
+            )
+        keys.lines.setdefault(digest, line)
+        keys.by_name.setdefault(name, []).append(line)
+        after_restart.setdefault(digest, fresh_name)
+    keys.renamed = numbers.renamed(after_restart)
+
+
+def _begins_with_key(first: bytes, words: list[bytes]) -> bool:
+    """Whether the first word of an invalid line is clearly a key, and no heading or label of another word."""
+    if _ATTRIBUTE.match(first) or _CONTROL.search(first) or _HEADING.fullmatch(first):
+        return False
+    if any(len(word) >= SHORT and b"=" not in word for word in words):
+        return False
+    random = len(first) >= SHORT and re.search(rb"[0-9]", first) is not None
+    return random or words[0].decode("utf-8", "replace").lower().startswith(_ATTRIBUTES)
+
+
+def _valid_part(secret: bytes, words: list[bytes]) -> KeyLine:
+    """The line without the words that make it invalid."""
+    valid: list[bytes] = []
+    for word in words:
+        with suppress(ValueError):
+            _parse_line(secret, [*valid, word])
+            valid.append(word)
+    return _parse_line(secret, valid)
+
+
+def _parse_line(secret: bytes, words: list[bytes]) -> KeyLine:
+    if _ATTRIBUTE.match(secret):
+        raise ValueError("the key must come first, with its attributes on the same line")
+    if _CONTROL.search(secret):
+        raise ValueError("the key holds control characters; save the whole file as UTF-8")
+    if _HEADING.fullmatch(secret):
+        raise ValueError("this looks like a heading and not like a key; begin a comment with #")
+    found: dict[str, str] = {}
+    for word in words:
+        name, separator, value = word.decode("utf-8", "replace").partition("=")
+        if not separator or name not in _ATTRIBUTES:
+            raise ValueError(
+                "what follows the key must be name=, rpm=, tpm=, concurrent=, admin= or a # comment, "
+                "separated by blanks"
+            )
+        if name in found:
+            raise ValueError(f"{name}= is there twice")
+        found[name] = value
+    name, numbered = found.get("name", ""), "name" not in found
+    if not (numbered or NAME.fullmatch(name)):
+        raise ValueError(NAME_RULE)
+    admin = found.get("admin", "false").lower()
+    if admin not in ("true", "false"):
+        raise ValueError("admin= is true or false")
+    tpm = _limit("tpm", found, LARGEST_TPM)
+    return KeyLine(name, _limit("rpm", found), _limit("concurrent", found), admin == "true", tpm, numbered)
+
+
+def _limit(name: str, found: dict[str, str], largest: int = LARGEST) -> int | None:
+    value = found.get(name)
+    if value is None:
+        return None
+    if not (value.isascii() and value.isdigit() and len(value) <= 10 and int(value) <= largest):
+        raise ValueError(f"{name}= is a whole number from 0 (no limit) to {largest}")
+    return int(value)
+
+
+def _differ(one: int | None, other: int | None) -> bool:
+    return one is not None and other is not None and one != other
+
+
+def _strictest(limits: Iterable[int | None], default: int) -> int:
+    return min(filter(None, (default if limit is None else limit for limit in limits)), default=0)

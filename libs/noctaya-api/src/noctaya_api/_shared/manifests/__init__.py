@@ -1,0 +1,1 @@
+"""How manifests are found and read, and hints for their mistakes."""

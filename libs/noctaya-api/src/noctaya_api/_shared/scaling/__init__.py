@@ -1,0 +1,1 @@
+"""What keeps a service awake or stops it, apart from its requests."""

@@ -1,0 +1,1 @@
+"""Untrusted text, made safe for logs and terminals."""

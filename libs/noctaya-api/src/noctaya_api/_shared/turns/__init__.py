@@ -1,0 +1,1 @@
+"""What the operator and a run both need to let models take turns."""

@@ -1,0 +1,1 @@
+"""Accelerator time, requests and tokens: how they are counted, reported and stored."""
