@@ -62,7 +62,7 @@ scaler:
   # Log level.
   # @schema logLevel
   logLevel: info
-  # Extra environment of the container: any variable in docs/settings.md.
+  # Extra environment of the container: any variable in docs/reference/settings.md.
   # @schema env
   extraEnv: []
   # Resources of the container. If empty, small requests and generous limits.

@@ -117,7 +117,7 @@ gateway:
   # Pod port for /metrics and /noctaya/*, which no Service exposes. With 0, every client can read them.
   # @schema {minimum: 0, maximum: 65535}
   operationsPort: 0
-  # Extra environment of the container: any variable in docs/settings.md.
+  # Extra environment of the container: any variable in docs/reference/settings.md.
   # @schema env
   extraEnv: []
   # Resources of the container. If empty, small requests and generous limits.

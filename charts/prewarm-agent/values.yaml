@@ -82,7 +82,7 @@ job:
   # Room on the node for a pulled OCI artifact before it is verified.
   # @schema {pattern: "^[0-9]+(Mi|Gi|Ti|M|G|T)?$"}
   stagingSize: 50Gi
-  # Extra environment of the agent: any variable in docs/settings.md, proxies too.
+  # Extra environment of the agent: any variable in docs/reference/settings.md, proxies too.
   # @schema env
   extraEnv: []
   # Resources of the agent's container.

@@ -1,4 +1,4 @@
-"""A `noctaya run` with the stub behind the aliases of docs/clients.md, and a model that no test asks for."""
+"""A `noctaya run` with the stub behind the aliases of the manual, and a model that no test asks for."""
 
 import json
 import shlex

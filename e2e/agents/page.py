@@ -1,9 +1,9 @@
-"""The settings that docs/clients.md gives for each program."""
+"""The settings that docs/reference/clients.md gives for each program."""
 
 import re
 from pathlib import Path
 
-PAGE = Path(__file__).parents[2] / "docs/clients.md"
+PAGE = Path(__file__).parents[2] / "docs/reference/clients.md"
 URL = "http://models.default.svc"
 KEY = "sk-made-up-for-this-test"
 

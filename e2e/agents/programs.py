@@ -28,7 +28,7 @@ class Program(ABC):
 
     part: ClassVar[str]
     heading: ClassVar[str]
-    """Its section of docs/clients.md."""
+    """Its section of docs/reference/clients.md."""
     family: ClassVar[str] = "vllm"
     """The engine that the stub imitates for it."""
     sends_key: ClassVar[bool] = True

@@ -1,4 +1,4 @@
-"""Real programs at the shared URL, with the settings of docs/clients.md."""
+"""Real programs at the shared URL, with the settings of docs/reference/clients.md."""
 
 import re
 

@@ -48,6 +48,6 @@ def test_every_alert_says_what_to_do_and_how_bad_it_is(rules: dict[str, Any]) ->
 
 
 def test_the_alerts_are_listed(rules: dict[str, Any]) -> None:
-    page = ROOT / "docs" / "observability.md"
+    page = ROOT / "docs" / "operate" / "monitoring.md"
     listed = re.findall(r"^\| `(Noctaya\w+)` \|", page.read_text(), re.MULTILINE)
     assert sorted(listed) == sorted(names(rules))

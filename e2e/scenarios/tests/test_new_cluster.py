@@ -122,7 +122,7 @@ def test_pods_obey_random_users_and_taints_and_a_removal_leaves_what_the_page_sa
     lab: Lab, scene: Scene, registry: str, tmp_path: Path, request: pytest.FixtureRequest
 ) -> None:
     def run(beginning: str, service: str = "") -> str:
-        command = next(line for line in commands_of("docs/install.md") if line.startswith(beginning))
+        command = next(line for line in commands_of("docs/operate/install.md") if line.startswith(beginning))
         names = {"SERVICE": service, "NAMESPACE": scene.namespace, "kubectl": f"kubectl -n {scene.namespace}"}
         return Shell(tmp_path, kubeconfig=lab.cluster.kubeconfig, names=names).run(command)
 

@@ -28,7 +28,7 @@ LONGER_THAN_THE_UPGRADE = "10m"
 def test_an_upgrade_cuts_no_stream_and_restarts_no_engine(
     lab: Lab, scene: Scene, turns: Turns, tmp_path: Path, commit: str
 ) -> None:
-    upgrade = next(line for line in commands_of("docs/upgrade.md") if line.startswith("helm upgrade"))
+    upgrade = next(line for line in commands_of("docs/operate/upgrade.md") if line.startswith("helm upgrade"))
     lab.cluster.load_image(*released.ensure(commit))
     scaling = dict.fromkeys(("drainTimeout", "scaleDownStabilization"), LONGER_THAN_THE_UPGRADE)
     spec = prewarmed(scene, scene.runtime(**SLOW), scaling=scaling)

@@ -1,5 +1,5 @@
 # vLLM on one share of a time-sliced NVIDIA A10 (24 GB). The device plugin must offer the GPU twice, as
-# nvidia.com/gpu.shared: see "Small models beside a large one" in docs/accelerators.md.
+# nvidia.com/gpu.shared: see "Small models beside a large one" in docs/reference/accelerators.md.
 apiVersion: serving.noctaya.io/v1alpha1
 kind: InferenceRuntime
 metadata:

@@ -1,5 +1,5 @@
 # vLLM on an NVIDIA A10 (24 GB) that the device plugin offers three times, as nvidia.com/gpu.shared.
-# docs/standby.md says how to set up the node and the namespace.
+# docs/reference/standby.md says how to set up the node and the namespace.
 apiVersion: serving.noctaya.io/v1alpha1
 kind: InferenceRuntime
 metadata:

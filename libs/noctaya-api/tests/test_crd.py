@@ -8,7 +8,7 @@ REPOSITORY = Path(__file__).parents[3]
 
 
 def test_the_committed_crds_and_reference_are_what_the_models_say() -> None:
-    files = render_files(REPOSITORY / "charts/operator/files/crds", REPOSITORY / "docs/crd.md")
+    files = render_files(REPOSITORY / "charts/operator/files/crds", REPOSITORY / "docs/reference/crd.md")
     for path, text in files.items():
         assert path.read_text(encoding="utf-8") == text, f"{path} is stale: run python -m noctaya_api.crd"
 
@@ -147,7 +147,7 @@ def test_the_check_fails_and_shows_what_differs(
 
 
 def test_the_reference_names_every_field_with_default_and_rules() -> None:
-    text = (REPOSITORY / "docs/crd.md").read_text(encoding="utf-8")
+    text = (REPOSITORY / "docs/reference/crd.md").read_text(encoding="utf-8")
     rows = {line.split("|")[1].strip(): line for line in text.splitlines() if line.startswith("| `")}
     assert "| `5m` |" in rows["`spec.scaling.activationTimeout`"]
     assert "at least 1" in rows["`spec.endpoint.maxQueue`"]

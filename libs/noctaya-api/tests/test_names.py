@@ -32,7 +32,7 @@ def test_no_two_settings_share_an_environment_variable() -> None:
 
 
 def test_every_environment_variable_of_ours_is_on_the_settings_page() -> None:
-    documented = (Path(__file__).parents[3] / "docs/settings.md").read_text(encoding="utf-8")
+    documented = (Path(__file__).parents[3] / "docs/reference/settings.md").read_text(encoding="utf-8")
     ours = [value for value in vars(names).values() if str(value).startswith("NOCTAYA_")]
     missing = [value for value in ours if f"`{value.removeprefix('NOCTAYA_')}`" not in documented]
     assert missing == []

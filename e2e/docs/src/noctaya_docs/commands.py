@@ -7,7 +7,15 @@ from markdown_it import MarkdownIt
 from markdown_it.token import Token
 
 REPOSITORY: Final = Path(__file__).parents[4]
-PATTERNS: Final = ("README.md", "SECURITY.md", "docs/*.md", "examples/**/*.md")
+PATTERNS: Final = (
+    "README.md",
+    "SECURITY.md",
+    "docs/*.md",
+    "docs/guides/*.md",
+    "docs/operate/*.md",
+    "docs/reference/*.md",
+    "examples/**/*.md",
+)
 PAGES = [str(page.relative_to(REPOSITORY)) for glob in PATTERNS for page in sorted(REPOSITORY.glob(glob))]
 NOT_RUN: Final = {
     "./dev demo": "`./dev test --all` has it as a step",

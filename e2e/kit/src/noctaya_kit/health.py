@@ -9,7 +9,7 @@ from lupa.lua51 import LuaRuntime
 
 from .kubernetes import Object, conditions_of
 
-INSTALL_PAGE = Path(__file__).parents[4] / "docs" / "install.md"
+INSTALL_PAGE = Path(__file__).parents[4] / "docs" / "operate" / "install.md"
 
 
 class Health(StrEnum):
@@ -36,7 +36,7 @@ def kstatus(resource: Object) -> Health:
 
 
 def argo_health(resource: Object) -> str:
-    """What the Lua health check in docs/install.md returns for an LLMService or LLMGateway."""
+    """What the Lua health check in docs/operate/install.md returns for an LLMService or LLMGateway."""
     if resource["metadata"].get("deletionTimestamp"):
         return "Progressing"
     (checks,) = re.findall(r"```yaml\n(resource\.customizations.*?)```", INSTALL_PAGE.read_text(), re.DOTALL)

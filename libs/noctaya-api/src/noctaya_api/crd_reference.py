@@ -1,4 +1,4 @@
-"""The field reference `docs/crd.md`, written from the same schemas that the API server enforces."""
+"""The field reference `docs/reference/crd.md`, written from the same schemas that the API server enforces."""
 
 import json
 from collections.abc import Iterator, Mapping

@@ -1,4 +1,4 @@
-"""The scaler's metrics, which `docs/metrics.md` names.
+"""The scaler's metrics, which `docs/reference/metrics.md` names.
 
 Counts are plain integers and are turned into samples when somebody scrapes: a report costs an addition, not a
 lookup of labels under a lock.

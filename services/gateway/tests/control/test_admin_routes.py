@@ -111,7 +111,7 @@ def test_the_cache_and_the_work_on_one_path_are_bounded() -> None:
 
 
 def test_each_route_is_documented() -> None:
-    page = (Path(__file__).parents[4] / "docs" / "security.md").read_text(encoding="utf-8")
+    page = (Path(__file__).parents[4] / "docs" / "reference" / "security.md").read_text(encoding="utf-8")
     documented = set(re.findall(r"`(/[^`]*)`", page))
     assert {*WRITES, *(route for routes in ROUTES.values() for route in routes)} - documented == set()
 

@@ -267,7 +267,7 @@ def test_documents_may_have_each_setting_of_one_service() -> None:
 
 
 def test_help_lists_the_settings_in_the_order_of_the_manual() -> None:
-    page = Path(__file__).parents[4].joinpath("docs/settings.md").read_text(encoding="utf-8")
+    page = Path(__file__).parents[4].joinpath("docs/reference/settings.md").read_text(encoding="utf-8")
     table = page.partition("## Gateway")[2].partition("\n## ")[0]
     first_column = " ".join(re.findall(r"^\| (.*?) \|", table, re.MULTILINE))
     listed = re.findall(r"^  NOCTAYA_(\w+)", describe_environment(), re.MULTILINE)

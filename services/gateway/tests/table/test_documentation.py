@@ -5,7 +5,7 @@ from pathlib import Path
 
 from noctaya_gateway.documents.reader import FIELDS
 
-CONTRACTS = Path(__file__).parents[4] / "docs" / "contracts.md"
+CONTRACTS = Path(__file__).parents[4] / "docs" / "reference" / "contracts.md"
 
 
 def test_each_field_of_a_document_is_documented() -> None:

@@ -1,6 +1,6 @@
 """What each condition reason means and what to do about it.
 
-One table serves `noctaya explain`, `noctaya status` and docs/troubleshooting.md, which is generated from it.
+One table serves `noctaya explain`, `noctaya status` and the generated page on troubleshooting.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""docs/troubleshooting.md, from the table of remedies: `python -m noctaya_cli.views.remedies_page`."""
+"""Writes docs/reference/troubleshooting.md from the table of remedies."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ INTRODUCTION = """\
 # Troubleshooting
 
 <!-- Generated from noctaya_cli.views.remedies; write there and run
-     python -m noctaya_cli.views.remedies_page --output docs/troubleshooting.md -->
+     python -m noctaya_cli.views.remedies_page --output docs/reference/troubleshooting.md -->
 
 Start with these read-only [commands](commands.md). Replace `SERVICE` with your service's name.
 

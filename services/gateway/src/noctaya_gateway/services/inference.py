@@ -1,7 +1,7 @@
 """Which requests ask for inference: only those wake a model, wait for it, and count as demand.
 
 The paths are those on which engines answer with inference or with its helpers, such as counting tokens. The
-table in `docs/contracts.md` ("What wakes a model") is this one. Paths of other engines come from
+table in `docs/reference/contracts.md` ("What wakes a model") is this one. Paths of other engines come from
 NOCTAYA_WAKE_PATHS.
 """
 
