@@ -25,13 +25,14 @@ highlight_language = "text"
 smartquotes = False
 
 NAVIGATION = {
-    "Use": "getting-started models-file from-ollama your-model how-to engines clients many-models standby "
-    "keep-warm schedules usage cold-starts troubleshooting /examples/**",
-    "Operate": "install upgrade expose accelerators pod-template security observability sizing reliability",
-    "Look up": "crd settings metrics commands contracts performance comparison api-stability "
-    "/charts/** /SECURITY /CHANGELOG",
-    "Develop": "architecture /CONTRIBUTING decisions/README decisions/0* /services/** /libs/** /e2e/** "
-    "/proto/**",
+    "Start": "getting-started cluster",
+    "Guides": "guides/add-models guides/from-ollama guides/clients guides/keys guides/share-a-gpu "
+    "guides/many-models guides/cold-starts guides/usage guides/slow-or-failed guides/manifests",
+    "Operate": "operate/install operate/upgrade operate/expose operate/security operate/monitoring "
+    "operate/reliability",
+    "Judge": "architecture comparison performance limits",
+    "Reference": "reference/README reference/* /examples/** /charts/** /SECURITY /CHANGELOG",
+    "Develop": "/CONTRIBUTING decisions/README decisions/0* /services/** /libs/** /e2e/** /proto/**",
 }
 """Pages below docs, or below the root."""
 

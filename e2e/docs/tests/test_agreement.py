@@ -20,13 +20,13 @@ def text(page: str) -> str:
 
 
 def test_troubleshooting_knows_every_error_that_a_gateway_makes() -> None:
-    codes = set(re.findall(r"^\| [45]\d\d \| `(\w+)` \|", text("contracts.md"), re.MULTILINE))
+    codes = set(re.findall(r"^\| [45]\d\d \| `(\w+)` \|", text("reference/contracts.md"), re.MULTILINE))
     assert {"queue_full", "activation_timeout", "backend_unavailable"} <= codes
-    explained = {code for code in codes if f"`{code}`" in text("troubleshooting.md")}
+    explained = {code for code in codes if f"`{code}`" in text("reference/troubleshooting.md")}
     assert codes - explained == EXPLAINED_BY_THEMSELVES
 
 
-def section(name: str, page: str = "contracts.md") -> str:
+def section(name: str, page: str = "reference/contracts.md") -> str:
     """A section of a page, without its heading."""
     found = re.search(rf"^## {re.escape(name)}\n(.*?)(?=^## |\Z)", text(page), re.M | re.S)
     assert found is not None, name
@@ -63,7 +63,7 @@ def first_column(table: str) -> set[str]:
 def test_the_metrics_page_lists_what_a_program_exports(program: str, heading: str) -> None:
     exported = {re.sub(r"_(bucket|count|sum)$", "", name) for name in offered("metrics", program)}
     assert len(exported) > 5
-    assert exported - first_column(section(heading, "metrics.md")) == set()
+    assert exported - first_column(section(heading, "reference/metrics.md")) == set()
 
 
 def test_the_readme_links_every_page() -> None:
@@ -74,13 +74,13 @@ def test_the_readme_links_every_page() -> None:
 
 def test_the_metrics_page_has_every_phase_of_an_activation() -> None:
     starts = ("| `noctaya_activation_phase", "| `noctaya_wake_phase")
-    rows = [line for line in text("metrics.md").splitlines() if line.startswith(starts)]
+    rows = [line for line in text("reference/metrics.md").splitlines() if line.startswith(starts)]
     listed = {phase for row in rows for phase in row.split("histogram: ")[1].rstrip(" |").split(", ")}
     assert listed == {*PHASES, TOTAL}
 
 
 def test_reliability_s_rows_name_tests_of_scenarios() -> None:
-    tests = set(re.findall(r"\(\.\./e2e/scenarios/tests/(test_\w+)\.py\)", text("reliability.md")))
+    tests = set(re.findall(r"/e2e/scenarios/tests/(test_\w+)\.py\)", text("operate/reliability.md")))
     assert len(tests) >= 10
     told = (REPOSITORY / "e2e" / "scenarios" / "README.md").read_text(encoding="utf-8")
     assert [name for name in tests if name not in told] == []
@@ -95,7 +95,7 @@ def test_every_decision_is_in_the_index() -> None:
 
 
 def test_every_rule_has_a_test_and_every_test_of_a_rule_its_rule() -> None:
-    rules = re.findall(r"\*\*([GSOMTY]\d+)\. ", text("contracts.md"))
+    rules = re.findall(r"\*\*([GSOMTY]\d+)\. ", text("reference/contracts.md"))
     assert sorted(rules) == sorted(set(rules))
     files = (file for root in ("e2e", "libs", "services") for file in (REPOSITORY / root).rglob("test_*.py"))
     names = re.findall(r"def test_((?:[gsomty]\d+_)+)", "\n".join(file.read_text("utf-8") for file in files))

@@ -20,4 +20,4 @@ def test_the_site_is_whole_and_loads_nothing_from_elsewhere() -> None:
     assert [(page.name, found) for page in pages for found in loading.findall(page.read_text("utf-8"))] == []
     sheets = [sheet for sheet in site.rglob("*.css") if re.search(r"url\(['\"]?https?:", sheet.read_text())]
     assert sheets == []
-    assert "docs/install" in (site / "searchindex.js").read_text(encoding="utf-8")
+    assert "docs/operate/install" in (site / "searchindex.js").read_text(encoding="utf-8")

@@ -1,5 +1,7 @@
 """Finds the commands in the pages for users."""
 
+import re
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
@@ -53,10 +55,30 @@ def fences(page: str) -> list[Token]:
     return [token for token in tokens if token.type == "fence"]
 
 
+@dataclass(frozen=True)
+class Example:
+    """A command of a page, and the output that the page shows for it."""
+
+    command: str
+    shown: str = ""
+
+
+def examples_in(block: Token) -> list[Example]:
+    """Read a block: `sh` has a command on each line, `console` has `$ command` and then its output."""
+    content = block.content.replace("\\\n", " ")
+    if block.info in {"", "sh"}:
+        return [Example(line.strip()) for line in content.splitlines() if line.strip()]
+    if block.info != "console":
+        return []
+    before, *parts = re.split(r"^\$ ", content, flags=re.MULTILINE)
+    if before.strip():
+        raise ValueError(f"a console block must begin with `$ `; mark output alone as `text`:\n{before}")
+    return [Example(command.strip(), shown) for command, _, shown in (part.partition("\n") for part in parts)]
+
+
 def printed_commands(page: str) -> list[str]:
-    """All commands of a page in their order."""
-    blocks = [token.content.replace("\\\n", " ") for token in fences(page) if token.info in {"", "sh"}]
-    return [line.strip() for block in blocks for line in block.splitlines() if line.strip()]
+    """List all commands of a page in their order."""
+    return [example.command for block in fences(page) for example in examples_in(block)]
 
 
 def commands_of(page: str) -> list[str]:
