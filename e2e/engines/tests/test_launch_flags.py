@@ -13,7 +13,7 @@ from typing import IO, cast
 import gguf
 import httpx
 import pytest
-from noctaya_api._shared.engine.description import CacheKind, Choice, Device, Format, Layers, Model
+from noctaya_api._shared.engine.description import Build, CacheKind, Choice, Device, Format, Layers, Model
 from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api.engine.families import FAMILIES, EngineTraits
 from noctaya_api.v1alpha1.inference_runtime import Family
@@ -41,7 +41,13 @@ def launches(traits: EngineTraits, versions: Sequence[tuple[int, ...]]) -> set[t
         for task, is_encoder, name in itertools.product(traits.ranks[Format.GGUF], (True, False), ("", "bge"))
     ]
     choices = [
-        Choice(devices=devices, context=512, context_is_minimum=True, max_sequences=2, version=version)
+        Choice(
+            devices=devices,
+            context=512,
+            context_is_minimum=True,
+            max_sequences=2,
+            build=Build(version=version),
+        )
         for devices, version in itertools.product(((), (Device(vendor=Vendor.NVIDIA),)), versions)
     ]
     cards = (Device(vendor=Vendor.NVIDIA),) * 2

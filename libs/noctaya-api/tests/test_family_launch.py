@@ -5,7 +5,7 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from noctaya_api._shared.engine.description import Choice, Device, Format, Launch, Model
+from noctaya_api._shared.engine.description import Build, Choice, Device, Format, Launch, Model
 from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
@@ -70,7 +70,7 @@ def test_llamacpp_gets_the_flags_of_the_task_that_the_user_left_open(
     ("text", "choice", "expected"),
     [
         ("", FITTED, "--fit-ctx 8192 --parallel 1"),
-        ("", FITTED | {"version": (7100,)}, "--jinja --ctx-size 8192 --parallel 1"),
+        ("", FITTED | {"build": Build(version=(7100,))}, "--jinja --ctx-size 8192 --parallel 1"),
         ("", FITTED | {"devices": (replace(GPU, shares_host_memory=True),)}, "--ctx-size 8192 --parallel 1"),
         ("--fit off", FITTED, "--ctx-size 8192 --parallel 1"),
         ("-fitc 100", FITTED, "--parallel 1"),
@@ -88,7 +88,7 @@ def test_each_request_to_llamacpp_gets_the_context(text: str, choice: dict[str, 
 
 
 def test_an_old_llamacpp_gets_no_flag_that_it_lacks() -> None:
-    old = launch("llamacpp", CHAT, "-np 2", version=LLAMACPP.version_of("ghcr.io/x/llama.cpp:server-b4000"))
+    old = launch("llamacpp", CHAT, "-np 2", build=LLAMACPP.image_build("ghcr.io/x/llama.cpp:server-b4000"))
     assert old.args == ("--model", "/m/m.gguf", "--ctx-size", "16384")
     assert "too old for tool calls" in old.notes[0]
 
@@ -134,11 +134,16 @@ def test_ollama_gets_the_context_and_says_that_it_cuts_longer_inputs() -> None:
 
 
 def test_ollama_gets_a_projector_only_if_it_then_still_loads_the_model() -> None:
-    new = launch("ollama", VISION, version=OLLAMA.version_of("ollama/ollama:0.40.4"))
+    new = launch("ollama", VISION, build=OLLAMA.image_build("ollama/ollama:0.40.4"))
     assert (new.args[-1], new.features) == ("FROM /m/mmproj.gguf", ("tools", "reasoning", "images"))
-    assert launch("ollama", replace(VISION, architecture="gemma3"), version=(0, 24)).args == new.args
-    old = launch("ollama", VISION, version=(0, 24))
-    odd = launch("ollama", replace(VISION, projector_file="mmproj\nSYSTEM x.gguf"), version=(0, 40))
+    assert (
+        launch("ollama", replace(VISION, architecture="gemma3"), build=Build(version=(0, 24))).args
+        == new.args
+    )
+    old = launch("ollama", VISION, build=Build(version=(0, 24)))
+    odd = launch(
+        "ollama", replace(VISION, projector_file="mmproj\nSYSTEM x.gguf"), build=Build(version=(0, 40))
+    )
     for blind in (old, odd):
         assert blind.args == new.args[:-1]
         assert "reads no images" in blind.notes[-1]
@@ -171,6 +176,6 @@ def test_tgi_gets_no_flag_twice_and_no_total_below_the_users_input() -> None:
 
 def test_tgi_runs_a_models_own_code_only_when_asked() -> None:
     model = Model(format=Format.TRANSFORMERS, needs_remote_code=True)
-    assert "--trust-remote-code" in TGI.doubts(model, GPU, (), CommandLine())[0]
-    assert TGI.doubts(model, GPU, (), CommandLine(["--trust-remote-code"])) == ()
+    assert "--trust-remote-code" in TGI.doubts(model, GPU, Build(), CommandLine())[0]
+    assert TGI.doubts(model, GPU, Build(), CommandLine(["--trust-remote-code"])) == ()
     assert launch("tgi", model, context=0).args == ()

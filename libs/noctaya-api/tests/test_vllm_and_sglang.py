@@ -5,7 +5,7 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from noctaya_api._shared.engine.description import Choice, Device, Format, Launch, Model
+from noctaya_api._shared.engine.description import Build, Choice, Device, Format, Launch, Model
 from noctaya_api._shared.engine.settings import CommandLine, Option
 from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
@@ -136,7 +136,10 @@ def test_sglang_gets_its_own_names(given: Model, expected: str) -> None:
     ("version", "expected"), [((0, 5, 2), "qwen25 glm45"), ((0, 5, 4), "qwen glm"), ((1, 0, 1), "qwen glm")]
 )
 def test_sglang_gets_the_names_that_its_version_knows(version: tuple[int, ...], expected: str) -> None:
-    models, choice = (model(), model("Glm4MoeForCausalLM", "GLM-4.5-Air")), replace(ONE_CARD, version=version)
+    models, choice = (
+        (model(), model("Glm4MoeForCausalLM", "GLM-4.5-Air")),
+        replace(ONE_CARD, build=Build(version=version)),
+    )
     launches = (launch(each, choice=choice, family=Family.SGLANG) for each in models)
     assert " ".join(value(each, "--tool-call-parser") for each in launches) == expected
 
@@ -177,8 +180,8 @@ def test_a_model_that_writes_no_text_gets_no_parsers(family: Family, given: Mode
 def test_a_text_model_with_an_encoder_and_a_decoder_is_doubted(family: Family) -> None:
     doubts = FAMILIES[family].doubts
     t5 = model("T5ForConditionalGeneration", model_type="t5")
-    assert "may not load t5 models" in doubts(t5, None, (), NO_FLAGS)[0]
-    assert not doubts(model(model_type="qwen3"), None, (), NO_FLAGS)
+    assert "may not load t5 models" in doubts(t5, None, Build(), NO_FLAGS)[0]
+    assert not doubts(model(model_type="qwen3"), None, Build(), NO_FLAGS)
 
 
 def test_the_parser_learns_that_a_model_thinks_only_on_request() -> None:
@@ -220,12 +223,12 @@ def test_hf_is_never_combined_with_another_parser() -> None:
 
 
 def test_an_older_engine_gets_only_names_that_it_has() -> None:
-    old = replace(ONE_CARD, version=(0, 12))
+    old = replace(ONE_CARD, build=Build(version=(0, 12)))
     assert parsers(launch(model(response_template=RESPONSE), choice=old)) == "hermes qwen3"
     result = launch(model("NemotronHForCausalLM"), choice=old)
     assert parsers(result) == "qwen3_coder"
     assert "nemotron_v3" in result.notes[0]
-    old = replace(ONE_CARD, version=SGLANG.version_of("lmsysorg/sglang:v0.5.3"))
+    old = replace(ONE_CARD, build=SGLANG.image_build("lmsysorg/sglang:v0.5.3"))
     assert parsers(launch(model("NemotronHForCausalLM"), choice=old, family=Family.SGLANG)) == "qwen3_coder"
 
 
@@ -253,7 +256,7 @@ def test_no_flag_overrides_a_config_file(family: Family) -> None:
     [
         ({"context_is_minimum": True}, "", "auto"),
         ({"context_is_minimum": True}, "auto", ""),
-        ({"context_is_minimum": True, "version": (0, 12)}, "", "9000"),
+        ({"context_is_minimum": True, "build": Build(version=(0, 12))}, "", "9000"),
         ({}, "auto", "9000"),
         ({}, "4096", "9000"),
         ({"context": 40960}, "", ""),
@@ -306,24 +309,24 @@ def test_a_language_model_that_reranks() -> None:
 def test_remote_code_is_named_and_never_turned_on(family: Family) -> None:
     custom, doubts = model(needs_remote_code=True), FAMILIES[family].doubts
     assert "--trust-remote-code" not in launch(custom, family=family).args
-    assert "--trust-remote-code" in doubts(custom, None, (), NO_FLAGS)[0]
-    assert not doubts(custom, L4, (), CommandLine(["--trust_remote_code"]))
+    assert "--trust-remote-code" in doubts(custom, None, Build(), NO_FLAGS)[0]
+    assert not doubts(custom, L4, Build(), CommandLine(["--trust_remote_code"]))
 
 
 @BOTH
 def test_what_a_card_lacks(family: Family) -> None:
     traits, current = FAMILIES[family], (1, 0)
-    assert "llama.cpp" in traits.obstacle(model(), V100, current, NO_FLAGS)
-    assert not traits.obstacle(model(), V100, (), NO_FLAGS)
-    assert "capability 7.0" in traits.doubts(model(), V100, (), NO_FLAGS)[0]
-    assert "580" in traits.doubts(model(), replace(L4, driver=(550, 54)), current, NO_FLAGS)[0]
-    assert not traits.doubts(model(), replace(L4, driver=(550, 54)), (0, 5, 3), NO_FLAGS)
-    assert "need 8.0" in traits.obstacle(model(quantization="mxfp4"), T4, (), NO_FLAGS)
-    assert "bfloat16" in traits.obstacle(model(), T4, (), CommandLine(["--dtype=bfloat16"]))
-    assert "bfloat16" in traits.doubts(model(model_type="gemma3"), T4, (), NO_FLAGS)[0]
+    assert "llama.cpp" in traits.obstacle(model(), V100, Build(version=current), NO_FLAGS)
+    assert not traits.obstacle(model(), V100, Build(), NO_FLAGS)
+    assert "capability 7.0" in traits.doubts(model(), V100, Build(), NO_FLAGS)[0]
+    assert "580" in traits.doubts(model(), replace(L4, driver=(550, 54)), Build(version=current), NO_FLAGS)[0]
+    assert not traits.doubts(model(), replace(L4, driver=(550, 54)), Build(version=(0, 5, 3)), NO_FLAGS)
+    assert "need 8.0" in traits.obstacle(model(quantization="mxfp4"), T4, Build(), NO_FLAGS)
+    assert "bfloat16" in traits.obstacle(model(), T4, Build(), CommandLine(["--dtype=bfloat16"]))
+    assert "bfloat16" in traits.doubts(model(model_type="gemma3"), T4, Build(), NO_FLAGS)[0]
     for device in (T4, Device(vendor=Vendor.NVIDIA), Device(vendor=Vendor.AMD, driver=(6, 8), gfx="gfx1100")):
-        assert not traits.obstacle(model(quantization="awq"), device, current, NO_FLAGS)
-        assert not traits.doubts(model(quantization="awq"), device, current, NO_FLAGS)
+        assert not traits.obstacle(model(quantization="awq"), device, Build(version=current), NO_FLAGS)
+        assert not traits.doubts(model(quantization="awq"), device, Build(version=current), NO_FLAGS)
 
 
 @pytest.mark.parametrize(

@@ -3,7 +3,7 @@
 from dataclasses import replace
 from typing import Any
 
-from noctaya_api._shared.engine.description import Device, Model
+from noctaya_api._shared.engine.description import Build, Device, Model
 from noctaya_api._shared.weights.listing import ListedFile, ModelListing
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
@@ -43,7 +43,9 @@ def card(gib: float, *, free: float = 0, **more: Any) -> Device:
 def result(
     model: Model, family: Family, *cards: Device, host: float = 64, args: str = "", **more: Any
 ) -> Fit | Refusal:
-    wishes = Wishes(args=args.split(), **{"version": (0, 35) if family is VLLM else (), **more})
+    version = more.pop("version", (0, 35) if family is VLLM else ())
+    build = Build(command=("/bin/engine",) if more.get("is_installed") else (), version=version)
+    wishes = Wishes(args=args.split(), **{"build": build, **more})
     return fit(model, family, cards, int(host * GIB), wishes)
 
 

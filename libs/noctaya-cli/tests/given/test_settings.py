@@ -12,8 +12,9 @@ from noctaya_api.manifests import load_manifests
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.main import app
+from noctaya_cli.models.builds import installed_build
 from noctaya_cli.models.contents import read_contents
-from noctaya_cli.models.engines import PROGRAMS, find_candidates, installed_version
+from noctaya_cli.models.engines import PROGRAMS, find_candidates
 from noctaya_cli.validation import validate
 from noctaya_model_hub import Hub
 from typer.testing import CliRunner
@@ -228,9 +229,9 @@ def test_a_file_gets_the_projector_beside_it_unless_that_may_be_anothers(
 
 def test_the_version_of_a_python_engine_is_read_from_its_package(host: Host) -> None:
     host.install("vllm")
-    assert installed_version(Family.VLLM, {"PATH": host.path}) == ()
+    assert installed_build(Family.VLLM, {"PATH": host.path}).version == ()
     host.write("lib/python3.12/site-packages/vllm-0.11.2+cpu.dist-info/METADATA", b"")
-    assert installed_version(Family.VLLM, {"PATH": host.path}) == (0, 11, 2)
+    assert installed_build(Family.VLLM, {"PATH": host.path}).version == (0, 11, 2)
 
 
 def test_an_old_llama_server_gets_no_flag_that_it_lacks(host: Host) -> None:

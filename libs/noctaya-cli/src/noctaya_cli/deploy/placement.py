@@ -64,9 +64,9 @@ class Placement:
     @property
     def standby_memory(self) -> int:
         """Bytes of RAM for the model on standby; 0 if it leaves no device."""
-        layout, version = self.result.layout, self.traits.version_of(self.offer.runtime.spec.container.image)
+        layout, build = self.result.layout, self.traits.image_build(self.offer.runtime.spec.container.image)
         return (
-            host_memory(sleeping_bytes(layout.weights, self.family, version))
+            host_memory(sleeping_bytes(layout.weights, self.family, build.version))
             if self.sleepers and layout
             else 0
         )
@@ -224,7 +224,7 @@ def _wishes(request: Request, model: Model, offer: Offer, *, shared: bool = Fals
         context=context,
         # What an engine spills to the host depends on the context, and the Pod's memory limit must hold it.
         fixed_context=traits.splits_layers,
-        version=traits.version_of(container.image),
+        build=traits.image_build(container.image),
     )
 
 

@@ -5,6 +5,7 @@ from functools import cache
 from typing import Any, Final
 
 import yaml
+from noctaya_api._shared.engine.description import Build
 from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
 
@@ -27,10 +28,10 @@ def _example(family: Family) -> str:
     return json.dumps(yaml.safe_load(text))
 
 
-def installed_runtime(family: Family, version: tuple[int, ...]) -> dict[str, Any]:
-    """Return the family's example without the arguments that this version of the engine refuses."""
+def installed_runtime(family: Family, build: Build) -> dict[str, Any]:
+    """Return the family's example without the arguments that this build of the engine refuses."""
     manifest, traits = runtime_manifest(family), FAMILIES[family]
-    if () < version < traits.auto_context_since:
+    if () < build.version < traits.auto_context_since:
         args = manifest["spec"]["container"]["args"]
         position = args.index(traits.sizing.context.flags[0])
         del args[position : position + 2]

@@ -1,12 +1,8 @@
-"""Which installed engines can serve a model, and their versions."""
+"""Which installed engines can serve a model."""
 
-import re
-import shutil
-import subprocess
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from pathlib import Path
 from typing import Final
 
 from noctaya_api._shared.engine.description import Format, Model
@@ -24,8 +20,6 @@ from noctaya_cli.models.projector import with_projector_note
 
 PROGRAMS: Final = {family: traits.command[0] for family, traits in FAMILIES.items() if traits.command}
 GGUF_FAMILIES: Final = tuple(family for family in PROGRAMS if Format.GGUF in FAMILIES[family].ranks)
-VERSION_TIMEOUT: Final = 10.0
-_PACKAGE_VERSION: Final = re.compile(r"\w+-(\d+)\.(\d+)\.(\d+)")
 _NAMES: Final = {
     name: family
     for family, program in PROGRAMS.items()
@@ -47,32 +41,6 @@ def parse_engine(name: str) -> Family:
     if name.lower() not in _NAMES:
         raise OptionError(f"--engine {name}: choose from {', '.join(PROGRAMS)}")
     return _NAMES[name.lower()]
-
-
-def installed_families(path: str) -> list[Family]:
-    """The families whose program is in one of the folders of `path`."""
-    return [family for family, program in PROGRAMS.items() if shutil.which(program, path=path)]
-
-
-def installed_version(family: Family, environment: Mapping[str, str]) -> tuple[int, ...]:
-    """The version of a family's program; empty if it is unknown."""
-    program = shutil.which(PROGRAMS[family], path=environment["PATH"])
-    if program is None:
-        return ()
-    traits = FAMILIES[family]
-    if traits.printed_version is not None:
-        # Ollama would ask the user's own server, whose version may differ.
-        own = {name: value.format(address="127.0.0.1:0") for name, value in traits.env.items()}
-        text = _output(program, "--version", {**environment, **own})
-        if printed := traits.printed_version.search(text):
-            return tuple(int(number) for number in printed.groups() if number)
-        if traits.version_by_help is None or "version:" not in text:
-            return ()
-        return traits.version_by_help(_output(program, "--help", environment))
-    # A Python engine takes many seconds to print its version, but its package's folder is named after it.
-    packages = Path(program).resolve().parent.parent.glob(f"lib/python*/*-packages/{family}-*.dist-info")
-    found = [version for each in packages if (version := _PACKAGE_VERSION.match(each.name))]
-    return tuple(map(int, found[0].groups())) if len(found) == 1 else ()
 
 
 def find_candidates(
@@ -99,24 +67,6 @@ def find_candidates(
     if usable := [each for each in fitting if each.family in installed]:
         return usable
     raise OptionError(_install_advice(contents, fitting, () if wanted else installed))
-
-
-def _output(program: str, flag: str, environment: Mapping[str, str]) -> str:
-    """What a program prints for one flag; empty if it hangs or can't be started."""
-    try:
-        return subprocess.run(  # noqa: S603 - fixed arguments
-            [program, flag],
-            env=environment,
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-            errors="replace",
-            timeout=VERSION_TIMEOUT,
-            check=False,
-        ).stdout
-    except (OSError, subprocess.SubprocessError):
-        return ""
 
 
 def _models_in(contents: Contents, wanted: Family | None) -> list[Model]:

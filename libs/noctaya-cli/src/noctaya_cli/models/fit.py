@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 from typing import Final
 
-from noctaya_api._shared.engine.description import CacheKind, Choice, Device, Model
+from noctaya_api._shared.engine.description import Build, CacheKind, Choice, Device, Model
 from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api.engine.families import FAMILIES, EngineTraits
 from noctaya_api.v1alpha1.inference_runtime import Family
@@ -45,10 +45,10 @@ class Wishes:
     """The part of each device that is this model's, unless the arguments state one."""
     fixed_context: bool = False
     """Whether the context is stated even to an engine that could measure it."""
-    version: tuple[int, ...] = ()
+    build: Build = field(default_factory=Build)
     """Of the engine."""
     is_installed: bool = False
-    """Whether the engine is on this machine: no Pod limits its RAM, and it may be built for old cards."""
+    """Whether the engine is on this machine, where no Pod limits its RAM."""
     host_is_budget: bool = False
     """Whether the host's memory is a budget that the user has stated."""
     has_neighbours: bool = False
@@ -93,8 +93,7 @@ def fit(
     """
     traits, wishes = FAMILIES[family], wishes or Wishes()
     line = CommandLine(wishes.args, wishes.env)
-    image_version = () if wishes.is_installed else wishes.version
-    obstacles = [traits.obstacle(model, each, image_version, line) for each in devices or (None,)]
+    obstacles = [traits.obstacle(model, each, wishes.build, line) for each in devices or (None,)]
     if all(obstacles):
         return Refusal(cause=Cause.DEVICE, reason=obstacles[0])
     usable = [each for each, obstacle in zip(devices, obstacles, strict=False) if not obstacle]
@@ -109,7 +108,7 @@ def fit(
         first = group[0] if group else None
         return Layout(
             model=model,
-            use=traits.memory_use(model, first, wishes.version, line),
+            use=traits.memory_use(model, first, wishes.build, line),
             settings=settings,
             devices=group,
             host_memory=host_memory,
@@ -126,7 +125,7 @@ def fit(
     if not fits:
         return too_large(max(layouts, key=lambda each: each.device_capacity), traits, cards=len(usable))
     best = min(fits, key=shortcomings)
-    doubts = (traits.doubts(model, each, wishes.version, line) for each in best.choice.devices or (None,))
+    doubts = (traits.doubts(model, each, wishes.build, line) for each in best.choice.devices or (None,))
     warnings = (*(doubt for each in doubts for doubt in each), *fit_warnings(best))
     return replace(best, warnings=tuple(dict.fromkeys(warnings)))
 
@@ -198,7 +197,7 @@ def _fit(layout: Layout, traits: EngineTraits, wishes: Wishes) -> Fit:
         cache_tokens=_cache_tokens(layout, estimate, tokens) if wishes.share else 0,
         max_sequences=max_sequences(layout, estimate, cap),
         spare_host_memory=_spare(layout, estimate, wishes),
-        version=wishes.version,
+        build=wishes.build,
     )
     return Fit(
         choice=choice,

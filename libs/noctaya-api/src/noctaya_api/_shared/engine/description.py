@@ -121,6 +121,19 @@ class Device:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Build:
+    """What an installed engine, or the engine in an image, can do. `Build()` counts as the newest."""
+
+    command: tuple[str, ...] = ()
+    """The installed program's path and the words before its arguments; empty for an image."""
+    version: tuple[int, ...] = ()
+    flags: frozenset[str] = frozenset()
+    """All that its help lists."""
+    devices: tuple[Device, ...] | None = None
+    """The accelerators that it lists: empty if it runs only on CPUs, and None if that is unknown."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class Choice:
     """The result of fitting a model to devices."""
 
@@ -144,7 +157,7 @@ class Choice:
     """0 for the engine's default."""
     spare_host_memory: int = 0
     """RAM that the engine may use beyond the estimate."""
-    version: tuple[int, ...] = ()
+    build: Build = field(default_factory=Build)
     """Of the engine."""
 
 

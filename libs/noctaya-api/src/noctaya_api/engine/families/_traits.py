@@ -7,7 +7,7 @@ from enum import Enum, auto
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.engine.description import Choice, Device, Format, Launch, Model
+from noctaya_api._shared.engine.description import Build, Choice, Device, Format, Launch, Model
 from noctaya_api._shared.engine.memory import MemoryUse
 from noctaya_api._shared.engine.settings import CommandLine, Option, Settings, Sizing
 from noctaya_api._shared.standby.sleep import SleepTraits
@@ -172,16 +172,14 @@ class EngineTraits:
     """Names the file to load, for an engine that is not given a folder."""
     read_more: Callable[[CommandLine, Settings], Settings] = lambda _line, settings: settings
     """Adds what `sizing` does not cover to the settings of a command line."""
-    obstacle: Callable[[Model, Device | None, tuple[int, ...], CommandLine], str] = lambda *_: ""
-    """Why this version can't run a model on a device (None: CPUs), and what would work; empty if it can."""
-    doubts: Callable[[Model, Device | None, tuple[int, ...], CommandLine], tuple[str, ...]] = lambda *_: ()
+    obstacle: Callable[[Model, Device | None, Build, CommandLine], str] = lambda *_: ""
+    """Why a build can't run a model on a device (None: CPUs), and what would work; empty if it can."""
+    doubts: Callable[[Model, Device | None, Build, CommandLine], tuple[str, ...]] = lambda *_: ()
     """The same for what may fail."""
     weights_scale: Callable[[Model, Device | None, CommandLine], float] = lambda *_: 1
     """Size of the loaded weights relative to the stored ones."""
-    memory_use: Callable[[Model, Device | None, tuple[int, ...], CommandLine], MemoryUse] = lambda *_: (
-        MemoryUse()
-    )
-    """How this version uses memory, for the estimate of a model's size."""
+    memory_use: Callable[[Model, Device | None, Build, CommandLine], MemoryUse] = lambda *_: MemoryUse()
+    """How a build uses memory, for the estimate of a model's size."""
     launch: Callable[[Model, Choice, CommandLine, FilePath], Launch] = lambda *_: Launch()
     """The arguments and variables for a model, without those that the command line already sets."""
 
@@ -196,7 +194,7 @@ class EngineTraits:
         rank = self.ranks.get(model.format, {}).get(model.task or Task.GENERATE)
         return rank if rank is None or self.knows(model) else rank + _LAST_RESORT
 
-    def version_of(self, image: str) -> tuple[int, ...]:
-        """The engine's version as the tag of an official image states it; empty for another image."""
+    def image_build(self, image: str) -> Build:
+        """Read the engine's version from the tag of an official image. Any other counts as the newest."""
         found = self.image_version.match(image) if self.image_version else None
-        return tuple(int(number) for number in found.groups() if number) if found else ()
+        return Build(version=tuple(int(number) for number in found.groups() if number) if found else ())

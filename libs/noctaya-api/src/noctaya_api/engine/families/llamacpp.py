@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Final
 
 from noctaya_api._shared.engine import memory
-from noctaya_api._shared.engine.description import CacheKind, Choice, Device, Format, Launch, Model
+from noctaya_api._shared.engine.description import Build, CacheKind, Choice, Device, Format, Launch, Model
 from noctaya_api._shared.engine.memory import MemoryUse, ggml_memory
 from noctaya_api._shared.engine.options import listed, options
 from noctaya_api._shared.engine.settings import ALL_LAYERS, CommandLine, Option, Settings, Sizing
@@ -170,7 +170,7 @@ def _prompt_cache(model: Model) -> int:
 
 
 def _has_option(choice: Choice, option: Option) -> bool:
-    return not choice.version or choice.version[0] >= _FIRST_BUILDS[option]
+    return not choice.build.version or choice.build.version[0] >= _FIRST_BUILDS[option]
 
 
 def _version_by_help(text: str) -> tuple[int, ...]:
@@ -210,7 +210,7 @@ def _chat(model: Model, choice: Choice, line: CommandLine) -> Launch:
     """Tool calls and thoughts are parsed as the chat template writes them."""
     if not _has_option(choice, _JINJA):
         return Launch(notes=("this build of llama.cpp is too old for tool calls",))
-    args = line.default(_JINJA) if () < choice.version < _JINJA_BY_DEFAULT else ()
+    args = line.default(_JINJA) if () < choice.build.version < _JINJA_BY_DEFAULT else ()
     if any(map(line.has, (*_TEMPLATES, Option("--no-jinja")))):
         return Launch(args=args)
     notes = template_notes(model, "pass --chat-template-file")
@@ -234,9 +234,7 @@ def _vectors(model: Model, choice: Choice, line: CommandLine) -> Launch:
     return Launch(args=args, notes=notes)
 
 
-def _memory_use(
-    model: Model, _device: Device | None, _version: tuple[int, ...], line: CommandLine
-) -> MemoryUse:
+def _memory_use(model: Model, _device: Device | None, _build: Build, line: CommandLine) -> MemoryUse:
     use = ggml_memory()
     fits = line.value(_FIT) != "off"
     # Its own fitting stops at a given number of layers. What --override-tensor moves is not known.

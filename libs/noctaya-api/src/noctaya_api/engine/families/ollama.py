@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.engine.description import Choice, Device, Format, Launch, Model
+from noctaya_api._shared.engine.description import Build, Choice, Device, Format, Launch, Model
 from noctaya_api._shared.engine.memory import MemoryUse, ggml_memory
 from noctaya_api._shared.engine.settings import CommandLine, Option, Settings, Sizing
 from noctaya_api._shared.gateway.aliases import is_model_name
@@ -53,14 +53,14 @@ def _launch(model: Model, choice: Choice, line: CommandLine, path: FilePath) -> 
     features: tuple[str, ...] = ("images",) if model.is_imported and model.sees_images else ()
     verbs = {word.partition(" ")[0].upper() for word in line.words}
     if verbs.isdisjoint({"TEMPLATE", "RENDERER"}) and not model.is_imported:
-        if choice.version >= _ON_LLAMA_SERVER:
+        if choice.build.version >= _ON_LLAMA_SERVER:
             features, notes = template_features(model), notes + template_notes(model, "add a TEMPLATE line")
         else:
             notes += ("Ollama before 0.30 refuses tools for most GGUF files; update it, or use llama.cpp",)
     if model.projector_file and model.sees_images and "FROM" not in verbs and not model.is_imported:
         if not model.projector_file.isprintable():
             notes += ("it reads no images, since a Modelfile can't hold the name of its projector",)
-        elif choice.version >= _ON_LLAMA_SERVER or model.architecture in _EARLY_PROJECTORS:
+        elif choice.build.version >= _ON_LLAMA_SERVER or model.architecture in _EARLY_PROJECTORS:
             args, features = (*args, f"FROM {path(model.projector_file)}"), (*features, "images")
         else:
             notes += ("it reads no images: its projector needs Ollama 0.30 or later, or llama.cpp",)
@@ -79,9 +79,7 @@ def _doubts(model: Model, *_: object) -> tuple[str, ...]:
     return ()
 
 
-def _memory_use(
-    model: Model, _device: Device | None, _version: tuple[int, ...], line: CommandLine
-) -> MemoryUse:
+def _memory_use(model: Model, _device: Device | None, _build: Build, line: CommandLine) -> MemoryUse:
     return replace(
         ggml_memory(),
         keeps_prompts=not line.has(_PROMPT_CACHE),

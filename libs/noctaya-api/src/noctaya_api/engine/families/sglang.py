@@ -5,7 +5,7 @@ from dataclasses import replace
 from typing import Final
 
 from noctaya_api._shared.engine import memory
-from noctaya_api._shared.engine.description import CacheKind, Choice, Device, Format, Launch, Model
+from noctaya_api._shared.engine.description import Build, CacheKind, Choice, Device, Format, Launch, Model
 from noctaya_api._shared.engine.memory import MemoryUse, torch_memory
 from noctaya_api._shared.engine.settings import CommandLine, Option, Settings, Sizing
 from noctaya_api._shared.standby.messages import SECRET_PLACEHOLDER, Call
@@ -65,16 +65,14 @@ def _read_more(line: CommandLine, settings: Settings) -> Settings:
     )
 
 
-def _obstacle(model: Model, device: Device | None, version: tuple[int, ...], line: CommandLine) -> str:
-    # An SGLang of unknown version may be built for an old card.
-    card = _pytorch.old_card("SGLang", device) if version else ""
+def _obstacle(model: Model, device: Device | None, build: Build, line: CommandLine) -> str:
+    # An installed SGLang, or an image of unknown version, may be built for an old card.
+    card = _pytorch.old_card("SGLang", device) if build.version and not build.command else ""
     return card or _pytorch.missing_type(model, device, line)
 
 
-def _doubts(
-    model: Model, device: Device | None, version: tuple[int, ...], line: CommandLine
-) -> tuple[str, ...]:
-    cuda_13 = (version or _CHECKED) >= (0, 5, 20)
+def _doubts(model: Model, device: Device | None, build: Build, line: CommandLine) -> tuple[str, ...]:
+    cuda_13 = (build.version or _CHECKED) >= (0, 5, 20)
     doubts = list(_pytorch.common_doubts("SGLang", model, device, line, cuda_13=cuda_13))
     if device and model.model_type in _pytorch.NO_FLOAT16 and _pytorch.lacks_bfloat16(device):
         doubts.append(
@@ -93,7 +91,7 @@ def _launch(model: Model, choice: Choice, line: CommandLine, _path: FilePath) ->
     if model.task in {Task.EMBED, Task.RERANK}:
         task = _pooling(model, line)
     elif _pytorch.may_generate(model) and not line.is_on(_EMBEDDING):
-        task = _chat(model, choice.version or _CHECKED, line)
+        task = _chat(model, choice.build.version or _CHECKED, line)
     cache: tuple[str, ...] = ()
     if choice.cache_tokens:
         cache = line.default(_CACHE_TOKENS, choice.cache_tokens)
@@ -102,9 +100,7 @@ def _launch(model: Model, choice: Choice, line: CommandLine, _path: FilePath) ->
     return _pytorch.unless_configured(_pytorch.joined(size, task), line)
 
 
-def _memory_use(
-    model: Model, _device: Device | None, _version: tuple[int, ...], line: CommandLine
-) -> MemoryUse:
+def _memory_use(model: Model, _device: Device | None, _build: Build, line: CommandLine) -> MemoryUse:
     # Recurrent states get a part of all free memory, whatever the number of tokens.
     is_recurrent = any(each.kind is CacheKind.RECURRENT for each in model.layers)
     can_be_bounded = not is_recurrent and not line.has(_pytorch.CONFIG)

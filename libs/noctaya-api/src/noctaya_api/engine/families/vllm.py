@@ -10,7 +10,7 @@ from typing import Final
 from pydantic import JsonValue
 
 from noctaya_api import names
-from noctaya_api._shared.engine.description import Choice, Device, Format, Launch, Model
+from noctaya_api._shared.engine.description import Build, Choice, Device, Format, Launch, Model
 from noctaya_api._shared.engine.memory import MemoryUse, torch_memory
 from noctaya_api._shared.engine.settings import CommandLine, Option, Settings, Sizing
 from noctaya_api._shared.standby.messages import GUARD_MIDDLEWARE, Call
@@ -103,18 +103,16 @@ def _read_more(line: CommandLine, settings: Settings) -> Settings:
     )
 
 
-def _obstacle(model: Model, device: Device | None, version: tuple[int, ...], line: CommandLine) -> str:
+def _obstacle(model: Model, device: Device | None, build: Build, line: CommandLine) -> str:
     if line.value(DTYPE) in {"half", "float16"} and model.model_type in _pytorch.NO_FLOAT16:
         return f"vLLM refuses float16 for {model.model_type} models; leave --dtype out"
-    # A vLLM of unknown version may be built for an old card.
-    card = _pytorch.old_card("vLLM", device) if version >= _CUDA_13_SINCE else ""
+    # An installed vLLM, or an image of unknown version, may be built for an old card.
+    card = _pytorch.old_card("vLLM", device) if not build.command and build.version >= _CUDA_13_SINCE else ""
     return card or _pytorch.missing_type(model, device, line)
 
 
-def _doubts(
-    model: Model, device: Device | None, version: tuple[int, ...], line: CommandLine
-) -> tuple[str, ...]:
-    version = version or _CHECKED
+def _doubts(model: Model, device: Device | None, build: Build, line: CommandLine) -> tuple[str, ...]:
+    version = build.version or _CHECKED
     doubts = list(_pytorch.common_doubts("vLLM", model, device, line, cuda_13=version >= _CUDA_13_SINCE))
     if device and _needs_float32(model, device) and line.value(DTYPE) in {"", "auto"}:
         doubts.append(
@@ -135,7 +133,7 @@ def _weights_scale(model: Model, device: Device | None, line: CommandLine) -> fl
 
 
 def _launch(model: Model, choice: Choice, line: CommandLine, _path: FilePath) -> Launch:
-    version = choice.version or _CHECKED
+    version = choice.build.version or _CHECKED
     task = Launch()
     if model.task in {Task.EMBED, Task.RERANK}:
         task = _pooling(model, version, line)
@@ -148,7 +146,7 @@ def _launch(model: Model, choice: Choice, line: CommandLine, _path: FilePath) ->
 def _size(model: Model, choice: Choice, line: CommandLine) -> Launch:
     args: tuple[str, ...] = ()
     is_auto = line.value(_SIZING.context) in {"auto", "-1"}
-    if choice.context_is_minimum and (is_auto or (choice.version or _CHECKED) >= _AUTO_CONTEXT_SINCE):
+    if choice.context_is_minimum and (is_auto or (choice.build.version or _CHECKED) >= _AUTO_CONTEXT_SINCE):
         args, choice = line.default(_SIZING.context, "auto"), replace(choice, context=0)
     args += _pytorch.sizing_args(_SIZING, model, choice, line)
     if choice.devices:
@@ -271,9 +269,8 @@ def _since(parser: str) -> tuple[int, ...]:
     return next((version for version, known in _PARSERS_SINCE.items() if parser in known.split()), _CHECKED)
 
 
-def _memory_use(
-    model: Model, device: Device | None, version: tuple[int, ...], line: CommandLine
-) -> MemoryUse:
+def _memory_use(model: Model, device: Device | None, build: Build, line: CommandLine) -> MemoryUse:
+    version = build.version
     has_auto = line.value(_SIZING.context) in {"auto", "-1"}
     # Since 0.35 it measures what is free on NVIDIA's and AMD's GPUs, and takes all of that.
     measures = device is not None and device.vendor in {Vendor.NVIDIA, Vendor.AMD}

@@ -4,18 +4,18 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from noctaya_api._shared.engine.description import Device, Launch, Model
+from noctaya_api._shared.engine.description import Build, Device, Launch, Model
 from noctaya_api._shared.engine.options import options as flags_of
 from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
-from noctaya_api.v1alpha1.vendor import Vendor
 
 from noctaya_cli.local.given.task_flags import divide_arguments
 from noctaya_cli.local.plan.inherited import contradicting
 from noctaya_cli.manifests.runtimes import installed_runtime
 from noctaya_cli.models.bounds import within
+from noctaya_cli.models.builds import build_problems, usable_cards
 from noctaya_cli.models.contents import Contents
 from noctaya_cli.models.devices.host import stated_host_memory
 from noctaya_cli.models.engine_config import split_config
@@ -41,8 +41,8 @@ class Circumstances:
     environment: Mapping[str, str]
     tasks: Collection[Task | None] = ()
     """Of all models that get the same arguments."""
-    version_of: Callable[[Family], tuple[int, ...]]
-    """Gives the version of an installed engine."""
+    build_of: Callable[[Family], Build]
+    """Asks an installed engine what it can do."""
     shares_cards: bool = False
     """Whether more models may run at once than there are cards."""
 
@@ -115,8 +115,8 @@ def fit_candidate(
     """The model on one engine. `first` are arguments that go before the user's."""
     family, model, traits = candidate.family, candidate.model, FAMILIES[candidate.family]
     own, withheld = divide_arguments(settings.args, model, traits, tasks=run.tasks)
-    version = run.version_of(family)
-    container = installed_runtime(family, version)["spec"]["container"]
+    build = run.build_of(family)
+    container = installed_runtime(family, build)["spec"]["container"]
     configured, flags = split_config(own)
     context = traits.sizing.context
     # The example's own flag would win over the file's value.
@@ -143,13 +143,13 @@ def fit_candidate(
         model = replace(model, task=min(selected) if len(selected) == 1 else None, task_is_certain=False)
     elif model.task and traits.rank(model) is None:
         warnings.append(f"{PROGRAMS[family]} is not known to {model.task} with such a model")
-    # Of the engines for accelerators, only those that place layers by themselves use Apple's.
-    cards = run.cards if traits.splits_layers or run.hardware.vendor is not Vendor.CPU else ()
+    cards = usable_cards(family, build, run.cards)
+    warnings += (str(problem) for problem in build_problems(family, build, run.cards))
     wishes = Wishes(
         args=line.words,
         env=line.env,
         context=tokens,
-        version=version,
+        build=build,
         is_installed=True,
         host_is_budget=bool(stated_host_memory(run.environment)),
         has_neighbours=run.shares_cards,

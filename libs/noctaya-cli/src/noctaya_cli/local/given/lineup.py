@@ -24,8 +24,9 @@ from noctaya_cli.local.plan.given_model import GivenModel
 from noctaya_cli.local.plan.planning import Surroundings, plan_service
 from noctaya_cli.local.plan.protection import with_edited_keys
 from noctaya_cli.manifests.rendering import PlanError
+from noctaya_cli.models.builds import installed_families
 from noctaya_cli.models.contents import Contents
-from noctaya_cli.models.engines import find_candidates, installed_families
+from noctaya_cli.models.engines import find_candidates
 from noctaya_cli.models.errors import ModelUnavailable, OptionError
 from noctaya_cli.models.file.fields import Settings
 from noctaya_cli.models.file.reading import Entry, ModelsFile, read_models_file

@@ -96,7 +96,7 @@ def _sizes(size: Size | None) -> dict[str, Any]:
 
 
 def _runtime(fitted: Fitted, vendor: Vendor, environment: Mapping[str, str]) -> dict[str, Any]:
-    runtime = installed_runtime(fitted.family, fitted.fit.choice.version)
+    runtime = installed_runtime(fitted.family, fitted.fit.choice.build)
     spec = runtime["spec"]
     spec["vendor"] = vendor
     spec["accelerator"] = {"resourceName": f"local/{vendor}"}

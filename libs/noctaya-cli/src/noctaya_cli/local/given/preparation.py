@@ -28,13 +28,12 @@ from noctaya_cli.local.plan.protection import check_key_file
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.runs import read_runs
 from noctaya_cli.local.snapshot import take_snapshot
+from noctaya_cli.models.builds import installed_build, installed_families
 from noctaya_cli.models.contents import Contents
 from noctaya_cli.models.devices.host import host_memory
 from noctaya_cli.models.engines import (
     PROGRAMS,
     find_candidates,
-    installed_families,
-    installed_version,
     parse_engine,
 )
 from noctaya_cli.models.errors import OptionError
@@ -216,7 +215,7 @@ def _circumstances(options: RunOptions, hardware: Hardware, environment: Mapping
         hardware=hardware,
         cards=hardware.cards[: options.accelerators],
         environment=environment,
-        version_of=cache(lambda family: installed_version(family, environment)),
+        build_of=cache(lambda family: installed_build(family, environment)),
     )
 
 

@@ -142,7 +142,7 @@ def _suitable(fitted: Fitted, run: Circumstances) -> tuple[int, ...]:
             card.id for card in run.cards if (card.product, card.memory) == (first.product, first.memory)
         }
         return tuple(index for index, card in enumerate(run.cards) if card.id in alike)
-    doubts = set(traits.doubts(fitted.model, first, fit.choice.version, line))
+    doubts = set(traits.doubts(fitted.model, first, fit.choice.build, line))
     return tuple(
         index
         for index, card in enumerate(run.cards)
@@ -150,8 +150,8 @@ def _suitable(fitted: Fitted, run: Circumstances) -> tuple[int, ...]:
         or (
             card.memory >= SMALL_CARD * largest
             and card.shares_host_memory == first.shares_host_memory
-            and not traits.obstacle(fitted.model, card, (), line)
-            and doubts.issuperset(traits.doubts(fitted.model, card, fit.choice.version, line))
+            and not traits.obstacle(fitted.model, card, fit.choice.build, line)
+            and doubts.issuperset(traits.doubts(fitted.model, card, fit.choice.build, line))
         )
     )
 

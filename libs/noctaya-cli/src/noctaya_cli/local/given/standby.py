@@ -30,7 +30,7 @@ _WEIGHTS_SHARE: Final = 0.9
 
 def sleeping_weights(fitted: Fitted) -> int:
     """Bytes of the model's weights in host memory, while it sleeps off an accelerator."""
-    return sleeping_bytes(fitted.model.weights, fitted.family, fitted.fit.choice.version)
+    return sleeping_bytes(fitted.model.weights, fitted.family, fitted.fit.choice.build.version)
 
 
 def why_no_standby(fitted: Fitted, run: Circumstances) -> str:
