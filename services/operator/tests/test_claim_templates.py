@@ -7,7 +7,13 @@ import pytest
 from cluster import NAMESPACE, Cluster, pod, raw_runtime, running
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.objects import Object
-from noctaya_operator.kube.resources import CLAIM_TEMPLATES, DEPLOYMENTS, PODS
+from noctaya_operator.kube.resources import (
+    CLAIM_TEMPLATES,
+    DEPLOYMENTS,
+    DEVICE_CLASSES,
+    PODS,
+    RESOURCE_SLICES,
+)
 from samples import pod_of
 
 pytestmark = pytest.mark.looptime
@@ -51,6 +57,50 @@ async def test_a_template_is_made_restored_replaced_and_removed() -> None:
         await cluster.change(runtime={"name": "engine"})
         await cluster.restart()
         assert not cluster.names_of(CLAIM_TEMPLATES)
+
+
+def publish(cluster: Cluster, mode: str) -> None:
+    """A GPU as NVIDIA's driver publishes it with `--consumable-shares=MODE`."""
+    limits = {"min": "1Mi" if mode == "memory" else "0", "max": "23028Mi", "step": "1Mi"}
+    policy = {"default": "23028Mi" if mode == "memory" else "0", "validRange": limits}
+    capacity = {"memory": {"value": "23028Mi", "requestPolicy": policy}}
+    if mode.isdecimal():
+        shares = {"default": "1", "validRange": {"min": "1", "max": mode, "step": "1"}}
+        capacity["shares"] = {"value": mode, "requestPolicy": shares}
+    device = {"name": "gpu-0", "allowMultipleAllocations": mode != "disabled", "capacity": capacity}
+    pool = {"driver": "gpu.nvidia.com", "pool": {"name": "one"}, "nodeName": "one", "devices": [device]}
+    for resource, spec in ((DEVICE_CLASSES, {}), (RESOURCE_SLICES, pool)):
+        head = {"apiVersion": resource.api_version, "kind": resource.kind}
+        cluster.server.put(head | {"metadata": {"name": "gpu.nvidia.com"}, "spec": spec})
+
+
+@pytest.mark.parametrize(
+    ("mode", "requests"),
+    [
+        ("disabled", None),
+        ("memory", None),
+        ("unlimited", {"memory": "23028Mi"}),
+        ("4", {"memory": "23028Mi", "shares": "4"}),
+    ],
+)
+async def test_only_a_new_template_asks_for_all_of_a_device_that_would_be_shared(
+    mode: str, requests: dict[str, str] | None
+) -> None:
+    async with Cluster() as cluster:
+        await claiming_service(cluster)
+        await cluster.change(resources={"fraction": None})
+        name = in_use(cluster)
+        await cluster.counted()
+        publish(cluster, mode)
+        cluster.forget_requests()
+        await cluster.restart()
+        assert not cluster.writes()
+
+        cluster.server.remove(CLAIM_TEMPLATES, NAMESPACE, name)
+        await cluster.settle()
+        assert in_use(cluster) == name
+        expected = WHOLE | ({"capacity": {"requests": requests}} if requests else {})
+        assert request_of(cluster.the(CLAIM_TEMPLATES, name)) == expected
 
 
 async def test_a_former_template_stays_while_a_replica_has_it() -> None:

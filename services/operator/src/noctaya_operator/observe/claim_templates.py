@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import asyncio
+from dataclasses import replace
 
+from noctaya_api._shared.cluster.dra import SelectorError, of_class, whole_request
 from noctaya_api._shared.cluster.sharing import CLAIM_NAME
 from noctaya_api.conditions import StepReason
 
 from noctaya_operator.kube.client import KubeClient
-from noctaya_operator.kube.errors import ApiError, Forbidden, KindAbsent
+from noctaya_operator.kube.errors import ApiError, Forbidden, KindAbsent, NotFound
 from noctaya_operator.kube.objects import Object, key_of
 from noctaya_operator.kube.reflector import Reflector
-from noctaya_operator.kube.resources import CLAIM_TEMPLATES
+from noctaya_operator.kube.resources import CLAIM_TEMPLATES, DEVICE_CLASSES
 from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.observe.caches import BY_SERVICE, OURS, service_of
+from noctaya_operator.observe.devices import read_devices
 from noctaya_operator.plan.accelerators import claimed_template
 from noctaya_operator.plan.error import PlanError, StepFailed
 from noctaya_operator.snapshot import Snapshot
@@ -45,6 +48,21 @@ class ClaimTemplates:
             self._needed.set()
         cached = self.reflector.cache.by_index(BY_SERVICE, str(key))
         return {ObjectRef(CLAIM_TEMPLATES, key_of(template)): template for template in cached}
+
+    async def with_whole_devices(self, snapshot: Snapshot) -> Snapshot:
+        """Plan what a missing template must ask for to get whole devices. Raises StepFailed."""
+        claim = snapshot.plan.device_claim
+        if claim is None or claim.capacity or claim.template in snapshot.objects:
+            return snapshot
+        try:
+            device_class = await self._client.get(DEVICE_CLASSES, "", claim.device_class)
+            devices, _ = await read_devices(self._client)
+            whole = whole_request(of_class(device_class, list(devices.values())))
+        except (Forbidden, NotFound, SelectorError):
+            return snapshot  # `noctaya doctor` reports each of these
+        except ApiError as error:
+            raise StepFailed(StepReason.DEVICE_CLAIM, claim.template, error) from error
+        return replace(snapshot, plan=replace(snapshot.plan, device_claim=replace(claim, whole=whole)))
 
     async def _check_access(self, template: ObjectRef) -> None:
         try:

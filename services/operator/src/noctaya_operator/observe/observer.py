@@ -96,7 +96,7 @@ class Observer:
         job = cached.job if job_state(cached.job) is JobState.RUNNING else None
         downloaders = list(filter(active, pods_of(job, cached.pods)))
         refusal, ask_again = await self.lookups.job_refusal(None if downloaders else job, now=cached.now)
-        snapshot = self._with_gateways(cached, objects)
+        snapshot = await self.claim_templates.with_whole_devices(self._with_gateways(cached, objects))
         snapshot = replace(
             snapshot,
             growing_classes=self.caches.growing_classes(),

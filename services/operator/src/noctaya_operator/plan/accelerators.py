@@ -6,7 +6,7 @@ Device plugins hand out devices and engines bring their libraries, so most vendo
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from noctaya_api._shared.cluster.sharing import CLAIM_NAME, fraction_bytes, sharing_problems
@@ -48,6 +48,8 @@ class DeviceClaim:
     count: int
     capacity: Mapping[str, str]
     """Of each device; empty for whole ones."""
+    whole: Mapping[str, int] = field(default_factory=dict)
+    """What a new template asks for to get whole devices from a driver that would share them."""
 
     @property
     def spec(self) -> Object:
@@ -57,14 +59,15 @@ class DeviceClaim:
             "allocationMode": "ExactCount",
             "count": self.count,
         }
-        if self.capacity:
-            exactly["capacity"] = {"requests": dict(self.capacity)}
+        if requests := dict(self.capacity) or {name: _quantity(each) for name, each in self.whole.items()}:
+            exactly["capacity"] = {"requests": requests}
         return {"devices": {"requests": [{"name": CLAIM_NAME, "exactly": exactly}]}}
 
     @property
     def template(self) -> ObjectRef:
         """The ResourceClaimTemplate. It is immutable, so another spec has another name and rolls the Pods."""
-        name = f"{self.service.name}-{CLAIM_NAME}-{spec_hash(self.spec)[:10]}"
+        # Without `whole`, so that no engine restarts when the cluster's devices change.
+        name = f"{self.service.name}-{CLAIM_NAME}-{spec_hash(replace(self, whole={}).spec)[:10]}"
         return ObjectRef(CLAIM_TEMPLATES, Key(self.service.namespace, name))
 
 
@@ -107,7 +110,7 @@ def plan_device_claim(service: LLMService, runtime: InferenceRuntime) -> DeviceC
         service=Key(service.namespace, service.name),
         device_class=device_class,
         count=count,
-        capacity={"memory": canonical_quantity(f"{size >> 20}Mi")} if size else {},
+        capacity={"memory": _quantity(size)} if size else {},
     )
 
 
@@ -124,3 +127,7 @@ def device_tolerations(runtime: InferenceRuntime) -> list[Object]:
     device = runtime.spec.accelerator
     key = _USUAL_TAINTS.get(runtime.spec.vendor) if device.device_class_name else device.resource_name
     return [{"key": key, "operator": "Exists", "effect": "NoSchedule"}] if key else []
+
+
+def _quantity(amount: int) -> str:
+    return canonical_quantity(str(amount) if amount % (1 << 20) else f"{amount >> 20}Mi")

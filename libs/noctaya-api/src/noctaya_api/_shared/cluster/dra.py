@@ -13,7 +13,16 @@ from typing import Any, Final
 from noctaya_api._shared.cluster.device_selector import SelectorError, selects
 from noctaya_api.quantity import parse_quantity
 
-__all__ = ["MEMORY", "Device", "SelectorError", "amounts", "devices_of", "of_class", "selectors_of"]
+__all__ = [
+    "MEMORY",
+    "Device",
+    "SelectorError",
+    "amounts",
+    "devices_of",
+    "of_class",
+    "selectors_of",
+    "whole_request",
+]
 
 MEMORY: Final = "memory"
 _Object = Mapping[str, Any]
@@ -148,6 +157,26 @@ def of_class(device_class: _Object, devices: Sequence[Device]) -> list[Device]:
     """The devices that a DeviceClass selects. Raises SelectorError."""
     selectors = selectors_of(device_class.get("spec") or {})
     return [device for device in devices if device.passes(selectors)]
+
+
+def whole_request(devices: Sequence[Device]) -> dict[str, int]:
+    """Find the capacities that a claim must ask for to have one of these devices to itself; mostly none.
+
+    A claim without a request consumes a device's defaults, and a driver may set those to a part or to zero.
+    The amounts are those of the smallest device, since a request also rules out every device with less.
+    """
+    partial = {
+        name
+        for device in devices
+        for name, taken in (device.consumption({}) or {}).items()
+        if taken < device.capacity[name]
+    }
+    least = {name: min(device.capacity.get(name, 0) for device in devices) for name in sorted(partial)}
+    return {
+        name: amount
+        for name, amount in least.items()
+        if amount and all(device.consumption({name: amount}) is not None for device in devices)
+    }
 
 
 def amounts(quantities: _Object | None) -> dict[str, int]:
