@@ -1,6 +1,7 @@
 """Error lines and causes. `engine_logs` has the output of vLLM 0.35.0, llama-server 9222 and Ollama 0.24.0,
 with shorter paths and without the source lines of tracebacks."""
 
+import re
 from pathlib import Path
 
 import pytest
@@ -17,6 +18,7 @@ from noctaya_api._shared.engine.errors import (
 from noctaya_api._shared.text.log_text import MAX_LINE
 
 LOGS = Path(__file__).with_name("engine_logs")
+ANSI = re.compile(r"\x1b\[[\d;]*m")
 POINTER = "RuntimeError: Engine core initialization failed. See root cause above. Failed core proc(s): {}"
 SECRET = "s3cr3tV4lue0123456789abc"
 
@@ -59,6 +61,62 @@ def test_real_failures_have_their_line_and_cause(name: str, start: str, cause: s
     assert cause_of(log) == cause_of(line) == cause_of(f"exited with 1: {line}") == cause
     assert start in log_excerpt(log)
     assert len(log_excerpt(log)) <= MAX_EXCERPT
+    # As with --no-log-prefix, and in builds that had no prefix by default.
+    assert cause_of(re.sub(r"(?m)^[\d.]+ [A-Z] ", "", ANSI.sub("", log))) == cause
+
+
+LLAMACPP_END = (
+    "llama_model_load_from_file_impl: failed to load model\nmain: exiting due to model loading error"
+)
+BACKTRACE = "\n".join(["ggml-cuda.cu:97: CUDA error", *["libggml-base.so(+0x1840b)[0x7f0]"] * 40])
+SGLANG_END = (
+    "[2026-01-02 03:04:05] Received sigquit from a child process. It usually means the child failed.\n"
+    "RuntimeError: Rank 0 scheduler died during initialization (exit code: -3)."
+)
+
+
+@pytest.mark.parametrize(
+    ("error", "end"),
+    [
+        ("ValueError: Loaded weights leave no GPU memory for the KV cache under", SGLANG_END),
+        ("RuntimeError: Not enough memory. Please try to increase --mem-fraction-static.", SGLANG_END),
+        ("RuntimeError: Not enough GPU memory for hybrid (mamba/linear-attention) state", SGLANG_END),
+        ("RuntimeError: CUDA error: CUBLAS_STATUS_ALLOC_FAILED when calling `cublasCreate(handle)`", ""),
+        ("RuntimeError: CUDA error: HIPBLAS_STATUS_ALLOC_FAILED when calling `hipblasCreate(handle)`", ""),
+        ("torch.AcceleratorError: HIP error: out of memory", "For debugging consider passing"),
+        ("RuntimeError: Triton Error [CUDA]: out of memory", ""),
+        ("RuntimeError: MPS backend out of memory (MPS allocated: 20 GB)", ""),
+        ("ROCm error: out of memory", BACKTRACE),
+        ("CUDA error: the resource allocation failed", BACKTRACE),
+        ("ggml_metal_buffer_init: error: failed to allocate buffer, size =  5120.00 MiB", LLAMACPP_END),
+        ("error: Insufficient Memory (00000008:kIOGPUCommandBufferCallbackErrorOutOfMemory)", ""),
+        ("ggml_vulkan: Device memory allocation of size 455917568 failed.", "0.01.002.003 E failed to load"),
+        ("ggml_gallocr_reserve_n_impl: failed to allocate Vulkan1 buffer of size 455917568", LLAMACPP_END),
+        ("ggml_backend_cuda_buffer_type_alloc_buffer: on device 0: cudaMalloc failed: out of", LLAMACPP_END),
+        ("llama_model_load: error loading model: unable to allocate ROCm0 buffer", LLAMACPP_END),
+    ],
+    ids=lambda text: text[:40],
+)
+def test_each_back_end_has_its_words_for_a_full_device(error: str, end: str) -> None:
+    log = f"loading\n{error}\n{end}"
+    assert error_line(log) == error
+    assert cause_of(log) == cause_of(f"exited with 1: {error}") == "AcceleratorMemory"
+
+
+@pytest.mark.parametrize(
+    ("log", "cause"),
+    [
+        (f"alloc_tensor_range: failed to allocate CUDA_Host buffer of size 9\n{LLAMACPP_END}", "HostMemory"),
+        ("ggml_cuda_host_malloc: failed to allocate 9 MiB of pinned memory: out of memory\nloading", None),
+        (
+            "0.00.001.002 E ggml_cuda_init: failed to initialize CUDA: CUDA driver version is insufficient\n"
+            "error: invalid argument: --fast",
+            "BadArgument",
+        ),
+    ],
+)
+def test_ram_and_errors_that_llamacpp_survives_are_no_full_device(log: str, cause: str | None) -> None:
+    assert cause_of(log) == cause
 
 
 @pytest.mark.parametrize(

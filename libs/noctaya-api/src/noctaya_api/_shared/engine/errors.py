@@ -21,6 +21,8 @@ MAX_EXCERPT: Final = 6000
 """Characters of an excerpt."""
 LAST_LINES: Final = 24
 """An error further from the end than this many lines is one that the engine has survived."""
+ABORT_LINES: Final = 100
+"""The same for an error on which llama.cpp aborts, since a backtrace follows it."""
 
 _PREFIX: Final = re.compile(
     r"(?:\([\w-]{1,40} pid=\d{1,10}\) ?|\[rank\d{1,5}\]: ?){0,4}"
@@ -29,9 +31,14 @@ _PREFIX: Final = re.compile(
 """vLLM's process name, and the level, time and place of its logger."""
 _INFO: Final = re.compile(r"(?:\([\w-]{1,40} pid=\d{1,10}\) )?INFO \d")
 _LLAMACPP_ERROR: Final = re.compile(r"\d{1,9}(?:\.\d{1,3}){3} E (.+)")
+_LLAMACPP_PLAIN: Final = re.compile(r"(?:ggml|gguf|llama|alloc)_\w{1,60}: ")
+"""A line of llama.cpp without time and level: from an older build, from Ollama's runner, or from Vulkan."""
+_LLAMACPP_ABORT: Final = re.compile(r"(?:\d{1,9}(?:\.\d{1,3}){3} E )?((?:CUDA|ROCm) error: .+)")
+_SURVIVED: Final = re.compile(r"preset\.ini$|pinned memory|failed to initialize (?:CUDA|ROCm)")
+"""llama.cpp goes on without presets, which `--offline` always misses, without pinning, and without a GPU."""
 _EXCEPTION: Final = re.compile(r"[\w.]{0,120}(?:Error|Exception): | +Value error, ")
 _ERROR: Final = re.compile(r"(?:[\w. -]{1,40}: )?(?:error|fatal|panic)(?::| while )", re.IGNORECASE)
-_CONSEQUENCE: Final = re.compile(r"root cause|Engine process failed to start|EngineDeadError")
+_CONSEQUENCE: Final = re.compile(r"root cause|Engine process failed to start|EngineDeadError|scheduler died")
 _SUPERVISOR_NOTE: Final = re.compile(r"noctaya supervisor: (?!error: )")
 """The standby supervisor shares the engine's log, and reports its waits there."""
 _VALIDATION: Final = re.compile(r"validation errors? for \w+$")
@@ -45,7 +52,7 @@ class Cause:
     remedy: str
     """A sentence without a full stop that holds on one machine and on a cluster."""
     signs: tuple[str, ...]
-    """Parts of error lines, in lower case."""
+    """Patterns for parts of error lines, in lower case."""
 
 
 CAUSES: Final = (
@@ -70,15 +77,16 @@ CAUSES: Final = (
         remedy="the accelerator has too little memory: use a quantised or smaller model, a shorter context, "
         "or more accelerators",
         signs=(
-            *(
-                "outofmemoryerror",
-                "cuda out of memory",
-                "hip out of memory",
-                "npu out of memory",
-            ),
-            "cuda error: out of memory",
-            *("cudamalloc failed", "unable to allocate cuda", "outofdevicememory", "not enough gpu memory"),
-            "no available memory for the cache blocks",
+            # PyTorch, Triton and the vendors' libraries
+            *("outofmemoryerror", r"(cuda|hip|rocm|npu|xpu|mps backend)\]?( error)?:? out of memory"),
+            *("blas_status_alloc_failed", "out_?of_?device_?memory", "hsa_status_error_out_of_resources"),
+            # ggml. A buffer such as CUDA_Host is in RAM.
+            *("(cuda|hip)malloc failed", "cuda error: the resource allocation failed"),
+            *("device memory allocation of size", "ggml_.{0,20}metal.{0,60}failed to allocate"),
+            *(r"to allocate (cuda|rocm|vulkan|metal|mtl|sycl)\d* buffer", "callbackerroroutofmemory"),
+            # vLLM and SGLang
+            *("not enough gpu memory", "no available memory for the cache blocks", "leave no gpu memory"),
+            "not enough memory. please try to increase",
         ),
     ),
     Cause(
@@ -88,6 +96,7 @@ CAUSES: Final = (
         signs=(
             *("insufficient memory", "failed to allocate", "cannot allocate memory", "can't allocate memory"),
             *("requires more system memory", "std::bad_alloc", "available memory on node"),
+            *("unable to allocate (cpu|[a-z]+_host)", "out_?of_?host_?memory", "runtime: out of memory"),
         ),
     ),
     Cause(
@@ -129,7 +138,11 @@ CAUSES: Final = (
         name="UnknownArchitecture",
         remedy="this version of the engine does not know the model's architecture: use a newer version or "
         "another engine",
-        signs=("unknown model architecture", "does not recognize this architecture", "model architectures ["),
+        signs=(
+            "unknown model architecture",
+            "does not recognize this architecture",
+            r"model architectures \[",
+        ),
     ),
     Cause(
         name="AccessDenied",
@@ -167,8 +180,7 @@ def error_line(log: str) -> str:
 def known_cause(log_or_line: str) -> Cause | None:
     """The cause of the error in a log, in a result of `error_line`, or in a message that quotes one."""
     lines = _last_lines(log_or_line)
-    error = _find_error(lines)[1].lower() if lines else ""
-    return next((cause for cause in CAUSES if any(sign in error for sign in cause.signs)), None)
+    return _cause_in(_find_error(lines)[1]) if lines else None
 
 
 def log_excerpt(log: str) -> str:
@@ -181,6 +193,11 @@ def log_excerpt(log: str) -> str:
         return "\n".join(end)
     start, end = _tail(lines[: error + 1], MAX_EXCERPT // 2), _tail(lines, MAX_EXCERPT // 2 - 40)
     return "\n".join([*start, f"[{len(lines) - len(end) - error - 1} lines left out]", *end])
+
+
+def _cause_in(line: str) -> Cause | None:
+    text = line.lower()
+    return next((cause for cause in CAUSES if re.search("|".join(cause.signs), text)), None)
 
 
 def _last_lines(log: str) -> list[str]:
@@ -203,18 +220,29 @@ def _tail(lines: Sequence[str], size: int) -> list[str]:
 
 def _find_error(lines: Sequence[str]) -> tuple[int, str]:
     """The index and the text of the error among lines of which there is at least one."""
-    last = range(max(0, len(lines) - LAST_LINES), len(lines))
-    for index in last:  # llama.cpp names the cause first, and then each of its consequences
-        # With `--offline` it always misses an optional file of presets.
-        if (found := _LLAMACPP_ERROR.match(lines[index])) and not found[1].endswith("preset.ini"):
-            return index, found[1]
+    if found := next(_llamacpp_errors(lines), None):
+        return found
     errors = _errors(lines)
     index, message = next(errors, (-1, ""))
-    if index < last.start:
+    if index < max(0, len(lines) - LAST_LINES):
         return len(lines) - 1, _json_message(_message(lines[-1]))
-    if _CONSEQUENCE.search(message):  # vLLM's API server only points to the error of its core or a worker
+    if _CONSEQUENCE.search(message):  # the server only points to the error of its core or a worker
         index = next((index for index, message in errors if not _CONSEQUENCE.search(message)), index)
     return _with_details(lines, index)
+
+
+def _llamacpp_errors(lines: Sequence[str]) -> Iterator[tuple[int, str]]:
+    """Yield index and text of llama.cpp's errors. It names the cause first, and then each consequence."""
+    first = max(0, len(lines) - ABORT_LINES)
+    for index, line in enumerate(lines[first:], start=first):
+        if found := _LLAMACPP_ABORT.match(line):
+            yield index, found[1]
+        elif index < len(lines) - LAST_LINES or _SURVIVED.search(line):
+            continue
+        elif found := _LLAMACPP_ERROR.match(line):
+            yield index, found[1]
+        elif _LLAMACPP_PLAIN.match(line) and _cause_in(line):
+            yield index, line
 
 
 def _errors(lines: Sequence[str]) -> Iterator[tuple[int, str]]:
