@@ -98,8 +98,17 @@ def test_other_programs_have_what_no_engine_can_have(
         ("error: unrecognized arguments: --fast", "exit code 137", None),
     ],
 )
-def test_a_lack_of_memory_is_told_from_other_failures(output: str, ending: str, lack: Lack | None) -> None:
-    assert find_lack(output, ending=ending) is lack
+def test_a_lack_of_memory_differs_from_other_failures(output: str, ending: str, lack: Lack | None) -> None:
+    assert find_lack(output, ending=ending, kernel_killed=True) is lack
+
+
+@pytest.mark.parametrize("output", ["loading tensors", "Failed core proc(s): {'EngineCore': -9}"])
+def test_a_kill_is_no_lack_of_memory_unless_the_kernel_has_killed(output: str) -> None:
+    assert find_lack(output, ending="killed by SIGKILL") is None
+
+
+def test_one_good_start_clears_a_lack_of_ram_also_where_nothing_can_be_measured() -> None:
+    assert size_after(Experience().failed(NOW, on_host=True).measured()) == ESTIMATE
 
 
 @pytest.mark.parametrize(

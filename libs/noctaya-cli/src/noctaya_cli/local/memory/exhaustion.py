@@ -24,8 +24,12 @@ _CAUSES: Final = {
 }
 
 
-def find_lack(output: str, *, ending: str = "") -> Lack | None:
-    """None for a failure with another cause. `ending` is how a process ended that was not ready yet."""
+def find_lack(output: str, *, ending: str = "", kernel_killed: bool = False) -> Lack | None:
+    """Find the memory that an engine lacked; None for a failure with another cause.
+
+    `ending` is how a process ended that was not ready yet. SIGKILL may come from a user, so it counts only
+    if the `kernel_killed` a process for lack of memory meanwhile.
+    """
     text, cause = output.lower(), known_cause(output)
     if cause is not None and cause.name not in _CAUSES:
         return None
@@ -34,6 +38,8 @@ def find_lack(output: str, *, ending: str = "") -> Lack | None:
         return Lack.DEVICE
     if cause is not None:
         return _CAUSES[cause.name]
+    if not kernel_killed:
+        return None
     if any(sign in text for traits in FAMILIES.values() for sign in traits.killed_worker_signs):
         return Lack.HOST
     # The kernel gives no time for last words. SGLang kills itself after any error.

@@ -29,10 +29,10 @@ class Experience:
     too_little: int = 0
     """What was free for it then."""
     is_unexplained: bool = False
-    """Whether it was not measured since."""
+    """Whether it has had no good start since, or none that was measured if it failed on a device."""
 
     def measured(self, *, device: int = 0, remains: int = 0, host: int = 0) -> "Experience":
-        """With one more measurement."""
+        """Add the measurement of an engine that has started well."""
         awake = max(self.device, device)
         return replace(
             self,
@@ -40,7 +40,7 @@ class Experience:
             # More than half is an engine that has woken since its state was read.
             remains=remains if 0 < remains <= awake / 2 else self.remains,
             host=max(self.host, host),
-            is_unexplained=self.is_unexplained and not (host if self.failed_on_host else device),
+            is_unexplained=self.is_unexplained and not (self.failed_on_host or device),
         )
 
     def failed(self, now: float, *, on_host: bool) -> "Experience":

@@ -121,7 +121,10 @@ class Gauge:
         if size is None or replica.stopping:
             return False
         output = read_end(replica.log, start=replica.log_start, limit=LOG_BYTES)
-        if (lack := find_lack(output, ending="" if replica.was_ready else ending)) is None:
+        lack = find_lack(
+            output, ending="" if replica.was_ready else ending, kernel_killed=replica.saw_oom_kill
+        )
+        if lack is None:
             return False
         devices = self.claim.replicas.devices[replica.name]
         on_host = lack is Lack.HOST or not devices

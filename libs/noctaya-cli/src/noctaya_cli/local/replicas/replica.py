@@ -28,6 +28,7 @@ from noctaya_cli.local.replicas.freeze import FreezeWatch, Signs
 from noctaya_cli.local.replicas.lazy_model import load_model
 from noctaya_cli.local.replicas.probe_attempt import Attempt
 from noctaya_cli.local.replicas.probe_loop import ProbeLoop
+from noctaya_cli.models.devices.host import oom_kills
 
 LEAST_GRACE = 2.0
 """Seconds a process gets after SIGTERM even when the drain used up the whole grace, as in the kubelet."""
@@ -89,7 +90,7 @@ class Replica:
         self.reason = ""
         self.pid: int | None = None
         self.gone_by: float | None = None
-        """Once it was told to stop: when it should be gone, on the event loop's clock."""
+        """After `stop`: when it should be gone, on the event loop's clock."""
         self.log = host.log_directory / f"{name}.log"
         self.log_start = 0
         """Where the output of its current or last process begins in the log."""
@@ -110,6 +111,12 @@ class Replica:
         self._drain = plan.drain
         self._drain_asked = False
         self._freeze: FreezeWatch | None = None
+        self._earlier_oom_kills = 0
+
+    @property
+    def saw_oom_kill(self) -> bool:
+        """Whether the kernel has killed any process for lack of memory since the last process started."""
+        return oom_kills() > self._earlier_oom_kills
 
     @property
     def was_ready(self) -> bool:
@@ -232,7 +239,7 @@ class Replica:
         clock = asyncio.get_running_loop().time
         environment = self._plan.process_environment(port=self.port, base=self._host.environment)
         self._become(ReplicaPhase.STARTING)
-        self._engine_since = None
+        self._engine_since, self._earlier_oom_kills = None, oom_kills()
         if self._plan.hold is not None:
             self._plan.hold.clear()
             self.hold_reason = self._plan.hold.reason()

@@ -1,8 +1,10 @@
 """The memory of this machine that engines can use."""
 
 import contextlib
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Final
 
 import psutil
@@ -12,6 +14,7 @@ from noctaya_cli.models.errors import OptionError
 from noctaya_cli.text.amounts import bytes_of
 
 HOST_MEMORY_VARIABLE: Final = "NOCTAYA_HOST_MEMORY"
+VMSTAT: Final = Path("/proc/vmstat")
 _LEAST: Final = 1 << 26
 _MOST: Final = 1 << 50
 
@@ -47,3 +50,11 @@ def host_memory(environment: Mapping[str, str]) -> HostMemory:
     total = min(memory.total, memory_limit() or memory.total)
     left = memory_left()
     return HostMemory(total=total, free=min(total, memory.available, total if left is None else left))
+
+
+def oom_kills() -> int:
+    """Count the processes that Linux has killed for lack of memory, also in a cgroup; 0 on other systems."""
+    with contextlib.suppress(OSError):
+        if found := re.search(r"^oom_kill (\d+)", VMSTAT.read_text(), re.MULTILINE):
+            return int(found[1])
+    return 0
