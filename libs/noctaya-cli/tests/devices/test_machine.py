@@ -1,6 +1,8 @@
 """The cards and the memory of a machine, from stand-ins that print what the vendors' tools print."""
 
 import os
+import shutil
+import subprocess
 import sys
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -90,26 +92,63 @@ def test_each_card_has_its_own_description_and_the_largest_comes_first(machine: 
     assert (found.cards[1].memory, found.devices, found.notes) == (4 * GIB, {Vendor.NVIDIA: ("1", "0")}, ())
 
 
-def test_engines_number_the_cards_as_nvidia_smi_unless_the_user_chose_them() -> None:
-    def variables(*own: str, **environment: str) -> dict[str, str]:
-        pool = Accelerators(2, environment=environment, devices={Vendor.NVIDIA: ("1", "0")})
-        return Share(accelerators=pool, amount=1, vendor="nvidia").take(own=own)[1]
+RTX_3090 = {"name": "NVIDIA GeForce RTX 3090", "compute_cap": 8.6, "memory.total": 24576}
+RTX_4070 = {"name": "NVIDIA GeForce RTX 4070", "compute_cap": 8.9, "memory.total": 12282}
 
-    assert variables() == {"CUDA_VISIBLE_DEVICES": "1", "CUDA_DEVICE_ORDER": "PCI_BUS_ID"}
-    assert variables(CUDA_VISIBLE_DEVICES="1,0") == {"CUDA_VISIBLE_DEVICES": "1"}
-    assert "CUDA_DEVICE_ORDER" not in variables("CUDA_VISIBLE_DEVICES")
+
+@pytest.mark.parametrize("mask", [None, "0,1", "1,0", "GPU-1a,GPU-0a"])
+@pytest.mark.parametrize(
+    ("command", "name"),
+    [("llama-server", "GPU-1abc-def"), ("exec ollama serve", "GPU-1abc-def"), ("vllm serve", "1")],
+)
+def test_an_engine_gets_the_card_that_was_planned_whatever_order_cuda_prefers(
+    machine: Machine, mask: str | None, command: str, name: str
+) -> None:
+    machine.nvidia(RTX_4070, RTX_3090)
+    variables = {} if mask is None else {"CUDA_VISIBLE_DEVICES": mask}
+    found = machine.detect(standby=False, **variables)
+    pool = Accelerators(2, environment={"PATH": str(machine.folder), **variables}, devices=found.devices)
+    large = pool.among([max(found.cards, key=lambda card: card.memory).id], "nvidia")
+    _, given = Share(accelerators=pool, amount=1, vendor="nvidia").take(large, words=[command])
+    assert given == {"CUDA_VISIBLE_DEVICES": name, "CUDA_DEVICE_ORDER": "PCI_BUS_ID"}
+    assert pool.uuid(min(large), "nvidia") == "GPU-1abc-def"
+
+
+def test_the_numbers_in_a_models_own_mask_keep_their_meaning() -> None:
+    pool = Accelerators(2, environment={}, devices={Vendor.NVIDIA: ("1", "0")})
+    _, given = Share(accelerators=pool, amount=1, vendor="nvidia").take(own=["CUDA_VISIBLE_DEVICES"])
+    assert "CUDA_DEVICE_ORDER" not in given
 
 
 def test_a_mask_names_cards_by_uuid_or_in_cudas_order(machine: Machine) -> None:
     machine.nvidia(T400, RTX_4090)
-    assert machine.sizes(CUDA_VISIBLE_DEVICES="GPU-0a,GPU-1abc-def,GPU-7") == [
-        ("GPU-0a", 4096),
-        ("GPU-1abc-def", 24564),
+    assert machine.sizes(CUDA_VISIBLE_DEVICES="GPU-0a,GPU-1abc-def,GPU-7,GPU-0") == [
+        ("0", 4096),
+        ("1", 24564),
     ]
     assert machine.sizes(CUDA_VISIBLE_DEVICES="0", CUDA_DEVICE_ORDER="PCI_BUS_ID") == [("0", 4096)]
     assert machine.detect(CUDA_VISIBLE_DEVICES="0", standby=True).memory == 4 * GIB
     guessed = machine.detect(CUDA_VISIBLE_DEVICES="0")
-    assert (guessed.memory, "CUDA_DEVICE_ORDER=PCI_BUS_ID" in guessed.notes[0]) == (24564 * MIB, True)
+    assert (guessed.cards[0].id, "CUDA_DEVICE_ORDER=PCI_BUS_ID" in guessed.notes[0]) == ("1", True)
+
+
+LIBCUDA = """
+#include <string.h>
+static int ready;
+int cuInit(unsigned flags) { ready = 1; return 0; }
+int cuDeviceGet(int *device, int ordinal) { *device = 7; return !ready ? 3 : ordinal ? 101 : 0; }
+int cuDeviceGetUuid(char *uuid, int device) { memset(uuid, 0x11, 16); return device == 7 ? 0 : 101; }
+"""
+
+
+@pytest.mark.skipif(sys.platform != "linux" or not shutil.which("cc"), reason="needs Linux and a C compiler")
+def test_cuda_is_asked_which_card_a_number_means(machine: Machine) -> None:
+    library = ["cc", "-shared", "-fPIC", "-xc", "-", "-o", str(machine.folder / "libcuda.so.1")]
+    subprocess.run(library, input=LIBCUDA, text=True, check=True)
+    machine.nvidia(RTX_3090, RTX_4070 | {"uuid": "GPU-11111111-1111-1111-1111-111111111111"})
+    libraries = f"{machine.folder}:{os.environ.get('LD_LIBRARY_PATH', '')}"
+    found = machine.detect(CUDA_VISIBLE_DEVICES="0", LD_LIBRARY_PATH=libraries)
+    assert ([(card.id, card.memory >> 20) for card in found.cards], found.notes) == ([("1", 12282)], ())
 
 
 @pytest.mark.parametrize("unknown", [("compute_cap",), ("compute_cap", "mig.mode.current")])

@@ -15,6 +15,7 @@ from noctaya_cli.models.devices.amd import find_amd
 from noctaya_cli.models.devices.host import HostMemory, host_memory
 from noctaya_cli.models.devices.nvidia import find_nvidia
 from noctaya_cli.models.devices.tools import Tools
+from noctaya_cli.models.visibility import VARIABLES
 
 _NVIDIA_PROCESSES: Final = (
     "nvidia-smi --query-compute-apps=pid,gpu_uuid,used_memory --format=csv,noheader,nounits"
@@ -56,6 +57,8 @@ class Reader:
     def __init__(
         self, environment: Mapping[str, str], vendor: Vendor, *, count: int, name: Callable[[int], str]
     ) -> None:
+        if vendor is Vendor.NVIDIA:  # a mask changes no id, and reading it may take another process
+            environment = {key: value for key, value in environment.items() if key != VARIABLES[vendor]}
         self._tools = Tools(environment)
         self._vendor = vendor
         self._ids = [name(index) for index in range(count)]

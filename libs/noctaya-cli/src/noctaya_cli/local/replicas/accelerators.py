@@ -2,14 +2,20 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from types import MappingProxyType
+from typing import Final
 
 from noctaya_api.v1alpha1.vendor import Vendor
 
+from noctaya_cli.models.devices.nvidia import card_uuids
 from noctaya_cli.models.visibility import BUS_ORDER, NO_DEVICE, ORDER_VARIABLE, VARIABLES, visible_names
+
+_TAKES_UUIDS: Final = re.compile(r"\b(?:llama-server|o?llama serve)\b")
+"""The engines that leave CUDA_VISIBLE_DEVICES to CUDA. SGLang and older vLLM crash on a UUID in it."""
 
 
 class TooFewVisible(Exception):
@@ -37,10 +43,10 @@ class Accelerators:
         self._free = set(range(count))
         self._sharers = Counter[int]()
         self._names: dict[str, list[str]] = {}
-        # Without the user's mask, the numbers are those of nvidia-smi.
-        self._in_bus_order = (
-            len(devices.get(Vendor.NVIDIA, ())) > 1 and VARIABLES[Vendor.NVIDIA] not in environment
-        )
+        # The ids of NVIDIA's cards are the numbers of nvidia-smi, which CUDA may give to other cards.
+        cards = devices.get(Vendor.NVIDIA, ())
+        self._in_bus_order = len(cards) > 1 or bool(cards and VARIABLES[Vendor.NVIDIA] in environment)
+        self._uuids = card_uuids(environment) if self._in_bus_order else {}
         for vendor, variable in VARIABLES.items():
             if vendor in devices:
                 self._names[variable] = list(devices[vendor]) or [NO_DEVICE]
@@ -56,7 +62,7 @@ class Accelerators:
 
     @property
     def free(self) -> int:
-        """How many nobody has."""
+        """Count the accelerators that no replica has."""
         return len(self._free)
 
     def take(
@@ -81,6 +87,11 @@ class Accelerators:
         named = visible_names("".join(self.environment(frozenset({index}), vendor).values()))
         return named[0] if named else str(index)
 
+    def uuid(self, index: int, vendor: str) -> str:
+        """Return an accelerator's UUID, or its name if the UUID is unknown."""
+        name = self.name(index, vendor)
+        return self._uuids.get(name, name) if vendor == Vendor.NVIDIA else name
+
     def among(self, cards: Collection[str], vendor: str) -> frozenset[int]:
         """The accelerators that stand for these cards; empty if all do, or none."""
         found = frozenset(index for index in range(self.count) if cards and self.name(index, vendor) in cards)
@@ -90,12 +101,14 @@ class Accelerators:
         """The variables that make an engine number the cards as their tool does."""
         return {ORDER_VARIABLE: BUS_ORDER} if self._in_bus_order and vendor == Vendor.NVIDIA else {}
 
-    def environment(self, taken: frozenset[int], vendor: str) -> dict[str, str]:
-        """What tells an engine which ones it has; empty for a vendor without accelerators."""
+    def environment(self, taken: frozenset[int], vendor: str, *, by_uuid: bool = False) -> dict[str, str]:
+        """Build the variable that gives an engine its accelerators; empty for a vendor without any."""
         variable = VARIABLES.get(Vendor(vendor))
         if variable is None:
             return {}
         names = self._names.get(variable) or [str(index) for index in range(self.count)]
+        if by_uuid and vendor == Vendor.NVIDIA and self._uuids.keys() >= {*names}:
+            names = [self._uuids[name] for name in names]
         own = dict.fromkeys(index % len(names) for index in sorted(taken))
         # Where devices are shared, two of a replica's may be the same one; it then gets another.
         chosen = list(own | dict.fromkeys(range(len(names))))[: len(taken)]
@@ -113,11 +126,15 @@ class Share:
     has_size: bool = False
 
     def take(
-        self, devices: frozenset[int] = frozenset(), *, own: Collection[str] = ()
+        self, devices: frozenset[int] = frozenset(), *, own: Collection[str] = (), words: Sequence[str] = ()
     ) -> tuple[frozenset[int], dict[str, str]]:
-        """Those of one replica, and the variables for its engine, whose manifest sets `own`."""
+        """Take the accelerators of one replica, and return them with the variables for its engine.
+
+        `words` start the engine, and its manifest sets the variables `own`.
+        """
         taken = self.accelerators.take(self.amount, devices=devices, shared=self.resident or self.has_size)
-        variables = self.accelerators.environment(taken, self.vendor)
+        by_uuid = _TAKES_UUIDS.search(" ".join(words)) is not None
+        variables = self.accelerators.environment(taken, self.vendor, by_uuid=by_uuid)
         if not variables.keys().isdisjoint(own):  # a manifest's numbers keep their meaning
             return taken, variables
         return taken, variables | self.accelerators.numbering(self.vendor)

@@ -158,7 +158,8 @@ class ReplicaSet:
         host, taken = self._host, frozenset[int]()
         port = self._ports.take()
         if self._share is not None:
-            taken, variables = self._share.take(devices, own=dict(self._plan.environment))
+            words = (*self._plan.command, *self._plan.arguments)
+            taken, variables = self._share.take(devices, own=dict(self._plan.environment), words=words)
             host = replace(host, environment={**host.environment, **variables})
         plan, predecessors, name = self._plan, [], f"{self._service}-{self._born}"
         if self._supervise is not None:

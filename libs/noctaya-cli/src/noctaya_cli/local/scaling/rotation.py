@@ -204,7 +204,7 @@ class Rotation:
                 start=start,
             )
             wait = wait or start_wait
-            named = partial(self.accelerators.name, vendor=claim.vendor)
+            named = partial(self.accelerators.uuid, vendor=claim.vendor)
             claim.apportion({key: room.portion(each, name=named) for key, each in claim.holdings.items()})
             claim.follow(turn, wait, now)
             if wait is not None and (waited is None or describe_wait(waited) != describe_wait(wait)):

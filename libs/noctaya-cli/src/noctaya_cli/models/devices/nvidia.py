@@ -1,7 +1,11 @@
-"""NVIDIA's GPUs and MIG slices, from nvidia-smi."""
+"""NVIDIA's GPUs and MIG slices, from nvidia-smi.
+
+A card's id is its number in nvidia-smi, whatever the user's CUDA_VISIBLE_DEVICES calls the card.
+"""
 
 import contextlib
 import re
+import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -19,7 +23,6 @@ from noctaya_cli.models.visibility import (
     VARIABLES,
     are_alike,
     largest_first,
-    numbered,
     unlisted,
     visible_names,
 )
@@ -30,6 +33,15 @@ _NEWER_FIELDS: Final = ("mig.mode.current", "compute_cap")
 """An old driver refuses the whole query for a field that it doesn't know. The newest is last."""
 _VARIABLE: Final = VARIABLES[Vendor.NVIDIA]
 _SLICE: Final = re.compile(r"\s+MIG (\S{1,30}) +Device +\d+: \(UUID: (MIG-[\w/-]{1,80})\)", re.ASCII)
+_CUDA_UUIDS: Final = """
+import ctypes, uuid
+cuda, device, found = ctypes.CDLL("libcuda.so.1"), ctypes.c_int(), ctypes.create_string_buffer(16)
+index, failed = 0, cuda.cuInit(0)
+while not (failed or cuda.cuDeviceGet(ctypes.byref(device), index) or cuda.cuDeviceGetUuid(found, device)):
+    print(f"GPU-{uuid.UUID(bytes=found.raw)}")
+    index += 1
+"""
+"""Prints the cards that CUDA shows to a process. It creates no context, so it takes no GPU memory."""
 
 _Row = Mapping[str, str]
 
@@ -55,13 +67,29 @@ def find_nvidia(tools: Tools, host: HostMemory, notes: list[str]) -> list[Device
     names = visible_names(mask)
     in_bus_order = tools.environment.get(ORDER_VARIABLE) == BUS_ORDER
     if any(map(str.isdecimal, names)) and not in_bus_order and not are_alike(cards):
-        cards = numbered(sorted(cards, key=lambda card: (card.memory, card.capability), reverse=True))
-        notes.append(
-            f"the GPUs differ, and CUDA numbers the fastest first, so {_VARIABLE} is taken to count from the "
-            f"largest; set {ORDER_VARIABLE}={BUS_ORDER} to use the numbers of nvidia-smi"
-        )
-    found = (_named(name, cards, by_uuid) for name in dict.fromkeys(names))
-    return [device for device in found if device is not None]
+        # CUDA numbers the card first that it takes for the fastest, by a rule that is not published.
+        asked = tools.output_of([sys.executable, "-I", "-S", "-c", _CUDA_UUIDS]).split()
+        if asked and by_uuid.keys() >= {*asked}:
+            names = asked
+        else:
+            by_size = sorted(cards, key=lambda card: (card.memory, card.capability), reverse=True)
+            numbers = {str(index): card.id for index, card in enumerate(by_size)}
+            names = [numbers.get(name, name) for name in names]
+            notes.append(
+                f"the GPUs differ and CUDA can't be asked for their order, so {_VARIABLE} is taken to count "
+                f"from the largest; set {ORDER_VARIABLE}={BUS_ORDER} to use the numbers of nvidia-smi"
+            )
+    found = (_named(name, cards, by_uuid) for name in names)
+    return list({device.id: device for device in found if device is not None}.values())
+
+
+def card_uuids(environment: Mapping[str, str]) -> dict[str, str]:
+    """Read the UUID of each card, by its id. A card in MIG mode is left out, as engines get its slices."""
+    return {
+        row["index"]: row["uuid"]
+        for row in _query(Tools(environment))
+        if row.get("uuid", "").startswith("GPU-") and row.get("mig.mode.current") != "Enabled"
+    }
 
 
 def is_slice(device: Device) -> bool:
@@ -128,7 +156,7 @@ def _named(name: str, cards: Sequence[Device], by_uuid: Mapping[str, Device]) ->
         return next((card for card in cards if card.id == name), None)
     matches = [device for uuid, device in by_uuid.items() if uuid.lower().startswith(name.lower())]
     if len(matches) == 1:
-        return replace(matches[0], id=name)
+        return matches[0]
     if name.startswith("MIG-"):  # listing slices takes a right that using one does not
         card = unlisted(cards, name)
         return replace(card, product=f"{card.product} MIG".strip(), memory=0, free_memory=0)

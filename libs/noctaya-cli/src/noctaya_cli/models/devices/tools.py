@@ -53,6 +53,12 @@ class Tools:
             self.problems[tool] = f"failed with exit code {code}" + (f" ({first})" if first else "")
         return ""
 
+    def output_of(self, words: list[str]) -> str:
+        """Run a program that is no vendor's tool. Its failure gives an empty text, and is no problem."""
+        with contextlib.suppress(OSError, subprocess.TimeoutExpired):
+            return self._run(words)[1]
+        return ""
+
     def devices_in(self, text: str, pattern: str, *, command: str) -> list[str]:
         """The matches of a pattern for one device in a command's output, each once."""
         tool = command.split(maxsplit=1)[0]
