@@ -3,11 +3,15 @@
 import re
 from pathlib import Path
 
-from noctaya_api.conditions import KeepReason, ObservationReason, Reason, StepReason
+import pytest
+from noctaya_api.conditions import KeepReason, ObservationReason, ProtectionReason, Reason, StepReason
 from noctaya_cli.main import app
+from noctaya_cli.models.errors import OptionError
+from noctaya_cli.models.file.reading import parse_models_file
+from noctaya_cli.views import local_remedies
 from noctaya_cli.views.hint import DEFAULT, Target
 from noctaya_cli.views.remedies import REMEDIES, CommandReason, remedy
-from noctaya_cli.views.remedies_page import page
+from noctaya_cli.views.remedies_page import FILE_MISTAKES, MODELS_FILE, page
 from noctaya_cli.views.service_advice import advice_for
 
 FINE = {
@@ -35,9 +39,58 @@ def test_nothing_is_advised_where_all_is_well() -> None:
 
 
 def test_the_page_explains_each_reason_once() -> None:
-    reasons = re.findall(r"^\| `(\w+)` \|", page(), re.MULTILINE)
+    without_one_machine = re.sub(r"## On one machine\n.*?\n## ", "", page(), flags=re.DOTALL)
+    reasons = re.findall(r"^\| `(\w+)` \|", without_one_machine, re.MULTILINE)
     assert reasons.count("Standby") == 1
     assert len(reasons) == len(set(reasons))
+
+
+def test_the_page_lacks_no_reason() -> None:
+    constants = vars(local_remedies).items()
+    local = {value for name, value in constants if name.isupper() and isinstance(value, str)}
+    assert {"ReplicaFailed", "RunUnresponsive"} <= local
+    reasons = {*local, *Reason, *KeepReason, *ObservationReason, *StepReason, *CommandReason}
+    reasons |= {ProtectionReason.KEYS_PENDING, ProtectionReason.RETAINED_KEYS}
+    first_cells = " ".join(re.findall(r"^\| (`[^|]+) \|", page(), re.MULTILINE))
+    assert [reason for reason in reasons - FINE if f"`{reason}`" not in first_cells] == []
+
+
+CHAT = "models:\n  chat:\n    source: a.gguf\n"
+WRONG_FILES = (
+    CHAT + "    contxt: 8k",
+    CHAT + "    engine: other",
+    CHAT + "    task: other",
+    "models:\n  chat: {context: 8k}",
+    CHAT + "context: 8k",
+    CHAT + "  context: 8k",
+    "models:\n  - a.gguf",
+    CHAT + "    sleepAfter: 300",
+    CHAT + "    memory: 6",
+    CHAT + "  Chat: b.gguf",
+    CHAT + "  a*: b.gguf",
+    CHAT + "aliases: {a: b}",
+    CHAT + "  b: b.gguf\naliases: {b: chat}",
+    CHAT + "  keys: keys.txt",
+    CHAT + "keys: [a, b]",
+    CHAT + "    args: --a 'b",
+    CHAT + '    args: |\n      --a {"b":1}',
+    CHAT + "    args: \u2014threads 4",
+    CHAT + "    args: [--a,b,c]",
+    CHAT + "---\n" + CHAT,
+    CHAT + '    args: ["a\\0"]',
+)
+
+
+def mistakes_in(text: str) -> str:
+    with pytest.raises(OptionError) as raised:
+        parse_models_file(text, Path("models.yaml"))
+    return str(raised.value)
+
+
+def test_the_page_quotes_real_messages_about_the_models_file() -> None:
+    messages = "\n".join(map(mistakes_in, WRONG_FILES))
+    assert [quoted for quoted, _ in FILE_MISTAKES if quoted not in messages] == []
+    assert mistakes_in(WRONG_FILES[0]) in MODELS_FILE
 
 
 def test_an_unknown_reason_has_none() -> None:

@@ -11,21 +11,22 @@ RUN_UNRESPONSIVE: Final = "RunUnresponsive"
 
 LOCAL_REMEDIES: Final[dict[str, Remedy]] = {
     REPLICA_FAILED: Remedy(
-        "The engine keeps ending, or can't be started.",
-        "Correct the cause below. A manifest takes effect when you save it; `noctaya stop SERVICE` ends the "
-        "pause between two starts.",
+        "The engine keeps exiting, or can't be started.",
+        "Correct the engine's error. An edited file takes effect when you save it, and "
+        "`noctaya stop SERVICE` ends the pause between two starts.",
     ),
     RUN_UNRESPONSIVE: Remedy(
-        "No request reaches a model. That process is frozen, or the machine is overloaded.",
-        "It is started again after about a minute without an answer. The engines keep running.",
+        "No request reaches a model. The process that takes requests is frozen, or the machine is "
+        "overloaded.",
+        "Wait: the run restarts that process after about a minute. The engines keep running.",
     ),
     ObservationReason.START_FAILED: Remedy(
         "The last start failed. The next request tries again.",
-        "Correct the cause below. A manifest takes effect when you save it.",
+        "Correct the engine's error. An edited file takes effect when you save it.",
     ),
     ObservationReason.ENGINE_UNRESPONSIVE: Remedy(
         "The engine runs, but does not answer.",
-        "It is replaced after about a minute; in a manifest that needs the runtime's `health.liveness`. "
+        "The run replaces the engine after about a minute, unless its manifest lacks `health.liveness`. "
         "`noctaya stop SERVICE --now` ends it at once.",
     ),
     ObservationReason.STREAM_SILENT: Remedy(
@@ -34,12 +35,17 @@ LOCAL_REMEDIES: Final[dict[str, Remedy]] = {
         "`noctaya stop SERVICE --now` ends them at once.",
     ),
     StepReason.PREWARM_FAILED: Remedy(
-        "The download failed, so no replica starts.",
+        "The download failed, so the model can't start.",
         "Fix the cause in the message, such as a missing HF_TOKEN or a full disk. A download resumes where "
         "it stopped.",
     ),
+    CommandReason.QUEUE_FULL: Remedy(
+        "Too many requests are waiting or running, so further requests get 429 `queue_full`.",
+        "Send fewer requests at once, or start the run with `--gateway-env NOCTAYA_MAX_QUEUE=N`. A manifest "
+        "sets that limit in `endpoint.maxQueue`.",
+    ),
     CommandReason.KEY_FILE_UNREADABLE: Remedy(
-        "The gateway can't read the service's API keys or the engine's key, and answers 503.",
+        "The model's API keys or the engine's key can't be read, so requests get 503.",
         "Check that the key file exists and has a key. It takes effect when you save it.",
     ),
     CommandReason.KEY_FILE_MALFORMED: Remedy(

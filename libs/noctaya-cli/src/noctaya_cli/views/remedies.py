@@ -23,6 +23,8 @@ class CommandReason(StrEnum):
     KEY_FILE_UNREADABLE = "KeyFileUnreadable"
     KEY_FILE_MALFORMED = "KeyFileMalformed"
     TURN_STALLED = "TurnStalled"
+    ENGINE_FAILED = "EngineFailed"
+    NOT_RECONCILED = "NotReconciled"
 
 
 QUEUE_FULL: Final = CommandReason.QUEUE_FULL
@@ -83,12 +85,12 @@ REMEDIES: Final[dict[str, Remedy]] = {
         "Check for a fallback in the ScaledObject or a second HorizontalPodAutoscaler.",
     ),
     ProtectionReason.KEYS_PENDING: Remedy(
-        "The service has API keys, but a gateway Pod still answers without them or accepts the former ones.",
-        "Wait a minute. If it stays, check that the Secret and its key exist, and why the new gateway Pod is "
-        "not ready.",
+        "The service has API keys, but a gateway Pod still answers without them or accepts the former keys.",
+        "Wait a minute. If the problem stays, check that the Secret and its key exist, and why the new "
+        "gateway Pod is not ready.",
     ),
     ProtectionReason.RETAINED_KEYS: Remedy(
-        "The service keeps the API keys of an LLMGateway that no longer gives it any.",
+        "The service still requires the API keys that it once inherited from an LLMGateway.",
         "Keep that Secret, set `spec.endpoint.authentication`, or open the service with "
         "`spec.endpoint.public: true`.",
     ),
@@ -110,19 +112,19 @@ REMEDIES: Final[dict[str, Remedy]] = {
     ),
     ObservationReason.NODE_LOST: Remedy(
         "The node of a replica has stopped reporting, or is not ready.",
-        "Check `kubectl get nodes`. The replica moves to another node, unless its weights are only on "
-        "that one; the message says so. Then bring the node back, or use `cache.strategy: SharedPVC`.",
+        "Check `kubectl get nodes`. The replica moves to another node by itself. If the message says that "
+        "its weights are only on the lost node, bring that node back, or use `cache.strategy: SharedPVC`.",
     ),
     ObservationReason.ENGINE_UNRESPONSIVE: Remedy(
         "The engine has loaded its model and no longer answers health checks.",
-        "The runtime's `health.liveness` probe restarts it. Without one, run `noctaya stop SERVICE`.",
+        "The runtime's `health.liveness` probe restarts it. Without that probe, run `noctaya stop SERVICE`.",
     ),
     ObservationReason.ENGINE_UNREACHABLE: Remedy(
         "The engine's Pod is ready, but gateways can't reach it.",
         "Check NetworkPolicies and the network between the nodes of the gateways and the engine.",
     ),
     ObservationReason.PROGRESS_DEADLINE_EXCEEDED: Remedy(
-        "The backend did not become ready within the time its startup probe allows.",
+        "The engine did not become ready within the time its startup probe allows.",
         "Read the engine's log. If it only needs more time, raise the runtime's "
         "`health.startup.failureThreshold`.",
     ),
@@ -165,13 +167,13 @@ REMEDIES: Final[dict[str, Remedy]] = {
     ),
     ObservationReason.STORAGE_CLASS_MISSING: Remedy(
         "The cache claim asks for a StorageClass that doesn't exist, or there is no default one.",
-        "Set `spec.cache.storageClassName` to one of `kubectl get storageclass`, then "
-        "`spec.cache.replace: true` or delete the claim SERVICE-cache.",
+        "Set `spec.cache.storageClassName` to one of `kubectl get storageclass`. Then set "
+        "`spec.cache.replace: true`, or delete the claim SERVICE-cache.",
     ),
     ObservationReason.REQUESTS_FAILING: Remedy(
         "The engine passes its health checks, but its last requests all ended with a server error.",
-        "Read `noctaya logs SERVICE`; often memory is short. The first success clears it, and "
-        "`noctaya stop SERVICE` replaces the engine.",
+        "Read `noctaya logs SERVICE`; often memory is short. The next successful request clears this "
+        "problem, and `noctaya stop SERVICE` replaces the engine.",
     ),
     ObservationReason.STREAM_SILENT: Remedy(
         "The engine passes its health checks, but has sent nothing on a running stream for a long time.",
@@ -294,10 +296,19 @@ REMEDIES: Final[dict[str, Remedy]] = {
         "The shared gateway does not know this service yet and returns 404 `model_not_found`.",
         "Wait a few seconds. If it persists, check the operator with `noctaya doctor`.",
     ),
+    CommandReason.ENGINE_FAILED: Remedy(
+        "This is how the engine last failed.",
+        "Read `noctaya logs SERVICE --failed`.",
+    ),
+    CommandReason.NOT_RECONCILED: Remedy(
+        "The operator has not written a status for this object yet.",
+        "Wait a few seconds. If the problem stays, check with `noctaya doctor` that the operator runs and "
+        "watches this namespace.",
+    ),
     CommandReason.TURN_STALLED: Remedy(
-        "The model waits for another, whose engine is frozen or silent.",
-        "That model yields when it is replaced, or its `endpoint.stallTimeout` or `scaling.yieldTimeout` "
-        "passes. Stop it with `--now` to end the wait.",
+        "The model waits for another model, whose engine is frozen or silent.",
+        "The wait ends when that engine is replaced, or when its `endpoint.stallTimeout` or "
+        "`scaling.yieldTimeout` is over. To end the wait at once, stop the other model with `--now`.",
     ),
     CommandReason.KEY_FILE_UNREADABLE: Remedy(
         "A gateway can't read the service's API keys or the engine's key, and answers 503.",
@@ -309,7 +320,7 @@ REMEDIES: Final[dict[str, Remedy]] = {
         "Correct the line in the Secret; the gateway's log gives its number.",
     ),
     NAME_LEADS_NOWHERE: Remedy(
-        "An alias of an LLMGateway is invalid or lacks a service, or several services claim a model name.",
+        "An alias of an LLMGateway is invalid or names no service, or several services claim a model name.",
         "Correct `spec.aliases` of the LLMGateway, the service's labels, or the engine's served model name.",
     ),
     StepReason.DEMAND_AUTHENTICATION: Remedy(

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import argparse
 import sys
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 
 from noctaya_api._shared.engine.errors import CAUSES
 from noctaya_api.conditions import KeepReason, ObservationReason, ProtectionReason, Reason, StepReason
 
-from noctaya_cli.views.remedies import CommandReason, remedy
+from noctaya_cli.views.local_remedies import LOCAL_REMEDIES
+from noctaya_cli.views.remedies import CommandReason, Remedy, remedy
 
 INTRODUCTION = """\
 # Troubleshooting
@@ -26,9 +27,51 @@ noctaya explain SERVICE     # what is wrong with one service, and the fix
 noctaya doctor              # checks a cluster's whole installation
 ```
 
-They name a reason and its fix. The tables below have them all, also for the conditions that
-`kubectl describe llmservice SERVICE` shows.
+These commands name a reason, such as `StartFailed`, and its fix. This page has every reason, including
+those of the conditions that `kubectl describe llmservice SERVICE` shows. Search it for the word that you see.
 """
+
+ONE_MACHINE = """\
+## On one machine
+
+`noctaya run` has these reasons, or has its own advice for them. For any other reason, see the later sections.
+"""
+
+MODELS_FILE = """\
+## Mistakes in the models file
+
+A mistake in [the models file](models-file.md) is reported with its line and field. A run goes on with what it
+last read, and `noctaya validate` checks the file without a run.
+
+```text
+models.yaml:4: models.chat.contxt: unknown field; did you mean context?
+```
+"""
+
+FILE_MISTAKES = (
+    ("unknown field", "Use one of [the fields](models-file.md#fields). Put the engine's flags into `args`."),
+    ("unknown engine", "Write `vllm`, `sglang`, `llamacpp`, `ollama`, `tei` or `tgi`."),
+    ("unknown task", "Write `generate`, `embed`, `rerank` or `transcribe`."),
+    ("is required", "Give the model a [`source`](models-file.md#sources)."),
+    ("belongs under defaults, or under a model", "Move the setting below `defaults:` or a model's name."),
+    ("is a field, not a model", "Indent the field further than the model's name."),
+    ("expected a line NAME: SOURCE", "Write each model as `chat: hf://ORG/NAME`, without a dash before it."),
+    ("the number has no unit", "Write `300s` or `30m`."),
+    ("expected a size", "Write `memory` with a unit, such as `6Gi`."),
+    ("is too like", "Rename one of the models. Names must differ in more than case and punctuation."),
+    ("a name needs visible characters", "Remove `*` and commas from the name. Patterns go under `aliases`."),
+    ("there is no model", "Correct the alias's target, or add that model."),
+    ("a model has this name already", "Give the alias another name."),
+    ("at the start of its line", "Remove the spaces before `keys:`."),
+    ("expected one path, such as keys.txt", "Name a key file, or write [`keys: none`](models-file.md#keys)."),
+    ("a quote is not closed", "Close the quote in `args`, or write the arguments as a list."),
+    ("JSON would lose its double quotes", "Put single quotes around the JSON."),
+    ("typographic", "Retype the dashes and quotes, which a web page or an editor has changed."),
+    ("may be one value or two", "Put quotes around the whole value, or a space after the comma."),
+    ("remove the --- above", "Join the parts of the file. It must be a single YAML document."),
+    ("is not UTF-8 text", "Save the file as UTF-8."),
+)
+"""A part of each common message about a models file, and what to do."""
 
 ENGINE_ERRORS = """\
 ## An engine's own errors
@@ -50,10 +93,11 @@ SECTIONS = (
 CLIENTS = (
     (
         "401 `invalid_api_key`",
-        "Check the Secret in `spec.endpoint.authentication`. A new key takes up to two minutes to apply.",
+        "Send a key that `noctaya keys add` has printed. On a cluster, check the Secret in "
+        "`spec.endpoint.authentication`; a new key takes up to two minutes to apply.",
     ),
     (
-        "401 without such a code",
+        "401 without that code",
         "The engine requires its own API key. Set `spec.endpoint.engineKeyRef`.",
     ),
     (
@@ -81,8 +125,8 @@ CLIENTS = (
     ),
     (
         "404 `not_found`",
-        "A stored response or job has ended with its replica. For `/metrics` and `/noctaya/*`, use the "
-        "gateway Pod's port `operations`, or correct `?service=`.",
+        "A stored response or job is gone once its replica has stopped. If you asked for `/metrics` or "
+        "`/noctaya/*`, use the gateway Pod's port `operations`, or correct `?service=`.",
     ),
     (
         "400 `wrong_task`",
@@ -95,8 +139,8 @@ CLIENTS = (
     ),
     (
         "503 `cold_start`",
-        "In `reject` mode, retry. Otherwise the path [wakes no model](contracts.md#what-wakes-a-model); add "
-        "it to the runtime's `wakePaths`.",
+        "With `coldStart.mode: reject`, retry. Otherwise the request's path "
+        "[wakes no model](contracts.md#what-wakes-a-model); add the path to the runtime's `wakePaths`.",
     ),
     (
         "503 `activation_timeout`",
@@ -104,15 +148,18 @@ CLIENTS = (
     ),
     (
         "503 `turn_timeout`",
-        "The answer ran while its model had to yield its accelerator or was stopped. Retry, or raise "
+        "The model had to yield its accelerator or stop before the answer was complete. Retry, or raise "
         "`spec.scaling.yieldTimeout`.",
     ),
-    ("503 `activation_failed`", "Look up the message's reason below."),
+    (
+        "503 `activation_failed`",
+        "The start failed. Run `noctaya explain SERVICE`, or look up the reason below.",
+    ),
     (
         "503 `prewarming`",
         "Wait for the download. `noctaya explain SERVICE` shows its progress.",
     ),
-    ("503 `lookup_unavailable`", "Retry. If it lasts, a replica hangs or fails; read its log."),
+    ("503 `lookup_unavailable`", "Retry. If the error stays, a replica hangs or fails; read its log."),
     ("426 `use_http`", "Send the request as POST, or add `?model=` if the engine has that WebSocket."),
     (
         "503 `buffer_full`",
@@ -130,7 +177,7 @@ CLIENTS = (
     ),
     (
         "503 `authentication_unavailable`",
-        "Restore the Secret with the API keys.",
+        "Restore the key file, or on a cluster the Secret with the API keys.",
     ),
     (
         "502 `backend_unavailable`, `backend_interrupted`",
@@ -149,18 +196,21 @@ def page() -> str:
     parts = [INTRODUCTION, "## What clients see\n", "\n".join(answers) + "\n"]
     causes = (f"| `{cause.name}` | {cause.remedy[0].upper()}{cause.remedy[1:]}. |" for cause in CAUSES)
     parts.append("\n".join([ENGINE_ERRORS, "| Cause | What to do |", "|---|---|", *causes]) + "\n")
+    mistakes = (f"| {message} | {action} |" for message, action in FILE_MISTAKES)
+    parts.append("\n".join([MODELS_FILE, "| The message has | What to do |", "|---|---|", *mistakes]) + "\n")
+    parts.append("\n".join([ONE_MACHINE, *_rows(LOCAL_REMEDIES, LOCAL_REMEDIES.get)]) + "\n")
     for title, reasons in SECTIONS:
         parts.append(f"## {title}\n")
-        parts.append("\n".join(_rows(map(str, reasons))) + "\n")
+        parts.append("\n".join(_rows(map(str, reasons), remedy)) + "\n")
     return "\n".join(parts)
 
 
-def _rows(reasons: Iterable[str]) -> Iterable[str]:
+def _rows(reasons: Iterable[str], find_advice: Callable[[str], Remedy | None]) -> Iterable[str]:
     yield "| Reason | Meaning | What to do |"
     yield "|---|---|---|"
     several: dict[tuple[str, str], list[str]] = {}
     for reason in reasons:
-        if (advice := remedy(reason)) is not None:
+        if (advice := find_advice(reason)) is not None:
             several.setdefault((advice.meaning, advice.action), []).append(reason)
     for (meaning, action), names in several.items():
         yield f"| {', '.join(f'`{name}`' for name in names)} | {meaning} | {action} |"

@@ -24,7 +24,6 @@ def advice_on(problem: Problem, service: ServiceView, target: Target) -> Remedy 
     found = (LOCAL_REMEDIES.get(problem.reason) if target.local else None) or remedy(problem.reason)
     known = ""
     if problem.reason == ENGINE_FAILED:
-        found = Remedy("This is how the engine last failed.", "Read `noctaya logs SERVICE --failed`.")
         known = f"{problem.remedy[:1].upper()}{problem.remedy[1:]}. " if problem.remedy else ""
     if found is None:
         return None
