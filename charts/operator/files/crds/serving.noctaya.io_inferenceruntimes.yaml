@@ -88,16 +88,16 @@ spec:
                         - type: integer
                         - type: string
                         description: Memory of a time-sliced device that services with standby and a fraction
-                          may take together. If absent, the total that nvidia-smi reports; without that,
-                          one is awake at a time.
+                          may take together. Defaults to the total that nvidia-smi reports. If the memory
+                          is unknown, only one service is awake at a time.
                         pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
                         - message: must be a quantity that is not negative, such as 500m or 16Gi
                           rule: isQuantity(string(self)) && !quantity(string(self)).isLessThan(quantity('0'))
                       method:
-                        description: 'How a service''s resources.fraction is asked for: from HAMi, from
-                          Volcano''s vGPU, or as consumable capacity of deviceClassName.'
+                        description: 'How a Pod requests a service''s resources.fraction: from HAMi, from
+                          Volcano''s vGPU, or with DRA as consumable capacity of deviceClassName.'
                         enum:
                         - HAMi
                         - Volcano
@@ -107,8 +107,8 @@ spec:
                         description: For information only.
                         type: boolean
                       timeSliced:
-                        description: Whether Pods share a device's memory unknown to the scheduler, so
-                          that a rollout must stop the old replica first. If absent, whether resourceName
+                        description: Whether the device is time-sliced. The scheduler then doesn't count
+                          its memory, so a rollout stops the old replica first. Defaults to true if resourceName
                           ends in .shared.
                         type: boolean
                     type: object
@@ -148,8 +148,8 @@ spec:
                     || !(has(self.sharing.method) || has(self.deviceClassName))'
               allowedAdminPaths:
                 description: Administrative paths of the engine that every API key may use; * matches
-                  any text. Other administrative paths need a key with admin=true. Services without keys
-                  pass them all.
+                  any text. Other administrative paths need a key with admin=true. A service without API
+                  keys allows all administrative paths.
                 items:
                   pattern: ^/[!-+\--~]*$
                   type: string
@@ -676,9 +676,9 @@ spec:
                 properties:
                   engineDrains:
                     description: Whether the engine finishes its requests after SIGTERM; vllm then gets
-                      --shutdown-timeout. If false, SIGTERM waits until the last connection closes. Defaults
-                      to true for tei and official vLLM images from 0.18, and for sglang only if shell
-                      is false.
+                      --shutdown-timeout. If false, SIGTERM is sent only after the last connection has
+                      closed. Defaults to true for tei and for official vLLM images from 0.18. For sglang
+                      it defaults to true only if shell is false.
                     type: boolean
                   preStopDrain:
                     description: Let a terminating replica finish its requests, for up to the service's
@@ -686,9 +686,9 @@ spec:
                     type: boolean
                   shell:
                     description: Whether the image has /bin/sh, cat and sleep, which the drain hook needs.
-                      Without this or engineDrains, a replica stops only after the whole drainTimeout.
-                      Defaults to true, except for the families llamacpp and custom unless they use an
-                      official Ollama or llama.cpp image or a shell command.
+                      If both this and engineDrains are false, a replica stops only after the whole drainTimeout.
+                      Defaults to true. For the families llamacpp and custom, it defaults to true only
+                      with an official Ollama or llama.cpp image or a shell command.
                     type: boolean
                   terminationGracePeriodSeconds:
                     description: Seconds between SIGTERM and SIGKILL, apart from draining.
@@ -811,8 +811,8 @@ spec:
             description: Observed state.
             properties:
               conditions:
-                description: Usable, with the reason if services cannot use this runtime; with keepImage,
-                  ImageKept.
+                description: The condition Usable, with the reason if services cannot use this runtime.
+                  A runtime with keepImage also has ImageKept.
                 items:
                   description: One aspect of an object's state, in the form all Kubernetes APIs share.
                   properties:

@@ -39,8 +39,8 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: 'One address for many LLMServices: the model that a request names answers, also from
-          zero replicas.'
+        description: One address for many LLMServices. Each request goes to the model that it names, and
+          wakes it.
         properties:
           apiVersion:
             description: Version of the API that the object is written for.
@@ -72,8 +72,9 @@ spec:
                 maxProperties: 1000
                 type: object
               authentication:
-                description: API keys for services without their own. A service keeps them when it leaves
-                  or this field is removed, until it gets others or sets endpoint.public.
+                description: API keys for services that have none of their own. A service keeps these
+                  keys even if it leaves the gateway or this field is removed, until it gets other keys
+                  or sets endpoint.public.
                 properties:
                   limits:
                     description: Default limits per key; requests over them get 429.

@@ -57,7 +57,7 @@ spec:
     schema:
       openAPIV3Schema:
         description: A large language model behind an OpenAI-compatible endpoint, at zero replicas while
-          nobody asks.
+          it is idle.
         properties:
           apiVersion:
             description: Version of the API that the object is written for.
@@ -81,9 +81,9 @@ spec:
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                     type: string
                   kernels:
-                    description: Also keep what Triton, FlashInfer, the driver and the like compile, and
-                      keep compiled code on a prewarmed SharedPVC too, in a directory of the service's
-                      own.
+                    description: Keep the code that Triton, FlashInfer, the driver and similar libraries
+                      compile, for the next start. On a prewarmed SharedPVC, the service gets a directory
+                      of its own for all compiled code.
                     type: boolean
                   prewarm:
                     description: Download the weights before the first start, without an accelerator.
@@ -149,8 +149,8 @@ spec:
                     - none
                     type: string
                   authentication:
-                    description: API keys that clients must send. If absent, the keys last inherited from
-                      an LLMGateway apply, or none.
+                    description: API keys that clients must send. If absent, the service uses the keys
+                      that it last inherited from an LLMGateway. If it has none, no key is needed.
                     properties:
                       limits:
                         description: Default limits per key; requests over them get 429.
@@ -232,8 +232,8 @@ spec:
                     - origins
                     type: object
                   engineKeyRef:
-                    description: API key that the gateway sends to the engine. Without this and authentication,
-                      the client's key is forwarded.
+                    description: API key that the gateway sends to the engine. If the service has neither
+                      this field nor authentication, the gateway forwards the client's key.
                     properties:
                       key:
                         description: Key that holds the engine's API key.
@@ -249,7 +249,7 @@ spec:
                     type: object
                   isolateEngine:
                     description: If true, a NetworkPolicy admits only the service's gateways to the engine's
-                      Pods. Always so with scaling.standby.
+                      Pods. A service with scaling.standby always gets that policy.
                     type: boolean
                   maxQueue:
                     default: 100
@@ -318,11 +318,12 @@ spec:
                       rule: '!has(self.requests) || !has(self.limits) || !has(self.requests.memory) ||
                         !has(self.limits.memory) || !quantity(string(self.requests.memory)).isGreaterThan(quantity(string(self.limits.memory)))'
                   stallTimeout:
-                    description: How long an answer may pause before it ends with an error. It has ten
-                      times as long to begin. No limit if absent or 0s.
+                    description: How long an answer may pause before it ends with an error. The first
+                      output may take ten times as long. No limit if absent or 0s.
                     type: string
                   streamUsage:
-                    description: Engines to ask for a stream's tokens; vLLM and Ollama (auto) if absent.
+                    description: Which engines the gateway asks to report the tokens of a stream. The
+                      default, auto, means vLLM and Ollama.
                     enum:
                     - auto
                     - always
@@ -489,8 +490,9 @@ spec:
                     - message: must be a quantity that is not negative, such as 500m or 16Gi
                       rule: isQuantity(string(self)) && !quantity(string(self)).isLessThan(quantity('0'))
                   fraction:
-                    description: The size by which models share a device; whole devices if absent. In
-                      a cluster it needs accelerator.sharing in the runtime, or the vendor cpu.
+                    description: The part of a device that a replica takes, so that models can share the
+                      device. If absent, a replica takes whole devices. In a cluster, the runtime needs
+                      accelerator.sharing or the vendor cpu.
                     properties:
                       cores:
                         description: Percent of each accelerator's compute, 1 to 100; only with HAMi or
@@ -503,8 +505,8 @@ spec:
                         anyOf:
                         - type: integer
                         - type: string
-                        description: What a replica takes on each of its accelerators while it is awake;
-                          for a runtime of the vendor cpu, in host memory.
+                        description: Memory that an awake replica takes on each of its accelerators. With
+                          a runtime of the vendor cpu, this is host memory.
                         pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
@@ -570,7 +572,7 @@ spec:
                   drainTimeout:
                     default: 2m
                     description: How long a terminating gateway or replica has to finish its requests.
-                      Replicas need the runtime's preStopDrain.
+                      For replicas, this applies only if the runtime has lifecycle.preStopDrain.
                     type: string
                   externalScaler:
                     description: Settings of the endpoint that KEDA asks for demand.
@@ -606,8 +608,9 @@ spec:
                         type: object
                     type: object
                   keepWarm:
-                    description: How long after its last request the last replica stays, unless any Pod
-                      needs its room.
+                    description: How long the last replica stays after its last request. After scaleDownStabilization
+                      it stops early for an unschedulable Pod that needs its accelerator, with some exceptions.
+                      Off if absent.
                     type: string
                   max:
                     default: 1
@@ -618,8 +621,8 @@ spec:
                     type: integer
                   maxWait:
                     default: 1m
-                    description: How long to wait for an idle service's accelerators before a busy service
-                      is drained.
+                    description: How long this service waits for another service to become idle. After
+                      that, it takes the accelerators of a service that is in use.
                     type: string
                   metric:
                     default: queueDepth
@@ -637,8 +640,8 @@ spec:
                     type: integer
                   minRunTime:
                     default: 1m
-                    description: How long a service in use serves before it yields accelerators; at least
-                      a quarter longer than its start took.
+                    description: How long the service keeps its accelerators while it is in use and another
+                      service waits. It keeps them at least 1.25 times as long as its start took.
                     type: string
                   priority:
                     default: 0
@@ -654,7 +657,7 @@ spec:
                     type: string
                   schedules:
                     description: Recurring windows in which the service keeps replicas or stays at zero.
-                      Where they overlap, asleep wins, and then the highest min.
+                      If windows overlap, an asleep window wins; otherwise the highest min applies.
                     items:
                       description: A recurring window in which the service keeps replicas, or stays at
                         zero.
@@ -720,8 +723,8 @@ spec:
                     type: integer
                   turns:
                     default: true
-                    description: Whether the service yields accelerators to waiting services, and takes
-                      theirs when it waits.
+                    description: 'Whether the service takes turns: it yields its accelerators to waiting
+                      services, and other services yield theirs when it waits.'
                     type: boolean
                   yieldAfterIdle:
                     description: How long the service must be idle before it yields accelerators. If absent,
@@ -874,8 +877,8 @@ spec:
                     description: Identifies the specs of the service and its runtime at that time.
                     type: string
                   superseded:
-                    description: True if a spec has changed since, so that the service is no longer Degraded
-                      for it.
+                    description: True if the service or its runtime has changed since. The service is
+                      then no longer Degraded because of this start.
                     type: boolean
                   time:
                     description: When it failed, or when it was superseded.
@@ -1014,7 +1017,8 @@ spec:
                     format: date-time
                     type: string
                   resident:
-                    description: True if it began with a replica on standby, and so is no cold start.
+                    description: True if the replica was on standby when the activation began, so that
+                      it is not a cold start.
                     type: boolean
                   scheduled:
                     description: When the Pod was scheduled.
@@ -1078,14 +1082,14 @@ spec:
                     description: What is happening, or why it failed.
                     type: string
                   request:
-                    description: The annotation's value.
+                    description: The value of the annotation that asked for the stop.
                     type: string
                   since:
                     description: When this state began.
                     format: date-time
                     type: string
                   state:
-                    description: Stopped and Failed are final.
+                    description: Progress of the stop. Stopped and Failed are final.
                     enum:
                     - Draining
                     - Stopping
@@ -1170,7 +1174,7 @@ spec:
                     format: date-time
                     type: string
                   message:
-                    description: Why it failed or waits, or which files it left out.
+                    description: Why the download failed or waits, or which files it left out.
                     type: string
                   node:
                     description: Node that the download ran on; with HostPath the weights are there.
@@ -1307,7 +1311,8 @@ spec:
                       format: date-time
                       type: string
                     resident:
-                      description: True if it began with a replica on standby, and so is no cold start.
+                      description: True if the replica was on standby when the activation began, so that
+                        it is not a cold start.
                       type: boolean
                     scheduled:
                       description: When the Pod was scheduled.
@@ -1343,16 +1348,16 @@ spec:
                 description: Name of the InferenceRuntime in use.
                 type: string
               schedule:
-                description: Which window of scaling.schedules holds now, and which comes next.
+                description: Which window of scaling.schedules is open now, and which comes next.
                 properties:
                   current:
-                    description: The window that holds; absent between windows.
+                    description: The window that is open now; absent between windows.
                     properties:
                       name:
                         description: Name of the schedule.
                         type: string
                       replicas:
-                        description: Replicas that run at least.
+                        description: Minimum number of replicas in the window.
                         format: int32
                         maximum: 2147483647
                         minimum: -2147483648
@@ -1367,13 +1372,13 @@ spec:
                     - replicas
                     type: object
                   next:
-                    description: The window that holds next.
+                    description: The window that opens next.
                     properties:
                       name:
                         description: Name of the schedule.
                         type: string
                       replicas:
-                        description: Replicas that run at least.
+                        description: Minimum number of replicas in the window.
                         format: int32
                         maximum: 2147483647
                         minimum: -2147483648
@@ -1389,11 +1394,12 @@ spec:
                     format: date-time
                     type: string
                   overridden:
-                    description: True while the annotation keep asks for the opposite, and wins.
+                    description: True while the keep annotation, as set by noctaya wake, pin or sleep,
+                      overrides the window.
                     type: boolean
                   until:
-                    description: When its effect ends. Adjoining windows with the same effect count as
-                      one.
+                    description: When the open window's effect ends. Adjoining windows with the same effect
+                      count as one.
                     format: date-time
                     type: string
                 type: object
@@ -1414,12 +1420,12 @@ spec:
                     minimum: 0
                     type: integer
                   message:
-                    description: For whom or what the replica waits.
+                    description: What the replica waits for, such as another model.
                     type: string
                   state:
-                    description: 'Waiting: for the device. Sleeping: on the way to Standby. Down: the
-                      engine was ended after a failed sleep, and starts at the next request. Unknown:
-                      no gateway reports it.'
+                    description: 'State of the engine. Waiting: it waits for the device. Sleeping: it
+                      is on the way to Standby. Down: it was ended after a failed sleep, and starts at
+                      the next request. Unknown: no gateway reports its state.'
                     enum:
                     - Waiting
                     - Starting
@@ -1442,11 +1448,11 @@ spec:
                     format: date-time
                     type: string
                   message:
-                    description: Why.
+                    description: Why the service waits or yields.
                     type: string
                   reason:
-                    description: 'Why no service yields to a waiting one: TooFew, Kept, Protected, Taken,
-                      Unplaced, Backoff or Stalled.'
+                    description: 'Why no other service yields to this waiting service: TooFew, Kept, Protected,
+                      Taken, Unplaced, Backoff or Stalled.'
                     type: string
                   services:
                     description: The other services involved, as namespace/name.
@@ -1456,7 +1462,7 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   since:
-                    description: Since when.
+                    description: When the service began to wait or to yield.
                     format: date-time
                     type: string
                   state:
@@ -1482,7 +1488,8 @@ spec:
                         minimum: 0
                         type: number
                       saved:
-                        description: What keeping the service on would hold beyond these.
+                        description: The further time that the service would have held if it had always
+                          been on.
                         minimum: 0
                         type: number
                       serving:
@@ -1490,7 +1497,7 @@ spec:
                         minimum: 0
                         type: number
                       standby:
-                        description: Resident, with its engine asleep.
+                        description: 'On standby: the engine runs, but its weights are in host memory.'
                         minimum: 0
                         type: number
                       starting:
@@ -1499,15 +1506,16 @@ spec:
                         type: number
                     type: object
                   accelerators:
-                    description: The rates of acceleratorSeconds from asOf on. Awake replicas count as
-                      idle here.
+                    description: How much each of acceleratorSeconds grows per second after asOf. Awake
+                      replicas count as idle here.
                     properties:
                       idle:
                         description: Awake or stopping, without a request.
                         minimum: 0
                         type: number
                       saved:
-                        description: What keeping the service on would hold beyond these.
+                        description: The further time that the service would have held if it had always
+                          been on.
                         minimum: 0
                         type: number
                       serving:
@@ -1515,7 +1523,7 @@ spec:
                         minimum: 0
                         type: number
                       standby:
-                        description: Resident, with its engine asleep.
+                        description: 'On standby: the engine runs, but its weights are in host memory.'
                         minimum: 0
                         type: number
                       starting:
@@ -1528,7 +1536,8 @@ spec:
                     format: date-time
                     type: string
                   gateways:
-                    description: The gateways' counters at asOf, from which a new operator goes on.
+                    description: The gateways' counters at asOf. A restarted operator continues counting
+                      from them.
                     items:
                       description: How much of one gateway's busy time is counted already.
                       properties:
@@ -1547,7 +1556,8 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   history:
-                    description: The latest spans, oldest first.
+                    description: The latest periods in which the service held or waited for accelerators,
+                      oldest first.
                     items:
                       description: A time in which replicas held accelerators in one state and place,
                         or waited for some.
@@ -1593,7 +1603,8 @@ spec:
                         minimum: 0
                         type: number
                       saved:
-                        description: What keeping the service on would hold beyond these.
+                        description: The further time that the service would have held if it had always
+                          been on.
                         minimum: 0
                         type: number
                       serving:
@@ -1601,7 +1612,7 @@ spec:
                         minimum: 0
                         type: number
                       standby:
-                        description: Resident, with its engine asleep.
+                        description: 'On standby: the engine runs, but its weights are in host memory.'
                         minimum: 0
                         type: number
                       starting:
@@ -1610,14 +1621,15 @@ spec:
                         type: number
                     type: object
                   replicas:
-                    description: The rates of replicaSeconds from asOf on.
+                    description: How much each of replicaSeconds grows per second after asOf.
                     properties:
                       idle:
                         description: Awake or stopping, without a request.
                         minimum: 0
                         type: number
                       saved:
-                        description: What keeping the service on would hold beyond these.
+                        description: The further time that the service would have held if it had always
+                          been on.
                         minimum: 0
                         type: number
                       serving:
@@ -1625,7 +1637,7 @@ spec:
                         minimum: 0
                         type: number
                       standby:
-                        description: Resident, with its engine asleep.
+                        description: 'On standby: the engine runs, but its weights are in host memory.'
                         minimum: 0
                         type: number
                       starting:
@@ -1634,7 +1646,8 @@ spec:
                         type: number
                     type: object
                   share:
-                    description: The part of a device that one unit of its resource was last seen to be.
+                    description: The fraction of a device that one unit of the accelerator resource stands
+                      for, as last seen on a node.
                     minimum: 0
                     type: number
                   since:
@@ -1650,8 +1663,8 @@ spec:
                     description: Requests and tokens; absent before the first request.
                     properties:
                       gateways:
-                        description: The last readings. What a gateway has counted beyond its entry is
-                          not in the sums yet.
+                        description: Each gateway's counters when they were last read. What a gateway
+                          has counted since is not in the sums yet.
                         items:
                           description: How much of one gateway's traffic is counted already.
                           properties:
@@ -1664,12 +1677,12 @@ spec:
                                   minimum: 0
                                   type: integer
                                 estimatedInputTokens:
-                                  description: Input that the engine did not report.
+                                  description: Estimated input tokens that the engine did not report.
                                   format: int64
                                   minimum: 0
                                   type: integer
                                 estimatedOutputTokens:
-                                  description: Output that it did not report.
+                                  description: Estimated output tokens that the engine did not report.
                                   format: int64
                                   minimum: 0
                                   type: integer
@@ -1725,12 +1738,12 @@ spec:
                             minimum: 0
                             type: integer
                           estimatedInputTokens:
-                            description: Input that the engine did not report.
+                            description: Estimated input tokens that the engine did not report.
                             format: int64
                             minimum: 0
                             type: integer
                           estimatedOutputTokens:
-                            description: Output that it did not report.
+                            description: Estimated output tokens that the engine did not report.
                             format: int64
                             minimum: 0
                             type: integer
@@ -1769,7 +1782,7 @@ spec:
                     - gateways
                     type: object
                   waitSeconds:
-                    description: How long it waited for them.
+                    description: Total time that the service waited for accelerators.
                     minimum: 0
                     type: number
                   waits:

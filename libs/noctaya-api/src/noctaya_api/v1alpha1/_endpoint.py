@@ -179,8 +179,8 @@ class Endpoint(KubeModel):
     )
     authentication: Authentication | None = Field(
         default=None,
-        description="API keys that clients must send. If absent, the keys last inherited from an LLMGateway "
-        "apply, or none.",
+        description="API keys that clients must send. If absent, the service uses the keys that it last "
+        "inherited from an LLMGateway. If it has none, no key is needed.",
     )
     public: Bool | None = Field(
         default=None,
@@ -188,25 +188,27 @@ class Endpoint(KubeModel):
     )
     isolate_engine: Bool | None = Field(
         default=None,
-        description="If true, a NetworkPolicy admits only the service's gateways to the engine's Pods. "
-        "Always so with scaling.standby.",
+        description="If true, a NetworkPolicy admits only the service's gateways to the engine's Pods. A "
+        "service with scaling.standby always gets that policy.",
     )
     engine_key_ref: EngineKeyRef | None = Field(
         default=None,
-        description="API key that the gateway sends to the engine. Without this and authentication, the "
-        "client's key is forwarded.",
+        description="API key that the gateway sends to the engine. If the service has neither this field "
+        "nor authentication, the gateway forwards the client's key.",
     )
     cors: Cors | None = Field(default=None, description="CORS settings; left to the engine if absent.")
     cold_start: ColdStart = Field(
         default=ColdStart(), description="What happens to requests while no backend is ready."
     )
     stream_usage: Literal["auto", "always", "never"] | None = Field(
-        default=None, description="Engines to ask for a stream's tokens; vLLM and Ollama (auto) if absent."
+        default=None,
+        description="Which engines the gateway asks to report the tokens of a stream. The default, auto, "
+        "means vLLM and Ollama.",
     )
     stall_timeout: GoDuration | None = Field(
         default=None,
-        description="How long an answer may pause before it ends with an error. It has ten times as long to "
-        "begin. No limit if absent or 0s.",
+        description="How long an answer may pause before it ends with an error. The first output may take "
+        "ten times as long. No limit if absent or 0s.",
     )
     access_log: AccessLog = Field(
         default=AccessLog.COLD,

@@ -83,18 +83,20 @@ class Sharing(KubeModel):
     supported: Bool | None = Field(default=None, description="For information only.")
     method: SharingMethod | None = Field(
         default=None,
-        description="How a service's resources.fraction is asked for: from HAMi, from Volcano's vGPU, or as "
-        "consumable capacity of deviceClassName.",
+        description="How a Pod requests a service's resources.fraction: from HAMi, from Volcano's vGPU, "
+        "or with DRA as consumable capacity of deviceClassName.",
     )
     time_sliced: Bool | None = Field(
         default=None,
-        description="Whether Pods share a device's memory unknown to the scheduler, so that a rollout must "
-        "stop the old replica first. If absent, whether resourceName ends in .shared.",
+        description="Whether the device is time-sliced. The scheduler then doesn't count its memory, so a "
+        "rollout stops the old replica first. Defaults to true if resourceName ends in "
+        ".shared.",
     )
     device_memory: Quantity | None = Field(
         default=None,
         description="Memory of a time-sliced device that services with standby and a fraction may take "
-        "together. If absent, the total that nvidia-smi reports; without that, one is awake at a time.",
+        "together. Defaults to the total that nvidia-smi reports. If the memory is unknown, "
+        "only one service is awake at a time.",
     )
 
 
@@ -208,15 +210,16 @@ class Lifecycle(KubeModel):
     engine_drains: Bool | None = Field(
         default=None,
         description="Whether the engine finishes its requests after SIGTERM; vllm then gets "
-        "--shutdown-timeout. If false, SIGTERM waits until the last connection closes. Defaults to true for "
-        "tei and official vLLM images from 0.18, and for sglang only if shell is false.",
+        "--shutdown-timeout. If false, SIGTERM is sent only after the last connection has "
+        "closed. Defaults to true for tei and for official vLLM images from 0.18. For sglang "
+        "it defaults to true only if shell is false.",
     )
     shell: Bool | None = Field(
         default=None,
-        description="Whether the image has /bin/sh, cat and sleep, which the drain hook needs. Without this "
-        "or engineDrains, a replica stops only after the whole drainTimeout. Defaults to true, except for "
-        "the families llamacpp and custom unless they use an official Ollama or llama.cpp image or a shell "
-        "command.",
+        description="Whether the image has /bin/sh, cat and sleep, which the drain hook needs. If both "
+        "this and engineDrains are false, a replica stops only after the whole drainTimeout. "
+        "Defaults to true. For the families llamacpp and custom, it defaults to true only "
+        "with an official Ollama or llama.cpp image or a shell command.",
     )
 
 
@@ -304,7 +307,8 @@ class InferenceRuntimeSpec(KubeModel):
         default_factory=list,
         exclude_if=lambda value: not value,
         description="Administrative paths of the engine that every API key may use; * matches any text. "
-        "Other administrative paths need a key with admin=true. Services without keys pass them all.",
+        "Other administrative paths need a key with admin=true. A service without API keys "
+        "allows all administrative paths.",
     )
     pod_security: PodSecurity | None = Field(
         default=None,
@@ -337,7 +341,8 @@ class InferenceRuntimeStatus(KubeModel):
     conditions: list[Condition] = Field(
         default_factory=list,
         exclude_if=lambda value: not value,
-        description="Usable, with the reason if services cannot use this runtime; with keepImage, ImageKept.",
+        description="The condition Usable, with the reason if services cannot use this runtime. A runtime "
+        "with keepImage also has ImageKept.",
         json_schema_extra={LIST_TYPE: "map", LIST_MAP_KEYS: ["type"]},
     )
 

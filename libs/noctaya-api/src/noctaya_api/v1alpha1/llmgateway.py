@@ -52,8 +52,9 @@ class LLMGatewaySpec(KubeModel):
     )
     authentication: Authentication | None = Field(
         default=None,
-        description="API keys for services without their own. A service keeps them when it leaves or this "
-        "field is removed, until it gets others or sets endpoint.public.",
+        description="API keys for services that have none of their own. A service keeps these keys even "
+        "if it leaves the gateway or this field is removed, until it gets other keys or sets "
+        "endpoint.public.",
     )
     aliases: _AliasMap = Field(
         default_factory=dict,
@@ -117,7 +118,7 @@ class LLMGatewayStatus(KubeModel):
 
 
 class LLMGateway(KubeModel):
-    """One address for many LLMServices: the model that a request names answers, also from zero replicas."""
+    """One address for many LLMServices. Each request goes to the model that it names, and wakes it."""
 
     rules: ClassVar = name_rules(MAX_LLMGATEWAY_NAME_LENGTH)
 

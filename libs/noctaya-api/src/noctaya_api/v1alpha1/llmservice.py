@@ -56,8 +56,8 @@ class Fraction(KubeModel):
 
     memory: Quantity | None = Field(
         default=None,
-        description="What a replica takes on each of its accelerators while it is awake; "
-        "for a runtime of the vendor cpu, in host memory.",
+        description="Memory that an awake replica takes on each of its accelerators. With a runtime of "
+        "the vendor cpu, this is host memory.",
     )
     cores: Int32 | None = Field(
         default=None,
@@ -86,8 +86,9 @@ class Resources(KubeModel):
     )
     fraction: Fraction | None = Field(
         default=None,
-        description="The size by which models share a device; whole devices if absent. "
-        "In a cluster it needs accelerator.sharing in the runtime, or the vendor cpu.",
+        description="The part of a device that a replica takes, so that models can share the device. If "
+        "absent, a replica takes whole devices. In a cluster, the runtime needs "
+        "accelerator.sharing or the vendor cpu.",
     )
     cpu: Quantity | None = Field(default=None, description="CPU request per replica.")
     cpu_limit: Quantity | None = Field(
@@ -119,7 +120,7 @@ class LLMServiceSpec(KubeModel):
 
 
 class LLMService(KubeModel):
-    """A large language model behind an OpenAI-compatible endpoint, at zero replicas while nobody asks."""
+    """A large language model behind an OpenAI-compatible endpoint, at zero replicas while it is idle."""
 
     rules: ClassVar = name_rules(MAX_LLMSERVICE_NAME_LENGTH, longest_stored=MAX_STORED_LLMSERVICE_NAME_LENGTH)
 

@@ -228,8 +228,9 @@ class Cache(KubeModel):
     )
     kernels: Bool | None = Field(
         default=None,
-        description="Also keep what Triton, FlashInfer, the driver and the like compile, and keep compiled "
-        "code on a prewarmed SharedPVC too, in a directory of the service's own.",
+        description="Keep the code that Triton, FlashInfer, the driver and similar libraries compile, for "
+        "the next start. On a prewarmed SharedPVC, the service gets a directory of its own "
+        "for all compiled code.",
     )
     prewarm_timeout: GoDuration | None = Field(
         default=None, description="Time limit for the download; 12h if absent."

@@ -176,13 +176,13 @@ class Scaling(KubeModel):
     )
     drain_timeout: GoDuration = Field(
         default=GoDuration("2m"),
-        description="How long a terminating gateway or replica has to finish its requests. Replicas need "
-        "the runtime's preStopDrain.",
+        description="How long a terminating gateway or replica has to finish its requests. For replicas, "
+        "this applies only if the runtime has lifecycle.preStopDrain.",
     )
     turns: Bool = Field(
         default=True,
-        description="Whether the service yields accelerators to waiting services, and takes theirs when it "
-        "waits.",
+        description="Whether the service takes turns: it yields its accelerators to waiting services, and "
+        "other services yield theirs when it waits.",
     )
     priority: Int32 = Field(
         default=0,
@@ -191,12 +191,13 @@ class Scaling(KubeModel):
     )
     min_run_time: GoDuration = Field(
         default=GoDuration("1m"),
-        description="How long a service in use serves before it yields accelerators; at least a quarter "
-        "longer than its start took.",
+        description="How long the service keeps its accelerators while it is in use and another service "
+        "waits. It keeps them at least 1.25 times as long as its start took.",
     )
     max_wait: GoDuration = Field(
         default=GoDuration("1m"),
-        description="How long to wait for an idle service's accelerators before a busy service is drained.",
+        description="How long this service waits for another service to become idle. After that, it takes "
+        "the accelerators of a service that is in use.",
     )
     yield_after_idle: GoDuration | None = Field(
         default=None,
@@ -210,7 +211,9 @@ class Scaling(KubeModel):
     )
     keep_warm: GoDuration | None = Field(
         default=None,
-        description="How long after its last request the last replica stays, unless any Pod needs its room.",
+        description="How long the last replica stays after its last request. After scaleDownStabilization "
+        "it stops early for an unschedulable Pod that needs its accelerator, with some "
+        "exceptions. Off if absent.",
     )
     standby: GoDuration | None = Field(
         default=None,
@@ -223,8 +226,8 @@ class Scaling(KubeModel):
     schedules: Annotated[list[Schedule], Field(max_length=MAX_SCHEDULES)] = Field(
         default_factory=list,
         exclude_if=lambda value: not value,
-        description="Recurring windows in which the service keeps replicas or stays at zero. Where they "
-        "overlap, asleep wins, and then the highest min.",
+        description="Recurring windows in which the service keeps replicas or stays at zero. If windows "
+        "overlap, an asleep window wins; otherwise the highest min applies.",
         json_schema_extra={LIST_TYPE: "map", LIST_MAP_KEYS: ["name"]},
     )
 

@@ -60,21 +60,24 @@ class WindowStatus(KubeModel):
 
     name: str = Field(description="Name of the schedule.")
     state: KeepState = Field(description="Awake: replicas run without demand. Asleep: none runs.")
-    replicas: Int32 = Field(description="Replicas that run at least.")
+    replicas: Int32 = Field(description="Minimum number of replicas in the window.")
 
 
 class ScheduleStatus(KubeModel):
     """Which window holds now, and which comes next."""
 
     current: WindowStatus | None = Field(
-        default=None, description="The window that holds; absent between windows."
+        default=None, description="The window that is open now; absent between windows."
     )
     until: Timestamp | None = Field(
         default=None,
-        description="When its effect ends. Adjoining windows with the same effect count as one.",
+        description="When the open window's effect ends. Adjoining windows with the same effect count as "
+        "one.",
     )
     overridden: Bool | None = Field(
-        default=None, description="True while the annotation keep asks for the opposite, and wins."
+        default=None,
+        description="True while the keep annotation, as set by noctaya wake, pin or sleep, overrides the "
+        "window.",
     )
-    next: WindowStatus | None = Field(default=None, description="The window that holds next.")
+    next: WindowStatus | None = Field(default=None, description="The window that opens next.")
     next_start: Timestamp | None = Field(default=None, description="When the next window takes effect.")

@@ -56,7 +56,7 @@ class PrewarmStatus(KubeModel):
     code: Count | None = Field(default=None, description="Exit code of an attempt that failed.")
     reason: str | None = Field(default=None, description="Reason for a failed attempt, in CamelCase.")
     message: str | None = Field(
-        default=None, description="Why it failed or waits, or which files it left out."
+        default=None, description="Why the download failed or waits, or which files it left out."
     )
 
 
@@ -123,7 +123,8 @@ class ActivationRecord(KubeModel):
     resident: bool = Field(
         default_factory=bool,
         exclude_if=lambda value: not value,
-        description="True if it began with a replica on standby, and so is no cold start.",
+        description="True if the replica was on standby when the activation began, so that it is not a "
+        "cold start.",
     )
     pod: str | None = Field(default=None, description="Pod that was timed.")
     requested: Timestamp = Field(
@@ -193,12 +194,12 @@ class TurnStatus(KubeModel):
         description="The other services involved, as namespace/name.",
         json_schema_extra={LIST_TYPE: "atomic"},
     )
-    since: Timestamp = Field(description="Since when.")
-    message: str = Field(description="Why.")
+    since: Timestamp = Field(description="When the service began to wait or to yield.")
+    message: str = Field(description="Why the service waits or yields.")
     reason: str | None = Field(
         default=None,
-        description="Why no service yields to a waiting one: TooFew, Kept, Protected, Taken, Unplaced, "
-        "Backoff or Stalled.",
+        description="Why no other service yields to this waiting service: TooFew, Kept, Protected, Taken, "
+        "Unplaced, Backoff or Stalled.",
     )
     expected_at: Timestamp | None = Field(
         default=None, description="When a waiting service is expected to be ready; absent if unknown."
@@ -217,8 +218,8 @@ class StopState(StrEnum):
 class StopStatus(KubeModel):
     """What became of the annotation `serving.noctaya.io/stop`."""
 
-    request: str = Field(description="The annotation's value.")
-    state: StopState = Field(description="Stopped and Failed are final.")
+    request: str = Field(description="The value of the annotation that asked for the stop.")
+    state: StopState = Field(description="Progress of the stop. Stopped and Failed are final.")
     since: Timestamp = Field(description="When this state began.")
     message: str = Field(description="What is happening, or why it failed.")
 
@@ -241,11 +242,14 @@ class StandbyStatus(KubeModel):
     """The resident replica of a service with `scaling.standby`, as its gateways report it."""
 
     state: StandbyState = Field(
-        description="Waiting: for the device. Sleeping: on the way to Standby. Down: the engine was ended "
-        "after a failed sleep, and starts at the next request. Unknown: no gateway reports it."
+        description="State of the engine. Waiting: it waits for the device. Sleeping: it is on the way to "
+        "Standby. Down: it was ended after a failed sleep, and starts at the next request. "
+        "Unknown: no gateway reports its state."
     )
     device: str | None = Field(default=None, description="Id of the accelerator, or cpu.")
-    message: str | None = Field(default=None, description="For whom or what the replica waits.")
+    message: str | None = Field(
+        default=None, description="What the replica waits for, such as another model."
+    )
     failed_wakes: Count | None = Field(default=None, description="Failed wakes since the container started.")
     failed_sleeps: Count | None = Field(
         default=None, description="Failed sleeps since the container started."
@@ -275,7 +279,8 @@ class FailedStart(KubeModel):
     superseded: bool = Field(
         default_factory=bool,
         exclude_if=lambda value: not value,
-        description="True if a spec has changed since, so that the service is no longer Degraded for it.",
+        description="True if the service or its runtime has changed since. The service is then no longer "
+        "Degraded because of this start.",
     )
 
 
@@ -324,7 +329,7 @@ class LLMServiceStatus(KubeModel):
         default=None, description="Whether the service is kept awake or asleep, whatever its demand."
     )
     schedule: ScheduleStatus | None = Field(
-        default=None, description="Which window of scaling.schedules holds now, and which comes next."
+        default=None, description="Which window of scaling.schedules is open now, and which comes next."
     )
     turn: TurnStatus | None = Field(
         default=None, description="Present while the service waits for accelerators or yields them."

@@ -40,12 +40,14 @@ class UsageAmounts(KubeModel):
         default_factory=float, exclude_if=_empty, description="Awake or stopping, without a request."
     )
     standby: _Amount = Field(
-        default_factory=float, exclude_if=_empty, description="Resident, with its engine asleep."
+        default_factory=float,
+        exclude_if=_empty,
+        description="On standby: the engine runs, but its weights are in host memory.",
     )
     saved: _Amount = Field(
         default_factory=float,
         exclude_if=_empty,
-        description="What keeping the service on would hold beyond these.",
+        description="The further time that the service would have held if it had always been on.",
     )
 
     @property
@@ -90,10 +92,14 @@ class TrafficCounts(KubeModel):
     input_tokens: _Count = Field(default_factory=int, exclude_if=_empty, description="Tokens of prompts.")
     output_tokens: _Count = Field(default_factory=int, exclude_if=_empty, description="Tokens of answers.")
     estimated_input_tokens: _Count = Field(
-        default_factory=int, exclude_if=_empty, description="Input that the engine did not report."
+        default_factory=int,
+        exclude_if=_empty,
+        description="Estimated input tokens that the engine did not report.",
     )
     estimated_output_tokens: _Count = Field(
-        default_factory=int, exclude_if=_empty, description="Output that it did not report."
+        default_factory=int,
+        exclude_if=_empty,
+        description="Estimated output tokens that the engine did not report.",
     )
     answers_without_usage: _Count = Field(
         default_factory=int, exclude_if=_empty, description="Answers without final numbers."
@@ -120,7 +126,8 @@ class TrafficStatus(KubeModel):
     since: Timestamp = Field(description="When counting began.")
     total: TrafficCounts = Field(description="The sums.")
     gateways: Annotated[list[GatewayTraffic], Field(max_length=TRAFFIC_GATEWAYS)] = Field(
-        description="The last readings. What a gateway has counted beyond its entry is not in the sums yet.",
+        description="Each gateway's counters when they were last read. What a gateway has counted since "
+        "is not in the sums yet.",
         json_schema_extra={LIST_TYPE: "atomic"},
     )
 
@@ -139,7 +146,8 @@ class UsageStatus(KubeModel):
     accelerators: UsageAmounts = Field(
         default_factory=UsageAmounts,
         exclude_if=_empty,
-        description="The rates of acceleratorSeconds from asOf on. Awake replicas count as idle here.",
+        description="How much each of acceleratorSeconds grows per second after asOf. Awake replicas "
+        "count as idle here.",
     )
     replica_seconds: UsageAmounts = Field(
         default_factory=UsageAmounts, exclude_if=_empty, description="Replica-seconds, also on CPUs."
@@ -147,10 +155,12 @@ class UsageStatus(KubeModel):
     replicas: UsageAmounts = Field(
         default_factory=UsageAmounts,
         exclude_if=_empty,
-        description="The rates of replicaSeconds from asOf on.",
+        description="How much each of replicaSeconds grows per second after asOf.",
     )
     share: _Amount | None = Field(
-        default=None, description="The part of a device that one unit of its resource was last seen to be."
+        default=None,
+        description="The fraction of a device that one unit of the accelerator resource stands for, as "
+        "last seen on a node.",
     )
     starts: _Count = Field(default_factory=int, exclude_if=_empty, description="Cold starts that succeeded.")
     wakes: _Count = Field(
@@ -160,18 +170,20 @@ class UsageStatus(KubeModel):
         default_factory=int, exclude_if=_empty, description="Times that the service waited for accelerators."
     )
     wait_seconds: _Amount = Field(
-        default_factory=float, exclude_if=_empty, description="How long it waited for them."
+        default_factory=float,
+        exclude_if=_empty,
+        description="Total time that the service waited for accelerators.",
     )
     history: Annotated[list[UsageSpan], Field(max_length=HISTORY_SPANS)] = Field(
         default_factory=list,
         exclude_if=_empty,
-        description="The latest spans, oldest first.",
+        description="The latest periods in which the service held or waited for accelerators, oldest first.",
         json_schema_extra={LIST_TYPE: "atomic"},
     )
     gateways: Annotated[list[CountedGateway], Field(max_length=COUNTED_GATEWAYS)] = Field(
         default_factory=list,
         exclude_if=_empty,
-        description="The gateways' counters at asOf, from which a new operator goes on.",
+        description="The gateways' counters at asOf. A restarted operator continues counting from them.",
         json_schema_extra={LIST_TYPE: "atomic"},
     )
     traffic: TrafficStatus | None = Field(

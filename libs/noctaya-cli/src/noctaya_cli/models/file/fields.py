@@ -123,13 +123,13 @@ class Settings(_Fields):
         BeforeValidator(words_of),
         WithJsonSchema({"type": ["array", "string"], "items": _SCALAR}),
     ] = ()
-    """Arguments for the engine, after those of the defaults."""
+    """Arguments for the engine. A model's arguments are appended to those under defaults."""
     env: Annotated[
         dict[str, str],
         BeforeValidator(variables_of),
         WithJsonSchema({"type": ["object", "array", "string"], "additionalProperties": _SCALAR}),
     ] = Field(default_factory=dict)
-    """Environment variables for the engine, beside those of the defaults."""
+    """Environment variables for the engine. A model's variables are added to those under defaults."""
     memory: Annotated[int | None, BeforeValidator(_bytes, str)] = None
     """The memory that the model takes on each accelerator, or on CPUs in RAM, such as 6Gi."""
     sleep_after: Annotated[float | None, BeforeValidator(_sleep_after, str | bool)] = Field(
@@ -169,6 +169,6 @@ class FileFields(_Fields):
     aliases: dict[
         str, Annotated[Any, WithJsonSchema({"type": ["string", "array"], "items": {"type": "string"}})]
     ] = Field(default_factory=dict)
-    """Further names or patterns, each for a model, or for the first of a list that is awake."""
+    """Further names or patterns. Each maps to a model, or to a list whose first awake model answers."""
     keys: Annotated[str, Field(min_length=1)] | None = None
-    """The file with the API keys, relative to the models file, or none. By default no key is needed."""
+    """The path of the key file, relative to the models file. By default, or with none, no key is needed."""

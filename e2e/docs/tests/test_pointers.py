@@ -1,0 +1,34 @@
+"""Messages, schemas, charts and examples name only pages and headings that exist.
+
+The build of the site checks the links between pages, and does not see these.
+"""
+
+import re
+import subprocess
+
+from noctaya_docs.commands import REPOSITORY
+
+POINTER = re.compile(r'(?:"(?P<heading>[^"]+)" in )?(?P<page>\bdocs/[\w/-]+\.md)(?:#(?P<anchor>[\w-]+))?')
+"""Matches `docs/PAGE.md`, `docs/PAGE.md#anchor` and `"Heading" in docs/PAGE.md`."""
+
+
+def anchor_of(heading: str) -> str:
+    return re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
+
+
+def leads_somewhere(pointer: re.Match[str]) -> bool:
+    page = REPOSITORY / pointer["page"]
+    if not page.is_file():
+        return False
+    anchor = pointer["anchor"] or anchor_of(pointer["heading"] or "")
+    headings = re.findall(r"^#+ (.+)", page.read_text(encoding="utf-8"), re.MULTILINE)
+    return not anchor or anchor in map(anchor_of, headings)
+
+
+def test_what_users_read_outside_the_manual_points_into_it() -> None:
+    places = ["charts", "examples", "libs/*/src/*", "services/*/src/*", ":!*.md"]
+    command = ["git", "grep", "-I", "--fixed-strings", "docs/", "--", *places]
+    lines = subprocess.run(command, cwd=REPOSITORY, capture_output=True, text=True, check=True).stdout
+    pointers = [pointer for line in lines.splitlines() for pointer in POINTER.finditer(line)]
+    assert len(pointers) > 10
+    assert [pointer[0] for pointer in pointers if not leads_somewhere(pointer)] == []
