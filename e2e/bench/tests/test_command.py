@@ -56,7 +56,7 @@ def test_the_exit_code_says_whether_every_target_was_reached(monkeypatch: pytest
 
 @pytest.mark.parametrize("form", ["", " table"])
 def test_only_a_measure_that_ran_is_rewritten(
-    tmp_path: Path, form: str, monkeypatch: pytest.MonkeyPatch
+    tmp_path: Path, form: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     before, after = f"<!-- P1 -->\nkept\n<!-- /P1 -->\n<!-- P2{form} -->\n", "<!-- /P2 -->\nmore"
     document = tmp_path / "performance.md"
@@ -66,7 +66,8 @@ def test_only_a_measure_that_ran_is_rewritten(
     assert main(["--only=P1,P2", "--quick", f"--write={document}"]) == 1
     table = "| proxy | CPU us |\n| --- | --- |\n| nginx | 24.0 |\n\n" if form else ""
     text = document.read_text()
-    assert text.startswith(f"{before}{table}- CPU a chunk <= 1.4 x nginx: 1.5 x, **missed**\n\n<!-- run: ")
+    assert text.startswith(f"{before}{table}- CPU a chunk <= 1.4 x nginx: 1.5 x\n\n<!-- run: ")
+    assert "1.5 x, **missed**" in capsys.readouterr().out
     assert f", quick run, {os.cpu_count()} cores " in text
     assert text.endswith(f" -->\n{after}")
 
@@ -92,14 +93,14 @@ def test_the_summary_has_the_newest_result_of_each_measure_and_says_when_it_was_
     second = "| CPU<!--P2--> | 1.50 x (a note) | nginx | 2 x |"
 
     *rows, _, run = summary_after("--only=P2,P1")
-    assert rows == ["| CPU<!--P1--> | 2.50 x (a note), **missed** | nginx | 2 x |", second]
+    assert rows == ["| CPU<!--P1--> | 2.50 x (a note) | nginx | 2 x |", second]
     assert run.startswith("*20")
     assert run.endswith(", nginx 1.31, peer2 2, peer3 2*")
 
     *rows, _, newer, _, older = summary_after("--only=P1", "--quick")
     assert rows == ["| CPU<!--P1--> | 1.00 x (a note) | nginx | 2 x |", second]
     assert "quick run" in newer
-    assert re.findall("^- .*", document.read_text(), re.MULTILINE) == ["- none lost: 3 lost, **missed**"] * 2
+    assert re.findall("^- .*", document.read_text(), re.MULTILINE) == ["- none lost: 3 lost"] * 2
     assert older.endswith(", nginx 1.31, peer3 2*")
 
 

@@ -15,10 +15,8 @@ def test_the_median_swap_is_compared_with_the_quicker_start(tmp_path: Path) -> N
     with ExitStack() as stack:
         lab = Lab(tmp_path, stack, stack, True, None, "", "")
         report_swaps(lab, [60, 20], {LATER: [1, 1, 9], AT_ONCE: [1, 3, 3]}, [0.1])
-    assert [row[1].split(" (")[0] + row[1].partition(")")[2] for row in lab.finding.summary] == [
-        "0.050 x",
-        "0.150 x, **missed**",
-    ]
+    assert [row[1].split(" (")[0] for row in lab.finding.summary] == ["0.050 x", "0.150 x"]
+    assert lab.finding.missed
 
 
 def test_a_heartbeat_a_role_and_an_error_are_no_token() -> None:

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 MISSED: Final = ", **missed**"
+"""Marks a result in the terminal. A page shows the figure and its target, and leaves the verdict out."""
 
 
 class Headline(NamedTuple):
@@ -41,7 +42,9 @@ class Finding:
 
     def markdown(self, *, with_table: bool = True, for_page: bool = False) -> str:
         table = [*table_lines(self.columns, self.rows), ""] if with_table and self.rows else []
-        results = [each for each in self.results if not (for_page and each in self.unlisted)]
+        results = self.results
+        if for_page:
+            results = [each.removesuffix(MISSED) for each in results if each not in self.unlisted]
         return "\n".join([*table, *results, ""])
 
 

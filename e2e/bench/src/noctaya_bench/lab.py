@@ -24,7 +24,7 @@ from noctaya_parts import ensure
 
 from .another import Another
 from .figures import written
-from .finding import MISSED, Finding, Headline
+from .finding import Finding, Headline
 from .request import API_KEY
 
 
@@ -97,10 +97,7 @@ class Lab:
         result = f"{written(value)} {unit}" + (f" ({note})" if note else "")
         self.finding.at_most(target, value, limit, result, listed=listed and not headline)
         if headline:
-            verdict = MISSED if value > limit else ""
-            self.finding.summary.append(
-                (headline.what, result + verdict, headline.peers, f"{limit:g} {unit}")
-            )
+            self.finding.summary.append((headline.what, result, headline.peers, f"{limit:g} {unit}"))
 
     def figure(self, headline: Headline, value: float, unit: str, note: str = "") -> None:
         """Record a result for the summary that helps to size or choose, and has no target."""

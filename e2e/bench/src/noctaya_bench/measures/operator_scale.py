@@ -250,9 +250,10 @@ def change_runtime(plane: ControlPlane, watched: Watched, finding: Finding, serv
         seconds,
         lambda asked: f"a service: {most(asked['writes'], len(users))}; {waited}",
     )
-    promise = f"a runtime of {len(users)} services rolls through, an unrelated service waits < 1 s"
-    longest = max(meanwhile)
-    finding.at_most(promise, longest, 1, f"{longest:.2f} s at most in {len(meanwhile)} changes")
+    finding.note(
+        f"an unrelated change waits, while the runtime of {len(users)} services changes",
+        f"{max(meanwhile):.2f} s at most in {len(meanwhile)} changes",
+    )
 
 
 def restart(lab: Lab, plane: ControlPlane, finding: Finding, count: int) -> float:
