@@ -1,5 +1,7 @@
 """`--accelerators` beyond the devices of the machine, and the key of a given model's engine."""
 
+import os
+
 import pytest
 from noctaya_cli.local.plan.gateway_plan import service_settings
 from noctaya_cli.local.plan.loading import make_plans, start_warnings
@@ -94,3 +96,12 @@ def test_a_given_llama_server_gets_a_key_unless_the_user_has_other_plans_for_its
     assert not key("--", "--api-key", "mine")
     assert not key(env={"LLAMA_API_KEY": "mine"})
     assert not key(expose_engines=True)
+
+
+def test_a_models_size_includes_the_files_in_its_arguments(host: Host) -> None:
+    host.install("llama-server")
+    host.write("a.gguf")
+    os.truncate(adapter := host.write("adapter.bin"), 100 << 20)
+    assert "weights take 100 MiB" in host.refusal(
+        "a.gguf", "--", "--lora", str(adapter), env={"NOCTAYA_HOST_MEMORY": "64Mi"}
+    )

@@ -135,8 +135,9 @@ class Layout:
 
     @property
     def weights(self) -> int:
-        """The loaded weights, with the projector."""
-        return int(self.model.weights * self.weights_scale) + self.model.projector
+        """The loaded weights, with the projector, the adapters and the draft model."""
+        own = int(self.model.weights * self.weights_scale) + self.model.projector + self.model.adapters
+        return own + (self._draft.weights if self._draft else 0)
 
     @property
     def host_weights(self) -> int:
@@ -180,12 +181,15 @@ class Layout:
         if not self.use.keeps_cache:
             return 0
         kv_cache = sum(self._cells(each, tokens) * self._cell_size(each) for each in self.model.layers)
-        return self.settings.contexts * int(kv_cache) + self.use.slots * self.sequence_state
+        own = self.settings.contexts * int(kv_cache) + self.use.slots * self.sequence_state
+        return own + (self._draft.cache(tokens) if self._draft else 0)
 
     @property
     def token_size(self) -> int:
         """One token in all layers, on all devices together."""
-        return int(sum(map(self._cell_size, self.model.layers)))
+        return int(sum(map(self._cell_size, self.model.layers))) + (
+            self._draft.token_size if self._draft else 0
+        )
 
     def buffers(self, tokens: int) -> int:
         """The compute buffer of ggml on each device: for the largest step of a batch."""
@@ -198,7 +202,9 @@ class Layout:
         masks = _MASK_VALUE * (tokens + max(windows, default=0))
         attention = masks + tokens * scores + _FLOAT * _LAYER_WIDTHS * model.hidden_size
         feed_forward = _FLOAT * ((2 if model.is_encoder else 3) * model.feed_forward + 2 * model.hidden_size)
-        return batch * max(logits, attention, feed_forward)
+        return batch * max(logits, attention, feed_forward) + (
+            self._draft.buffers(tokens) if self._draft else 0
+        )
 
     def estimate(self, tokens: int) -> Estimate:
         """The sizes for a context, after the engine has spilled what it must."""
@@ -237,20 +243,29 @@ class Layout:
             lengths, False, key=lambda each: not self.fits(each, spilling=spilling)
         )
 
+    @cached_property
+    def _draft(self) -> "Layout | None":
+        return replace(self, model=self.model.draft) if self.model.draft else None
+
     def _unspilled(self, tokens: int) -> Estimate:
         cache, engine = self.cache(tokens), self.use.host_overhead + self._checkpoints()
-        cache = max(cache, self.stated_cache)
+        cache, batch = max(cache, self.stated_cache), min(self.use.batch or tokens, tokens)
+        scores = (
+            _FLOAT * batch * (self.model.vocabulary + self.model.hidden_size) * self.use.scores_all_tokens
+        )
         if not self.devices:
             engine += _IMAGE_BUFFER * bool(self.model.projector)
-            host = Need(weights=self.weights, cache=cache, buffers=self.buffers(tokens), engine=engine)
+            host = Need(
+                weights=self.weights, cache=cache, buffers=self.buffers(tokens) + scores, engine=engine
+            )
             return Estimate(devices=(), host=host)
         layers, on_devices = self.model.layer_count, self.settings.gpu_layers
         host_cache = cache * max(0, layers - on_devices) // layers if layers and on_devices is not None else 0
         host_cache = cache if self.settings.cache_on_host else host_cache
-        mask = _FLOAT * min(self.use.batch or tokens, tokens) * tokens * self.use.uses_ggml
+        mask = _FLOAT * batch * tokens * self.use.uses_ggml
         return Estimate(
             devices=self._spread(self.weights - self.host_weights, cache - host_cache, tokens),
-            host=Need(weights=self.host_weights, cache=host_cache, buffers=mask, engine=engine),
+            host=Need(weights=self.host_weights, cache=host_cache, buffers=mask + scores, engine=engine),
         )
 
     def _spread(self, weights: int, cache: int, tokens: int) -> tuple[Need, ...]:

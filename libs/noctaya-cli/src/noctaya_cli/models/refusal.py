@@ -100,7 +100,8 @@ def smaller_quantisation(layout: Layout, uri: str, listing: ModelListing) -> str
     for file in listing.left_out:
         if is_model(file.path) and (tag := quantization(file.path)):
             sizes[tag, stem(file.path)] = sizes.get((tag, stem(file.path)), 0) + file.size
-    room = min(weights_room(layout) - layout.model.projector, layout.model.weights - 1)
+    companions = layout.weights - int(layout.model.weights * layout.weights_scale)
+    room = min(weights_room(layout) - companions, layout.model.weights - 1)
     size, tag = max(((size, tag) for (tag, _), size in sizes.items() if size <= room), default=(0, ""))
     if not size or not (source := parse_model_source(uri)).is_hub:
         return ""

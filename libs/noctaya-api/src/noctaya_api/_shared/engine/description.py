@@ -94,6 +94,10 @@ class Model:
     projector: int = 0
     adapter_files: tuple[str, ...] = ()
     """LoRA adapters in the model's folder, without which the weights are another model."""
+    adapters: int = 0
+    """Size of the adapters that the engine loads with it."""
+    draft: "Model | None" = None
+    """The smaller model that guesses tokens for it, with weights and a cache of its own."""
     is_imported: bool = False
     """Whether the engine has it in its own store, with a template and any projector."""
     stored_context: int = 0

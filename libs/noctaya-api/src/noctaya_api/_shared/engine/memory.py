@@ -50,6 +50,8 @@ class MemoryUse:
     """Its default for concurrent sequences, if it needs room for the recurrent states of them all."""
     batch: int = 512
     """Tokens in one pass through the model; 0 for as many as the context has."""
+    scores_all_tokens: bool = False
+    """Whether it keeps a score for each word of the vocabulary in RAM, for every token of a batch."""
     uses_ggml: bool = False
     """Whether it reserves compute buffers for a batch, and keeps the token embeddings on the host."""
     flash_attention: bool = True

@@ -70,6 +70,8 @@ _PROMPT_CACHE_MIB: Final = 512
 _DEFAULT_PROMPT_CACHE_MIB: Final = 8192
 _AUTO_SLOTS: Final = 4
 """What `--parallel -1` gives. These slots share one context."""
+_LEAN_ENCODERS: Final = (11600,)
+"""From this build on, a model without an output layer gets no buffer for scores."""
 _DECODER_PASS: Final = 2048
 """Tokens. Each one reserves a score for every word of the vocabulary."""
 
@@ -234,7 +236,7 @@ def _vectors(model: Model, choice: Choice, line: CommandLine) -> Launch:
     return Launch(args=args, notes=notes)
 
 
-def _memory_use(model: Model, _device: Device | None, _build: Build, line: CommandLine) -> MemoryUse:
+def _memory_use(model: Model, _device: Device | None, build: Build, line: CommandLine) -> MemoryUse:
     use = ggml_memory()
     fits = line.value(_FIT) != "off"
     # Its own fitting stops at a given number of layers. What --override-tensor moves is not known.
@@ -253,6 +255,8 @@ def _memory_use(model: Model, _device: Device | None, _build: Build, line: Comma
         host_overhead=_PROCESS + (0 if model.is_encoder else prompts << 20),
         slots=_slots(line),
         batch=_pass_size(model, line),
+        scores_all_tokens=_task(model, line) is not Task.GENERATE
+        and (not model.is_encoder or () < build.version < _LEAN_ENCODERS),
         whole_windows=line.is_on(Option("--swa-full", variable="LLAMA_ARG_SWA_FULL")),
         flash_attention=line.value(Option("--flash-attn", "-fa", variable="LLAMA_ARG_FLASH_ATTN")) != "off",
     )

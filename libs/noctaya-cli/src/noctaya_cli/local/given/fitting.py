@@ -16,6 +16,7 @@ from noctaya_cli.local.plan.inherited import contradicting
 from noctaya_cli.manifests.runtimes import installed_runtime
 from noctaya_cli.models.bounds import within
 from noctaya_cli.models.builds import build_problems, usable_cards
+from noctaya_cli.models.companions import with_companions
 from noctaya_cli.models.contents import Contents
 from noctaya_cli.models.devices.host import stated_host_memory
 from noctaya_cli.models.engine_config import split_config
@@ -123,8 +124,9 @@ def fit_candidate(
     if length := CommandLine(configured).value(context):
         first = (*first, *CommandLine(flags).default(context, length))
     words = [*container.get("args", []), *configured, *first, *flags]
-    notes, warnings = list(model.notes), list[str]()
     tokens, variables = settings.context or 0, dict(settings.env)
+    model = with_companions(model, CommandLine(words, variables))
+    notes, warnings = list(model.notes), list[str]()
     if tokens and (not context.flags or CommandLine([*configured, *flags], variables).has(context)):
         cause = "its args or env set one" if context.flags else f"{PROGRAMS[family]} has no such setting"
         warnings.append(f"context: {tokens} is not used, as {cause}")

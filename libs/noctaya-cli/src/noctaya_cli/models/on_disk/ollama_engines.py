@@ -1,6 +1,7 @@
 """What each engine makes of a model in Ollama's store."""
 
 import sys
+from contextlib import suppress
 from dataclasses import replace
 from typing import Any, Final
 
@@ -24,18 +25,20 @@ def as_loaded(stored: OllamaModel, model: Model, traits: EngineTraits) -> Model:
     parameters = stored.settings("params")
     if isinstance(context := parameters.pop("num_ctx", 0), int) and context > 0:
         model = replace(model, stored_context=min(context, model.max_context or context))
+    with suppress(OSError):  # the engine reports a missing file
+        model = replace(model, adapters=sum(file.stat().st_size for file in stored.files("adapter")))
     if traits.imports_gguf:
         notes = (each for each in model.notes if not (model.sees_images and "no images" in each))
         return replace(model, is_imported=True, notes=tuple(notes))
     unused = [title for kind, title in _ONLY_FOR_OLLAMA.items() if stored.files(kind)]
     unused += [each for each in ("renderer", "parser") if stored.settings("config").get(each)]
     unused += [f"parameters ({', '.join(parameters)})"] * bool(parameters)
-    told = [f"only Ollama uses its {', '.join(unused)}"] * bool(unused)
+    losses = [f"only Ollama uses its {', '.join(unused)}"] * bool(unused)
     if not model.chat_template and not model.pooling and not model.is_encoder:
-        told.append("its GGUF file has no chat template, so answers may be poor")
-    told.append("some of Ollama's models load only in Ollama; choose that engine if this one fails")
+        losses.append("its GGUF file has no chat template, so answers may be poor")
+    losses.append("some of Ollama's models load only in Ollama; choose that engine if this one fails")
     adapters = tuple(file.name for file in stored.files("adapter"))
-    return replace(model, adapter_files=adapters, notes=(*model.notes, *told))
+    return replace(model, adapter_files=adapters, notes=(*model.notes, *losses))
 
 
 def linking_container(stored: OllamaModel, container: dict[str, Any]) -> dict[str, Any]:

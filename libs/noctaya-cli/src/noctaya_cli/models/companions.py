@@ -1,0 +1,71 @@
+"""The draft models, adapters and projectors that an engine's arguments name, and that take memory too."""
+
+import json
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+from typing import Final
+
+from noctaya_api._shared.engine.description import Model
+from noctaya_api._shared.engine.options import listed
+from noctaya_api._shared.engine.settings import CommandLine, Option
+
+from noctaya_cli.models.describe import describe
+from noctaya_cli.models.errors import ModelUnavailable
+from noctaya_cli.models.local_listing import list_path
+
+_DRAFTS: Final = (
+    Option("--model-draft", "-md", "--spec-draft-model", variable="LLAMA_ARG_SPEC_DRAFT_MODEL"),
+    Option(variable="LLAMA_ARG_MODEL_DRAFT"),
+    Option("--hf-repo-draft", "-hfd", "-hfrd", "--spec-draft-hf"),
+    Option("--speculative-draft-model-path", "--speculative-draft-model", "--speculative-config.model"),
+)
+_DRAFT_SETTINGS: Final = Option("--speculative-config", "-sc")
+_PROJECTOR: Final = Option("--mmproj", "-mm", variable="LLAMA_ARG_MMPROJ")
+_NO_PROJECTOR: Final = Option("--no-mmproj", "--no-mmproj-auto")
+_ADAPTERS: Final = Option("--lora", "--lora-scaled")
+_NAMED_ADAPTERS: Final = Option("--lora-modules", "--lora-paths")
+"""Requests choose among these, and the engine swaps them in and out of the accelerator."""
+_WEIGHT_SUFFIXES: Final = frozenset({".safetensors", ".bin", ".gguf"})
+
+
+def with_companions(model: Model, line: CommandLine) -> Model:
+    """Add the sizes of the files on this machine that a command line names. The engine reports a bad path."""
+    if line.has(_PROJECTOR) or line.has(_NO_PROJECTOR):
+        model = replace(model, projector=_size(line.value(_PROJECTOR)))
+    swapped = (_json_field(each, "path") or each.rpartition("=")[2] for each in line.values(_NAMED_ADAPTERS))
+    adapters = sum(map(_size, _adapter_paths(line))) + max(map(_size, swapped), default=0)
+    model = replace(model, adapters=model.adapters + adapters)
+    names = (*map(line.value, _DRAFTS), _json_field(line.value(_DRAFT_SETTINGS), "model"))
+    if not (name := next(filter(None, names), "")):
+        return model
+    try:
+        return replace(model, draft=describe(list_path(Path(name))))
+    except (OSError, ValueError, ModelUnavailable):
+        note = f"its size leaves out the draft model {name}, which can't be read on this machine"
+        return replace(model, notes=(*model.notes, note))
+
+
+def _adapter_paths(line: CommandLine) -> Iterator[str]:
+    for value in listed(line.values(_ADAPTERS)):
+        yield value if _size(value) else value.rpartition(":")[0]  # a scale may follow the path
+    for verb, _, path in (word.partition(" ") for word in line.words):
+        if verb.upper() == "ADAPTER":  # a line of Ollama's Modelfile
+            yield path.strip(' "')
+
+
+def _size(name: str) -> int:
+    """Measure a file, or the weights in a folder; 0 if there is neither."""
+    with suppress(OSError, ValueError):
+        if name and (path := Path(name)).is_dir():
+            return sum(file.stat().st_size for file in path.iterdir() if file.suffix in _WEIGHT_SUFFIXES)
+        if name:
+            return path.stat().st_size
+    return 0
+
+
+def _json_field(text: str, name: str) -> str:
+    with suppress(ValueError, RecursionError, AttributeError):
+        return str(json.loads(text).get(name) or "")
+    return ""
