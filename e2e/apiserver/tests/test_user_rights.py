@@ -163,7 +163,9 @@ def test_a_doctor_examines_the_whole_cluster(
     assert person.run("doctor") == 1, "that operator has no Pod"
     assert person.asked(refused=True) <= {PROXY, SECRET}
     both = granted("noctaya-doctor", "noctaya-observer")
-    assert granted("noctaya-doctor") <= person.asked() <= both | {SECRET}
+    # Templates are read only where a driver publishes devices that it would share unasked.
+    templates = ("resource.k8s.io", "resourceclaimtemplates", "list")
+    assert granted("noctaya-doctor") - {templates} <= person.asked() <= both | {SECRET}
 
 
 def test_a_deployer_deploys_a_model_and_a_file_and_prunes(

@@ -134,7 +134,7 @@ rules:
     verbs: [list]
   # For runtimes that claim their devices through DRA.
   - apiGroups: [resource.k8s.io]
-    resources: [deviceclasses, resourceslices]
+    resources: [deviceclasses, resourceslices, resourceclaimtemplates]
     verbs: [list]
   - apiGroups: [serving.noctaya.io]
     resources: [inferenceruntimes]

@@ -1,6 +1,7 @@
 """What `noctaya doctor` says of claimed and shared devices."""
 
 import pytest
+from noctaya_api import names
 from noctaya_cli.cluster.access import SERVICES, Cluster
 from noctaya_cli.cluster.doctor.report import examine
 
@@ -65,3 +66,32 @@ def test_optional_rights_are_missed_only_where_they_are_needed(api: FakeApi, clu
     assert "list resourceslices" in said(cluster, "rights")
     use(api, {"resourceName": "nvidia.com/gpu"}, keepImage=True)
     assert "create daemonsets in noctaya-system" in said(cluster, "rights")
+
+
+@pytest.mark.parametrize(
+    ("sizes", "asked", "expected"),
+    [
+        (["24Gi"], {}, "its claim asks for no memory, so the driver may share its device of gpus (warning)"),
+        (["24Gi"], {"requests": {"memory": "24Gi"}}, "can be shared (good)"),
+        (["24Gi", "80Gi"], {"requests": {"memory": "24Gi"}}, "that each want all of it (warning)"),
+    ],
+)
+def test_a_whole_claim_on_devices_whose_default_is_no_memory(
+    api: FakeApi, cluster: Cluster, sizes: list[str], asked: dict, expected: str
+) -> None:
+    use(api, CLAIMED)
+    service = api.collections[objects.ALL_SERVICES][0]
+    service["spec"]["resources"] = {}
+    memories = ({"value": size, "requestPolicy": {"default": "0"}} for size in sizes)
+    devices = [
+        {"name": each["value"], "allowMultipleAllocations": True, "capacity": {"memory": each}}
+        for each in memories
+    ]
+    spec = {"driver": "d", "pool": {"name": "p"}, "nodeName": "one", "devices": devices}
+    api.collections[f"{DRA}/resourceslices"] = [{"metadata": {}, "spec": spec}]
+    api.collections[f"{DRA}/deviceclasses"] = [{"metadata": {"name": "gpus"}, "spec": {}}]
+    metadata = service["metadata"] | {"labels": {names.LABEL_MANAGED_BY: names.MANAGED_BY}}
+    metadata["name"] += "-accelerator-0123456789"
+    claim = {"devices": {"requests": [{"exactly": {"capacity": asked}}]}}
+    api.collections[f"{DRA}/resourceclaimtemplates"] = [{"metadata": metadata, "spec": {"spec": claim}}]
+    assert said(cluster).endswith(expected)

@@ -15,7 +15,14 @@ from noctaya_api import names
 from noctaya_api._shared.gateway.operations_port import operations_port
 
 from noctaya_cli.cluster.access import ClusterError, NotAllowed, NotThere, Reader, core_path
-from noctaya_cli.cluster.doctor.finding import Finding, Level, good, problem, warning
+from noctaya_cli.cluster.doctor.finding import (
+    Finding,
+    good,
+    problem,
+    unknown,
+    warning,
+)
+from noctaya_cli.cluster.doctor.objects import OURS, field, key_of
 from noctaya_cli.cluster.pod_metrics import has_address, pods_by_service, read_metrics
 from noctaya_cli.views.objects import Object
 
@@ -36,16 +43,12 @@ def check_certificates(
     secured = [(each, secret) for each in services if (secret := _secret_of(each))]
     if not secured:
         return
-    labels = f"{names.LABEL_MANAGED_BY}={names.MANAGED_BY}"
-    aggregates = pods_by_service(
-        cluster.items(core_path("pods", namespace), labels=f"{labels},{names.LABEL_SCALER}")
-    )
-    gateways = pods_by_service(
-        cluster.items(core_path("pods", namespace), labels=f"{labels},{names.LABEL_GATEWAY}")
+    aggregates, gateways = (
+        pods_by_service(cluster.items(core_path("pods", namespace), labels=f"{OURS},{label}"))
+        for label in (names.LABEL_SCALER, names.LABEL_GATEWAY)
     )
     for service, secret in secured:
-        meta = service.get("metadata") or {}
-        key = (str(meta.get("namespace")), str(meta.get("name")))
+        key = key_of(service)
         where = f"{key[0]}/{secret}, the certificate of {key[1]}'s scaler"
         # With an aggregate scaler KEDA talks to that one, and gateways have no certificate.
         pods = [(pod, names.AGGREGATOR_PORT) for pod in aggregates.get(key, ())]
@@ -58,12 +61,10 @@ def check_certificates(
 
 
 def _secret_of(service: Object) -> str:
-    if (service.get("status") or {}).get("gateway"):
+    if field(service, "status").get("gateway"):
         return ""  # its scaler is that of the LLMGateway
-    spec = service.get("spec") or {}
-    scaling = spec.get("scaling") or spec
-    tls = (scaling.get("externalScaler") or {}).get("tls") or {}
-    return str(tls.get("serverSecretName") or "")
+    scaling = field(service, "spec", "scaling") or field(service, "spec")
+    return str(field(scaling, "externalScaler", "tls").get("serverSecretName") or "")
 
 
 def _shown(cluster: Reader, pods: list[tuple[Object, int]]) -> tuple[datetime | None, str]:
@@ -100,10 +101,9 @@ def _stored(
             "certificates", f"{where}, doesn't exist", remedy="Create the Secret; KEDA can't connect."
         )
     except NotAllowed:
-        yield Finding(
-            area="certificates",
-            level=Level.UNKNOWN,
-            what=f"{where}, could not be checked: {why}",
+        yield unknown(
+            "certificates",
+            f"{where}, could not be checked: {why}",
             remedy=f"The check needs a ready, reachable scaler. See kubectl -n {namespace} describe pods",
         )
     except ValueError as error:

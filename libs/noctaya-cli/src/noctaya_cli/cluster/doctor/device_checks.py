@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Final, NamedTuple
 
-from noctaya_api._shared.cluster.dra import MEMORY, Device, SelectorError, devices_of, of_class
-from noctaya_api._shared.cluster.sharing import fraction_bytes
+from noctaya_api._shared.cluster.dra import MEMORY, Device, SelectorError, devices_of, of_class, whole_request
+from noctaya_api._shared.cluster.sharing import CLAIM_NAME, fraction_bytes
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.inference_runtime import Accelerator, SharingMethod
 from pydantic import ValidationError
 
 from noctaya_cli.cluster.access import SERVICES, NotThere, Reader, core_path
-from noctaya_cli.cluster.doctor.finding import Finding, good, look, problem, warning
+from noctaya_cli.cluster.doctor.finding import Finding, good, listed, look, problem, warning
+from noctaya_cli.cluster.doctor.objects import OURS, field, key_of, path_of
 from noctaya_cli.views.objects import Object
 
 AREA: Final = "devices"
@@ -48,8 +50,8 @@ def read_runtimes(cluster: Reader) -> dict[str, InferenceRuntime]:
 def demands_of(services: Sequence[Object], runtimes: dict[str, InferenceRuntime]) -> Iterator[Demand]:
     """The demands of the valid services that take accelerators of a known runtime."""
     for raw in services:
-        named = ((raw.get("spec") or {}).get("runtime") or {}).get("name")
-        if runtime := runtimes.get(named or (raw.get("status") or {}).get("resolvedRuntime", "")):
+        named = field(raw, "spec", "runtime").get("name")
+        if runtime := runtimes.get(named or field(raw, "status").get("resolvedRuntime", "")):
             with suppress(ValidationError):
                 service = LLMService.model_validate({**raw, "status": {}})
                 if count := service.spec.resources.accelerators:
@@ -65,7 +67,7 @@ def check_devices(cluster: Reader, services: Sequence[Object]) -> Iterator[Findi
     for method, annotation in _REGISTERS.items():
         if using := [each for each in demands if each.memory and each.accelerator.method is method]:
             nodes = cluster.items(core_path("nodes"))
-            if count := sum(annotation in (node["metadata"].get("annotations") or {}) for node in nodes):
+            if count := sum(annotation in field(node, "metadata", "annotations") for node in nodes):
                 yield good(AREA, f"{method} shares the GPUs of {count} of {len(nodes)} nodes")
             else:
                 remedy = "Install its device plugin, or correct accelerator.sharing.method of the runtime."
@@ -99,7 +101,43 @@ def _classes(cluster: Reader, demands: Sequence[Demand]) -> Iterator[Finding]:
             continue
         shareable = sum(device.shareable for device in devices)
         fine = good(AREA, f"DeviceClass {name}: {shareable} of {len(devices)} devices can be shared")
-        yield from [found for demand in using for found in _fit(demand, name, devices)] or [fine]
+        findings = [found for demand in using for found in _fit(demand, name, devices)]
+        if whole := [each for each in using if not each.memory]:
+            findings += look(AREA, partial(_whole, cluster, whole, name, devices))
+        yield from findings or [fine]
+
+
+def _whole(
+    cluster: Reader, demands: Sequence[Demand], name: str, devices: Sequence[Device]
+) -> Iterator[Finding]:
+    """Find the services without a fraction that may get a device together with another claim."""
+    request = whole_request(devices)
+    if any(_fits_twice(device, request) for device in devices):
+        yield warning(
+            AREA,
+            f"{_named(demands)}: a device of {name} may be given to two models that each want all of it",
+            remedy="Use a DeviceClass for each product, or consumableShares: memory in NVIDIA's driver.",
+        )
+    services = {each.service for each in demands}
+    path = core_path("resourceclaimtemplates", group=_DRA)
+    for template in cluster.items(path, labels=OURS) if request else ():
+        requests = field(template, "spec", "spec", "devices").get("requests") or ()
+        service = path_of(template).rpartition(f"-{CLAIM_NAME}-")[0]
+        if service in services and not any(field(each, "exactly", "capacity") for each in requests):
+            namespace, stored = key_of(template)
+            yield warning(
+                AREA,
+                f"{service}: its claim asks for no memory, so the driver may share its device of {name}",
+                remedy=f"Run `kubectl -n {namespace} delete resourceclaimtemplate {stored}`. The operator "
+                "writes a new template, which holds from the model's next start.",
+            )
+
+
+def _fits_twice(device: Device, request: Mapping[str, int]) -> bool:
+    taken = device.consumption(request)
+    if not device.consumable or taken is None:
+        return False
+    return all(2 * amount <= device.capacity[name] for name, amount in taken.items())
 
 
 def _fit(demand: Demand, name: str, devices: Sequence[Device]) -> Iterator[Finding]:
@@ -115,9 +153,10 @@ def _fit(demand: Demand, name: str, devices: Sequence[Device]) -> Iterator[Findi
         yield warning(
             AREA,
             f"{demand.service}: the devices of {name} can't be shared, so its fraction takes a whole one",
-            remedy="Turn on the feature gate DRAConsumableCapacity, and sharing in the DRA driver.",
+            remedy="Turn on the feature gate DRAConsumableCapacity, and sharing in the DRA driver. NVIDIA's "
+            "driver needs its own gate ConsumableShares, and the value consumableShares: memory.",
         )
 
 
 def _named(demands: Sequence[Demand]) -> str:
-    return demands[0].service + (f" and {len(demands) - 1} more" if len(demands) > 1 else "")
+    return listed([each.service for each in demands], most=1)

@@ -1,12 +1,14 @@
 """What `noctaya doctor` found: one fact, how bad it is, and what to do about it."""
 
-from __future__ import annotations
-
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
+from typing import Final
 
 from noctaya_cli.cluster.access import ClusterError
+
+SHOWN: Final = 5
+"""Names in one finding."""
 
 
 class Level(StrEnum):
@@ -23,7 +25,7 @@ SIGN = {Level.GOOD: "✔", Level.UNKNOWN: "?", Level.WARNING: "!", Level.PROBLEM
 
 @dataclass(frozen=True, kw_only=True)
 class Finding:
-    """One fact about the cluster."""
+    """One fact about a cluster or this machine."""
 
     area: str
     level: Level
@@ -46,12 +48,24 @@ def problem(area: str, what: str, *, remedy: str) -> Finding:
     return Finding(area=area, level=Level.PROBLEM, what=what, remedy=remedy)
 
 
-Check = Callable[[], Iterable[Finding]]
+def unknown(area: str, what: str, *, remedy: str = "") -> Finding:
+    """Something that could not be checked."""
+    return Finding(area=area, level=Level.UNKNOWN, what=what, remedy=remedy)
 
 
-def look(area: str, check: Check) -> Iterator[Finding]:
+def listed(names: Sequence[str], *, most: int = SHOWN) -> str:
+    """Join the first names, and count the others."""
+    return ", ".join(names[:most]) + (f" and {len(names) - most} more" if len(names) > most else "")
+
+
+def counted(count: int, noun: str) -> str:
+    """Write a number with its noun."""
+    return f"{count} {noun}{'s' * (count != 1)}"
+
+
+def look(area: str, check: Callable[[], Iterable[Finding]]) -> Iterator[Finding]:
     """What a check finds; one that can't look says so instead of ending the examination."""
     try:
         yield from check()
     except ClusterError as error:
-        yield Finding(area=area, level=Level.UNKNOWN, what=f"could not look: {error}")
+        yield unknown(area, f"could not look: {error}")

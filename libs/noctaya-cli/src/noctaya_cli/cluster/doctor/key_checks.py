@@ -6,19 +6,17 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from noctaya_api import names
 from noctaya_api.conditions import ConditionType, ProtectionReason
 
-from noctaya_cli.cluster.access import Reader, core_path
-from noctaya_cli.cluster.doctor.finding import Finding, good, problem, warning
-from noctaya_cli.cluster.doctor.network_policies import admits_others, ingress_policies
+from noctaya_cli.cluster.access import Reader
+from noctaya_cli.cluster.doctor.finding import Finding, good, listed, problem, warning
+from noctaya_cli.cluster.doctor.network_policies import admits_others, ingress_policies, read_policies
+from noctaya_cli.cluster.doctor.objects import field, key_of, path_of, read_engines
 from noctaya_cli.views import remedies
 from noctaya_cli.views.objects import Object
 from noctaya_cli.views.service_view import Problem
 
 AREA: Final = "keys"
-SHOWN: Final = 5
-"""Services named in one finding."""
 _STATES: Final[dict[str, str]] = {
     ProtectionReason.RETAINED_KEYS: "runs on keys retained from an LLMGateway",
     ProtectionReason.KEYS_PENDING: "does not ask for its keys everywhere yet",
@@ -29,12 +27,12 @@ _ISOLATE: Final = "Set spec.endpoint.isolateEngine: true."
 def check_protection(services: list[Object]) -> Iterator[Finding]:
     """Services whose condition `Protected` deserves a look."""
     for service in services:
-        conditions = _field(service, "status").get("conditions")
+        conditions = field(service, "status").get("conditions")
         for condition in conditions if isinstance(conditions, list) else ():
-            reason = str(_field(condition).get("reason"))
+            reason = str(field(condition).get("reason"))
             if reason in _STATES and condition.get("type") == ConditionType.PROTECTED:
                 message = " ".join(str(condition.get("message") or "").split())
-                what = f"{'/'.join(_key(service))} {_STATES[reason]}: {message}"
+                what = f"{path_of(service)} {_STATES[reason]}: {message}"
                 advice = remedies.remedy(reason)
                 yield warning(AREA, what, remedy=advice.action if advice else "")
 
@@ -46,8 +44,7 @@ def key_file_findings(namespace: str, pod: str, problems: Mapping[str, Problem |
         if found is not None:
             affected[found].append(name)
     for found, services in affected.items():
-        more = f" and {len(services) - SHOWN} more" if len(services) > SHOWN else ""
-        where = f"{namespace}/{', '.join(services[:SHOWN])}{more} at Pod {pod}"
+        where = f"{namespace}/{listed(services)} at Pod {pod}"
         finding = warning if found.reason == remedies.CommandReason.KEY_FILE_MALFORMED else problem
         what = f"{where}: {found.reason}: {' '.join(found.message.split())}"
         yield finding(AREA, what, remedy=remedies.REMEDIES[found.reason].action)
@@ -55,21 +52,15 @@ def key_file_findings(namespace: str, pod: str, problems: Mapping[str, Problem |
 
 def check_isolation(cluster: Reader, services: list[Object], gateways: list[Object]) -> Iterator[Finding]:
     """Whether the engines of services with keys admit only gateways. Raises ClusterError."""
-    keyed_gateways = {_key(gateway) for gateway in gateways if _field(gateway, "spec", "authentication")}
+    keyed_gateways = {key_of(gateway) for gateway in gateways if field(gateway, "spec", "authentication")}
     keyed = [service for service in services if _has_keys(service, keyed_gateways)]
     if not keyed:
         return
-    policies = defaultdict(list)
-    for policy in cluster.items(core_path("networkpolicies", group="networking.k8s.io/v1")):
-        policies[_key(policy)[0]].append(policy)
-    labels = f"{names.LABEL_MANAGED_BY}={names.MANAGED_BY},{names.LABEL_RUNTIME}"
-    deployments = cluster.items(core_path("deployments", group="apps/v1"), labels=labels)
-    engines = {_key(deployment): _field(deployment, "spec", "template") for deployment in deployments}
-
+    policies, engines = read_policies(cluster), read_engines(cluster)
     bypassed: dict[tuple[str, str, str], list[str]] = defaultdict(list)
     isolated = 0
     for service in keyed:
-        namespace, name = key = _key(service)
+        (namespace, name), key = key_of(service), path_of(service)
         if key not in engines:
             continue
         if (bypass := _bypass(service, engines[key], policies[namespace])) is None:
@@ -77,8 +68,7 @@ def check_isolation(cluster: Reader, services: list[Object], gateways: list[Obje
         else:
             bypassed[namespace, *bypass].append(name)
     for (namespace, cause, remedy), found in bypassed.items():
-        more = f" and {len(found) - SHOWN} more" if len(found) > SHOWN else ""
-        yield warning(AREA, f"{namespace}/{', '.join(found[:SHOWN])}{more}: {cause}", remedy=remedy)
+        yield warning(AREA, f"{namespace}/{listed(found)}: {cause}", remedy=remedy)
     if isolated:
         yield good(
             AREA, f"NetworkPolicies admit only gateways to {isolated} of {len(keyed)} engines with keys"
@@ -87,15 +77,17 @@ def check_isolation(cluster: Reader, services: list[Object], gateways: list[Obje
 
 def _has_keys(service: Object, keyed_gateways: set[tuple[str, str]]) -> bool:
     """The status says so; the specs count too, for an operator that is older or has not looked yet."""
-    endpoint, status = _field(service, "spec", "endpoint"), _field(service, "status")
-    inherits = (_key(service)[0], str(status.get("gateway"))) in keyed_gateways and not endpoint.get("public")
+    endpoint, status = field(service, "spec", "endpoint"), field(service, "status")
+    inherits = (key_of(service)[0], str(status.get("gateway"))) in keyed_gateways and not endpoint.get(
+        "public"
+    )
     return bool(status.get("authentication") or endpoint.get("authentication") or inherits)
 
 
 def _bypass(service: Object, pod: Object, policies: list[Object]) -> tuple[str, str] | None:
     """How a service's keys can be bypassed and the remedy; None if its engine admits only gateways."""
-    endpoint, restricting = _field(service, "spec", "endpoint"), ingress_policies(pod, policies)
-    if _field(pod, "spec").get("hostNetwork"):
+    endpoint, restricting = field(service, "spec", "endpoint"), ingress_policies(pod, policies)
+    if field(pod, "spec").get("hostNetwork"):
         cause = "the engine uses the host's network, where NetworkPolicies don't apply"
         remedy = "Remove hostNetwork from the podTemplate, and set spec.endpoint.isolateEngine: true."
     elif not restricting:
@@ -104,7 +96,7 @@ def _bypass(service: Object, pod: Object, policies: list[Object]) -> tuple[str, 
             remedy = (
                 "spec.endpoint.isolateEngine is set, but its policy is missing: see the operator's findings."
             )
-    elif wide := sorted(_key(policy)[1] for policy in restricting if admits_others(policy, pod)):
+    elif wide := sorted(key_of(policy)[1] for policy in restricting if admits_others(policy, pod)):
         cause = f"NetworkPolicy {', '.join(wide)} admits more than the gateways to the engine"
         remedy = "Narrow it unless you trust those peers: spec.endpoint.isolateEngine can't override it."
     else:
@@ -112,15 +104,3 @@ def _bypass(service: Object, pod: Object, policies: list[Object]) -> tuple[str, 
     if endpoint.get("engineKeyRef"):
         return f"{cause}; only the engine's own key protects it, and may not cover all routes", remedy
     return f"API keys can be bypassed: {cause}", remedy
-
-
-def _field(value: object, *path: str) -> Object:
-    """The mapping at a path; empty if there is none."""
-    for name in path:
-        value = value.get(name) if isinstance(value, dict) else None
-    return value if isinstance(value, dict) else {}
-
-
-def _key(obj: Object) -> tuple[str, str]:
-    metadata = _field(obj, "metadata")
-    return str(metadata.get("namespace")), str(metadata.get("name"))

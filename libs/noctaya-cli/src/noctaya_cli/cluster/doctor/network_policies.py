@@ -1,22 +1,33 @@
-"""Whom a namespace's NetworkPolicies admit to an engine. Pure; the API server has validated the objects."""
+"""Which peers a namespace's NetworkPolicies admit to an engine. The API server has validated the objects."""
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from typing import Final
 
 from noctaya_api import names
 from noctaya_api.pod_template.merge import container_of
 
+from noctaya_cli.cluster.access import Reader, core_path
+from noctaya_cli.cluster.doctor.objects import field, key_of
 from noctaya_cli.views.objects import Object
 
 _NAMESPACE_LABEL: Final = "kubernetes.io/metadata.name"
 _GATEWAY_LABELS: Final = frozenset({names.LABEL_GATEWAY, names.LABEL_LLMGATEWAY})
 
 
+def read_policies(cluster: Reader) -> defaultdict[str, list[Object]]:
+    """List the policies of each namespace."""
+    policies = defaultdict(list)
+    for policy in cluster.items(core_path("networkpolicies", group="networking.k8s.io/v1")):
+        policies[key_of(policy)[0]].append(policy)
+    return policies
+
+
 def ingress_policies(pod: Object, policies: Iterable[Object]) -> list[Object]:
     """The policies that restrict connections to a Pod, or to the Pods of a template."""
-    labels = (pod.get("metadata") or {}).get("labels") or {}
+    labels = field(pod, "metadata", "labels")
     return [
         policy
         for policy in policies
@@ -27,9 +38,9 @@ def ingress_policies(pod: Object, policies: Iterable[Object]) -> list[Object]:
 
 def admits_others(policy: Object, pod: Object) -> bool:
     """Whether a policy lets anything but gateways of its own namespace reach the engine's port."""
-    namespace = str((policy.get("metadata") or {}).get("namespace"))
+    namespace = key_of(policy)[0]
     ports = container_of(pod, names.CONTAINER_SERVING).get("ports") or []
-    for rule in (policy.get("spec") or {}).get("ingress") or ():
+    for rule in field(policy, "spec").get("ingress") or ():
         # An absent or empty list means every port, and every peer.
         if rule.get("ports") and not any(_covers(entry, port) for entry in rule["ports"] for port in ports):
             continue

@@ -1,18 +1,25 @@
-"""Whether an operator runs, leads, and is of this version."""
+"""Whether an operator runs, leads and is of this version, and whether our images can be pulled."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from datetime import datetime
 from itertools import pairwise
 from typing import Final
 
 from noctaya_api import names
+from noctaya_api.pull_failure import pull_cause
 
 from noctaya_cli import __version__
 from noctaya_cli.cluster.access import ClusterError, Reader, core_path
-from noctaya_cli.cluster.doctor.finding import Finding, Level, good, problem, warning
-from noctaya_cli.cluster.doctor.missing_images import missing_image, other_registry
+from noctaya_cli.cluster.doctor.finding import (
+    Finding,
+    Level,
+    good,
+    problem,
+    warning,
+)
+from noctaya_cli.cluster.doctor.objects import container, field, key_of
 from noctaya_cli.shipped import operator_install
 from noctaya_cli.views.objects import Object
 
@@ -33,13 +40,13 @@ def find_operators(cluster: Reader) -> list[Object]:
     return [
         each
         for each in found
-        if "noctaya" in map(_labels(each).get, (_NAME_LABEL, "app.kubernetes.io/part-of"))
+        if "noctaya" in map(field(each, "metadata", "labels").get, (_NAME_LABEL, "app.kubernetes.io/part-of"))
     ]
 
 
 def flag_value(operator: Object, flag: str) -> str:
     """The value of a flag in the operator's Deployment; "true" if it stands alone, empty if it is absent."""
-    args = _container(operator).get("args")
+    args = container(operator).get("args")
     words = [str(word) for word in args] if isinstance(args, list) else []
     value = ""
     for word, following in pairwise((*words, "--")):
@@ -57,46 +64,29 @@ def elects_leader(operator: Object) -> bool:
 
 def lease_namespace(operator: Object) -> str:
     """The namespace of that Lease."""
-    own = str((operator.get("metadata") or {}).get("namespace"))
-    return flag_value(operator, "--leader-election-namespace") or own
+    return flag_value(operator, "--leader-election-namespace") or key_of(operator)[0]
 
 
 def check_operator(cluster: Reader, *, now: datetime) -> Iterator[Finding]:
     """Deployment, Lease and version."""
     found = find_operators(cluster)
     if not found:
-        yield problem(
-            "operator",
-            "no operator is installed",
-            remedy=operator_install(),
-        )
+        yield problem("operator", "no operator is installed", remedy=operator_install())
         return
     for each in found:
-        meta = each.get("metadata") or {}
-        namespace, name = str(meta.get("namespace")), str(meta.get("name"))
-        selector = _selector(each)
-        wanted = (each.get("spec") or {}).get("replicas", 1)
-        ready = (each.get("status") or {}).get("readyReplicas") or 0
-        image = str(_container(each).get("image") or "")
+        (namespace, name), selector = key_of(each), _selector(each)
+        wanted = field(each, "spec").get("replicas", 1)
+        ready = field(each, "status").get("readyReplicas") or 0
+        image = str(container(each).get("image") or "")
+        state = f"{namespace}/{name}: {ready} of {wanted} Pods ready"
+        describe = f"kubectl -n {namespace} describe pods -l {selector}"
         if missing := _missing_image(cluster, namespace, selector) if ready < wanted else "":
-            level = warning if ready else problem
-            yield level(
-                "operator",
-                f"{namespace}/{name}: {ready} of {wanted} Pods ready: {missing}",
-                remedy=other_registry(),
-            )
+            yield (warning if ready else problem)("operator", f"{state}: {missing}", remedy=other_registry())
         elif not ready:
-            yield problem(
-                "operator",
-                f"{namespace}/{name}: none of {wanted} Pods is ready, so no service changes",
-                remedy=f"kubectl -n {namespace} describe pods -l {selector}",
-            )
+            what = f"{namespace}/{name}: none of {wanted} Pods is ready, so no service changes"
+            yield problem("operator", what, remedy=describe)
         elif ready < wanted:
-            yield warning(
-                "operator",
-                f"{namespace}/{name}: {ready} of {wanted} Pods ready",
-                remedy=f"kubectl -n {namespace} describe pods -l {selector}",
-            )
+            yield warning("operator", state, remedy=describe)
         else:
             yield good("operator", f"{namespace}/{name}: {ready} ready, {image}")
         tag = image.rpartition(":")[2] if ":" in image.rpartition("/")[2] else ""
@@ -117,7 +107,7 @@ def _just_rolled_out(operator: Object, now: datetime) -> bool:
     """Whether its Pods may still wait for the Lease of an earlier installation to run out."""
     return any(
         (now - datetime.fromisoformat(each["lastUpdateTime"])).total_seconds() <= STALE_LEASE
-        for each in (operator.get("status") or {}).get("conditions") or ()
+        for each in field(operator, "status").get("conditions") or ()
         if each.get("type") == "Progressing" and each.get("lastUpdateTime")
     )
 
@@ -132,11 +122,7 @@ def _missing_image(cluster: Reader, namespace: str, selector: str) -> str:
 
 def _lease(cluster: Reader, namespace: str, *, remedy: str, now: datetime) -> Iterator[Finding]:
     leases = core_path("leases", namespace, group="coordination.k8s.io/v1")
-    found = [
-        each
-        for each in cluster.items(leases)
-        if (each.get("metadata") or {}).get("name") == names.LEADER_LEASE
-    ]
+    found = [each for each in cluster.items(leases) if key_of(each)[1] == names.LEADER_LEASE]
     if not found:
         yield problem("operator", f"no operator in {namespace} has ever led", remedy=remedy)
         return
@@ -156,15 +142,26 @@ def _lease(cluster: Reader, namespace: str, *, remedy: str, now: datetime) -> It
 
 def _selector(operator: Object) -> str:
     """The label selector of an operator's Pods."""
-    return f"{_COMPONENT},{_NAME_LABEL}={_labels(operator).get(_NAME_LABEL)}"
+    return f"{_COMPONENT},{_NAME_LABEL}={field(operator, 'metadata', 'labels').get(_NAME_LABEL)}"
 
 
-def _labels(operator: Object) -> Object:
-    return (operator.get("metadata") or {}).get("labels") or {}
+def other_registry() -> str:
+    """How to have the images pulled from another registry."""
+    return (
+        "Push the images to your registry (`./dev images push REGISTRY` in a checkout), then run "
+        f"`{operator_install()} --reset-then-reuse-values --set image.registry=REGISTRY`. For a private "
+        f"registry, add `--set 'global.imagePullSecrets={{NAME}}'`. Without a registry, `./dev images load` "
+        "loads them into kind, k3d or minikube."
+    )
 
 
-def _container(deployment: Object) -> Object:
-    containers = (((deployment.get("spec") or {}).get("template") or {}).get("spec") or {}).get(
-        "containers"
-    ) or []
-    return containers[0] if containers and isinstance(containers[0], dict) else {}
+def missing_image(pods: Iterable[Object]) -> str:
+    """An image that a Pod waits for in vain, with the reason; empty when there is none."""
+    for pod in pods:
+        containers = field(pod, "spec").get("containers") or []
+        images = {each.get("name"): each.get("image") for each in containers}
+        for status in field(pod, "status").get("containerStatuses") or []:
+            cause = pull_cause(field(status, "state", "waiting"))
+            if cause is not None:
+                return f"image {images.get(status.get('name')) or status.get('image')} can't be pulled{cause}"
+    return ""

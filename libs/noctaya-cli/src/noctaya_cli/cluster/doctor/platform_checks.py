@@ -10,7 +10,8 @@ from urllib.parse import quote
 from noctaya_api import names
 
 from noctaya_cli.cluster.access import NotThere, Reader, core_path
-from noctaya_cli.cluster.doctor.finding import Finding, good, problem, warning
+from noctaya_cli.cluster.doctor.finding import Finding, counted, good, problem, warning
+from noctaya_cli.cluster.doctor.objects import container, field, key_of, path_of
 from noctaya_cli.shipped import operator_install
 from noctaya_cli.views.objects import Object
 
@@ -68,12 +69,9 @@ def check_keda(cluster: Reader) -> Iterator[Finding]:
             remedy=f"Install KEDA {_text(OLDEST_KEDA)} or newer; services recover within a minute.",
         )
         return
-    operators = cluster.items(
-        core_path("deployments", group="apps/v1"), labels="app.kubernetes.io/name=keda-operator"
-    )
-    operators = operators or cluster.items(
-        core_path("deployments", group="apps/v1"), labels="app=keda-operator"
-    )
+    deployments = core_path("deployments", group="apps/v1")
+    operators = cluster.items(deployments, labels="app.kubernetes.io/name=keda-operator")
+    operators = operators or cluster.items(deployments, labels="app=keda-operator")
     if not operators:
         yield warning(
             "keda",
@@ -81,8 +79,8 @@ def check_keda(cluster: Reader) -> Iterator[Finding]:
             remedy="If KEDA runs under other labels this is fine; else install it again.",
         )
     for each in operators:
-        meta, ready = each.get("metadata") or {}, (each.get("status") or {}).get("readyReplicas") or 0
-        where = f"{meta.get('namespace')}/{meta.get('name')}"
+        (namespace, name), where = key_of(each), path_of(each)
+        ready = field(each, "status").get("readyReplicas") or 0
         running = _keda_version(each)
         if running is not None and running < OLDEST_KEDA:
             yield problem(
@@ -96,7 +94,7 @@ def check_keda(cluster: Reader) -> Iterator[Finding]:
             yield problem(
                 "keda",
                 f"{where} has no ready Pod, so nothing scales from zero",
-                remedy=f"kubectl -n {meta.get('namespace')} describe deployment {meta.get('name')}; "
+                remedy=f"kubectl -n {namespace} describe deployment {name}; "
                 "held requests wait until it is back.",
             )
     try:
@@ -108,7 +106,7 @@ def check_keda(cluster: Reader) -> Iterator[Finding]:
             remedy="Install KEDA's metrics adapter.",
         )
         return
-    server = (api.get("spec") or {}).get("service") or {}
+    server = field(api, "spec", "service")
     if server and not str(server.get("name")).endswith(METRICS_SERVER):
         yield problem(
             "keda",
@@ -122,7 +120,7 @@ def check_keda(cluster: Reader) -> Iterator[Finding]:
     else:
         yield problem(
             "keda",
-            f"the external metrics API is not available: {said(api, 'Available')}",
+            f"the external metrics API is not available: {_message(api, 'Available')}",
             remedy="Look at KEDA's metrics adapter; until it answers nothing scales above one replica.",
         )
 
@@ -137,7 +135,7 @@ def check_dns(cluster: Reader) -> Iterator[Finding]:
             remedy="If cluster DNS is run elsewhere this is fine: gateways find their backends by it.",
         )
     for service in services:
-        name = str((service.get("metadata") or {}).get("name"))
+        name = key_of(service)[1]
         slices = cluster.items(
             core_path("endpointslices", "kube-system", group="discovery.k8s.io/v1"),
             labels=f"kubernetes.io/service-name={name}",
@@ -146,10 +144,10 @@ def check_dns(cluster: Reader) -> Iterator[Finding]:
             1
             for each in slices
             for endpoint in each.get("endpoints") or []
-            if (endpoint.get("conditions") or {}).get("ready") is not False
+            if field(endpoint, "conditions").get("ready") is not False
         )
         if ready:
-            yield good("dns", f"{name}: {ready} endpoint{'s' if ready != 1 else ''} ready")
+            yield good("dns", f"{name}: {counted(ready, 'endpoint')} ready")
         else:
             yield problem(
                 "dns",
@@ -161,12 +159,8 @@ def check_dns(cluster: Reader) -> Iterator[Finding]:
 def check_storage(cluster: Reader, services: list[Object]) -> Iterator[Finding]:
     """A default StorageClass, and the classes that services name."""
     classes = cluster.items(core_path("storageclasses", group="storage.k8s.io/v1"))
-    known = {str((each.get("metadata") or {}).get("name")) for each in classes}
-    defaults = [
-        str((each.get("metadata") or {}).get("name"))
-        for each in classes
-        if ((each.get("metadata") or {}).get("annotations") or {}).get(DEFAULT_CLASS) == "true"
-    ]
+    known = {key_of(each)[1]: field(each, "metadata", "annotations") for each in classes}
+    defaults = [name for name, annotations in known.items() if annotations.get(DEFAULT_CLASS) == "true"]
     if defaults:
         yield good("storage", f"default StorageClass {defaults[0]}")
     else:
@@ -176,20 +170,18 @@ def check_storage(cluster: Reader, services: list[Object]) -> Iterator[Finding]:
             remedy="Each service needs `spec.cache.storageClassName`, or `strategy: None` or `HostPath`.",
         )
     for service in services:
-        meta, wanted = service.get("metadata") or {}, wanted_class(service)
-        where = f"{meta.get('namespace')}/{meta.get('name')}"
-        if wanted and wanted not in known:
-            listed = ", ".join(sorted(known)) or "none"
+        if (wanted := wanted_class(service)) and wanted not in known:
+            choices = ", ".join(sorted(known)) or "none"
             yield problem(
                 "storage",
-                f"{where} asks for StorageClass {wanted}, which doesn't exist",
-                remedy=f"Set spec.cache.storageClassName to one that does: {listed}.",
+                f"{path_of(service)} asks for StorageClass {wanted}, which doesn't exist",
+                remedy=f"Set spec.cache.storageClassName to one that does: {choices}.",
             )
 
 
 def wanted_class(service: Object) -> str:
     """The StorageClass that a service's cache names; empty when it needs none, or takes the default."""
-    cache = (service.get("spec") or {}).get("cache") or {}
+    cache = field(service, "spec", "cache")
     claimed = cache.get("strategy") in {None, "NodeLocalPVC", "SharedPVC"} and not cache.get("claimName")
     return str(cache.get("storageClassName") or "") if claimed else ""
 
@@ -201,23 +193,24 @@ def class_path(name: str) -> str:
 
 def condition(obj: Object, kind: str) -> str:
     """Status of a condition, empty when it isn't there."""
-    for each in (obj.get("status") or {}).get("conditions") or []:
-        if each.get("type") == kind:
-            return str(each.get("status") or "")
-    return ""
+    return str(_condition(obj, kind).get("status") or "")
 
 
-def said(obj: Object, kind: str) -> str:
-    """Message or reason of a condition."""
-    for each in (obj.get("status") or {}).get("conditions") or []:
-        if each.get("type") == kind:
-            return str(each.get("message") or each.get("reason") or "no reason given")
-    return "no condition yet"
+def _message(obj: Object, kind: str) -> str:
+    if not (found := _condition(obj, kind)):
+        return "no condition yet"
+    return str(found.get("message") or found.get("reason") or "no reason given")
+
+
+def _condition(obj: Object, kind: str) -> Object:
+    return next(
+        (each for each in field(obj, "status").get("conditions") or () if each.get("type") == kind), {}
+    )
 
 
 def _keda_version(operator: Object) -> tuple[int, int] | None:
     """By its image's tag or its label; None where neither tells."""
-    label = ((operator.get("metadata") or {}).get("labels") or {}).get("app.kubernetes.io/version")
+    label = field(operator, "metadata", "labels").get("app.kubernetes.io/version")
     for text in (_image(operator).rpartition(":")[2], str(label)):
         if parts := re.match(r"v?(\d+)\.(\d+)\.", text):
             return int(parts[1]), int(parts[2])
@@ -229,7 +222,4 @@ def _text(version: tuple[int, int]) -> str:
 
 
 def _image(deployment: Object) -> str:
-    containers = (((deployment.get("spec") or {}).get("template") or {}).get("spec") or {}).get(
-        "containers"
-    ) or []
-    return str(containers[0].get("image")) if containers else "no container"
+    return str(container(deployment).get("image", "no container"))

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import textwrap
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from datetime import datetime
+from functools import partial
 from typing import Any
 
 from noctaya_cli.cluster.access import ClusterError, NotThere, gateways_path, services_path
 from noctaya_cli.cluster.doctor.certificate_checks import check_certificates
 from noctaya_cli.cluster.doctor.device_checks import check_devices
-from noctaya_cli.cluster.doctor.finding import SIGN, Finding, Level, look
+from noctaya_cli.cluster.doctor.finding import SIGN, Finding, Level, counted, look, unknown
 from noctaya_cli.cluster.doctor.fleet_checks import check_gateways, check_services, check_streams
 from noctaya_cli.cluster.doctor.key_checks import check_isolation, check_protection
 from noctaya_cli.cluster.doctor.operator_checks import check_operator
@@ -43,7 +45,7 @@ def examine(cluster: Reviewer, *, now: datetime) -> Iterator[Finding]:
     try:
         services: list[Object] = cluster.items(services_path(None))
     except ClusterError as error:
-        yield Finding(area="services", level=Level.UNKNOWN, what=f"could not look: {error}")
+        yield unknown("services", f"could not look: {error}")
         return
     gateways: list[Object] = []
     try:
@@ -51,7 +53,7 @@ def examine(cluster: Reviewer, *, now: datetime) -> Iterator[Finding]:
     except NotThere:
         pass  # check_crds says so
     except ClusterError as error:
-        yield Finding(area="llmgateways", level=Level.UNKNOWN, what=f"could not look: {error}")
+        yield unknown("llmgateways", f"could not look: {error}")
     yield from look("storage", lambda: check_storage(cluster, services))
     yield from look("devices", lambda: check_devices(cluster, services))
     yield from look("gateways", lambda: check_gateways(cluster, services))
@@ -67,37 +69,18 @@ def examine(cluster: Reviewer, *, now: datetime) -> Iterator[Finding]:
 def draw_finding(finding: Finding, *, width: int) -> Iterator[str]:
     """Lines of one finding, its remedy below it."""
     head = f"{SIGN[finding.level]} {finding.area:<12} "
-    yield from textwrap.wrap(
-        finding.what,
-        width=max(width, 30),
-        initial_indent=head,
-        subsequent_indent=" " * len(head),
-        break_long_words=False,
-        break_on_hyphens=False,
-    )
-    if finding.remedy:
-        yield from textwrap.wrap(
-            finding.remedy,
-            width=max(width, 30),
-            initial_indent=" " * len(head) + "→ ",
-            subsequent_indent=" " * len(head) + "  ",
-            break_long_words=False,
-            break_on_hyphens=False,
-        )
+    indent = " " * len(head)
+    wrap = partial(textwrap.wrap, width=max(width, 30), break_long_words=False, break_on_hyphens=False)
+    yield from wrap(finding.what, initial_indent=head, subsequent_indent=indent)
+    yield from wrap(finding.remedy, initial_indent=f"{indent}→ ", subsequent_indent=f"{indent}  ")
 
 
 def summary(findings: Iterable[Finding]) -> str:
     """The last line."""
-    counts = dict.fromkeys(Level, 0)
-    for each in findings:
-        counts[each.level] += 1
-    if not counts[Level.PROBLEM] and not counts[Level.WARNING]:
-        return f"nothing wrong was found{_unseen(counts[Level.UNKNOWN])}"
-    parts = [
-        f"{counts[level]} {level}{'s' if counts[level] != 1 else ''}"
-        for level in (Level.PROBLEM, Level.WARNING)
-    ]
-    return ", ".join(parts) + _unseen(counts[Level.UNKNOWN])
+    counts = Counter(each.level for each in findings)
+    wrong = ", ".join(counted(counts[level], level) for level in (Level.PROBLEM, Level.WARNING))
+    is_well = not counts[Level.PROBLEM] and not counts[Level.WARNING]
+    return ("nothing wrong was found" if is_well else wrong) + _unseen(counts[Level.UNKNOWN])
 
 
 def _unseen(count: int) -> str:

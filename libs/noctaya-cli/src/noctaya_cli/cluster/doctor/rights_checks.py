@@ -20,7 +20,8 @@ from noctaya_api._shared.cluster.operator_rights import (
 
 from noctaya_cli.cluster.access import ClusterError, Reader, services_path
 from noctaya_cli.cluster.doctor.device_checks import demands_of, read_runtimes
-from noctaya_cli.cluster.doctor.finding import Finding, good, problem, warning
+from noctaya_cli.cluster.doctor.finding import Finding, good, listed, problem, warning
+from noctaya_cli.cluster.doctor.objects import field, key_of
 from noctaya_cli.cluster.doctor.operator_checks import (
     elects_leader,
     find_operators,
@@ -58,8 +59,8 @@ def check_rights(cluster: Reviewer) -> Iterator[Finding]:
     """A missing right is a problem, or a warning if most services work without it."""
     claims, keeps_images = _features(cluster)
     for operator in find_operators(cluster):
-        namespace = str((operator.get("metadata") or {}).get("namespace"))
-        pod = ((operator.get("spec") or {}).get("template") or {}).get("spec") or {}
+        namespace = key_of(operator)[0]
+        pod = field(operator, "spec", "template", "spec")
         account = str(pod.get("serviceAccountName") or "default")
         needs = [need for need in _needs(operator) if claims or need.group != DRA_CLUSTER_RULE.group]
         needs += _expand(KEPT_IMAGES if keeps_images else (), namespace)
@@ -116,13 +117,11 @@ def _is_allowed(cluster: Reviewer, namespace: str, account: str, need: _Need) ->
     }
     review = {"apiVersion": "authorization.k8s.io/v1", "kind": "SubjectAccessReview", "spec": spec}
     answer = cluster.create("/apis/authorization.k8s.io/v1/subjectaccessreviews", review)
-    return bool((answer.get("status") or {}).get("allowed"))
+    return bool(field(answer, "status").get("allowed"))
 
 
 def _listed(needs: list[_Need]) -> str:
     texts = [
-        f"{need.verb} {need.resource}" + (f" in {need.namespace}" if need.namespace else "")
-        for need in needs[:_SHOWN_RIGHTS]
+        f"{need.verb} {need.resource}" + (f" in {need.namespace}" if need.namespace else "") for need in needs
     ]
-    more = len(needs) - len(texts)
-    return ", ".join(texts) + (f" and {more} more" if more else "")
+    return listed(texts, most=_SHOWN_RIGHTS)

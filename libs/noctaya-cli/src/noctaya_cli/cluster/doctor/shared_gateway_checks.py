@@ -10,8 +10,18 @@ from noctaya_api._shared.gateway.operations_port import operations_port
 
 from noctaya_cli.cluster.access import ClusterError, NotAllowed, Reader, core_path
 from noctaya_cli.cluster.demand import list_services
-from noctaya_cli.cluster.doctor.finding import Finding, Level, good, problem, warning
+from noctaya_cli.cluster.doctor.finding import (
+    Finding,
+    Level,
+    counted,
+    good,
+    listed,
+    problem,
+    unknown,
+    warning,
+)
 from noctaya_cli.cluster.doctor.key_checks import key_file_findings
+from noctaya_cli.cluster.doctor.objects import OURS, field
 from noctaya_cli.cluster.pod_metrics import is_ready, name_of, pods_by_service, read_metrics
 from noctaya_cli.views.gateway_trouble import key_file_problem
 from noctaya_cli.views.gateway_view import NAMES, GatewayView, gateway_view_of
@@ -20,8 +30,6 @@ from noctaya_cli.views.remedies import remedy
 from noctaya_cli.views.service_view import ServiceView, view_of
 
 AREA: Final = "llmgateways"
-SHOWN: Final = 5
-"""Services named in one finding."""
 
 
 def check_shared_gateways(
@@ -30,10 +38,11 @@ def check_shared_gateways(
     """Every LLMGateway, with the services that are reached through it."""
     if not gateways:
         return
-    labels = f"{names.LABEL_MANAGED_BY}={names.MANAGED_BY},{names.LABEL_LLMGATEWAY}"
-    pods = cluster.items(core_path("pods"), labels=labels)
-    scalers = pods_by_service([pod for pod in pods if names.LABEL_SCALER in _labels(pod)])
-    fronts = pods_by_service([pod for pod in pods if names.LABEL_SCALER not in _labels(pod)])
+    pods = cluster.items(core_path("pods"), labels=f"{OURS},{names.LABEL_LLMGATEWAY}")
+    scalers = pods_by_service([pod for pod in pods if names.LABEL_SCALER in field(pod, "metadata", "labels")])
+    fronts = pods_by_service(
+        [pod for pod in pods if names.LABEL_SCALER not in field(pod, "metadata", "labels")]
+    )
     views = [view_of(service) for service in services]
     for gateway in map(gateway_view_of, gateways):
         key = (gateway.namespace, gateway.name)
@@ -48,8 +57,10 @@ def check_shared_gateways(
         ]
         yield from findings
         if not findings:
-            count = f"{len(served)} service{'s' if len(served) != 1 else ''}"
-            yield good(AREA, f"{gateway.namespace}/{gateway.name}: {count} at {gateway.url}")
+            yield good(
+                AREA,
+                f"{gateway.namespace}/{gateway.name}: {counted(len(served), 'service')} at {gateway.url}",
+            )
 
 
 def _conditions(gateway: GatewayView) -> Iterator[Finding]:
@@ -78,30 +89,29 @@ def _pods(gateway: GatewayView, pods: list[Object], part: str, effect: str) -> I
 def _delivery(
     cluster: Reader, gateway: GatewayView, pods: list[Object], served: list[ServiceView]
 ) -> Iterator[Finding]:
-    """Services that a Pod was not told of, and what it was told and can't use."""
+    """Find the services that a Pod doesn't know, and the documents that it can't use."""
     for pod in filter(is_ready, pods):
         where = f"{gateway.namespace}/{gateway.name}: Pod {name_of(pod)}"
         try:
-            listed = list_services(cluster, pod)
+            services = list_services(cluster, pod)
             faults = read_metrics(cluster, pod, operations_port(pod)).get(
                 "noctaya_gateway_document_faults", 0
             )
         except NotAllowed:
             raise
         except ClusterError as error:
-            yield Finding(area=AREA, level=Level.UNKNOWN, what=f"{where} could not be asked: {error}")
+            yield unknown(AREA, f"{where} could not be asked: {error}")
             continue
         keys = {
             service.name: key_file_problem(service.problem, malformed=service.key_file_malformed)
-            for service in listed
+            for service in services
         }
         yield from key_file_findings(gateway.namespace, name_of(pod), keys)
-        known = {(service.namespace, service.name) for service in listed}
+        known = {(service.namespace, service.name) for service in services}
         if missing := [view.name for view in served if (view.namespace, view.name) not in known]:
-            more = f" and {len(missing) - SHOWN} more" if len(missing) > SHOWN else ""
             yield problem(
                 AREA,
-                f"{where} does not know {', '.join(missing[:SHOWN])}{more}",
+                f"{where} does not know {listed(missing)}",
                 remedy="The operator normally delivers them within seconds. If this persists, check the "
                 "operator's findings above and its log.",
             )
@@ -122,7 +132,7 @@ def _streams(
     ready = list(filter(is_ready, scalers))
     if not expected or not ready:
         return
-    streams = 0.0
+    streams, where = 0.0, f"{gateway.namespace}/{gateway.name}"
     for pod in ready:
         try:
             streams += read_metrics(cluster, pod, names.AGGREGATOR_PORT).get(
@@ -131,10 +141,8 @@ def _streams(
         except NotAllowed:
             raise
         except ClusterError as error:
-            what = f"{gateway.namespace}/{gateway.name}: Pod {name_of(pod)} could not be asked: {error}"
-            yield Finding(area=AREA, level=Level.UNKNOWN, what=what)
+            yield unknown(AREA, f"{where}: Pod {name_of(pod)} could not be asked: {error}")
             return
-    where = f"{gateway.namespace}/{gateway.name}"
     if not streams:
         yield problem(
             AREA,
@@ -148,7 +156,3 @@ def _streams(
             f"{where}: KEDA listens to {streams:.0f} of {expected} services",
             remedy="This is normal for a few seconds after a change. If it persists, read KEDA's log.",
         )
-
-
-def _labels(pod: Object) -> dict[str, str]:
-    return (pod.get("metadata") or {}).get("labels") or {}

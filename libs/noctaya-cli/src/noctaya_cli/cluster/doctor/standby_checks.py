@@ -14,16 +14,15 @@ from noctaya_api.pod_template.merge import container_of
 from noctaya_api.v1alpha1.llmservice_status import StandbyState
 
 from noctaya_cli.cluster.access import Reader, core_path
-from noctaya_cli.cluster.doctor.finding import Finding, good, look, problem, warning
-from noctaya_cli.cluster.doctor.network_policies import admits_others, ingress_policies
+from noctaya_cli.cluster.doctor.finding import Finding, good, listed, look, problem, warning
+from noctaya_cli.cluster.doctor.network_policies import admits_others, ingress_policies, read_policies
+from noctaya_cli.cluster.doctor.objects import field, path_of, read_engines
 from noctaya_cli.models.nodes import read_nodes
 from noctaya_cli.text.standby_text import failures_text
 from noctaya_cli.views.objects import Object
 from noctaya_cli.views.service_view import ServiceView, view_of
 
 AREA: Final = "standby"
-SHOWN: Final = 5
-"""Names in one finding."""
 
 
 def check_standby(cluster: Reader, services: list[Object], *, now: datetime) -> Iterator[Finding]:
@@ -44,34 +43,29 @@ def check_standby(cluster: Reader, services: list[Object], *, now: datetime) -> 
 
 def _namespaces(cluster: Reader, views: Sequence[ServiceView]) -> Iterator[Finding]:
     for namespace in sorted({view.namespace for view in views}):
-        labels = _metadata(cluster.get(f"{core_path('namespaces')}/{namespace}")).get("labels") or {}
+        labels = field(cluster.get(f"{core_path('namespaces')}/{namespace}"), "metadata", "labels")
         if found := pod_security_problem(namespace, labels):
             cause, _, remedy = found.message.partition("; ")
             yield problem(AREA, f"standby {cause}", remedy=f"{remedy[:1].upper()}{remedy[1:]}.")
 
 
 def _engines(cluster: Reader, views: Sequence[ServiceView]) -> Iterator[Finding]:
-    labels = f"{names.LABEL_MANAGED_BY}={names.MANAGED_BY},{names.LABEL_RUNTIME}"
-    deployments = cluster.items(core_path("deployments", group="apps/v1"), labels=labels)
-    wanted = {_label(view) for view in views}
-    pods = {_name(each): (each.get("spec") or {}).get("template") or {} for each in deployments}
+    wanted, pods = {_label(view) for view in views}, read_engines(cluster)
     own = {name: pod for name, pod in pods.items() if name in wanted}
     yield from look(AREA, lambda: _isolation(cluster, own))
     yield from _devices(cluster, own, {name: pod for name, pod in pods.items() if name not in own})
 
 
 def _isolation(cluster: Reader, pods: dict[str, Object]) -> Iterator[Finding]:
-    policies = defaultdict(list)
-    for policy in cluster.items(core_path("networkpolicies", group="networking.k8s.io/v1")):
-        policies[_metadata(policy).get("namespace")].append(policy)
+    policies = read_policies(cluster)
     for name, pod in pods.items():
         restricting = ingress_policies(pod, policies[name.partition("/")[0]])
         if not restricting:
             what = f"{name}: no NetworkPolicy keeps other Pods from its engine and supervisor"
             yield problem(AREA, what, remedy="The operator creates one: see its findings above.")
-        elif wide := [_name(policy) for policy in restricting if admits_others(policy, pod)]:
+        elif wide := [path_of(policy) for policy in restricting if admits_others(policy, pod)]:
             what = (
-                f"{name}: NetworkPolicy {_listed(wide)} admits more than gateways to its engine or supervisor"
+                f"{name}: NetworkPolicy {listed(wide)} admits more than gateways to its engine or supervisor"
             )
             yield warning(AREA, what, remedy="Narrow it, or leave this service's Pods out of its selector.")
 
@@ -83,7 +77,7 @@ def _devices(cluster: Reader, own: dict[str, Object], others: dict[str, Object])
             users[resource].append(name)
     nodes = read_nodes(cluster.items(core_path("nodes"))) if users else ()
     for resource, services in users.items():
-        selectors = [(own[name].get("spec") or {}).get("nodeSelector") or {} for name in services]
+        selectors = [field(own[name], "spec", "nodeSelector") for name in services]
         suitable = [
             node
             for node in nodes
@@ -94,7 +88,7 @@ def _devices(cluster: Reader, own: dict[str, Object], others: dict[str, Object])
         if not shares:
             yield problem(
                 AREA,
-                f"{_listed(services)}: no suitable node offers {resource}",
+                f"{listed(services)}: no suitable node offers {resource}",
                 remedy="Turn on time-slicing in the device plugin, or correct the runtime's accelerator.",
             )
         elif shares < sum(_accelerators(own[name])[resource] for name in services):
@@ -106,22 +100,19 @@ def _devices(cluster: Reader, own: dict[str, Object], others: dict[str, Object])
         if split := [node.name for node in suitable if node.accelerators[resource].mps]:
             yield problem(
                 AREA,
-                f"{_listed(split)}: MPS limits each Pod to a part of the memory of {resource}",
+                f"{listed(split)}: MPS limits each Pod to a part of the memory of {resource}",
                 remedy="Use time-slicing: with standby, the model that is awake needs most of the device.",
             )
         lockless = [
             name
             for name, pod in others.items()
             if resource in _accelerators(pod)
-            and any(
-                ((pod.get("spec") or {}).get("nodeSelector") or {}).items() <= node.labels.items()
-                for node in suitable
-            )
+            and any(field(pod, "spec", "nodeSelector").items() <= node.labels.items() for node in suitable)
         ]
         if lockless:
             yield warning(
                 AREA,
-                f"{_listed(lockless)}: uses {resource} without standby, and may take memory that wakes need",
+                f"{listed(lockless)}: uses {resource} without standby, and may take memory that wakes need",
                 remedy="Set spec.scaling.standby there too, or move it to another accelerator.",
             )
 
@@ -147,7 +138,7 @@ def _residents(views: Sequence[ServiceView]) -> Iterator[Finding]:
 def _pins(services: Sequence[tuple[ServiceView, Object]], now: datetime) -> Iterator[Finding]:
     for view, raw in services:
         try:
-            keep = keep_of(_metadata(raw).get("annotations") or {})
+            keep = keep_of(field(raw, "metadata", "annotations"))
         except KeepError:
             continue  # its condition says so
         device = view.standby.get("device")
@@ -158,28 +149,16 @@ def _pins(services: Sequence[tuple[ServiceView, Object]], now: datetime) -> Iter
         ]:
             yield warning(
                 AREA,
-                f"{_label(view)} is pinned, so {_listed(blocked)} can't wake on {device}",
+                f"{_label(view)} is pinned, so {listed(blocked)} can't wake on {device}",
                 remedy=f"`noctaya unpin {view.name} -n {view.namespace}` lets them take turns.",
             )
 
 
 def _accelerators(pod: Object) -> dict[str, int]:
     """How many of each extended resource an engine's container has."""
-    limits = (container_of(pod, names.CONTAINER_SERVING).get("resources") or {}).get("limits") or {}
+    limits = field(container_of(pod, names.CONTAINER_SERVING), "resources", "limits")
     return {name: int(each) if str(each).isdecimal() else 1 for name, each in limits.items() if "/" in name}
-
-
-def _listed(items: Sequence[str]) -> str:
-    return ", ".join(items[:SHOWN]) + (f" and {len(items) - SHOWN} more" if len(items) > SHOWN else "")
 
 
 def _label(view: ServiceView) -> str:
     return f"{view.namespace}/{view.name}"
-
-
-def _name(obj: Object) -> str:
-    return f"{_metadata(obj).get('namespace')}/{_metadata(obj).get('name')}"
-
-
-def _metadata(obj: Object) -> Object:
-    return obj.get("metadata") or {}

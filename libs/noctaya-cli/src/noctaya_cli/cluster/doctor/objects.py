@@ -1,0 +1,38 @@
+"""Reads the objects that several checks look at. A field may be absent, or of another type."""
+
+from typing import Final
+
+from noctaya_api import names
+
+from noctaya_cli.cluster.access import Reader, core_path
+from noctaya_cli.views.objects import Object
+
+OURS: Final = f"{names.LABEL_MANAGED_BY}={names.MANAGED_BY}"
+
+
+def field(value: object, *path: str) -> Object:
+    """Return the mapping at a path; empty if there is none."""
+    for name in path:
+        value = value.get(name) if isinstance(value, dict) else None
+    return value if isinstance(value, dict) else {}
+
+
+def key_of(obj: Object) -> tuple[str, str]:
+    """Return an object's namespace and name."""
+    return str(field(obj, "metadata").get("namespace")), str(field(obj, "metadata").get("name"))
+
+
+def path_of(obj: Object) -> str:
+    """Write NAMESPACE/NAME."""
+    return "/".join(key_of(obj))
+
+
+def container(deployment: Object) -> Object:
+    """Return the first container of a Deployment's Pods."""
+    return field(next(iter(field(deployment, "spec", "template", "spec").get("containers") or ()), None))
+
+
+def read_engines(cluster: Reader) -> dict[str, Object]:
+    """List the Pod template of each service's engine, by NAMESPACE/NAME."""
+    found = cluster.items(core_path("deployments", group="apps/v1"), labels=f"{OURS},{names.LABEL_RUNTIME}")
+    return {path_of(each): field(each, "spec", "template") for each in found}
