@@ -13,8 +13,7 @@ from noctaya_cli.local.gateway.stats import GatewayStats
 from noctaya_cli.local.plan.planning import plan_probes
 from noctaya_cli.local.plan.probes import Probe, Probes
 from noctaya_cli.local.plan.service_plan import ContainerPlan
-from noctaya_cli.local.replicas.freeze import Signs
-from noctaya_cli.local.replicas.load import Load
+from noctaya_cli.local.replicas.freeze import Load, Signs
 from noctaya_cli.local.replicas.probe_attempt import ProbeTimedOut
 from noctaya_cli.local.replicas.replica import Replica
 from noctaya_cli.local.trouble import find_trouble

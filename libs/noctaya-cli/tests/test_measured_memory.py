@@ -10,12 +10,12 @@ import pytest
 from noctaya_api._shared.process.cgroup import memory_left
 from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_cli.local.memory import store
-from noctaya_cli.local.memory.exhaustion import Lack, find_lack
 from noctaya_cli.local.memory.experience import FAILURE_SECONDS, Experience, corrected, foreign_use
 from noctaya_cli.local.memory.reading import Reader, amd_allocations
 from noctaya_cli.local.memory.store import Store, key_of
 from noctaya_cli.local.plan.scaling_policy import ScalingPolicy
 from noctaya_cli.local.plan.service_plan import ContainerPlan, EndpointPlan, ServicePlan
+from noctaya_cli.local.replicas.failure import Lack, find_lack
 from noctaya_cli.models.size import Capacity, Memory, Size
 from noctaya_model_stub.device import Allocation, Device, Listing
 

@@ -34,7 +34,7 @@ def wait(run: Run, *, marker: Path, source: str | None, timeout: float | None) -
     """
     run.progress.enter(State.WAITING)
     started = run.clock()
-    told, told_at = "", started
+    logged, logged_at = "", started
     while True:
         missing = _what_is_missing(marker, source)
         now = run.clock()
@@ -43,9 +43,9 @@ def wait(run: Run, *, marker: Path, source: str | None, timeout: float | None) -
                 "the model is there", extra={"marker": str(marker), "waited": round(now - started, 1)}
             )
             return
-        if missing != told or now - told_at >= _REMIND:
+        if missing != logged or now - logged_at >= _REMIND:
             logger.info("waiting: %s", missing, extra={"waited": round(now - started, 1)})
-            told, told_at = missing, now
+            logged, logged_at = missing, now
         if timeout is not None and now - started >= timeout:
             raise DeadlineExceeded(f"gave up after {timeout:g} s: {missing}")
         left = _POLL if timeout is None else min(_POLL, timeout - (now - started))

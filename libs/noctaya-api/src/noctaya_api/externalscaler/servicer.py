@@ -185,14 +185,14 @@ class ExternalScalerServicer(GeneratedServicer):
         trigger: Trigger,
         context: "ServicerContext[pb.ScaledObjectRef, pb.IsActiveResponse]",
     ) -> None:
-        told: bool | None = None
+        last_sent: bool | None = None
         repeat, repeated_at, over_at = self._repeat, 0.0, math.inf
         refresh = max(trigger.linger, self._repeat) if trigger.slow_polling else math.inf
         while not self._ending:
             source = self._find(stream.ref)
             stream.follow(source)
             if source is None:
-                told = None
+                last_sent = None
                 await self._wait(stream, None, self._repeat)
                 continue
             state, now = source.snapshot(), self._clock()
@@ -205,8 +205,8 @@ class ExternalScalerServicer(GeneratedServicer):
             begins = state.active and now >= over_at
             over_at = math.inf if state.active else now + left
             repeat_at = repeated_at + (min(repeat, refresh) if state.active else refresh)
-            if active != told or begins:
-                told, repeat = active, self._repeat
+            if active != last_sent or begins:
+                last_sent, repeat = active, self._repeat
             elif active and now >= repeat_at:
                 repeat = repeat * 2 if repeat * 2 <= _LONGEST_REPEAT else math.inf
             else:
@@ -215,7 +215,7 @@ class ExternalScalerServicer(GeneratedServicer):
                 continue
             repeated_at = now
             await context.write(pb.IsActiveResponse(result=active))
-            self._told(source, state)
+            self._note_sent(source, state)
 
     def _activity_left(self, state: DemandState, trigger: Trigger) -> float:
         """Seconds until there is no activity any more if demand stays as it is."""
@@ -251,13 +251,13 @@ class ExternalScalerServicer(GeneratedServicer):
         state = source.snapshot()
         if state is None:
             await _abort(context, grpc.StatusCode.UNAVAILABLE, "demand is not known yet after a start")
-        self._told(source, state)
+        self._note_sent(source, state)
         return state
 
     def _find(self, ref: pb.ScaledObjectRef) -> DemandSource | None:
         return self._sources(ref.namespace, ref.name)
 
-    def _told(self, source: DemandSource, state: DemandState) -> None:
+    def _note_sent(self, source: DemandSource, state: DemandState) -> None:
         self._on_told(state)
         if isinstance(source, ServiceSource):
             source.told(state)

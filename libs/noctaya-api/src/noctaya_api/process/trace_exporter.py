@@ -74,7 +74,7 @@ class CollectorExporter(SpanExporter):
         self._silent = _Silent()
         logging.getLogger(trace_exporter.__name__).addFilter(self._silent)
         self._lost = 0
-        self._told = False
+        self._outage_logged = False
         self._quiet_until = float("-inf")
 
     def export(self, spans: Sequence[ReadableSpan]) -> SpanExportResult:
@@ -98,14 +98,14 @@ class CollectorExporter(SpanExporter):
     def _failed(self, spans: int) -> None:
         self._lost += spans
         now = self._clock()
-        if not self._told and now >= self._quiet_until:
-            self._told, self._quiet_until = True, now + SHORTEST
+        if not self._outage_logged and now >= self._quiet_until:
+            self._outage_logged, self._quiet_until = True, now + SHORTEST
             log.warning(
                 "traces can't be exported and are dropped until they can be",
                 extra={"reason": self._session.failure},
             )
 
     def _arrived(self) -> None:
-        if self._told:
+        if self._outage_logged:
             log.info("traces are exported again", extra={"spans_lost": self._lost})
-        self._told, self._lost = False, 0
+        self._outage_logged, self._lost = False, 0

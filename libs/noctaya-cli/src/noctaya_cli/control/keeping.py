@@ -27,7 +27,7 @@ from noctaya_cli.views.service_view import Problem, ServiceView, view_of
 
 INTERVAL: Final = 1.0
 """Seconds between two looks at the service while it is waited for."""
-PATIENCE: Final = 60.0
+DEGRADED_LIMIT: Final = 60.0
 """Seconds a service may be degraded before waiting for it ends; gateways are told after as long."""
 _USUAL: Final = "5m"
 """Default of `activationTimeout` and of `scaleDownStabilization`."""
@@ -183,7 +183,7 @@ def follow(
     `clock` is monotonic seconds, `pause` sleeps. Raises `WaitFailed`, `WaitTimeout`.
     """
     where, keep = control.target.label(outcome.namespace, outcome.name), outcome.pin or outcome.keep
-    begun, degraded_since, told = clock(), None, ""
+    begun, degraded_since, last_line = clock(), None, ""
     while True:
         raw = control.service(outcome.name)
         metadata = raw.get("metadata") or {}
@@ -196,8 +196,8 @@ def follow(
                 else _overruled(where, metadata)
             )
         line, done = _look(raw, outcome, control.target)
-        if line != told:
-            told = line
+        if line != last_line:
+            last_line = line
             yield line
         if done:
             return
@@ -208,7 +208,7 @@ def follow(
         if view.phase == Phase.LOADING:
             broken = None  # the failure is that of the start before this one
         degraded_since = (degraded_since or clock()) if broken is not None else None
-        if broken is not None and degraded_since is not None and clock() - degraded_since >= PATIENCE:
+        if broken is not None and degraded_since is not None and clock() - degraded_since >= DEGRADED_LIMIT:
             advice = advice_on(view.failure or broken, view, control.target)
             said = f"\n{view.failure.message}\n" if view.failure else ": " if advice else ""
             raise WaitFailed(

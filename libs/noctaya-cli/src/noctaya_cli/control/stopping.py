@@ -37,11 +37,11 @@ def follow_stop(
     pause: Callable[[float], None],
 ) -> Iterator[str]:
     """A line whenever something changes, until the replicas are gone. Raises `WaitTimeout`."""
-    deadline, told = clock() + timeout, ""
+    deadline, last_line = clock() + timeout, ""
     while True:
         line, done = control.stop_progress(name, token)
-        if line != told:
-            told = line
+        if line != last_line:
+            last_line = line
             yield line
         if done:
             return

@@ -17,7 +17,7 @@ class GatewayFiles:
         self._endpoints = ControlFile(endpoints_file(directory, service), failed=failed)
         self._failure = ControlFile(failure_file(directory, service), failed=failed)
         self._notice = ControlFile(notice_file(directory, service), failed=failed)
-        self._told: dict[ControlFile, str] = {}
+        self._last_texts: dict[ControlFile, str] = {}
         self._generation = ""
 
     @property
@@ -49,6 +49,6 @@ class GatewayFiles:
             file.retry()
 
     def _tell_if_new(self, file: ControlFile, text: str) -> None:
-        if self._told.get(file) != text:
-            self._told[file] = text
+        if self._last_texts.get(file) != text:
+            self._last_texts[file] = text
             file.tell(text)

@@ -14,8 +14,7 @@ from noctaya_cli.local.events import EventKind, EventLog
 from noctaya_cli.local.gateway.process import Gateway
 from noctaya_cli.local.gateway.stats import GatewayStats
 from noctaya_cli.local.replicas.failure import Failure
-from noctaya_cli.local.replicas.freeze import Signs
-from noctaya_cli.local.replicas.load import read_load
+from noctaya_cli.local.replicas.freeze import Signs, read_load
 from noctaya_cli.local.replicas.replica import Replica
 from noctaya_cli.local.timeline import TimelineRecorder
 from noctaya_cli.local.trouble import Trouble, find_trouble, gateway_trouble

@@ -18,7 +18,7 @@ from noctaya_cli.local.events import RUN, EventFile, EventKind, EventLog
 from noctaya_cli.local.gateway.process import Gateway, GatewayFailed, make_gateway
 from noctaya_cli.local.lookout import Lookout
 from noctaya_cli.local.machine import Machine, make_run_directory, state_directory
-from noctaya_cli.local.memory.machine_watch import make_watch
+from noctaya_cli.local.memory.watch import make_watch
 from noctaya_cli.local.open_files import allow_open_files
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.engine_key import write_engine_key

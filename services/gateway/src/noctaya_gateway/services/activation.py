@@ -80,7 +80,7 @@ class Activation:
         self._withheld = withheld
         self._queue = queue or QueueClock(timers.time)
         self._queued_at_start = self._queued_at_renewal = 0.0
-        self._told_to_retry = False
+        self._asked_to_retry = False
         self._retry_until = 0.0
         self.retries = ExpectedRetries(timers.time)
         self.timeout = timeout
@@ -140,7 +140,7 @@ class Activation:
     @property
     def retry_expected(self) -> bool:
         """True while a client that was asked to retry may come back: until its grace after readiness ends."""
-        return self._told_to_retry or (self._retry_until > 0 and self._timers.time() < self._retry_until)
+        return self._asked_to_retry or (self._retry_until > 0 and self._timers.time() < self._retry_until)
 
     @property
     def awaits_retry(self) -> bool:
@@ -208,12 +208,12 @@ class Activation:
     def expect_retry(self, seconds: float = 0.0) -> None:
         """A client will retry after `seconds`; that counts if a backend is on its way, or withheld."""
         if self._started is not None or self._withheld():
-            self._told_to_retry = True
+            self._asked_to_retry = True
             self.retries.expect(seconds)
 
     def forget_retry(self) -> None:
         """No backend will come for the clients that were asked to retry."""
-        self._told_to_retry = False
+        self._asked_to_retry = False
 
     def reschedule(self) -> None:
         """The queue's clock was started or stopped, which moves the end of the lease."""
@@ -233,8 +233,8 @@ class Activation:
         self._awaited = False
         now = self._timers.time()
         before = self._grace_until
-        if self._told_to_retry:
-            self._told_to_retry = False
+        if self._asked_to_retry:
+            self._asked_to_retry = False
             self._retry_until = now + self.grace
             self._grace_until = max(self._grace_until, self._retry_until)
         if self._started is not None:
@@ -325,7 +325,7 @@ class Activation:
 
     def _end(self, outcome: Outcome, why: str) -> None:
         self._started = None
-        self._told_to_retry = False
+        self._asked_to_retry = False
         self._cancel()
         if self.in_grace:
             self._schedule(self._grace_until)

@@ -92,8 +92,8 @@ def _judge_range(headers: Mapping[str, str], wanted: ByteRange, where: str) -> N
 
 def _refusal(answer: Answer) -> Exception:
     status, where = answer.status, shown(answer.url)
-    told = explanation(answer.headers)
-    text = f"{where} answers {status}{told}"
+    details = explanation(answer.headers)
+    text = f"{where} answers {status}{details}"
     if status in _PASSING:
         return Retryable(text, after=asked_pause(answer.headers))
     if answer.redirected and status in {400, 401, 403, 404, 410}:

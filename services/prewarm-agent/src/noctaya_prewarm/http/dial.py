@@ -68,18 +68,18 @@ def connect(
     proxy = proxy_for(scheme, host, port) if through_proxy else None
     forwarder = None if proxy is None or proxy.is_socks else proxy
     where = (host, port) if forwarder is None else (forwarder.host, forwarder.port)
-    patience = min(timeout, _CONNECT_TIMEOUT)
+    connect_timeout = min(timeout, _CONNECT_TIMEOUT)
     connection: http.client.HTTPConnection
     if scheme == "https":
-        connection = http.client.HTTPSConnection(*where, timeout=patience, context=context)
+        connection = http.client.HTTPSConnection(*where, timeout=connect_timeout, context=context)
         if forwarder is not None:
             secret = {"Proxy-Authorization": forwarder.authorization} if forwarder.authorization else {}
             connection.set_tunnel(host, port, headers=secret)
     else:
-        connection = http.client.HTTPConnection(*where, timeout=patience)
+        connection = http.client.HTTPConnection(*where, timeout=connect_timeout)
     try:
         if proxy is not None and proxy.is_socks:
-            connection.sock = _through_socks(proxy, host, port, timeout=patience)
+            connection.sock = _through_socks(proxy, host, port, timeout=connect_timeout)
             if scheme == "https":
                 connection.sock = context.wrap_socket(connection.sock, server_hostname=host)
         else:

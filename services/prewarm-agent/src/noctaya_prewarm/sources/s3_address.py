@@ -69,11 +69,11 @@ class Address:
                 return replace(self, style=Style.NOWHERE if own_host else Style.HOST)
             if refusal.status == 404 and refusal.code == "NoSuchKey":
                 return replace(self, style=Style.NOWHERE)
-        told = refusal.headers.get("x-amz-bucket-region") or refusal.region
-        if not told and (found := _EXPECTED_REGION.search(refusal.message)):
-            told = found[1]
-        if _REGION.fullmatch(told) and told != self.region:
-            return replace(self, region=told)
+        named_region = refusal.headers.get("x-amz-bucket-region") or refusal.region
+        if not named_region and (found := _EXPECTED_REGION.search(refusal.message)):
+            named_region = found[1]
+        if _REGION.fullmatch(named_region) and named_region != self.region:
+            return replace(self, region=named_region)
         return None
 
 

@@ -46,16 +46,18 @@ class PlainLines:
     def __init__(self, out: TextIO, *, timelines: TimelineRecorder) -> None:
         self._out = out
         self._timelines = timelines
-        self._told: dict[str, Activation] = {}
+        self._shown_activations: dict[str, Activation] = {}
 
     def __call__(self, event: Event) -> None:
         """Write one event, if it says something to people."""
         for sentence in describe_in_lines(event):
             self.line(event.service, sentence, wall=event.wall)
         activation = self._timelines.last(event.service)
-        told = self._told.get(event.service)
-        if event.kind is EventKind.FIRST_BYTE and activation is not None and activation is not told:
-            self._told[event.service] = activation  # a gateway that is restarted has first bytes of its own
+        last_shown = self._shown_activations.get(event.service)
+        if event.kind is EventKind.FIRST_BYTE and activation is not None and activation is not last_shown:
+            self._shown_activations[event.service] = (
+                activation  # a gateway that is restarted has first bytes of its own
+            )
             self.line(event.service, describe_activation(activation))
 
     def line(self, source: str, text: str, *, wall: float | None = None) -> None:

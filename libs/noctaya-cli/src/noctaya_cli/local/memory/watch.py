@@ -3,23 +3,31 @@
 import asyncio
 import contextlib
 import math
+import os
+import sys
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from noctaya_api._shared.turns.gateways import Activity
+from noctaya_api.v1alpha1.vendor import Vendor
 
 from noctaya_cli.local.events import EventLog
+from noctaya_cli.local.machine import state_directory
 from noctaya_cli.local.memory.experience import foreign_use
 from noctaya_cli.local.memory.gauge import Engine, Gauge, Surroundings
-from noctaya_cli.local.memory.reading import Reading, Usage
+from noctaya_cli.local.memory.reading import Reader, Reading, Usage
 from noctaya_cli.local.memory.store import Store
+from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.service_plan import ServicePlan
+from noctaya_cli.local.residents import HOST_SHARE
 from noctaya_cli.local.scaling.claim import Claim
 from noctaya_cli.local.scaling.rotation import Rotation
+from noctaya_cli.models.devices.host import HOST_MEMORY_VARIABLE
 from noctaya_cli.models.size import Capacity, Memory, Size
 
-PATIENCE: Final = 3.0
+READING_TIMEOUT: Final = 3.0
 """Seconds that a decision waits for a reading. After that it is made with the last one."""
 WAITING_INTERVAL: Final = 5.0
 """Seconds between readings while a service waits for room, which another program may give back."""
@@ -85,11 +93,11 @@ class MemoryWatch:
         if names - self._askers or (names and now >= self._asked_at + WAITING_INTERVAL):
             self._ask()
         self._askers = names
-        patience = self._stale_since + PATIENCE - now
-        if self._fresh.is_set() or patience <= 0 or not any(map(self._depends_on_reading, askers)):
+        seconds_left = self._stale_since + READING_TIMEOUT - now
+        if self._fresh.is_set() or seconds_left <= 0 or not any(map(self._depends_on_reading, askers)):
             return False
         with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(self._fresh.wait(), patience)
+            await asyncio.wait_for(self._fresh.wait(), seconds_left)
         return True
 
     async def run(self) -> None:
@@ -164,3 +172,35 @@ def _with_foreign(memory: Memory, free: int, ours: Collection[tuple[int, int]], 
     used = memory.total - free
     foreign = max(least, foreign_use(memory.foreign, used=used, ours_at_least=at_least, ours_at_most=at_most))
     return memory if abs(foreign - memory.foreign) < STEP else replace(memory, foreign=foreign)
+
+
+def make_watch(
+    options: RunOptions, rotation: Rotation | None, *, environment: Mapping[str, str], events: EventLog
+) -> MemoryWatch | None:
+    """None where models take whole accelerators."""
+    if rotation is None or (capacity := options.capacity) is None:
+        return None
+    vendor = next((vendor for vendor, cards in options.devices.items() if cards), Vendor.CPU)
+    name = partial(rotation.accelerators.name, vendor=vendor)
+    # The engines' environment lacks Noctaya's own variables.
+    budget = {HOST_MEMORY_VARIABLE: os.environ.get(HOST_MEMORY_VARIABLE, "")}
+    reader = Reader({**environment, **budget}, vendor, count=len(capacity.devices), name=name)
+
+    async def read(pids: Collection[int]) -> Reading:
+        try:
+            return await asyncio.to_thread(reader.read, pids)
+        except asyncio.CancelledError:
+            reader.close()
+            raise
+
+    # On Apple silicon the first value includes what its GPU may not use.
+    host = capacity.host
+    reserve = host.foreign if sys.platform == "darwin" else int((1 - HOST_SHARE) * host.total)
+    return MemoryWatch(
+        rotation,
+        events=events,
+        read=read,
+        store=Store(state_directory()),
+        host_reserve=reserve,
+        path=environment.get("PATH", ""),
+    )

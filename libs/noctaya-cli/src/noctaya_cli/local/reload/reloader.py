@@ -193,12 +193,12 @@ class Reloader:
         self._applied, self._due = self._seen, math.inf
         await self._take_up()
         self._services.open()
-        told = {*needs_restart(self._started, before), *start_warnings(before, self._options)}
+        earlier_warnings = {*needs_restart(self._started, before), *start_warnings(before, self._options)}
         self._options = options
         if (changes := compare(before, plans)).summary or not is_retry:
             self._report(changes)
         for text in (*needs_restart(self._started, plans), *start_warnings(plans, options)):
-            if text not in told:
+            if text not in earlier_warnings:
                 self._emit(EventKind.WARNING, text=text)
         self._refusal = ""
 

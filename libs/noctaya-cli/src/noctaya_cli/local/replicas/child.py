@@ -18,10 +18,7 @@ from typing import Protocol
 
 GUARD = Path(__file__).with_name("guard.py")
 ORPHAN_GRACE = 5.0
-"""Seconds between SIGTERM and SIGKILL when `noctaya` itself has died.
-
-Nobody waits for the child any more then.
-"""
+"""Seconds between SIGTERM and SIGKILL when `noctaya` itself has died."""
 
 
 class CommandFailed(Exception):

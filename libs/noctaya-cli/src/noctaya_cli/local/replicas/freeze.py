@@ -7,11 +7,13 @@ Ollama's runner. It can also be too busy to answer them while it makes progress.
 import asyncio
 import math
 from collections.abc import Awaitable, Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Final
 
+import psutil
+
 from noctaya_cli.local.plan.probes import Health, Probe
-from noctaya_cli.local.replicas.load import Load
 from noctaya_cli.local.replicas.probe_attempt import Attempt, ProbeFailed, ProbeTimedOut
 
 TICK: Final = 1.0
@@ -27,6 +29,36 @@ BUSY_SHARE: Final = 0.05
 """Of one core. Timers and polling threads of an engine that does nothing take less."""
 BUSY_LIMIT: Final = 600.0
 """Seconds for which CPU use alone counts as health, since a deadlock can spin."""
+
+
+@dataclass(frozen=True, slots=True)
+class Load:
+    """One reading of a process and its descendants."""
+
+    cpu_seconds: float = 0.0
+    suspended: frozenset[tuple[int, float]] = frozenset()
+    """Id and CPU seconds of each process that a signal has suspended."""
+
+
+async def read_load(pid: int) -> Load:
+    """The load of this moment, without the processes that have ended or may not be read."""
+    return await asyncio.to_thread(_read, pid)
+
+
+def _read(pid: int) -> Load:
+    processes: list[psutil.Process] = []
+    with suppress(psutil.Error, OSError):
+        root = psutil.Process(pid)
+        processes = [root, *root.children(recursive=True)]
+    total, suspended = 0.0, set()
+    for process in processes:
+        with suppress(psutil.Error, OSError):
+            times = process.cpu_times()
+            seconds = times.user + times.system
+            total += seconds
+            if process.status() == psutil.STATUS_STOPPED:
+                suspended.add((process.pid, seconds))
+    return Load(total, frozenset(suspended))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

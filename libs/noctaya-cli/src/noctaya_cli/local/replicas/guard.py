@@ -133,7 +133,7 @@ class Guard:
                 self._status = status
 
     def _tell(self, line: str) -> None:
-        with contextlib.suppress(OSError):  # nobody is left to be told
+        with contextlib.suppress(OSError):  # the parent is gone
             os.write(self._control, (line + "\n").encode())
 
 
