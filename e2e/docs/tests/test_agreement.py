@@ -6,7 +6,7 @@ import re
 
 import pytest
 from noctaya_api.activation_timeline import PHASES, TOTAL
-from noctaya_docs.commands import REPOSITORY
+from noctaya_docs.commands import PAGES, REPOSITORY
 from noctaya_gateway.services.inference import APIS
 
 EXPLAINED_BY_THEMSELVES = frozenset(
@@ -66,10 +66,17 @@ def test_the_metrics_page_lists_what_a_program_exports(program: str, heading: st
     assert exported - first_column(section(heading, "reference/metrics.md")) == set()
 
 
-def test_the_readme_links_every_page() -> None:
+def test_the_readme_or_the_references_index_links_every_page() -> None:
     table = section("All pages", "../README.md")
-    unlisted = {page.name for page in (REPOSITORY / "docs").glob("*.md") if f"/{page.name})" not in table}
-    assert unlisted == set()
+    index = text("reference/README.md")
+    unlisted = [
+        page
+        for page in PAGES
+        if page.startswith("docs/")
+        and f"({page})" not in table
+        and f"({page.removeprefix('docs/reference/')})" not in index
+    ]
+    assert unlisted == []
 
 
 def test_the_metrics_page_has_every_phase_of_an_activation() -> None:

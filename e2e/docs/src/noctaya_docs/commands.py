@@ -19,6 +19,16 @@ PATTERNS: Final = (
     "examples/**/*.md",
 )
 PAGES = [str(page.relative_to(REPOSITORY)) for glob in PATTERNS for page in sorted(REPOSITORY.glob(glob))]
+ON_ONE_MACHINE: Final = (
+    "docs/getting-started.md",
+    "docs/guides/add-models.md",
+    "docs/guides/from-ollama.md",
+    "docs/guides/clients.md",
+    "docs/guides/slow-or-failed.md",
+    "docs/guides/keys.md",
+    "docs/guides/usage.md",
+)
+"""The pages that machine.py runs, except for their sections with "cluster" in the heading."""
 NOT_RUN: Final = {
     "./dev demo": "`./dev test --all` has it as a step",
     "./dev test": "it runs this",
@@ -49,10 +59,19 @@ OUTPUT: Final = {
 """What some commands print, as a regular expression, where an exit code says little."""
 
 
-def fences(page: str) -> list[Token]:
-    """The blocks of code of a page: `info` is the language, `content` the text, `map` its lines."""
+def fences(page: str, *, cluster: bool | None = None) -> list[Token]:
+    """List a page's blocks of code: `info` is the language, `content` the text, `map` its lines.
+
+    `cluster` keeps only the blocks inside, or outside, the sections with "cluster" in their heading.
+    """
     tokens = MarkdownIt().parse((REPOSITORY / page).read_text(encoding="utf-8"))
-    return [token for token in tokens if token.type == "fence"]
+    blocks, heading = [], ""
+    for token, following in zip(tokens, [*tokens[1:], None], strict=True):
+        if token.type == "heading_open" and token.tag == "h2" and following:
+            heading = following.content
+        elif token.type == "fence" and cluster in {None, "cluster" in heading}:
+            blocks.append(token)
+    return blocks
 
 
 @dataclass(frozen=True)
@@ -76,11 +95,12 @@ def examples_in(block: Token) -> list[Example]:
     return [Example(command.strip(), shown) for command, _, shown in (part.partition("\n") for part in parts)]
 
 
-def printed_commands(page: str) -> list[str]:
+def printed_commands(page: str, *, cluster: bool | None = None) -> list[str]:
     """List all commands of a page in their order."""
-    return [example.command for block in fences(page) for example in examples_in(block)]
+    return [example.command for block in fences(page, cluster=cluster) for example in examples_in(block)]
 
 
 def commands_of(page: str) -> list[str]:
-    """Those of them that run on an API server without nodes, or on this machine alone."""
-    return [line for line in printed_commands(page) if not line.startswith(tuple(NOT_RUN))]
+    """List the commands that run on an API server without nodes, or on this machine without a real engine."""
+    commands = printed_commands(page, cluster=True if page in ON_ONE_MACHINE else None)
+    return [line for line in commands if not line.startswith(tuple(NOT_RUN))]

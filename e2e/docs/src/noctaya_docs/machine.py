@@ -1,0 +1,202 @@
+"""Runs the pages about one machine as they are printed, with real engines and small real models.
+
+The tests have no GPU and reach no GGUF repository, so these are substituted, and nothing else:
+
+- Hugging Face: a stand-in has SmolLM2-135M and all-MiniLM-L6-v2 under the names in REPOSITORIES.
+- The reader's files: `~/gguf` holds links to FILES, and real Ollama creates OLLAMA_MODEL from SmolLM2-135M.
+- The engines run one thread and write at most ANSWER_TOKENS tokens, which saves time.
+- The ports 8080 and 11434 are free ones, and `--host 0.0.0.0` is loopback.
+- `noctaya run` goes on in the background, as in a second terminal, until a page starts another run.
+- The commands in SKIPPED are not run.
+"""
+
+import os
+import re
+import shlex
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import cache
+from pathlib import Path
+from typing import Final
+
+import httpx
+import noctaya_parts
+from noctaya_engine_contract.weights import EMBEDDER, GGUF, MAIN, MODELS, NEIGHBOUR, ensure_model
+from noctaya_kit import Child, beside, free_ports, json_lines, until
+from noctaya_model_hub import Hub, running_hub
+from noctaya_model_hub.content import Content
+
+from noctaya_docs.commands import Example, examples_in, fences
+from noctaya_docs.output import missing_lines
+
+SECONDS: Final = 300
+ANSWER_TOKENS: Final = 7
+CHAT: Final = MODELS[MAIN]
+REPOSITORIES: Final = {
+    "Qwen/Qwen3-0.6B-GGUF": ("Qwen3-0.6B-Q8_0.gguf", CHAT),
+    "Qwen/Qwen3-Embedding-0.6B-GGUF": ("Qwen3-Embedding-0.6B-Q8_0.gguf", EMBEDDER),
+    "google/gemma-3-1b-it-qat-q4_0-gguf": ("gemma-3-1b-it-q4_0.gguf", CHAT),
+}
+"""The file of each repository, and the model that it really holds. Google's repository is gated."""
+TOKEN: Final = "hf_YOUR_TOKEN"
+FILES: Final = {
+    "gguf/SmolLM-135M-Q8_0.gguf": MODELS[NEIGHBOUR],
+    "gguf/SmolLM2-135M-Q8_0.gguf": CHAT,
+    "gguf/search/all-MiniLM-L6-v2.gguf": EMBEDDER,
+}
+OLLAMA_MODEL: Final = "smollm2:135m"
+SKIPPED: Final = {
+    "pip install ": "test_commands.py installs the package",
+    "./dev ": "`./dev test --all` has these as steps",
+    "noctaya ui": "needs a browser; `./dev ui` tests the page",
+    "systemctl ": "needs a user's systemd",
+    "loginctl ": "needs a user's systemd",
+}
+"""Beginnings of commands, and why."""
+SHOWN_HOME: Final = "/home/you"
+_TERMINAL_CODES: Final = re.compile(r"\x1b\[[\d?;]*[A-Za-z]|[⠀-⣿]")
+"""The `ollama` command draws a spinner even into a pipe."""
+
+
+class Machine:
+    """A reader's terminal, in a home folder of its own. Exported variables last from command to command."""
+
+    def __init__(self, home: Path, *, hub: str, engines: tuple[str, ...]) -> None:
+        self.outputs: dict[Example, str] = {}
+        """What each example printed, with the pages' ports and home folder."""
+        self._home = home
+        self._run: tuple[Example, Child] | None = None
+        self._events = home / ".events"
+        self._ports = dict(zip(("8080", "11434"), map(str, free_ports(2)), strict=True))
+        (home / "bin").mkdir()
+        for name, program in noctaya_parts.ensure(*engines).items():
+            (home / "bin" / name).symlink_to(program)
+        for path, model in FILES.items():
+            (home / path).parent.mkdir(parents=True, exist_ok=True)
+            (home / path).symlink_to(ensure_model(model) / GGUF)
+        (home / ".variables").touch()
+        self._environment = {
+            "HOME": str(home),
+            "PATH": f"{home / 'bin'}:{Path(sys.executable).parent}:/usr/bin:/bin",
+            "LANG": "C.UTF-8",
+            "COLUMNS": "100",
+            "HF_ENDPOINT": hub,
+            "CUDA_VISIBLE_DEVICES": "",
+            "LLAMA_ARG_THREADS": "1",
+            "LLAMA_ARG_N_PREDICT": str(ANSWER_TOKENS),
+            "OLLAMA_HOST": f"127.0.0.1:{self._ports['11434']}",
+            "OLLAMA_NO_CLOUD": "1",
+        }
+
+    def follow(self, page: str) -> None:
+        """Run a page's commands, and write each file whose block begins with `# ~/PATH`."""
+        for block in fences(page, cluster=False):
+            if named := re.match(r"# ~/(\S+)\n", block.content):
+                (self._home / named[1]).write_text(self._substituted(block.content), encoding="utf-8")
+            for example in examples_in(block):
+                if example.command.startswith("noctaya run") and "--dry-run" not in example.command:
+                    self._start_run(example)
+                elif not example.command.startswith(tuple(SKIPPED)):
+                    self._execute(example)
+
+    def differences(self) -> str:
+        """Name the lines that the pages show in vain, each time with the command's real output."""
+        return "\n".join(
+            "\n".join([f"$ {example.command}", "did not print:", *missing, "but:", printed])
+            for example, printed in self.outputs.items()
+            if (missing := missing_lines(example.shown, printed))
+        )
+
+    def fill_ollamas_store(self) -> None:
+        """Let real Ollama create OLLAMA_MODEL in the reader's store."""
+        address = self._environment["OLLAMA_HOST"]
+        lines = (f"FROM {ensure_model(CHAT) / GGUF}", "PARAMETER num_thread 1")
+        (self._home / "Modelfile").write_text("\n".join((*lines, f"PARAMETER num_predict {ANSWER_TOKENS}")))
+        server = self._child("ollama serve")
+        try:
+            server.await_ready(lambda: httpx.get(f"http://{address}", trust_env=False))
+            self._execute(Example(f"ollama create {OLLAMA_MODEL} > /dev/null 2>&1"))
+        finally:
+            server.stop()
+
+    def stop_run(self) -> None:
+        """End `noctaya run`, and record what it has printed."""
+        if self._run is not None:
+            (example, run), self._run = self._run, None
+            code = run.stop(grace=60)
+            self._record(example, run.output())
+            assert code == 0, run.last_words(20)
+
+    def _start_run(self, example: Example) -> None:
+        self.stop_run()
+        self._events.unlink(missing_ok=True)
+        words = shlex.split(self._substituted(example.command), comments=True)
+        port = [] if "--port" in words else ["--port", self._ports["8080"]]
+        run = self._child(shlex.join([*words, *port, "--events", str(self._events)]))
+        self._run = example, run
+        until(lambda: run.check_running() or self._count("example"), within=SECONDS, what="the run serves")
+
+    def _execute(self, example: Example) -> None:
+        reloads = self._count("reloaded")
+        script = f"trap 'export -p > ~/.variables' EXIT; . ~/.variables; {self._substituted(example.command)}"
+        done = subprocess.run(
+            ["bash", "-o", "pipefail", "-c", script],
+            cwd=self._home,
+            env=self._environment,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            encoding="utf-8",
+            check=False,
+            timeout=SECONDS,
+        )
+        self._record(example, done.stdout)
+        fails = bool(re.search(r"^error: ", example.shown, re.MULTILINE))
+        assert bool(done.returncode) == fails, (
+            f"{example.command}\nended with {done.returncode}:\n{done.stdout}"
+        )
+        if "apply in a moment" in done.stdout:  # a reader takes longer to type the next command
+            until(lambda: self._count("reloaded") > reloads, within=SECONDS, what="the run follows the edit")
+
+    def _child(self, command: str) -> Child:
+        script = f"cd; . ~/.variables; exec {command}"
+        environment = dict.fromkeys(os.environ) | self._environment
+        return Child(command, ["bash", "-c", script], log=self._home / ".log", env=environment)
+
+    def _count(self, event: str) -> int:
+        return sum(each["event"] == event for each in json_lines(self._events))
+
+    def _substituted(self, text: str) -> str:
+        for shown, real in self._ports.items():
+            text = re.sub(rf"\b{shown}\b", real, text)
+        return text.replace("--host 0.0.0.0", "--host 127.0.0.1")
+
+    def _record(self, example: Example, printed: str) -> None:
+        printed = _TERMINAL_CODES.sub("", printed).replace(str(self._home), SHOWN_HOME)
+        printed = printed.replace(self._environment["HF_ENDPOINT"], "https://huggingface.co")
+        for shown, real in self._ports.items():
+            printed = printed.replace(f":{real}", f":{shown}")
+        self.outputs[example] = printed
+        print(f"$ {example.command}\n{printed.rstrip()}")
+
+
+@cache
+def _weights(model: str) -> Content:
+    """Read a model's GGUF file. The hub hashes each Content only once."""
+    return Content((ensure_model(model) / GGUF).read_bytes())
+
+
+@contextmanager
+def new_machine(home: Path, *engines: str) -> Iterator[Machine]:
+    """Give a machine with these engines, and stop its run afterwards."""
+    hub = Hub()
+    for name, (file, model) in REPOSITORIES.items():
+        hub.create(name, {file: _weights(model)}, gated=name.startswith("google/"), tokens=[TOKEN])
+    with beside(running_hub(hub)) as served:
+        machine = Machine(home, hub=served.url, engines=engines)
+        try:
+            yield machine
+        finally:
+            machine.stop_run()
