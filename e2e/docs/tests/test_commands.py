@@ -13,12 +13,12 @@ from noctaya_docs.commands import NOT_RUN, PAGES, REPOSITORY, WITHOUT_CLUSTER, c
 from noctaya_docs.stage import Shell, Stage
 from noctaya_kit import Child, free_ports, until
 
-GETTING_STARTED = "docs/getting-started.md"
-"""Wants nodes: e2e/scenarios/tests/test_new_cluster.py runs its commands."""
+WITH_NODES = ("README.md", "docs/cluster.md")
+"""e2e/scenarios/tests/test_new_cluster.py runs the second page, which has the README's cluster commands."""
 ON_A_CLUSTER = {
     page: commands
     for page in PAGES
-    if page != GETTING_STARTED
+    if page not in WITH_NODES
     and (commands := [each for each in commands_of(page) if not each.startswith(WITHOUT_CLUSTER)])
 }
 
@@ -53,7 +53,10 @@ def test_a_reader_without_a_cluster_installs_runs_and_asks(
     shell = Shell(tmp_path, names={"8080": str(port)}, programs=tmp_path / "venv" / "bin")
     shell.environment["PIP_CONSTRAINT"] = str(REPOSITORY / "constraints.txt")
     shell.environment["PIP_COMPILE"] = "0"  # pip reads PIP_NO_COMPILE=1 as "compile"
-    commands = [*commands_of("README.md"), *commands_of("examples/quickstart/README.md")]
+    commands = [
+        *(each for each in commands_of("README.md") if each.startswith("pip install ")),
+        *commands_of("examples/quickstart/README.md"),
+    ]
     *install, serve, ask = [each for each in commands if each.startswith(WITHOUT_CLUSTER)]
     for command in install:
         shell.run(command)

@@ -48,9 +48,7 @@ def test_the_guide_for_users_of_ollama_and_llama_swap(tmp_path: Path) -> None:
 def test_the_readme_shows_a_part_of_each_start_page(page: str, cluster: bool) -> None:
     """So the tests of these pages cover the README's examples."""
     excerpts = [
-        each
-        for each in examples_of("README.md", cluster=cluster)
-        if not each.command.startswith("./dev ")
+        each for each in examples_of("README.md", cluster=cluster) if not each.command.startswith("./dev ")
     ]
     assert len(excerpts) >= 3
     for excerpt in excerpts:
@@ -71,6 +69,7 @@ def test_what_is_skipped_is_there() -> None:
         ("chat  724 MiB  in 59m", "NAME\nchat 1.2 GiB in 1h5m\n"),
         ("load ██▋ 1.71 s ←", "load   ▌   0.20 s"),
         ('{"content":"The capital of France is Paris."},…}', '{"content":"Lyon"},"id":"x"}'),
+        ("sk-…", "sk-3948e2"),
         ("first\n…\nlast", "first\nlast"),
     ],
 )

@@ -5,7 +5,9 @@ from typing import Final
 
 ANSWER: Final = "The capital of France is Paris."
 """Stands for a model's own words in the pages."""
-_NUMBER: Final = re.compile(r"(?:\d(?:[\d.,]*\d)?(?: ?[KMGT]i?B\b|ms|[smhd](?![a-z]))?)+")
+_AMOUNT: Final = r"\d(?:[\d.,]*\d)?(?: ?[KMGT]i?B\b|ms|[smhd](?![a-z]))?"
+_NUMBER: Final = re.compile(f"{_AMOUNT}(?:-?{_AMOUNT})*")
+"""Also a duration such as `1h5m`, a range or a date."""
 _BAR: Final = re.compile(r"[▏▎▍▌▋▊▉█←]")
 _ANY_TEXT: Final = re.compile(f"…|{re.escape(ANSWER)}")
 
