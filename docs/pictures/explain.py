@@ -11,11 +11,8 @@ import sys
 from datetime import datetime
 from pathlib import Path
 
-from noctaya_cli.views.explain import Explanation
-from noctaya_cli.views.explain_page import draw_explanation, svg_of
-from noctaya_cli.views.former_starts import formers_of
+from noctaya_cli.views.explain import Explanation, draw_explanation, svg_of
 from noctaya_cli.views.service_view import view_of
-from noctaya_cli.views.waterfall import waterfall_of
 
 HERE = Path(__file__).parent
 TEXT_WIDTH = 92
@@ -25,17 +22,7 @@ def explanation() -> Explanation:
     """What the command has of the data; demand and Events are not in it."""
     raw = json.loads((HERE / "explain.json").read_text())
     now = datetime.fromisoformat(raw["read"])
-    service = view_of(raw["service"])
-    name = f"{service.namespace}/{service.name}"
-    return Explanation(
-        service=service,
-        numbers=None,
-        picture=waterfall_of(service.activation, service=name, now=now) if service.activation else None,
-        former=formers_of(service.former, service=name, now=now),
-        events=(),
-        remarks=(),
-        now=now,
-    )
+    return Explanation(service=view_of(raw["service"]), now=now)
 
 
 def main() -> int:

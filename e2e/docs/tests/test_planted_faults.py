@@ -116,6 +116,6 @@ def test_doctor_names_the_cause_and_the_remedy(page: str, cause: str, remedy: st
 
 def test_explain_says_what_is_wrong_and_what_to_do(faulty: Stage) -> None:
     said = faulty.shell.run(f"noctaya explain imaged -n {NAMESPACE}")
-    assert "faults/imaged: Degraded" in said
+    assert "faults/imaged: failed" in said
     assert "✖ ImagePullFailed" in said
     assert "→ Correct the runtime's `container.image`" in said

@@ -5,8 +5,7 @@ from typing import Any
 
 import pytest
 from noctaya_browser.processes import Served
-from noctaya_cli.views.memory import DeviceMemory, Holder
-from noctaya_cli.views.memory_bars import memory_json
+from noctaya_cli.views.memory import DeviceMemory, Holder, memory_json
 from playwright.sync_api import Page, expect
 
 from .test_page import read
@@ -57,7 +56,7 @@ def test_totals_that_are_not_known_say_why(page: Page, running: Served) -> None:
     page.route(re.compile("/api/fleet"), lambda route: route.fulfill(json=fleet))
     page.route(re.compile("/api/usage"), lambda route: route.fulfill(json=usage))
     tiles = page.locator("#summary > div").filter(has_text=re.compile("^(Requests in queue|Tokens)"))
-    expect(tiles).to_contain_text(["the gateway can't be reached"] * 2)
+    expect(tiles).to_contain_text(["the numbers can't be read"] * 2)
     page.route(re.compile("/api/places"), lambda route: route.fulfill(json=[]))
     expect(tiles).to_contain_text(["the run has ended"] * 2)
 

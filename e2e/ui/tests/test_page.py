@@ -62,12 +62,12 @@ def test_a_model_is_tried_with_the_keyboard_alone(page: Page, folder: Path) -> N
     keys.press("Tab")
     keys.type(f"{KEY}\n")
     expect(progress).to_have_text(re.compile(r"Waiting \d+ s for the start, phase load"))
-    expect(row(page, "locked")).to_contain_text("Starting")
+    expect(row(page, "locked")).to_contain_text("starting")
     (folder / "locked").touch()
     expect(progress).to_contain_text("done after")
     expect(page.locator("#answer")).to_have_text("".join(MARKUP))
     expect(page.locator("#start")).to_contain_text("first byte")
-    expect(row(page, "locked")).to_contain_text(re.compile("Awake.*sleeps in"))
+    expect(row(page, "locked")).to_contain_text(re.compile("awake.*sleeps in"))
     expect(page.locator("#usage-keys tbody tr").filter(has_text="ada").locator("td").last).to_have_text("4")
     lane = page.locator("#timeline .lane").filter(has_text="locked")
     expect(lane.get_by_role("img", name=re.compile("^starting for"))).to_be_visible()
@@ -109,7 +109,7 @@ def test_a_model_is_tried_according_to_its_task(page: Page, folder: Path) -> Non
 
 def test_a_cancelled_request_leaves_the_queue(page: Page) -> None:
     choose(page, "cancelled")
-    queue = row(page, "cancelled").locator("td").nth(3)
+    queue = row(page, "cancelled").locator("td").nth(2)
     page.get_by_label("Try it").fill("Hello")
     button(page, "Send").click()
     expect(queue).to_have_text("1")
@@ -122,7 +122,7 @@ def test_buttons_pin_unpin_and_stop(page: Page, folder: Path) -> None:
     (folder / "pressed").touch()
     choose(page, "pressed")
     button(page, "Pin").click()
-    expect(row(page, "pressed")).to_contain_text(re.compile("Awake.*kept awake 1"))
+    expect(row(page, "pressed")).to_contain_text(re.compile("awake.*kept awake"))
     button(page, "Unpin").click()
     expect(page.locator("#pressed")).to_contain_text("follows demand again")
     button(page, "Wake").click()
@@ -131,7 +131,7 @@ def test_buttons_pin_unpin_and_stop(page: Page, folder: Path) -> None:
     button(page, "Unpin").click()
     expect(row(page, "pressed")).not_to_contain_text("kept")
     button(page, "Stop").click()
-    expect(row(page, "pressed")).to_contain_text("At zero")
+    expect(row(page, "pressed")).to_contain_text("asleep")
     expect(page.locator("#pressed")).to_be_empty()
 
 
@@ -165,7 +165,7 @@ def test_a_wake_that_fails_shows_the_engines_error_and_holds_nothing(page: Page,
     page.get_by_label("Last failed start").check()
     expect(page.locator("#log-remark")).to_contain_text("failed at")
     expect(page.locator("#log")).to_contain_text(f"Error: {MARKUP[0]}")
-    expect(row(page, "broken")).to_contain_text("Degraded")
+    expect(row(page, "broken")).to_contain_text("failed")
 
     def holds_nothing() -> bool:
         devices = read(running, f"usage?place={running.run.pid}")["accelerators"]
@@ -230,7 +230,7 @@ def test_refreshes_of_a_thousand_services_keep_focus_selection_and_scroll(
     fleet = read(running, f"fleet?place={running.run.pid}")
     sample = next(each for each in fleet["services"] if each["name"] == "untouched")
     services = [{**sample, "name": f"model-{number}"} for number in range(999)]
-    services[0]["sleep"] = {"at": fleet["now"], "to": "standby", "text": "standby in 4m"}
+    services[0]["note"] = "standby in 4m"
     services.append({**sample, "name": MARKUP[0] * 20, "phase": MARKUP[1]})
 
     def answer(route: Route) -> None:
@@ -245,7 +245,7 @@ def test_refreshes_of_a_thousand_services_keep_focus_selection_and_scroll(
         )
 
     await_name(999, MARKUP[0] * 20)
-    assert page.evaluate("document.querySelector('#models td.note').textContent") == "to standby in 4m"
+    assert page.evaluate("document.querySelector('#models td.note').textContent") == "standby in 4m"
     page.evaluate(f"{NAMES}[499].focus()")
     page.keyboard.press("ArrowDown")
     page.evaluate(f"""new Promise((done) => {{

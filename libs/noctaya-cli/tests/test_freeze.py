@@ -6,10 +6,9 @@ from collections.abc import AsyncIterator, Mapping
 from dataclasses import replace
 
 import pytest
-from noctaya_api.gateway_services import FailingReplica, UnresponsiveReplica
+from noctaya_api.gateway_services import FailingReplica, ListedService, ServiceState, UnresponsiveReplica
 from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.inference_runtime import Family
-from noctaya_cli.local.gateway.stats import GatewayStats
 from noctaya_cli.local.plan.planning import plan_probes
 from noctaya_cli.local.plan.probes import Probe, Probes
 from noctaya_cli.local.plan.service_plan import ContainerPlan
@@ -24,7 +23,7 @@ pytestmark = pytest.mark.looptime
 EXAMPLE = plan_probes(InferenceRuntime.model_validate(runtime_manifest(Family.LLAMACPP)))
 GIVEN = replace(EXAMPLE, spares_busy=True)
 NO_LIVENESS = replace(EXAMPLE, liveness=None)
-IDLE = GatewayStats(demand=0, pending=0, held=0, moments={})
+IDLE = ListedService(namespace="default", name="one", state=ServiceState.READY)
 
 
 class Engine(FakeMachine):
@@ -73,7 +72,7 @@ class Engine(FakeMachine):
         waiting.cancel()
         return self.clock() - began if ended else math.inf
 
-    def reason(self, stats: GatewayStats = IDLE) -> str | None:
+    def reason(self, stats: ListedService = IDLE) -> str | None:
         trouble = find_trouble([self.replica], stats, None)
         return trouble and trouble.reason
 
@@ -173,4 +172,4 @@ async def test_a_stop_waits_for_an_engine_that_answers(engine) -> None:
 )
 async def test_what_the_gateway_sees_of_a_ready_engine_is_shown(engine, numbers, reason) -> None:
     await engine.start(GIVEN)
-    assert engine.reason(replace(IDLE, **numbers)) == reason
+    assert engine.reason(IDLE.model_copy(update=numbers)) == reason

@@ -7,12 +7,12 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+import httpx
 import pytest
 from noctaya_api.gateway_services import ListedService, ServiceList, ServiceState
 from noctaya_cli.local.events import EventLog
 from noctaya_cli.local.gateway.documents import Documents
 from noctaya_cli.local.gateway.process import Gateway
-from noctaya_cli.local.gateway.stats import GatewayProbe
 from noctaya_cli.local.gateway_watch import GatewayWatch
 from noctaya_cli.local.machine import Machine
 from noctaya_cli.local.plan.gateway_plan import Route, plan_gateway
@@ -120,9 +120,10 @@ async def test_all_services_share_one_answer(tmp_path: Path) -> None:
     async with answering(listed.to_json()) as told:
         asked = gateway(told.port, tmp_path)
         found = await asyncio.gather(*(asked.stats(name) for name in names))
-        assert [stats.demand for stats in found if stats is not None] == list(range(50))
+        assert [each.services[name].demand for name, each in zip(names, found, strict=True) if each] == list(
+            range(50)
+        )
         assert told.asked == ["/noctaya/services"]
-        assert await asked.stats("unheard-of") is None
         await asked.close()
 
 
@@ -164,10 +165,11 @@ async def test_a_drain_ends_when_the_gateway_is_gone(tmp_path: Path) -> None:
 async def test_a_gateway_that_keeps_timing_out_is_trouble_until_it_answers(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async def services(probe: GatewayProbe, _only: str = "") -> ServiceList | None:
+    async def get(_client: httpx.AsyncClient, url: str, **_: object) -> httpx.Response:
         await asyncio.sleep(2)
-        probe.timed_out = frozen
-        return None if frozen else ServiceList(services=())
+        if frozen:
+            raise httpx.ReadTimeout("no answer")
+        return httpx.Response(200, json={"services": []}, request=httpx.Request("GET", url))
 
     async def reason_after(looks: int) -> str | None:
         for _ in range(looks):
@@ -175,7 +177,7 @@ async def test_a_gateway_that_keeps_timing_out_is_trouble_until_it_answers(
         trouble = watch.trouble([], None)
         return None if trouble is None else trouble.reason
 
-    monkeypatch.setattr(GatewayProbe, "services", services)
+    monkeypatch.setattr(httpx.AsyncClient, "get", get)
     asked, frozen = gateway(1, tmp_path), True
     watch = GatewayWatch(asked, "one", events=EventLog(), timelines=TimelineRecorder())
     assert await reason_after(2) is None

@@ -4,9 +4,9 @@ from datetime import UTC, datetime
 from typing import cast
 
 from noctaya_api.gateway_activations import ListedActivation, ListedSwap
+from noctaya_api.gateway_services import ListedService, ServiceState
 from noctaya_cli.local.events import Event, EventKind, EventLog
-from noctaya_cli.local.gateway.process import Gateway
-from noctaya_cli.local.gateway.stats import GatewayStats
+from noctaya_cli.local.gateway.process import Gateway, Listing
 from noctaya_cli.local.gateway_watch import GatewayWatch
 from noctaya_cli.local.timeline import Mark, TimelineRecorder
 
@@ -23,8 +23,9 @@ class Watched:
         self.events.subscribe(self.timelines)
         self.events.subscribe(self.seen.append)
 
-    async def stats(self, _service: str) -> GatewayStats:
-        return GatewayStats(demand=0, pending=0, held=0, moments=self.moments)
+    async def stats(self, _service: str) -> Listing:
+        chat = ListedService(namespace="default", name="chat", state=ServiceState.COLD, moments=self.moments)
+        return Listing({"chat": chat}, 0)
 
     async def activations(self, _service: str) -> list[ListedActivation]:
         return self.listed

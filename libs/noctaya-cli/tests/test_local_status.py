@@ -9,15 +9,14 @@ from pathlib import Path
 
 import pytest
 from kubernetes.config import kube_config
-from noctaya_api.gateway_services import ListedStandby
+from noctaya_api.gateway_services import ListedService, ListedStandby, ServiceState
 from noctaya_api.keep import awake, time_text
 from noctaya_api.v1alpha1.llmservice_status import TurnState, TurnStatus
 from noctaya_cli.control.local import LocalControl
 from noctaya_cli.local.machine import make_run_directory, state_directory
 from noctaya_cli.local.run_file import RunFile
 from noctaya_cli.local.runs import Needs, read_runs
-from noctaya_cli.local.service_object import object_of
-from noctaya_cli.local.status import Phase, ServiceStatus
+from noctaya_cli.local.status import Phase, ServiceStatus, object_of
 from noctaya_cli.local.timeline import Activation, Mark
 from noctaya_cli.main import app
 from noctaya_cli.views.memory import DeviceMemory
@@ -28,6 +27,8 @@ from .cluster import objects
 from .cluster.fake_api import FakeApi
 
 URL = "http://127.0.0.1:8080/v1"
+IDLE = ListedService(namespace="default", name="chat", state=ServiceState.COLD)
+BUSY = IDLE.model_copy(update={"demand": 3, "pending": 3, "held": 2})
 
 
 @pytest.fixture(autouse=True)
@@ -59,9 +60,7 @@ def service(
         replicas=1,
         maximum=2,
         leaving=0,
-        demand=3,
-        pending=3,
-        held=2,
+        listed=BUSY if phase in {Phase.READY, Phase.LOADING} else IDLE,
         activation=activation,
     )
 
@@ -101,25 +100,16 @@ async def test_without_a_cluster_the_services_of_this_machine_are_shown() -> Non
     assert result.exit_code == 0, result.output
     title, _, phi, qwen = result.stdout.splitlines()
     assert title == f"On this machine, all models at {URL}:"
-    assert qwen.split() == [
-        "qwen",
-        "Ready",
-        "1/2",
-        "3",
-        "2",
-        "-",
-        "1.0s",
-        "?",
-        "http://127.0.0.1:8080/qwen",
-        "-",
-    ]
+    assert qwen.split() == ["qwen", "awake", "1/2", "1", "2", "1.0s", "?", "http://127.0.0.1:8080/qwen", "-"]
     assert phi.endswith("ReplicaFailed: phi-1: exit code 3")
 
 
 async def test_mistakes_in_a_key_file_are_problems_with_advice_for_this_machine() -> None:
     await start_run(
-        replace(service("phi", Phase.READY), malformed_keys=True),
-        replace(service("qwen", Phase.READY), unreadable_keys="api: holds no key"),
+        replace(service("phi", Phase.READY), listed=IDLE.model_copy(update={"key_file_malformed": True})),
+        replace(
+            service("qwen", Phase.READY), listed=IDLE.model_copy(update={"problem": "api: holds no key"})
+        ),
     )
     phi, qwen = (await asyncio.to_thread(status)).stdout.splitlines()[2:]
     assert "KeyFileMalformed: " in phi
@@ -156,7 +146,7 @@ async def test_a_wait_for_a_turn_is_explained_and_is_no_failure() -> None:
     await start_run(replace(service("qwen", Phase.PENDING, reason="waits for phi"), turn=turn))
     *_, row, remark = (await asyncio.to_thread(status)).stdout.splitlines()
     assert row.endswith(" -")
-    assert remark == "Turn of qwen (Protected): waits for phi; ready in about 10 min"
+    assert remark == "qwen: waits for phi; ready in about 10 min"
     (found,) = json.loads((await asyncio.to_thread(status, "-o", "json")).stdout)
     assert (found["turn"]["expectedAt"], found["problems"]) == (expected, [])
 

@@ -13,8 +13,7 @@ from noctaya_cli.local.runs import read_runs
 from noctaya_cli.local.status import Phase
 from noctaya_cli.text.sizes import GIB, MIB
 from noctaya_cli.ui import views
-from noctaya_cli.views.memory import DeviceMemory, Holder
-from noctaya_cli.views.memory_bars import draw_memory
+from noctaya_cli.views.memory import DeviceMemory, Holder, draw_memory
 
 from .test_local_status import home, service, start_run, status
 
@@ -72,7 +71,7 @@ async def test_programs_get_each_services_part_and_the_page_all_parts() -> None:
 async def test_a_resident_that_waits_says_what_is_missing() -> None:
     standby = ListedStandby(state="waiting", message="waiting for coder; 3.0 GiB are missing")
     await start_run(replace(service("chat", Phase.STANDBY), standby=standby), memory=(GPU, RAM))
-    assert f"chat is {standby.message}" in (await asyncio.to_thread(status)).stdout
+    assert f"chat: {standby.message}" in (await asyncio.to_thread(status)).stdout
     assert views.fleet(control())["services"][0]["deviceWait"] == standby.message
 
 
@@ -89,7 +88,7 @@ async def test_top_keeps_the_bars_and_the_turns_in_sight_above_many_services() -
     services = (service(f"model-{number}", Phase.SCALED_TO_ZERO) for number in range(50))
     turn = TurnStatus(state=TurnState.WAITING, since="2026-01-01T00:00:00Z", message="3.0 GiB are missing")
     await start_run(*services, replace(service("waiter", Phase.PENDING), turn=turn), memory=(GPU, RAM))
-    lines, waits = list(draw_runs([control()], height=23)), "Turn of waiter: 3.0 GiB are missing"
+    lines, waits = list(draw_runs([control()], height=23)), "waiter: 3.0 GiB are missing"
     assert (lines[1:4], lines.count(waits)) == ([DRAWN[0], DRAWN[-1], waits], 1)
     assert list(draw_runs([control()], height=62))[-len(DRAWN) :] == DRAWN
 

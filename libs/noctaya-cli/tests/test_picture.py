@@ -56,8 +56,8 @@ def test_no_step_of_a_cold_start_is_torn_apart(width: int) -> None:
     activation = Activation({mark: 100.0 * index for index, mark in enumerate(Mark)})
     lines = Screen(replace(status(), activation=activation), width=width).lines()
     assert max(map(len, lines)) <= width
-    for mark, since in activation.steps():
-        assert any(f"{mark} {since:.2f}" in line for line in lines)
+    for step in ("demand 100.00", "→ load 100.00", "→ first byte 100.00"):
+        assert any(step in line for line in lines)
 
 
 @pytest.mark.parametrize("width", [60, 80])

@@ -4,12 +4,13 @@ import asyncio
 from collections import Counter
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import asynccontextmanager
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Self
 
+from noctaya_api.gateway_services import ListedService, ServiceState
 from noctaya_cli.local.events import EventLog
-from noctaya_cli.local.gateway.stats import GatewayStats
+from noctaya_cli.local.gateway.process import Listing
 from noctaya_cli.local.lookout import Lookout
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.ports import PortPool
@@ -23,14 +24,14 @@ from noctaya_kit import eventually
 from .test_gateway import machine
 from .test_machine import service_plan
 
-QUIET = GatewayStats(demand=0, pending=0, held=0, moments={})
+QUIET = ListedService(namespace="default", name="any", state=ServiceState.COLD)
 
 
 @dataclass
 class CountingGateway:
     """A gateway and its scaler without requests, which count what they are asked."""
 
-    numbers: dict[str, GatewayStats]
+    numbers: dict[str, ListedService]
     asked: Counter[str] = field(default_factory=Counter)
     url = "http://127.0.0.1:1/v1"
     slow = stopping = False
@@ -64,13 +65,13 @@ class CountingGateway:
     async def take_up(self) -> None:
         pass
 
-    async def stats(self, service: str) -> GatewayStats:
+    async def stats(self, service: str) -> Listing:
         self.asked[service] += 1
-        return self.numbers[service]
+        return Listing(self.numbers, 0)
 
-    async def all_stats(self) -> dict[str, GatewayStats]:
+    async def all_stats(self) -> Listing:
         self.asked["all"] += 1
-        return self.numbers
+        return Listing(self.numbers, 0)
 
 
 @asynccontextmanager
@@ -118,8 +119,8 @@ async def test_a_command_and_other_numbers_wake_only_their_service(tmp_path: Pat
     async with resting(tmp_path, 3) as (fleet, gateway):
         fleet.statuses()
         gateway.asked.clear()
-        gateway.numbers["m0"] = replace(QUIET, problem="its keys can't be read")
+        gateway.numbers["m0"] = QUIET.model_copy(update={"problem": "its keys can't be read"})
         (requests := RequestFiles(tmp_path, "m1")).ask_stop(drain=False)
-        await eventually(lambda: fleet.statuses()[0].unreadable_keys and requests.stop() is None)
+        await eventually(lambda: fleet.statuses()[0].published.unreadable_keys and requests.stop() is None)
         await eventually(lambda: len(fleet.resting()) == 3)
         assert "m2" not in gateway.asked

@@ -56,7 +56,7 @@ async def test_stop_lets_an_answer_finish_frees_the_process_and_the_next_request
     assert "the next request wakes it" in (await noctaya("stop", "chat")).stdout
     assert not is_alive(run.events("process_started")[0]["pid"])
     assert "data: [DONE]" in [line async for line in lines]
-    assert (await noctaya("stop", "chat")).stdout.endswith("no replica was running\n")
+    assert (await noctaya("stop", "chat")).stdout.endswith("it was not running\n")
     assert len(run.events("process_started")) == 1
 
     _, lines = await stream(client, url, tokens=100_000)

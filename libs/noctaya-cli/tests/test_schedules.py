@@ -97,5 +97,5 @@ async def test_run_starts_one_service_by_its_window_and_refuses_requests_to_a_sl
     await eventually(lambda: run.events("replica_ready"))
     assert [event["service"] for event in run.events("process_started")] == ["day"]
     runner = CliRunner(env={"XDG_STATE_HOME": str(run.directory)})
-    await eventually(lambda: "day: awake 1 until" in runner.invoke(app, ["status", "--local"]).output)
+    await eventually(lambda: "day: awake until" in runner.invoke(app, ["status", "--local"]).output)
     assert run.end(signal.SIGTERM) == 0

@@ -5,9 +5,11 @@ import errno
 import io
 import json
 import shutil
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
+from noctaya_api.gateway_services import ListedService, ServiceState
 from noctaya_cli.local.display.picture import render_service
 from noctaya_cli.local.display.sentences import SENTENCES, describe
 from noctaya_cli.local.display.view import LiveView, PlainLines
@@ -55,13 +57,13 @@ def test_the_events_file_has_one_json_object_a_line_and_keeps_what_was_there(tmp
 DETAILS: dict[str, object] = dict.fromkeys(
     ("model", "url", "text", "reason", "phase", "taker", "how", "command", "files"), "text"
 )
-DETAILS |= dict.fromkeys(("from", "to", "pid", "port", "seconds", "ran_seconds"), 1)
+DETAILS |= dict.fromkeys(("from", "to", "pid", "port", "seconds", "ran_seconds"), 2)
 
 
 @pytest.mark.parametrize("kind", list(EventKind))
 def test_every_sentence_can_be_made(kind: EventKind) -> None:
     sentence = describe(Event(kind, "one", 0.0, 0.0, "one-1", DETAILS))
-    assert (sentence is not None) == (kind in SENTENCES)
+    assert (sentence is not None) == (kind in {*SENTENCES, EventKind.PHASE})
     assert sentence is None or "{" not in sentence
 
 
@@ -71,17 +73,23 @@ def test_plain_lines_have_a_time_and_a_service() -> None:
     lines(event(EventKind.REPLICA_READY))
     lines(event(EventKind.DEMAND, demand=1))
     (line,) = out.getvalue().splitlines()
-    assert line.endswith(" one: one-1: ready")
+    assert line.endswith(" one: engine one-1 is ready")
 
 
 def test_t1_a_cold_start_gets_a_line_of_its_own() -> None:
     out, timelines = io.StringIO(), TimelineRecorder()
     lines = PlainLines(out, timelines=timelines)
-    for kind, at in ((EventKind.ACTIVATED, 1.1), (EventKind.REQUESTED, 1.0), (EventKind.FIRST_BYTE, 3.5)):
+    for kind, at in (
+        (EventKind.ACTIVATED, 1.1),
+        (EventKind.REQUESTED, 1.0),
+        (EventKind.PROCESS_STARTED, 1.2),
+        (EventKind.REPLICA_READY, 3.0),
+        (EventKind.FIRST_BYTE, 3.5),
+    ):
         timelines(event(kind, at))
         lines(event(kind, at))
     last = out.getvalue().splitlines()[-1]
-    assert last.endswith("one: cold start 2.50 s: requested 0.00 → activated 0.10 → first byte 2.50")
+    assert last.endswith("one: cold start of 2.00 s: demand 0.10 → load 1.80 → first byte 0.50")
 
 
 def test_a_cold_start_is_told_once_even_if_its_gateway_is_restarted() -> None:
@@ -107,14 +115,13 @@ def test_a_timeline_keeps_the_first_moment_of_each_kind() -> None:
         recorder(event(kind, at))
     activation = recorder.last("one")
     assert activation is not None
-    assert {mark: round(since, 3) for mark, since in activation.steps()} == {
+    assert {mark: round(at - 10, 3) for mark, at in activation.marks.items()} == {
         Mark.REQUESTED: 0.0,
         Mark.ACTIVATED: 0.2,
         Mark.PROCESS_STARTED: 0.5,
         Mark.READY: 3.0,
         Mark.FIRST_BYTE: 3.25,
     }
-    assert activation.elapsed(now=99) == pytest.approx(3.25)
 
 
 def test_a_new_activation_starts_a_new_timeline_and_services_have_their_own() -> None:
@@ -126,7 +133,7 @@ def test_a_new_activation_starts_a_new_timeline_and_services_have_their_own() ->
     activation = recorder.last("one")
     assert activation is not None
     assert not activation.ready
-    assert activation.elapsed(now=7) == 2
+    assert activation.marks == {Mark.ACTIVATED: 5}
     assert recorder.last("two") is None
 
 
@@ -143,9 +150,16 @@ def status(phase: Phase = Phase.LOADING, *, demand: int | None = 2, reason: str 
         replicas=1,
         maximum=3,
         leaving=1,
-        demand=demand,
-        pending=demand,
-        held=demand,
+        listed=None
+        if demand is None
+        else ListedService(
+            namespace="default",
+            name="one",
+            state=ServiceState.ACTIVATING,
+            demand=demand,
+            pending=demand,
+            held=demand,
+        ),
         activation=Activation({Mark.REQUESTED: 1.0, Mark.ACTIVATED: 1.25}),
     )
 
@@ -158,17 +172,20 @@ def drawn(picture: object) -> str:
 
 
 def test_a_service_is_drawn_with_its_numbers_and_its_activation() -> None:
-    text = drawn(render_service(status(), now=3.0))
-    assert "◐ one  Loading  replicas 0/1 (max 3)  leaving 1  demand 2  queue 2" in text
+    text = drawn(render_service(status().published.view, now=datetime.fromtimestamp(3, UTC)))
+    assert "◐ one  starting  0 of at most 3 replicas ready  2 requests queued" in text
     assert "http://127.0.0.1:8080/v1" in text
-    assert "cold start 2.00 s" in text
-    assert "requested 0.00" in text
-    assert "→ activated 0.25 → …" in text
+    assert "cold start going on for 2.00 s: demand 0.25 → autoscaling 1.75 …" in text
 
 
-def test_unknown_numbers_are_dashes_and_reasons_are_shown() -> None:
-    text = drawn(render_service(status(Phase.DEGRADED, demand=None, reason="one-1: exit code 3"), now=3.0))
-    assert "demand –  queue –" in text
+def test_unknown_numbers_are_left_out_and_reasons_are_shown() -> None:
+    text = drawn(
+        render_service(
+            status(Phase.DEGRADED, demand=None, reason="one-1: exit code 3").published.view,
+            now=datetime.now(UTC),
+        )
+    )
+    assert "request" not in text
     assert "one-1: exit code 3" in text
 
 
@@ -177,7 +194,7 @@ def test_the_picture_has_services_recent_events_and_the_log_directory() -> None:
     view = LiveView(console, statuses=lambda: [status()], directory=Path("/var/log/run"))
     view(event(EventKind.REPLICA_READY))
     text = drawn(view.picture())
-    for part in ("one  Loading", "one: one-1: ready", "/var/log/run", "Ctrl-C"):
+    for part in ("one  starting", "one: engine one-1 is ready", "/var/log/run", "Ctrl-C"):
         assert part in text
 
 

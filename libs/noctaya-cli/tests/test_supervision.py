@@ -9,18 +9,20 @@ from typing import Any
 import pytest
 from noctaya_api._shared.standby.engines import DEVICES
 from noctaya_api._shared.standby.messages import ENV_DEVICE, Call, EngineSettings
+from noctaya_api.activation_timeline import phases
 from noctaya_api.gateway_activations import ListedActivation, ListedSwap
 from noctaya_api.v1alpha1 import LLMService
 from noctaya_api.v1alpha1.inference_runtime import Family
-from noctaya_api.v1alpha1.llmservice_status import RECENT_ACTIVATIONS
+from noctaya_api.v1alpha1.llmservice_status import RECENT_ACTIVATIONS, ActivationRecord
 from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_cli.local.events import Event, EventKind
 from noctaya_cli.local.machine import Machine
 from noctaya_cli.local.plan.ports import PortPool
 from noctaya_cli.local.plan.service_plan import ContainerPlan, StandbyPlan
 from noctaya_cli.local.residents import GIB
+from noctaya_cli.local.status import record_of
 from noctaya_cli.local.supervision import Supervision
-from noctaya_cli.local.timeline import Mark, TimelineRecorder
+from noctaya_cli.local.timeline import TimelineRecorder
 from noctaya_kit.simulation.fakes import FakeMachine
 
 SERVICE = {
@@ -100,6 +102,11 @@ def test_each_wake_is_recorded_once_and_none_pushes_out_the_cold_start() -> None
         recorder.follow("a", reversed(listed), epoch=0.0)
     last, (*former, cold) = recorder.last("a"), recorder.former("a")
     assert last is not None
-    assert last.steps() == [(Mark.REQUESTED, 0), (Mark.OTHER_SLEEP, 1), (Mark.WAKING, 2), (Mark.READY, 4)]
+    assert dict(phases(ActivationRecord.model_validate(record_of(last)))) == {
+        "device_wait": 1,
+        "other_sleep": 1,
+        "wake": 2,
+        "total": 4,
+    }
     assert [each.listed for each in (last, *former)] == listed[::-1][:RECENT_ACTIVATIONS]
     assert (cold.resident, cold.ended) == (False, 100)

@@ -103,7 +103,7 @@ def test_a_cluster_that_gives_no_answer_leaves_a_local_model_of_that_name_alone(
     assert (result.exit_code, kept(directory, "chat")) == (1, None)
     assert "add --local" in result.stderr
     result = noctaya("explain", "chat")
-    assert result.stdout.startswith("chat on this machine: Ready")
+    assert result.stdout.startswith("chat on this machine: awake")
     assert "the cluster gave no answer" in result.stderr
 
 

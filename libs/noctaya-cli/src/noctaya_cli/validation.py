@@ -32,7 +32,7 @@ from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.key_file import keys_in, read_key_file
 from noctaya_cli.models.file.reading import is_models_file, read_models_file, settings_here
 from noctaya_cli.models.on_disk.sources import EntryModels
-from noctaya_cli.text.schedule_text import schedule_lines
+from noctaya_cli.text.status_text import schedule_lines
 
 UNFINISHED = "note: runtimes, arguments and aliases are checked once the files have no errors"
 _OWN_PORT = "--port: noctaya chooses the engine's port; for your own, use `noctaya run --port`"

@@ -12,8 +12,7 @@ import pytest
 import trustme
 import yaml
 from noctaya_cli.cluster.access import Cluster, ClusterError, NotAllowed, NotThere, connect
-from noctaya_cli.cluster.credential import remark
-from noctaya_cli.cluster.unreachable import why
+from noctaya_cli.cluster.unreachable import remark, why
 from noctaya_cli.main import app
 from noctaya_kit.socks_proxy import socks_proxy
 from typer.testing import CliRunner

@@ -43,20 +43,19 @@ def test_status_lists_services_with_a_problem_first(api: FakeApi, call: Any) -> 
     header, first, second = result.stdout.splitlines()
     assert header.split() == [
         "NAME",
-        "PHASE",
+        "STATE",
         "REPLICAS",
         "DEMAND",
         "QUEUE",
-        "KEPT",
         "LAST",
         "COLD",
         "START",
         "PROBLEM",
     ]
-    assert first.split(maxsplit=7) == [
-        "broken", "Degraded", "0/3", "-", "-", "-", "-", "ImagePullFailed: image vllm:nope of Pod chat-1",
+    assert first.split(maxsplit=6) == [
+        "broken", "failed", "0/3", "-", "-", "-", "ImagePullFailed: image vllm:nope of Pod chat-1",
     ]  # fmt: skip
-    assert second.split() == ["chat", "ScaledToZero", "0/3", "0", "0", "-", "20.0s", "-"]
+    assert second.split() == ["chat", "asleep", "0/3", "0", "0", "20.0s", "-"]
 
 
 def test_status_adds_what_all_gateways_of_a_service_say(api: FakeApi, call: Any) -> None:
@@ -76,7 +75,7 @@ def test_status_without_the_right_to_the_proxy_shows_the_rest(api: FakeApi, call
     api.forbidden.add("/proxy/")
     result = call("status")
     assert result.exit_code == 0
-    assert "chat  ScaledToZero  0/3       -       -" in result.stdout
+    assert "chat  asleep  0/3       -       -" in result.stdout
     assert "permission to get pods/proxy" in result.stderr
 
 
@@ -107,7 +106,7 @@ def test_a_service_no_operator_has_seen_is_a_problem(api: FakeApi, call: Any) ->
 def test_explain_says_what_is_wrong_and_what_to_do(api: FakeApi, call: Any) -> None:
     api.objects[f"{objects.OWN_SERVICES}/broken"] = degraded()
     text = call("explain", "broken").stdout
-    assert "models/broken: Degraded, 0 of at most 3 ready" in text
+    assert "models/broken: failed, 0 of at most 3 replicas ready" in text
     assert "✖ ImagePullFailed (Degraded, for " in text
     assert text.count("ImagePullFailed") == 1
     assert "→ Correct the runtime's `container.image`" in text
@@ -136,7 +135,7 @@ def test_explain_says_who_waits_for_whose_accelerators(api: FakeApi, call: Any) 
     }
     api.objects[f"{objects.OWN_SERVICES}/chat"] = objects.llm_service(turn=turn)
     text = " ".join(call("explain", "chat").stdout.split())
-    assert re.search(r"turn giving for \S+: team/code waits for its accelerators", text), text
+    assert re.search(r"turn team/code waits for its accelerators \(for \S+ so far\)", text), text
     assert json.loads(call("explain", "chat", "-o", "json").stdout)["turn"] == turn
 
 
@@ -152,8 +151,8 @@ def test_explain_and_status_say_why_a_service_waits_and_about_how_long(
         turn["expectedAt"] = (datetime.now(UTC) + timedelta(seconds=seconds)).isoformat()
     service = api.objects[f"{objects.OWN_SERVICES}/chat"] = objects.llm_service(turn=turn)
     api.collections[objects.OWN_SERVICES] = [service]
-    for command in (("explain", "chat"), ("status",)):
-        assert f" (Protected): waits for team/code{estimate}\n" in call(*command).stdout
+    assert f" waits for team/code{estimate} (Protected, " in call("explain", "chat").stdout
+    assert f"\nchat: waits for team/code{estimate}\n" in call("status").stdout
     assert json.loads(call("status", "-o", "json").stdout)[0]["turn"] == turn
 
 
@@ -167,7 +166,7 @@ def test_explain_tells_of_the_cold_starts_before_and_of_what_the_service_is_kept
         keep={"state": "Awake", "replicas": 2},
     )
     text = call("explain", "chat").stdout
-    assert "  kept     awake 2" in text
+    assert "  kept     2 replicas awake" in text
     assert text.count("20.00 s") == 3, "headline, ready, and the one before"
     found = json.loads(call("explain", "chat", "-o", "json").stdout)
     (before,) = found["recentActivations"]

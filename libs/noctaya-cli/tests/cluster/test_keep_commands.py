@@ -231,7 +231,7 @@ def test_waiting_ends_once_the_service_is_so(api: FakeApi, call: Any) -> None:
     obeys(api)
     result = call("pin", "chat", "--wait")
     assert result.exit_code == 0, result.output
-    assert result.stdout.splitlines()[1].endswith("s  ScaledToZero: all is so")
+    assert result.stdout.splitlines()[1].endswith("s  asleep: all is so")
 
 
 def test_waiting_in_vain_has_an_exit_code_of_its_own(api: FakeApi, call: Any) -> None:

@@ -80,9 +80,9 @@ def test_each_step_is_told_once_and_the_last_one_ends_it() -> None:
     }
     assert world.follow() == [
         "the operator has not seen it yet",
-        "Loading: 0 of at least 2 replicas are ready, kept",
-        "Ready: 1 of at least 2 replicas are ready, kept",
-        "Ready: at least 2 replicas are kept",
+        "starting: 0 of at least 2 replicas are ready, kept",
+        "awake: 1 of at least 2 replicas are ready, kept",
+        "awake: at least 2 replicas are kept",
     ]
     assert world.elapsed == 60
 
@@ -98,7 +98,7 @@ def test_what_held_before_is_not_taken_for_what_was_asked_for() -> None:
 def test_more_than_the_service_may_have_is_reached_with_what_it_may_have() -> None:
     world = World(awake(5))
     world.says("Ready", "True", "Awake", "at least 3 replicas are kept", state="Awake", replicas=3)()
-    assert world.follow() == ["Ready: at least 3 replicas are kept"]
+    assert world.follow() == ["awake: at least 3 replicas are kept"]
 
 
 def test_a_service_that_stays_degraded_ends_the_wait_with_the_remedy() -> None:
@@ -116,7 +116,7 @@ def test_a_start_after_a_failed_one_is_waited_for_while_it_loads() -> None:
     world, seen = World(awake(1)), {"state": "Awake", "replicas": 1}
     world.says("Loading", "False", "Waking", "0 of at least 1", **seen)()
     world.script = {1: world.breaks, 130: world.says("Ready", "True", "Awake", "kept", **seen)}
-    assert world.follow()[-1] == "Ready: kept"
+    assert world.follow()[-1] == "awake: kept"
 
 
 def test_what_is_repaired_within_a_minute_is_waited_for() -> None:
@@ -129,7 +129,7 @@ def test_what_is_repaired_within_a_minute_is_waited_for() -> None:
         100: world.breaks,
         130: world.says("Ready", "True", "Awake", "kept", **seen),
     }
-    assert world.follow()[-1] == "Ready: kept"
+    assert world.follow()[-1] == "awake: kept"
 
 
 def test_somebody_elses_change_ends_the_wait() -> None:

@@ -9,8 +9,8 @@ import pytest
 from noctaya_api import names
 from noctaya_api._shared.scaling.stop import StopRequest, parse_stop
 from noctaya_cli.cluster import logs
+from noctaya_cli.cluster.absent import request_stop, stop_progress
 from noctaya_cli.cluster.access import Cluster, ClusterError, NotAllowed
-from noctaya_cli.cluster.stopping import request_stop, stop_progress
 
 from . import objects
 from .fake_api import FakeApi, Object

@@ -1,5 +1,6 @@
 """`noctaya status` on terminals of every width: the problem is seen at a glance."""
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -21,15 +22,21 @@ def fleet(**status: Any) -> Fleet:
         phase="Degraded",
         **status,
     )
-    services = (view_of(broken), view_of(objects.llm_service(lastActivation=objects.ACTIVATION)))
-    return Fleet(services=services, numbers={("models", "chat"): GatewayNumbers(0, 0, 0, 1)})
+    services = (
+        view_of(broken),
+        replace(
+            view_of(objects.llm_service(lastActivation=objects.ACTIVATION)),
+            numbers=GatewayNumbers(0, 0, 0, 1),
+        ),
+    )
+    return Fleet(services=services)
 
 
 def test_at_80_columns_the_problem_stands_below_the_table_in_full() -> None:
     assert list(draw_fleet(fleet(), now=NOW, everywhere=False, width=80)) == [
-        "NAME        PHASE         REPLICAS  DEMAND  QUEUE  PROBLEM",
-        "qwen-large  Degraded      0/3       -       -      ImagePullFailed",
-        "chat        ScaledToZero  0/3       0       0      -",
+        "NAME        STATE   REPLICAS  DEMAND  QUEUE  LAST COLD START  PROBLEM",
+        "qwen-large  failed  0/3       -       -      -                ImagePullFailed",
+        "chat        asleep  0/3       0       0      20.0s            -",
         "",
         "✖ qwen-large: ImagePullFailed: container serving: image",
         "  registry.example.com/vllm/vllm-openai:nope: not found",
@@ -55,7 +62,7 @@ def test_a_terminal_with_room_has_it_in_one_line() -> None:
 
 def test_output_to_a_file_has_every_column_and_nothing_cut() -> None:
     header, *_ = draw_fleet(fleet(), now=NOW, everywhere=False, width=None)
-    assert "KEPT" in header
+    assert "LAST COLD START" in header
 
 
 def test_what_somebody_keeps_is_shown_as_long_as_there_is_room() -> None:
@@ -63,7 +70,7 @@ def test_what_somebody_keeps_is_shown_as_long_as_there_is_room() -> None:
     header, *_ = draw_fleet(kept, now=NOW, everywhere=False, width=80)
     assert "KEPT" in header
     header, *_ = draw_fleet(kept, now=NOW, everywhere=False, width=40)
-    assert header.split() == ["NAME", "PHASE", "PROBLEM"]
+    assert header.split() == ["NAME", "STATE", "PROBLEM"]
 
 
 def test_columns_are_left_out_in_their_order_and_only_as_needed() -> None:

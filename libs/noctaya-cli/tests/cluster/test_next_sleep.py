@@ -1,6 +1,7 @@
 """When `status` and `explain` say that a model will sleep."""
 
 import json
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
@@ -15,7 +16,8 @@ from noctaya_cli.cluster.access import Cluster
 from noctaya_cli.cluster.status import read_fleet
 from noctaya_cli.local.plan.scaling_policy import Scaling, ScalingPolicy
 from noctaya_cli.main import app
-from noctaya_cli.views.next_sleep import LastRequest, NextSleep, next_sleep, sleep_json, sleep_sentence
+from noctaya_cli.views.demand import LastRequest
+from noctaya_cli.views.next_sleep import NextSleep, next_sleep, sleep_json, sleep_sentence
 from noctaya_cli.views.service_view import view_of
 from noctaya_cli.views.status import json_of
 from typer.testing import CliRunner
@@ -46,7 +48,7 @@ def ago(seconds: float) -> LastRequest:
 
 
 def sleep_of(service: Object, last: LastRequest) -> NextSleep:
-    found = next_sleep(service, view_of(service), last, NOW)
+    found = next_sleep(replace(view_of(service), last_request=last), NOW)
     assert found is not None
     return found
 
@@ -184,7 +186,7 @@ def test_status_and_explain_show_it(api: FakeApi, tmp_path: Path) -> None:
     api.collections[objects.OWN_SERVICES], api.objects[f"{objects.OWN_SERVICES}/chat"] = [service], service
     api.texts[activity_path(objects.gateway_pod())] = json.dumps({"services": {"": {"idleSeconds": 1}}})
     assert "  standby in 59m  " in noctaya("status")
-    assert "  sleeps   to standby in 59m (" in noctaya("explain", "chat")
+    assert "  sleeps   standby in 59m (" in noctaya("explain", "chat")
     sleep = json.loads(noctaya("explain", "chat", "-o", "json"))["sleep"]
     at, zero_at = datetime.fromisoformat(sleep["at"]), datetime.fromisoformat(sleep["zeroAt"])
     assert (sleep["to"], zero_at - at, at > datetime.now(UTC)) == ("standby", timedelta(hours=7), True)

@@ -210,9 +210,9 @@ def test_explain_tells_of_a_storage_class_that_is_missing_before_any_pod_wants_i
 def test_a_service_that_is_being_deleted_has_no_trouble(api: FakeApi, told: Command) -> None:
     bad_image(api)
     api.objects[f"{objects.OWN_SERVICES}/chat"]["metadata"]["deletionTimestamp"] = "2026-11-30T09:59:00Z"
-    assert "chat Deleting 0/3" in told("status")
+    assert "chat stopping 0/3" in told("status")
     page = told("explain", "chat")
-    assert "models/chat: Deleting" in page
+    assert "models/chat: stopping" in page
     assert "Nothing is wrong." in page
 
 

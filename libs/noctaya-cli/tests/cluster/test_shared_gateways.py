@@ -60,9 +60,9 @@ def test_status_lists_shared_gateways_and_through_which_each_service_is_reached(
     header, chat, code, own, blank, titles, gateway = say("status").splitlines()
     assert header.split()[-2:] == ["GATEWAY", "PROBLEM"]
     assert [line.split() for line in (chat, code, own)] == [
-        ["chat", "ScaledToZero", "0/3", "3", "2", "-", "-", "all-models", "-"],
-        ["code", "ScaledToZero", "0/3", "3", "2", "-", "-", "all-models", "-"],
-        ["own", "ScaledToZero", "0/3", "1", "0", "-", "-", "-", "-"],
+        ["chat", "starting", "0/3", "3", "2", "-", "all-models", "-"],
+        ["code", "starting", "0/3", "3", "2", "-", "all-models", "-"],
+        ["own", "asleep", "0/3", "1", "0", "-", "-", "-"],
     ]
     assert blank == ""
     assert titles.split() == ["GATEWAY", "URL", "SERVICES", "REPLICAS", "PROBLEM"]
@@ -104,7 +104,7 @@ def test_explain_names_the_gateway_and_the_phase_that_took_the_time(shared: Fake
     )
     text = say("explain", "chat")
     assert "gateway  all-models, http://all-models.models.svc/v1 (2 services, 1 of 1 Pods ready)" in text
-    assert "demand   3 at 1 gateway (2 held, 1 running)" in text
+    assert "demand   3 at 1 gateway (1 request running, 2 requests queued)" in text
     assert "Nothing is wrong." in text
     assert "most of it: load, 85 %" in text
 

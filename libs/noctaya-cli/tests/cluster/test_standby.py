@@ -8,7 +8,7 @@ import pytest
 from noctaya_api.keep import parse_keep, time_text
 from noctaya_cli.control import keeping
 from noctaya_cli.main import app
-from noctaya_cli.views.explain_page import standby_line
+from noctaya_cli.views.explain import standby_line
 from noctaya_cli.views.service_view import view_of
 from typer.testing import CliRunner, Result
 
@@ -77,8 +77,8 @@ def test_status_shows_wakes_apart_from_cold_starts_and_who_waits(api: FakeApi, c
     ]
     header, chat, _, line = call("status").stdout.splitlines()
     assert "LAST COLD START  LAST WAKE" in header
-    assert chat.split()[1:] == ["Standby", "1/1", "0", "0", "-", "20.0s", "4.5s", "?", "-"]
-    assert line == r"coder is waiting for its device, chat is pinned\x1b; 2 failed wakes"
+    assert chat.split()[1:] == ["standby", "1/1", "0", "0", "20.0s", "4.5s", "?", "-"]
+    assert line == r"coder: waiting for its device, chat is pinned\x1b; 2 failed wakes"
     first = json.loads(call("status", "-o", "json").stdout)[0]
     assert (first["standby"]["state"], first["lastWake"], first["lastColdStart"]) == (
         "Standby",
@@ -105,19 +105,19 @@ def test_explain_names_the_device_once_and_the_period_as_people_write_it(period:
     service["spec"]["scaling"]["standby"] = period
     service["status"]["standby"]["message"] = "waiting for device GPU-1, held by models/coder"
     assert standby_line(view_of(service)) == (
-        f"waiting for device GPU-1, held by models/coder; stays resident for {shown} after a request"
+        f"waiting for device GPU-1, held by models/coder; stays in memory for {shown} after a request"
     )
 
 
 def test_explain_draws_the_wait_the_other_sleep_and_the_wake(api: FakeApi, call: Any) -> None:
     api.objects[CHAT] = resident(lastActivation=WAKE, recentActivations=[WAKE, objects.ACTIVATION])
     page = call("explain", "chat").stdout
-    assert "standby  on standby; device GPU-1; stays resident for 8h after a request" in page
+    assert "standby  on standby; device GPU-1; stays in memory for 8h after a request" in page
     assert "Nothing is wrong." in page
     assert "models/chat: wake of 4.50 s" in page
     bars = {line[:14].strip(): line.rstrip(" ←").split()[-2] for line in page.splitlines() if "█" in line}
     assert bars == {"device wait": "0.50", "other sleep": "3.00", "wake": "1.00"}
-    assert "the device came from models/coder" in page
+    assert "it took over the device from models/coder" in page
     assert "z other sleep" in " ".join(page.split())
     assert "other sleep" in call("explain", "chat", "-o", "svg").stdout
 
@@ -137,7 +137,7 @@ def test_explain_says_why_a_wake_became_a_full_start(api: FakeApi, call: Any) ->
     api.collections[objects.OWN_SERVICES] = [api.objects[CHAT]]
     page = call("explain", "chat").stdout
     assert "full start from standby of 4.50 s" in page
-    assert "not woken: another token" in page
+    assert "it had to start anew: another token" in page
     assert "4.5s (full start)" in call("status").stdout
 
 
@@ -167,7 +167,7 @@ def test_wake_does_not_take_a_ready_sleeper_for_awake_and_leaves_no_pin(api: Fak
     operator(api, wakes=False)
     result = call("wake", "chat", "--timeout", "50ms")
     assert result.exit_code == 3
-    assert "Standby: waiting for GPU-1, held by coder" in result.stderr
+    assert "waiting: waiting for GPU-1, held by coder" in result.stderr
     assert parse_keep(written(api)[-1]).yielding
 
 
@@ -195,7 +195,7 @@ def test_wake_leaves_a_pin_alone_also_one_that_comes_meanwhile(api: FakeApi, cal
     [
         (["pin"], "other models on its device wait meanwhile"),
         (["pin", "--replicas", "2"], "has standby, which allows one replica"),
-        (["sleep"], "no replica, not even on standby"),
+        (["sleep"], "no engine runs, not even on standby"),
         (["unpin"], "when idle, it goes on standby"),
         (["stop", "--no-wait"], "it leaves host memory, and the next request gets a full start"),
     ],

@@ -73,7 +73,7 @@ def test_top_goes_on_with_what_it_knows_while_the_api_server_does_not_answer(
     command = (sys.executable, "-c", PROGRAM, "top", "--interval", "0.5", "--kubeconfig", file)
     terminal = Terminal(*command)
     try:
-        terminal.await_text("ScaledToZero")
+        terminal.await_text("asleep")
         api.forbidden.add("/llmservices")
         terminal.await_text("as it was at that time; since then:")
         assert terminal.interrupt() == 0

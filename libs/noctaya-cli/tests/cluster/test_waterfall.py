@@ -9,8 +9,18 @@ from typing import Any
 import pytest
 from noctaya_api.activation_timeline import PHASES
 from noctaya_api.v1alpha1.llmservice_status import ActivationRecord
-from noctaya_cli.views.former_starts import LETTERS, draw_former_svg, draw_former_text, formers_of
-from noctaya_cli.views.waterfall import MEANING, Waterfall, age, draw_svg, draw_text, waterfall_of
+from noctaya_cli.views.waterfall import (
+    LETTERS,
+    MEANING,
+    Waterfall,
+    age,
+    draw_former_svg,
+    draw_former_text,
+    draw_svg,
+    draw_text,
+    formers_of,
+    waterfall_of,
+)
 
 from . import objects
 from .conftest import NOW
@@ -52,7 +62,7 @@ def test_an_activation_that_goes_on_is_measured_until_now() -> None:
     going_on = picture(outcome="InProgress", ready=None, requested="2026-11-30T09:59:30Z", message="no room")
     lines = list(draw_text(going_on, width=80))
     assert lines[0] == "models/chat: cold start going on for 30.00 s, 30s ago"
-    assert lines[-1] == "  in the way: no room"
+    assert lines[-1] == "  cause: no room"
     assert not going_on.finished
 
 
@@ -68,7 +78,7 @@ def test_the_phase_that_goes_on_is_drawn_until_now_and_is_the_longest() -> None:
         "  scheduling   █▏                                   1.00 s",
         "  on the node   ░░░░░░░░░░░░░░░░░░░░░░░░░░░░░░░░   28.00 s ←",
         "  so far                                           30.00 s",
-        "  in the way: no such image",
+        "  cause: no such image",
     ]
     assert draw_svg(waterfall).count('opacity="0.5"') == 1
 

@@ -10,8 +10,8 @@ from xml.etree import ElementTree
 from hypothesis import example, given
 from hypothesis import strategies as st
 from noctaya_api._shared.engine.errors import error_line
-from noctaya_cli.cluster.demand import parse_metrics
-from noctaya_cli.cluster.pod_metrics import parse_samples
+from noctaya_cli.cluster.gateway_client import Metrics
+from noctaya_cli.cluster.status import numbers_of
 from noctaya_cli.local.display.view import LiveView, PlainLines
 from noctaya_cli.local.events import Event, EventKind
 from noctaya_cli.local.replicas.log_tail import CHUNK, LINE_LIMIT, LogFollower
@@ -64,9 +64,9 @@ def test_fuzz_text_of_a_picture_is_text(text: str) -> None:
 @given(text=METRICS)
 @example(text="noctaya_gateway_demand 1e999\nnoctaya_gateway_pending NaN")
 def test_fuzz_what_a_pod_answers_is_numbers_or_nothing(text: str) -> None:
-    parse_metrics(text)
-    for value in parse_samples(text).values():
-        assert float("-inf") < value < float("inf")
+    numbers_of(Metrics(text))
+    value = Metrics(text).value("noctaya_gateway_demand", side="server")
+    assert float("-inf") < (value or 0) < float("inf")
 
 
 @given(line=TEXT | JSON.map(json.dumps))

@@ -184,7 +184,7 @@ async def test_a_run_has_followed_when_the_command_ends(host: Host) -> None:
         (host.folder / "a.gguf").unlink()  # like a source that only the run's own variables lead to
         assert listed("state") == {"a": "not loaded"}
         default_path().unlink()
-        assert "not loaded" in noctaya("list")
+        assert " asleep " in noctaya("list")
         noctaya("add b.gguf")
         noctaya("keys add laptop")
         default_path().unlink()

@@ -6,9 +6,16 @@ A service in another namespace than the kubeconfig's context names is what newco
 from __future__ import annotations
 
 from difflib import get_close_matches
-from typing import Final, Protocol
+from typing import Final
 
-from noctaya_cli.cluster.access import ClusterError, NotThere, gateways_path, services_path
+from noctaya_cli.cluster.access import (
+    ClusterError,
+    NotThere,
+    Reader,
+    gateways_path,
+    service_path,
+    services_path,
+)
 from noctaya_cli.views.objects import Object
 
 NOT_INSTALLED: Final = "this cluster has no LLMServices: the CRDs of Noctaya are not installed"
@@ -16,14 +23,15 @@ SHOWN: Final = 5
 """Names at most; more are no help."""
 
 
-class Lister(Protocol):
-    """What it takes to look around."""
+def read_service(cluster: Reader, namespace: str, name: str) -> Object:
+    """An LLMService. If there is none, the error has a hint."""
+    try:
+        return cluster.get(service_path(namespace, name))
+    except NotThere as error:
+        raise absent(cluster, namespace, name) from error
 
-    def items(self, path: str, *, labels: str = "", fields: str = "") -> list[Object]:
-        """All objects of a collection."""
 
-
-def absent(cluster: Lister, namespace: str, name: str) -> ClusterError:
+def absent(cluster: Reader, namespace: str, name: str) -> ClusterError:
     """The error for a service that was not found, with as much of a hint as the user's rights allow."""
     said = f"there is no LLMService {name} in namespace {namespace}"
     everywhere, here = _looked(cluster, None), _looked(cluster, namespace)
@@ -41,7 +49,7 @@ def absent(cluster: Lister, namespace: str, name: str) -> ClusterError:
     return ClusterError(said)
 
 
-def elsewhere(cluster: Lister) -> str:
+def elsewhere(cluster: Reader) -> str:
     """A hint for who finds a namespace without services; empty when there is none to give."""
     count = len(_looked(cluster, None) or ())
     if not count:
@@ -49,14 +57,14 @@ def elsewhere(cluster: Lister) -> str:
     return f" There {'is 1' if count == 1 else f'are {count}'} elsewhere: add -A."
 
 
-def _is_gateway(cluster: Lister, namespace: str, name: str) -> bool:
+def _is_gateway(cluster: Reader, namespace: str, name: str) -> bool:
     try:
         return (namespace, name) in map(_key, cluster.items(gateways_path(namespace)))
     except ClusterError:
         return False
 
 
-def _looked(cluster: Lister, namespace: str | None) -> list[tuple[str, str]] | None:
+def _looked(cluster: Reader, namespace: str | None) -> list[tuple[str, str]] | None:
     """Namespace and name of services, as far as they may be listed; None where the kind is not known."""
     try:
         return [_key(each) for each in cluster.items(services_path(namespace))]

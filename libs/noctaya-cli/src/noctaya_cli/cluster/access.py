@@ -8,7 +8,7 @@ import json
 import os
 import re
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 from email.utils import parsedate_to_datetime
@@ -19,8 +19,7 @@ from urllib.parse import quote
 from noctaya_api import names
 from noctaya_api._shared.weights.socks import standard_proxy_url
 
-from noctaya_cli.cluster.credential import remark
-from noctaya_cli.cluster.unreachable import short, why
+from noctaya_cli.cluster.unreachable import credential_remark, short, why
 from noctaya_cli.installer import installer
 from noctaya_cli.views.hint import DEFAULT, Target
 from noctaya_cli.views.objects import Object
@@ -62,6 +61,10 @@ class NoCluster(ClusterError):
     """This machine is not set up for any cluster: no kubeconfig, or no Kubernetes client."""
 
 
+class NoKubeconfig(NoCluster):
+    """No kubeconfig was named, and there is none in the usual place: this user may have no cluster."""
+
+
 class NotAllowed(ClusterError):
     """The user has no right to this."""
 
@@ -83,7 +86,7 @@ class Reader(Protocol):
     def items(self, path: str, *, labels: str = "", fields: str = "") -> list[Object]:
         """All objects of a collection."""
 
-    def text(self, path: str) -> str:
+    def text(self, path: str, *, query: Mapping[str, str] | None = None, largest: int = LARGEST_TEXT) -> str:
         """An answer that is not JSON."""
 
 
@@ -146,19 +149,19 @@ class Cluster:
             answer = self._send("GET", path, query=query, timeout=timeout)
             if not 200 <= answer.status < 300:
                 self._check(answer, self._read(answer, path, LARGEST_TEXT), "GET", path)
-            yield from _lines(answer)
+            yield from lines_of(chunks_of(answer.response))
 
-    def post_lines(
+    def post_chunks(
         self, path: str, body: Mapping[str, Any], *, headers: Mapping[str, str], timeout: float
-    ) -> Iterator[str]:
-        """The lines of a Pod's answer to a request through the proxy, also those of the Pod's refusal."""
+    ) -> Iterator[bytes]:
+        """Yield a Pod's answer to a request through the proxy as it arrives, also the Pod's refusal."""
         with self._explained():
             answer = self._send(
                 "POST", path, body=body, content_type=JSON, headers=headers, timeout=(TIMEOUT, timeout)
             )
             if not 200 <= answer.status < 300 and "x-request-id" not in answer.headers:  # the server's own
                 self._check(answer, self._read(answer, path, LARGEST_TEXT), "POST", path)
-            yield from _lines(answer)
+            yield from chunks_of(answer.response)
 
     def merge(self, path: str, change: Mapping[str, Any]) -> Object:
         """Change an object by a merge patch and return it."""
@@ -234,7 +237,7 @@ class Cluster:
         """Note the server's time, and raise ClusterError for a refusal."""
         self._ahead = _ahead(answer.headers.get("Date"), known=self._ahead)
         if answer.status == 401:
-            shown = remark(self._client.configuration.cert_file, now=self.now())
+            shown = credential_remark(self._client.configuration.cert_file, now=self.now())
             raise ClusterError(f"{self.name}: the credential of the kubeconfig is not accepted; {shown}")
         if not 200 <= answer.status < 300:
             raise _refusal(answer.status, content, method=method, path=path, cluster=self.name)
@@ -265,7 +268,10 @@ def connect(kubeconfig: Path | None, context: str | None) -> Cluster:
         ClusterError: the Kubernetes client is not installed, or the configuration can't be used.
     """
     if not (looked := _existing(kubeconfig))[1]:
-        raise NoCluster(f"there is no kubeconfig at {looked[0]}: name one with --kubeconfig or in KUBECONFIG")
+        error_type = NoCluster if kubeconfig or os.environ.get("KUBECONFIG") else NoKubeconfig
+        raise error_type(
+            f"there is no kubeconfig at {looked[0]}: name one with --kubeconfig or in KUBECONFIG"
+        )
     try:
         from kubernetes import config  # noqa: PLC0415 - 0.7 s of CPU that `noctaya run` does without
     except ImportError as error:
@@ -304,17 +310,23 @@ def _new_client(file: str | None, context: str) -> Any:
     return library.client.ApiClient(configuration=settings)
 
 
-def _lines(answer: Any) -> Iterator[str]:
-    """The lines of an answer as they arrive; one without an end comes in pieces."""
-    with answer.response as response:
-        rest = b""
+def chunks_of(response: Any) -> Iterator[bytes]:
+    """Yield the body of a response of urllib3 or http.client as it arrives."""
+    with response:
         while chunk := response.read1(CHUNK):
-            *whole, rest = (rest + chunk).split(b"\n")
-            if len(rest) > CHUNK:
-                whole, rest = [*whole, rest], b""
-            yield from (line.decode("utf-8", "replace") for line in whole)
-        if rest:
-            yield rest.decode("utf-8", "replace")
+            yield chunk
+
+
+def lines_of(chunks: Iterable[bytes]) -> Iterator[str]:
+    """Yield the lines of an answer as they arrive; a line without an end comes in pieces."""
+    rest = b""
+    for chunk in chunks:
+        *whole, rest = (rest + chunk).split(b"\n")
+        if len(rest) > CHUNK:
+            whole, rest = [*whole, rest], b""
+        yield from (line.decode("utf-8", "replace") for line in whole)
+    if rest:
+        yield rest.decode("utf-8", "replace")
 
 
 def _check_server(url: str) -> None:

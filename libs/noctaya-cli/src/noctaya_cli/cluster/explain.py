@@ -2,58 +2,45 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
 from datetime import datetime
 from typing import Final
 
 from noctaya_api import names
+from noctaya_api.conditions import ObservationReason
 
-from noctaya_cli.cluster.absent import absent
-from noctaya_cli.cluster.access import ClusterError, NotThere, Reader, core_path, gateways_path, service_path
-from noctaya_cli.cluster.causes import causes_of
-from noctaya_cli.cluster.demand import ProxyForbidden, gateway_pods, read_demand, serves, streams_of
-from noctaya_cli.cluster.last_requests import read_last_requests
-from noctaya_cli.views.explain import Explanation, Happening, explanation_of
-from noctaya_cli.views.gateway_trouble import with_trouble
+from noctaya_cli.cluster.access import ClusterError, NotThere, Reader, core_path, gateways_path
+from noctaya_cli.cluster.doctor.certificate_checks import check_certificates
+from noctaya_cli.cluster.doctor.finding import Level
+from noctaya_cli.cluster.doctor.platform_checks import class_path, wanted_class
+from noctaya_cli.cluster.pods import gateway_of, gateway_pods, gateways_of
+from noctaya_cli.cluster.status import ask_gateways
+from noctaya_cli.views.explain import Explanation
 from noctaya_cli.views.gateway_view import NAMES, GatewayView, gateway_view_of
-from noctaya_cli.views.next_sleep import LastRequest, next_sleep
 from noctaya_cli.views.objects import Object
-from noctaya_cli.views.service_view import view_of
+from noctaya_cli.views.remedies import CERTIFICATE
+from noctaya_cli.views.service_view import Happening, Problem, view_of
 
 EVENTS_SHOWN: Final = 6
 """Recent Events of the service; older ones repeat what the status says."""
 
 
-def explain(cluster: Reader, namespace: str, name: str, *, now: datetime) -> Explanation:
-    """Read what there is to say about a service.
-
-    Raises:
-        ClusterError: the service doesn't exist or can't be read.
-    """
-    try:
-        raw = cluster.get(service_path(namespace, name))
-    except NotThere as error:
-        raise absent(cluster, namespace, name) from error
+def explain(cluster: Reader, raw: Object, *, now: datetime) -> Explanation:
+    """Read what there is to say about the LLMService `raw`, as far as the user's rights go."""
     service = view_of(raw)
-    remarks: list[str] = []
-    numbers, last = None, LastRequest()
+    namespace, remarks = service.namespace, list[str]()
     try:
-        pods = [pod for pod in gateway_pods(cluster, namespace) if serves(pod, name, service.gateway)]
-        shared = {(namespace, name): service.gateway} if service.gateway else {}
-        numbers = read_demand(cluster, pods, shared=shared).get((namespace, name))
-        last = read_last_requests(cluster, pods, [service], clock=lambda: now).get((namespace, name), last)
-        if numbers is None:
+        own = gateways_of(*service.key, service.gateway)
+        pods = [pod for pod in gateway_pods(cluster, namespace) if gateway_of(pod) in own]
+        (service,) = ask_gateways(cluster, pods, [service], clock=lambda: now, always_check_keda=True)
+        if service.numbers is None:
             remarks.append("no gateway of this service answers: clients can't reach it either")
-        else:
-            streams = streams_of(cluster, namespace, name, numbers, gateway=service.gateway)
-            service = with_trouble(service, numbers, streams)
-    except ProxyForbidden:
-        remarks.append("demand is not shown: it needs permission to get pods/proxy")
     except ClusterError as error:
         remarks.append(f"demand is not shown: {error}")
     try:
         known = {each.reason for each in service.problems}
-        causes = [each for each in causes_of(cluster, raw, now=now) if each.reason not in known]
+        causes = [each for each in _hidden_causes(cluster, raw, now=now) if each.reason not in known]
         service = replace(service, problems=(*causes, *service.problems))
     except ClusterError as error:
         remarks.append(f"its certificate was not checked: {error}")
@@ -66,13 +53,37 @@ def explain(cluster: Reader, namespace: str, name: str, *, now: datetime) -> Exp
             service = replace(service, problems=(*trouble, *service.problems))
     except ClusterError as error:
         remarks.append(f"its gateway {service.gateway} was not checked: {error}")
-    events: tuple[Happening, ...] = ()
     try:
-        events = _events(cluster, namespace, raw)
+        service = replace(service, events=_events(cluster, namespace, raw))
     except ClusterError as error:
         remarks.append(f"Events are not shown: {error}")
-    found = explanation_of(service, numbers, events=events, now=now)
-    return replace(found, remarks=tuple(remarks), gateway=gateway, sleep=next_sleep(raw, service, last, now))
+    return Explanation(service=service, now=now, remarks=tuple(remarks), gateway=gateway)
+
+
+def _hidden_causes(cluster: Reader, service: Object, *, now: datetime) -> Iterator[Problem]:
+    """Yield what neither conditions nor gateways show. Raises ClusterError if Pods can't be listed.
+
+    To KEDA an expired certificate is a scaler that does not answer, and a missing StorageClass does no harm
+    before the first Pod.
+    """
+    namespace = str((service.get("metadata") or {}).get("namespace"))
+    for finding in check_certificates(cluster, [service], now=now, namespace=namespace):
+        if finding.level is Level.PROBLEM:
+            yield Problem(condition="Certificate", reason=CERTIFICATE, message=finding.what)
+    if (wanted := wanted_class(service)) and _missing(cluster, wanted):
+        message = f"there is no StorageClass {wanted}, so the cache and the model's Pod will stay Pending"
+        yield Problem(condition="Storage", reason=ObservationReason.STORAGE_CLASS_MISSING, message=message)
+
+
+def _missing(cluster: Reader, name: str) -> bool:
+    try:
+        cluster.get(class_path(name))
+    except NotThere:
+        return True
+    except ClusterError:
+        # Not everybody may look at StorageClasses; once a Pod waits for it, the operator says so.
+        return False
+    return False
 
 
 def _gateway(cluster: Reader, namespace: str, name: str) -> GatewayView:

@@ -16,8 +16,8 @@ from noctaya_api import names
 from noctaya_api.keep import time_text
 from noctaya_api.v1alpha1.llmservice_status import PrewarmState
 
+from noctaya_cli.cluster.absent import read_service
 from noctaya_cli.cluster.access import Cluster, ClusterError, NotAllowed, NotThere, core_path
-from noctaya_cli.cluster.stopping import read_service
 from noctaya_cli.views.objects import Object
 
 POLL_INTERVAL: Final = 1.0

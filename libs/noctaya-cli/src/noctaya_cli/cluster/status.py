@@ -1,9 +1,21 @@
-"""The services and gateways of a cluster, read for `noctaya status`."""
+"""The services and gateways of a cluster, read for `noctaya status` and `noctaya explain`.
+
+Demand and queue come from the gateways' Pods. Without the right to ask them, or while a gateway does not
+answer, the numbers are unknown and the rest of the picture stands.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections import defaultdict
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
 from datetime import UTC, datetime
+from functools import partial, reduce
+from operator import add, or_
+from typing import Final, TypeVar
+
+from noctaya_api import names
 
 from noctaya_cli.cluster.absent import NOT_INSTALLED
 from noctaya_cli.cluster.access import (
@@ -14,18 +26,20 @@ from noctaya_cli.cluster.access import (
     gateways_path,
     services_path,
 )
-from noctaya_cli.cluster.demand import ProxyForbidden, gateway_pods, read_demand, streams_of
-from noctaya_cli.cluster.last_requests import read_last_requests
-from noctaya_cli.views.demand import GatewayNumbers
-from noctaya_cli.views.gateway_trouble import with_trouble
+from noctaya_cli.cluster.gateway_client import ACTIVITY, METRICS, SERVICES, Metrics, Page, PodGateway
+from noctaya_cli.cluster.pods import ask_each, gateway_of, gateway_pods, gateways_of, is_ready, own_pods
+from noctaya_cli.views.demand import GatewayNumbers, LastRequest, last_request
+from noctaya_cli.views.gateway_trouble import with_numbers
 from noctaya_cli.views.gateway_view import GatewayView, gateway_view_of
-from noctaya_cli.views.next_sleep import LastRequest, next_sleep
 from noctaya_cli.views.objects import Object
-from noctaya_cli.views.service_view import view_of
-from noctaya_cli.views.status import (
-    Fleet,
-    problems_first,
-)
+from noctaya_cli.views.service_view import ServiceView, view_of
+from noctaya_cli.views.status import Fleet, problems_first
+
+T = TypeVar("T")
+Key = tuple[str, str]
+"""Namespace and name of a service."""
+
+STREAMS: Final = "noctaya_gateway_scaler_streams"
 
 
 def read_services(cluster: Reader, namespace: str | None) -> list[Object]:
@@ -43,57 +57,143 @@ def read_services(cluster: Reader, namespace: str | None) -> list[Object]:
 def read_fleet(
     cluster: Reader, namespace: str | None, *, clock: Callable[[], datetime] = lambda: datetime.now(UTC)
 ) -> Fleet:
-    """The services of a namespace, or of all with None. Raises ClusterError."""
-    raw = read_services(cluster, namespace)
-    services = [view_of(each) for each in raw]
-    shared = {(each.namespace, each.name): each.gateway for each in services if each.gateway}
-    streams: dict[tuple[str, str], int | None] = {}
-    numbers: Mapping[tuple[str, str], GatewayNumbers] = {}
-    last: Mapping[tuple[str, str], LastRequest] = {}
+    """Read the services of a namespace, or of all with None. Raises ClusterError."""
+    services = [view_of(each) for each in read_services(cluster, namespace)]
     remark = ""
-    if services:
-        try:
-            pods = gateway_pods(cluster, namespace)
-            numbers = read_demand(cluster, pods, shared=shared)
-            last = read_last_requests(cluster, pods, services, clock=clock)
-            for key, reported in numbers.items():
-                # Few are in this state, and only briefly: no request more for the others.
-                if reported.demand and any(
-                    key == (each.namespace, each.name) and not each.ready for each in services
-                ):
-                    streams[key] = streams_of(cluster, *key, reported, gateway=shared.get(key, ""))
-        except ProxyForbidden:
-            remark = "demand and queue are not shown: they need permission to get pods/proxy"
-        except ClusterError as error:
-            remark = f"demand and queue are not shown: {error}"
-    seen = (
-        with_trouble(each, numbers.get(key), streams.get(key))
-        for each in services
-        for key in ((each.namespace, each.name),)
-    )
+    try:
+        if services:
+            services = ask_gateways(cluster, gateway_pods(cluster, namespace), services, clock=clock)
+    except ClusterError as error:
+        remark = f"demand and queue are not shown: {error}"
     gateways: tuple[GatewayView, ...] = ()
     try:
-        gateways = read_gateways(cluster, namespace)
+        with suppress(NotThere, NotAllowed):  # an operator from before LLMGateways, or its roles
+            gateways = tuple(map(gateway_view_of, cluster.items(gateways_path(namespace))))
     except ClusterError as error:
         remark = remark or f"shared gateways are not shown: {error}"
-    now = clock()
-    sleeps = {
-        key: next_sleep(stored, each, last.get(key, LastRequest()), now)
-        for stored, each in zip(raw, services, strict=True)
-        for key in ((each.namespace, each.name),)
-    }
-    return Fleet(
-        services=problems_first(seen), numbers=numbers, remark=remark, gateways=gateways, sleeps=sleeps
+    return Fleet(services=problems_first(services), remark=remark, gateways=gateways)
+
+
+def ask_gateways(
+    cluster: Reader,
+    pods: Sequence[Object],
+    services: Sequence[ServiceView],
+    *,
+    clock: Callable[[], datetime],
+    always_check_keda: bool = False,
+) -> list[ServiceView]:
+    """Add what these gateway Pods know to each service. Raises ClusterError.
+
+    KEDA's streams take further requests, so by default they are counted only where demand finds no replica.
+    """
+    ready = list(filter(is_ready, pods))
+    numbers = _read_numbers(cluster, ready, services)
+    last = _read_last_requests(cluster, ready, [each for each in services if each.is_running], clock)
+    found = []
+    for service in services:
+        own, streams = numbers.get(service.key), None
+        if own is not None and (always_check_keda or (own.demand and not service.ready)):
+            streams = _count_streams(cluster, service, own)
+        seen = with_numbers(service, own, streams)
+        found.append(replace(seen, last_request=last.get(service.key, LastRequest())))
+    return found
+
+
+def numbers_of(metrics: Metrics) -> GatewayNumbers:
+    """Read the numbers of a gateway that has one service."""
+    pending = metrics.count("noctaya_gateway_pending")
+    unreadable = metrics.count("noctaya_gateway_key_file_unavailable")
+    return GatewayNumbers(
+        metrics.count("noctaya_gateway_demand"),
+        metrics.count("noctaya_gateway_held"),
+        pending,
+        1,
+        fullest=pending,
+        refused=metrics.count("noctaya_gateway_rejections_total", reason="queue_full"),
+        streams=metrics.count(STREAMS),
+        unreadable_keys="a key file can't be read" if unreadable else "",
+        malformed_keys=bool(metrics.count("noctaya_gateway_key_file_malformed")),
     )
 
 
-def read_gateways(cluster: Reader, namespace: str | None) -> tuple[GatewayView, ...]:
-    """The gateways that services share; none where the cluster or the user's rights have no such kind.
-
-    Raises:
-        ClusterError: they can't be read for another reason.
-    """
+def _read(cluster: Reader, page: Page[T], pod: Object) -> T | None:
+    """Read a page of a Pod; None if the Pod doesn't answer. Raises NotAllowed."""
     try:
-        return tuple(map(gateway_view_of, cluster.items(gateways_path(namespace))))
-    except (NotThere, NotAllowed):
-        return ()
+        return PodGateway(cluster, pod).read(page)
+    except NotAllowed as error:
+        raise NotAllowed("that needs permission to get pods/proxy") from error
+    except ClusterError:
+        return None
+
+
+def _ask_numbers(cluster: Reader, pod: Object) -> Mapping[Key, GatewayNumbers] | None:
+    """Ask a shared gateway for its list of services, and another gateway for its metrics."""
+    gateway = gateway_of(pod)
+    if not gateway.shared:
+        metrics = _read(cluster, METRICS, pod)
+        return None if metrics is None else {(gateway.namespace, gateway.name): numbers_of(metrics)}
+    if (listed := _read(cluster, SERVICES, pod)) is None:
+        return None
+    return {(each.namespace, each.name): GatewayNumbers.of(each) for each in listed.services}
+
+
+def _read_numbers(
+    cluster: Reader, pods: Sequence[Object], services: Sequence[ServiceView]
+) -> dict[Key, GatewayNumbers]:
+    """Sum the numbers of each service; a service whose gateways don't answer is absent."""
+    parts = defaultdict[Key, list[GatewayNumbers]](list)
+    for pod, answer in ask_each(pods, partial(_ask_numbers, cluster)):
+        if answer is None:
+            continue
+        for key, numbers in answer.items():
+            parts[key].append(numbers)
+        gateway = gateway_of(pod)
+        for each in services if gateway.shared else ():
+            if (each.namespace, each.gateway) == gateway[:2] and each.key not in answer:
+                parts[each.key].append(GatewayNumbers(0, 0, 0, 0, unaware=1))
+    return {key: reduce(add, each) for key, each in parts.items()}
+
+
+def _read_last_requests(
+    cluster: Reader, pods: Sequence[Object], services: Sequence[ServiceView], clock: Callable[[], datetime]
+) -> dict[Key, LastRequest]:
+    served = defaultdict(list)
+    for service in services:
+        for gateway in gateways_of(*service.key, service.gateway):
+            served[gateway].append(service)
+    asked = [pod for pod in pods if gateway_of(pod) in served]
+    parts = defaultdict[Key, list[LastRequest]](list)
+    for pod, (report, now) in ask_each(asked, lambda pod: (_read(cluster, ACTIVITY, pod), clock())):
+        gateway, began = gateway_of(pod), _ready_since(pod)
+        for each in served[gateway]:
+            last = LastRequest()
+            if report is not None:
+                activity = report.services.get("/".join(each.key) if gateway.shared else "")
+                last = last_request(activity, now, began=began, start=each.activation)
+            parts[each.key].append(last)
+    return {key: reduce(or_, each) for key, each in parts.items()}
+
+
+def _ready_since(pod: Object) -> datetime | None:
+    conditions = pod["status"]["conditions"]
+    since = next((each.get("lastTransitionTime") for each in conditions if each.get("type") == "Ready"), None)
+    try:
+        moment = datetime.fromisoformat(str(since))
+    except ValueError:
+        return None
+    return moment if moment.tzinfo else None
+
+
+def _count_streams(cluster: Reader, service: ServiceView, numbers: GatewayNumbers) -> int | None:
+    """Count the streams that KEDA has open to a service's aggregate scaler, or without one to its gateway.
+
+    Behind an LLMGateway they are those of all its services. None when the scaler can't be asked.
+    """
+    labels = f"{names.LABEL_SCALER}={service.name}"
+    if service.gateway:
+        labels = f"{names.LABEL_LLMGATEWAY}={service.gateway},{names.LABEL_SCALER}"
+    if not (scalers := own_pods(cluster, service.namespace, labels)):
+        return 0 if service.gateway else numbers.streams
+    answers = [_read(cluster, METRICS, pod) for pod in scalers if is_ready(pod)]
+    heard = [answer.count(STREAMS) for answer in answers if answer is not None]
+    return sum(heard) if heard else None

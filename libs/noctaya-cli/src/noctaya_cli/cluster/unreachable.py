@@ -1,9 +1,11 @@
-"""Why an API server gave no answer, in a sentence, out of what the HTTP client raised. Pure."""
+"""Why an API server gave no answer or did not accept the credential, in a sentence."""
 
 from __future__ import annotations
 
 import ssl
 from collections.abc import Iterator
+from datetime import datetime
+from pathlib import Path
 
 _TOLD = 300
 """Characters of a text that nobody wrote for people."""
@@ -34,6 +36,31 @@ def why(error: BaseException, *, server: str, seconds: float) -> str:
     if "SSLError" in kinds:
         return f"no TLS with {server}: {short(chain[-1])}"
     return f"{server}: {short(error)}"
+
+
+def credential_remark(certificate: str | None, *, now: datetime) -> str:
+    """What to do about a refused credential, in words that follow a sentence.
+
+    Args:
+        certificate: file of the client certificate that was shown, if one was.
+        now: what its end is compared with.
+    """
+    ends = _end(certificate) if certificate else None
+    if ends is not None and ends < now:
+        days = (now - ends).days
+        ago = f"{days} days ago" if days > 1 else f"at {ends:%Y-%m-%d %H:%M} UTC"
+        return f"its client certificate expired {ago}: get a new kubeconfig, or name another --context"
+    return "it may have expired: log in again, or name another --context"
+
+
+def _end(certificate: str) -> datetime | None:
+    from cryptography.x509 import load_pem_x509_certificate  # noqa: PLC0415 - only where something is wrong
+
+    try:
+        return load_pem_x509_certificate(Path(certificate).read_bytes()).not_valid_after_utc
+    except (OSError, ValueError):
+        # The server has judged it already; here it is only about a hint.
+        return None
 
 
 def short(error: BaseException) -> str:

@@ -4,35 +4,31 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.gateway.operations_port import operations_port
-from noctaya_api._shared.usage.gateway_usage import GatewayUsage, NotAUsagePage
+from noctaya_api._shared.usage.gateway_usage import GatewayUsage
 from noctaya_api._shared.usage.traffic import TrafficReading, creation_time, reading_of, sums
 from noctaya_api.v1alpha1.llmservice_usage import TrafficStatus
 
 from noctaya_cli.cluster.access import Cluster, ClusterError, NotAllowed
-from noctaya_cli.cluster.demand import AT_ONCE, Gateway, gateway_of, gateway_pods, gateways_of, pod_path
-from noctaya_cli.cluster.pod_metrics import has_address, name_of
-from noctaya_cli.views.objects import Object
-from noctaya_cli.views.usage.counting import (
-    Key,
-    Reading,
-    checked_page,
-    entries_of,
-    key_of,
-    report_of,
-    some_of,
+from noctaya_cli.cluster.gateway_client import OPENAPI, USAGE, InvalidPage, PodGateway
+from noctaya_cli.cluster.pods import (
+    Gateway,
+    ask_each,
+    gateway_of,
+    gateway_pods,
+    gateways_of,
+    has_address,
+    name_of,
 )
+from noctaya_cli.views.objects import Object
+from noctaya_cli.views.usage.counting import Key, Reading, entries_of, key_of, report_of, some_of
 from noctaya_cli.views.usage.report import ServiceRow, Traffic, UsageReport
 
-LARGEST_PAGE: Final = 32 << 20
-"""Bytes: 1,000 services with 100 key names each take some 20 MiB."""
 _FORBIDDEN: Final = (
     "the latest requests and tokens need permission to get pods/proxy, which is missing for {}"
 )
@@ -57,13 +53,12 @@ def read_usage(cluster: Cluster, namespace: str | None, services: Sequence[Objec
             served[gateway].append(key)
     asked = [pod for pod in pods if gateway_of(pod) in served and _has_counters(pod)]
     readings, unread = [], defaultdict[str, list[str]](list)
-    with ThreadPoolExecutor(AT_ONCE) as pool:
-        for pod, answer in zip(asked, pool.map(lambda pod: _ask(cluster, pod), asked), strict=True):
-            gateway = gateway_of(pod)
-            if isinstance(answer, str):
-                unread[answer].append(name_of(pod))
-            page = None if isinstance(answer, str) else answer
-            readings.append(Reading(services=served[gateway], shared=gateway.shared, page=page))
+    for pod, answer in ask_each(asked, lambda pod: _ask(PodGateway(cluster, pod))):
+        gateway = gateway_of(pod)
+        if isinstance(answer, str):
+            unread[answer].append(name_of(pod))
+        page = None if isinstance(answer, str) else answer
+        readings.append(Reading(services=served[gateway], shared=gateway.shared, page=page))
     notes = [note.format(some_of(pod_names)) for note, pod_names in unread.items()]
     reached = {key for reading in readings for key in reading.services}
     if without := [key[1] for key in map(key_of, services) if key not in reached]:
@@ -108,20 +103,17 @@ def _has_counters(pod: Object) -> bool:
     return has_address(pod) and (pod.get("status") or {}).get("phase") not in ("Succeeded", "Failed")
 
 
-def _ask(cluster: Cluster, pod: Object) -> GatewayUsage | str:
+def _ask(gateway: PodGateway) -> GatewayUsage | str:
     """A Pod's page, or the note that says why there is none."""
-    port = operations_port(pod)
     try:
-        return checked_page(
-            cluster.text(pod_path(pod, port, names.PATH_USAGE), largest=LARGEST_PAGE).encode(errors="replace")
-        )
-    except NotAUsagePage:
+        return gateway.read(USAGE)
+    except InvalidPage:
         failure = _INVALID
     except ClusterError:
         failure = _SILENT
     # An older gateway takes the path for the engine's, so any status or body may come. All list their pages.
     try:
-        pages = cluster.text(pod_path(pod, port, names.PATH_OPENAPI))
+        pages = gateway.read(OPENAPI)
     except NotAllowed:
         return _FORBIDDEN
     except ClusterError:

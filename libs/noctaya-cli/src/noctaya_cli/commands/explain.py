@@ -48,7 +48,7 @@ def explain(  # noqa: PLR0917
 ) -> None:
     """Show where recent cold starts spent their time, what is wrong, and how to fix it."""
     from noctaya_cli.control.choice import Purpose, choose  # noqa: PLC0415
-    from noctaya_cli.views import explain_page as page  # noqa: PLC0415
+    from noctaya_cli.views import explain as page  # noqa: PLC0415
 
     place = place_of(namespace, kubeconfig, context, local, run)
     with exit_on_error(role=OBSERVER):

@@ -43,7 +43,7 @@ def list_models(
     except OptionError as error:
         fail(str(error))
     if output is Format.JSON:
-        show_json(list(map(list_json, rows)))
+        show_json(list_json(rows))
         return
     show(draw_list(rows, width=terminal_width()))
     if hint:

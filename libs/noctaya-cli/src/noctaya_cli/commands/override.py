@@ -68,8 +68,7 @@ def _announce(control: Control, outcome: Outcome, output: Format) -> None:
     if output is Format.TEXT:
         show([keeping.sentence(outcome, control.target)])
         if (problem := outcome.degraded) and outcome.keep and not outcome.keep.asleep:
-            cause = " ".join(f"{problem.reason}: {problem.message}".split())
-            complain(f"{outcome.name} is degraded and may not start: {cause}", level="warning")
+            complain(f"{outcome.name} has failed and may not start: {problem.text}", level="warning")
     pinned = outcome.keep is not None and not (outcome.keep.asleep or outcome.keep.yielding)
     if pinned and isinstance(control, LocalControl) and (crowding := control.crowding(outcome.name)):
         complain(crowding, level="warning")

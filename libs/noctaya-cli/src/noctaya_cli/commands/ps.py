@@ -12,7 +12,7 @@ def ps(
     kubeconfig: Kubeconfig = None,
     context: Context = None,
 ) -> None:
-    """List the models that are loaded on this machine: their memory, and until when they stay.
+    """List the models that take memory on this machine, how much, and when they sleep.
 
     With -n, --context or --kubeconfig, list those of a cluster.
     """
@@ -24,13 +24,13 @@ def ps(
     with exit_on_error(role=OBSERVER):
         runs = local_controls(place)
         groups = [rows_of(place.cluster().fleet())] if place.only_cluster else map(run_rows, runs)
-        rows, now = [row for group in groups for row in group if row.is_loaded], datetime.now(UTC)
+        rows, now = [row for group in groups for row in group], datetime.now(UTC)
     if output is Format.JSON:
-        show_json([loaded_json(row, now) for row in rows])
+        show_json(loaded_json(rows, now))
         return
     show(draw_loaded(rows, now=now, width=terminal_width()))
     if not runs and not place.only_cluster:
         note(NO_RUN)
 
 
-COMMANDS = {ps: "List the models that are loaded."}
+COMMANDS = {ps: "List the models that take memory."}

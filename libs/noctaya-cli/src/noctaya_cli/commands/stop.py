@@ -37,7 +37,7 @@ def stop(  # noqa: PLR0917
 ) -> None:
     """Free a service's accelerators once its running answers have finished. The next request wakes it."""
     from noctaya_cli.control.choice import Purpose, choose  # noqa: PLC0415
-    from noctaya_cli.control.stopping import follow_stop, restart_cause  # noqa: PLC0415
+    from noctaya_cli.control.keeping import follow_stop, restart_cause  # noqa: PLC0415
     from noctaya_cli.views.service_view import view_of  # noqa: PLC0415
 
     with exit_on_error():

@@ -26,7 +26,7 @@ from noctaya_cli.commands.output import (
     exit_on_error,
     terminal_width,
 )
-from noctaya_cli.commands.status import cluster_to_list, draw_runs
+from noctaya_cli.commands.status import draw_runs
 
 if TYPE_CHECKING:
     from noctaya_cli.control.cluster import ClusterControl
@@ -60,7 +60,7 @@ def top(  # noqa: PLR0917
     place = Place(namespace=namespace, kubeconfig=kubeconfig, context=context, local=local)
     with exit_on_error(role=OBSERVER):
         beside_runs = bool(local_controls(place))
-        cluster = cluster_to_list(place, beside_runs=beside_runs, everywhere=everywhere)
+        cluster = place.cluster_to_list(beside_runs=beside_runs, everywhere=everywhere)
         if not sys.stdout.isatty():
             raise ClusterError("top needs a terminal; use `noctaya status -o json` in scripts")
         try:

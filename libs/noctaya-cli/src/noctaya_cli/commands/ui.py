@@ -39,21 +39,14 @@ def ui(  # noqa: PLR0917 - typer turns parameters into options
         places = Places(options=place)
         if run is not None and not places.runs():
             raise NoCluster(f"{NO_RUN} as process {run}")
-        try:
-            if not place.only_local:
-                cluster = place.cluster(everywhere=everywhere)
-                places = Places(options=place, cluster=cluster, everywhere=everywhere)
-        except NoCluster as error:
-            if place.only_cluster:
-                raise
-            if not places.runs():
-                raise NoCluster(f"{NO_RUN}, and {error}") from error
+        cluster = place.cluster_to_list(beside_runs=bool(places.runs()), everywhere=everywhere)
+        places = Places(options=place, cluster=cluster, everywhere=everywhere)
         browse = browse and sys.stdout.isatty() and has_desktop()
         asyncio.run(serve(places, port=port, browse=browse, announce=_announce))
 
 
 def _announce(url: str) -> None:
-    typer.echo(f"{url}\nWhoever has this address can use the page on this machine as you. Ctrl-C ends it.")
+    typer.echo(f"{url}\nAnyone on this machine who has this address can act as you. Ctrl-C ends it.")
 
 
 COMMANDS: dict[Callable[..., None], str] = {ui: "Open a page with services, timelines, usage and logs."}

@@ -26,7 +26,6 @@ from noctaya_cli.commands.options import (
     service_or_model,
 )
 from noctaya_cli.commands.output import OBSERVER, exit_on_error, note, show, show_json, terminal_width
-from noctaya_cli.commands.status import cluster_to_list
 
 if TYPE_CHECKING:
     from noctaya_cli.control.choice import Place
@@ -152,7 +151,7 @@ def _sources(
         if query.service is not None and not runs[0].run.service(query.service):
             raise ClusterError(f"process {place.run} serves no {query.service}")
         return [(run_title(runs[0]), runs[0].usage(query.service))], None
-    cluster_of = partial(cluster_to_list, place, beside_runs=True, everywhere=everywhere)
+    cluster_of = partial(place.cluster_to_list, beside_runs=True, everywhere=everywhere)
     try:
         here = current_usage(runs, query) if current else machine_usage(runs, query)
     except ClusterError as error:

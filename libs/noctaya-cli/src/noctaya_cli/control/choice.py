@@ -13,7 +13,7 @@ from enum import Enum, auto
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from noctaya_cli.cluster.access import ClusterError, NoCluster, connect
+from noctaya_cli.cluster.access import ClusterError, NoCluster, NoKubeconfig, connect
 from noctaya_cli.control.interface import Control
 from noctaya_cli.control.local import LocalControl
 from noctaya_cli.local.log_files import replica_logs
@@ -65,6 +65,17 @@ class Place:
 
         return ClusterControl(cluster, self.namespace, everywhere=everywhere)
 
+    def cluster_to_list(self, *, beside_runs: bool, everywhere: bool) -> ClusterControl | None:
+        """Return its cluster; None if only this machine is asked for, or only this machine has services."""
+        try:
+            return None if self.only_local else self.cluster(everywhere=everywhere)
+        except NoCluster as error:
+            if self.only_cluster:
+                raise
+            if not beside_runs:
+                raise NoCluster(_nowhere(error)) from error
+            return None
+
 
 def local_controls(place: Place) -> list[LocalControl]:
     """The runs that go on, the oldest first; none if a cluster was named."""
@@ -93,7 +104,7 @@ def choose(place: Place, name: str, purpose: Purpose, *, remark: Callable[[str],
         in_cluster = cluster is not None and cluster.has(name)
     except NoCluster as error:
         if not here:
-            raise NoCluster(_not_here(name, live, place) + ("" if live else f", and {error}")) from error
+            raise NoCluster(_not_here(name, live, place) if live else _nowhere(error)) from error
         in_cluster = False
     except ClusterError as error:
         if not here:
@@ -107,6 +118,13 @@ def choose(place: Place, name: str, purpose: Purpose, *, remark: Callable[[str],
             _in_both(name, cluster, purpose, remark)
         return cluster
     return _one_of(here, name, live, place)
+
+
+def _nowhere(error: NoCluster) -> str:
+    """Say that there is neither a run nor a cluster. Only a user who has named a kubeconfig hears of it."""
+    if isinstance(error, NoKubeconfig):
+        return f"{NO_RUN}, and no cluster is set up; `noctaya list` shows your models"
+    return f"{NO_RUN}, and {error}"
 
 
 def _in_both(name: str, cluster: ClusterControl, purpose: Purpose, remark: Callable[[str], None]) -> None:

@@ -7,17 +7,21 @@ from dataclasses import replace
 from datetime import UTC, datetime
 
 from noctaya_api import names
+from noctaya_api._shared.scaling.stop import VALID_FOR, StopRequest, parse_stop
 from noctaya_api.keep import Keep
+from noctaya_api.v1alpha1.llmservice_status import StopState
 
-from noctaya_cli.cluster.absent import absent
-from noctaya_cli.cluster.access import Cluster, NotAllowed, NotThere, service_path
+from noctaya_cli.cluster.absent import read_service
+from noctaya_cli.cluster.access import Cluster, ClusterError, NotAllowed, NotThere, service_path
 from noctaya_cli.cluster.explain import explain
+from noctaya_cli.cluster.gateway_client import GatewayClient, PodGateway
 from noctaya_cli.cluster.logs import read_logs
+from noctaya_cli.cluster.pods import gateway_of, gateway_pods, gateways_of, is_ready
 from noctaya_cli.cluster.status import read_fleet, read_services
-from noctaya_cli.cluster.stopping import request_stop, stop_progress
 from noctaya_cli.cluster.usage import read_usage
 from noctaya_cli.views.explain import Explanation
 from noctaya_cli.views.objects import Object
+from noctaya_cli.views.service_view import ServiceView
 from noctaya_cli.views.status import Fleet
 from noctaya_cli.views.usage.report import UsageReport
 
@@ -50,7 +54,7 @@ class ClusterControl:
 
     def explain(self, name: str) -> Explanation:
         """The service, its gateways' numbers and its Events."""
-        return replace(explain(self.cluster, self.namespace, name, now=datetime.now(UTC)), target=self.target)
+        return replace(explain(self.cluster, self.service(name), now=datetime.now(UTC)), target=self.target)
 
     def usage(self, name: str | None = None) -> UsageReport:
         """From the services' status and the gateways' Pods."""
@@ -61,10 +65,7 @@ class ClusterControl:
 
     def service(self, name: str) -> Object:
         """The stored object."""
-        try:
-            return self.cluster.get(service_path(self.namespace, name))
-        except NotThere as error:
-            raise absent(self.cluster, self.namespace, name) from error
+        return read_service(self.cluster, self.namespace, name)
 
     def write_keep(self, service: Object, keep: Keep | None) -> None:
         """Patch the annotation, and nothing else."""
@@ -73,13 +74,7 @@ class ClusterControl:
             "resourceVersion": metadata.get("resourceVersion"),
             "annotations": {names.ANNOTATION_KEEP: None if keep is None else keep.text},
         }
-        try:
-            self.cluster.merge(service_path(self.namespace, str(metadata.get("name"))), {"metadata": change})
-        except NotAllowed as error:
-            raise NotAllowed(
-                f"{error}; you need permission to get and patch llmservices.{names.GROUP} in namespace "
-                f"{self.namespace}"
-            ) from error
+        self._patch_metadata(str(metadata.get("name")), change)
 
     def logs(
         self, name: str, *, follow: bool, tail: int | None, failed: bool, remark: Callable[[str], None]
@@ -90,9 +85,39 @@ class ClusterControl:
         )
 
     def request_stop(self, name: str, *, drain: bool) -> str:
-        """Ask the operator."""
-        return request_stop(self.cluster, self.namespace, name, drain=drain)
+        """Write the annotation `stop`. The operator does the rest, even if the command is killed."""
+        self.service(name)  # also sets the cluster's clock
+        token = StopRequest(self.now(), drain=drain).text
+        self._patch_metadata(name, {"annotations": {names.ANNOTATION_STOP: token}})
+        return token
 
     def stop_progress(self, name: str, token: str) -> tuple[str, bool]:
-        """What the operator says of the request."""
-        return stop_progress(self.cluster, self.namespace, name, token)
+        """Read what the operator says of the request. Raises ClusterError if the stop has failed."""
+        service = self.service(name)
+        stop = (service.get("status") or {}).get("lastStop") or {}
+        annotation = ((service.get("metadata") or {}).get("annotations") or {}).get(names.ANNOTATION_STOP)
+        # A later stop request replaces this one, and stops the same replicas.
+        if stop and stop.get("request") in {token, annotation}:
+            if stop.get("state") == StopState.FAILED:
+                raise ClusterError(f"{self.namespace}/{name} was not stopped: {stop.get('message')}")
+            return str(stop.get("message")), stop.get("state") == StopState.STOPPED
+        if annotation is None:
+            raise ClusterError(f"{self.namespace}/{name} was not stopped: the request was withdrawn")
+        if (request := parse_stop(token)) is None or self.now() - request.time > VALID_FOR:
+            raise ClusterError(f"no operator has taken up the request to stop {name}; run `noctaya doctor`")
+        return "waiting for the operator", False
+
+    def gateway(self, service: ServiceView) -> GatewayClient:
+        """Find a ready Pod among the service's gateways."""
+        own = gateways_of(*service.key, service.gateway)
+        for pod in filter(is_ready, gateway_pods(self.cluster, service.namespace)):
+            if (gateway := gateway_of(pod)) in own:
+                return PodGateway(self.cluster, pod, service="/".join(service.key) if gateway.shared else "")
+        raise ClusterError(f"no gateway of {service.name} is ready; run `noctaya doctor`")
+
+    def _patch_metadata(self, name: str, change: Object) -> None:
+        try:
+            self.cluster.merge(service_path(self.namespace, name), {"metadata": change})
+        except NotAllowed as error:
+            needed = f"get and patch llmservices.{names.GROUP} in namespace {self.namespace}"
+            raise NotAllowed(f"{error}; you need permission to {needed}") from error

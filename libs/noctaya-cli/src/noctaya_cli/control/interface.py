@@ -12,9 +12,11 @@ from typing import TYPE_CHECKING, Protocol
 if TYPE_CHECKING:
     from noctaya_api.keep import Keep
 
+    from noctaya_cli.cluster.gateway_client import GatewayClient
     from noctaya_cli.views.explain import Explanation
     from noctaya_cli.views.hint import Target
     from noctaya_cli.views.objects import Object
+    from noctaya_cli.views.service_view import ServiceView
     from noctaya_cli.views.status import Fleet
     from noctaya_cli.views.usage.report import UsageReport
 
@@ -62,3 +64,6 @@ class Control(Protocol):
 
     def stop_progress(self, name: str, token: str) -> tuple[str, bool]:
         """A line about a stop, and whether it is done."""
+
+    def gateway(self, service: ServiceView) -> GatewayClient:
+        """Return the client of one gateway process, whose pages list only this service."""

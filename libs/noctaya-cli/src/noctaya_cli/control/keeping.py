@@ -1,6 +1,6 @@
-"""`noctaya wake|pin|unpin|sleep SERVICE`: the annotation `keep` of a service, changed and waited for.
+"""`noctaya wake|pin|unpin|sleep|stop SERVICE`: changing what holds for a service, and waiting for it.
 
-Nothing but that annotation is written; the operator or the run does the rest. What another person changes at
+Nothing but an annotation is written; the operator or the run does the rest. What another person changes at
 the same time is never overwritten unseen: a change is made to the object that was read, or is decided anew.
 """
 
@@ -19,7 +19,7 @@ from noctaya_api.v1alpha1.llmservice_status import StandbyState
 
 from noctaya_cli.cluster.access import WRITE_ATTEMPTS, ClusterError, Outdated
 from noctaya_cli.control.interface import Control
-from noctaya_cli.text.standby_text import state_text
+from noctaya_cli.text.status_text import state_text, window_in_force
 from noctaya_cli.views.hint import Target
 from noctaya_cli.views.objects import Object
 from noctaya_cli.views.service_advice import advice_on
@@ -27,8 +27,9 @@ from noctaya_cli.views.service_view import Problem, ServiceView, view_of
 
 INTERVAL: Final = 1.0
 """Seconds between two looks at the service while it is waited for."""
+STOP_INTERVAL: Final = 0.25
 DEGRADED_LIMIT: Final = 60.0
-"""Seconds a service may be degraded before waiting for it ends; gateways are told after as long."""
+"""Seconds a service may be degraded before waiting for it ends; gateways give up after as long."""
 _USUAL: Final = "5m"
 """Default of `activationTimeout` and of `scaleDownStabilization`."""
 
@@ -144,7 +145,7 @@ def change(control: Control, name: str, decide: Decide, *, pin_for: float = 0) -
             keep=wanted,
             changed=wanted != found.keep or (wanted is None and stored is not None),
             scheduled=bool((found.spec.get("scaling") or {}).get("schedules")),
-            degraded=_degraded(found.view),
+            degraded=found.view.degraded,
             standby=bool(found.view.standby_period),
         )
         if pin_for and outcome.standby and wanted is not None and wanted.yielding:
@@ -202,7 +203,7 @@ def follow(
         if done:
             return
         view = view_of(raw)
-        broken = _degraded(view)
+        broken = view.degraded
         if broken is not None and broken.reason == ObservationReason.START_FAILED and view.turn:
             broken = None  # the next start waits for its turn, and may succeed
         if view.phase == Phase.LOADING:
@@ -219,6 +220,40 @@ def follow(
         pause(min(INTERVAL, max(0.0, begun + timeout - clock())))
 
 
+def restart_cause(service: ServiceView) -> str:
+    """What starts a stopped service again without a request; empty if nothing does."""
+    if service.asleep:
+        return ""
+    if service.keep:
+        return "`noctaya wake` or `noctaya pin`"
+    if window := window_in_force(service.schedule):
+        return f"the schedule {window.get('name')}"
+    return "spec.scaling.min" if service.minimum else ""
+
+
+def follow_stop(
+    control: Control,
+    name: str,
+    token: str,
+    *,
+    timeout: float,
+    clock: Callable[[], float],
+    pause: Callable[[float], None],
+) -> Iterator[str]:
+    """A line whenever something changes, until the replicas are gone. Raises `WaitTimeout`."""
+    deadline, shown = clock() + timeout, ""
+    while True:
+        line, done = control.stop_progress(name, token)
+        if line != shown:
+            shown = line
+            yield line
+        if done:
+            return
+        if clock() >= deadline:
+            raise WaitTimeout(f"{name}: not stopped within {timeout:g} s; last seen: {line}")
+        pause(STOP_INTERVAL)
+
+
 def sentence(outcome: Outcome, target: Target) -> str:
     """What holds from now on."""
     where, keep = target.label(outcome.namespace, outcome.name), outcome.keep
@@ -231,15 +266,15 @@ def sentence(outcome: Outcome, target: Target) -> str:
     unpin = target.hint(f"`noctaya unpin {outcome.name} -n {outcome.namespace}`")
     if keep.asleep:
         waking = "" if keep.until is not None else f"; {unpin} ends that"
-        none = "no replica, not even on standby" if outcome.standby else "no replica"
-        return f"{where} is{already} put to sleep{end}: {none}, requests are refused{waking}."
+        none = "no engine runs, not even on standby," if outcome.standby else "no engine runs,"
+        return f"{where} is{already} put to sleep{end}: {none} and requests are refused{waking}."
     lasting = "" if keep.until is not None else f" until {unpin}"
     if outcome.standby and keep.yielding:
         return f"{where} is woken, and stays awake{end}{lasting} unless another model needs its device."
     if outcome.standby:
         return f"{where} is{already} kept awake{end}{lasting}; other models on its device wait meanwhile."
-    plural = "s" if keep.replicas != 1 else ""
-    return f"{where} is{already} kept awake with at least {keep.replicas} replica{plural}{end}{lasting}."
+    replicas = f" with at least {keep.replicas} replicas" if keep.replicas > 1 else ""
+    return f"{where} is{already} kept awake{replicas}{end}{lasting}."
 
 
 def json_of(outcome: Outcome, *, reached: bool | None) -> dict[str, Any]:
@@ -261,7 +296,7 @@ def json_of(outcome: Outcome, *, reached: bool | None) -> dict[str, Any]:
 
 def _look(service: Object, outcome: Outcome, target: Target) -> tuple[str, bool]:
     unseen = f"the {'run' if target.local else 'operator'} has not seen it yet"
-    status = service.get("status") or {}
+    status, view = service.get("status") or {}, view_of(service)
     keep = outcome.pin or outcome.keep
     seen = status.get("keep") or {}
     if keep is None:
@@ -269,19 +304,22 @@ def _look(service: Object, outcome: Outcome, target: Target) -> tuple[str, bool]
         return (decides, True) if not seen else (unseen, False)
     until = time_text(keep.until) if keep.until is not None else None
     known = (seen.get("state"), seen.get("replicas"), seen.get("until"))
-    if known != (str(keep.state), min(keep.replicas, view_of(service).maximum), until):
+    if known != (str(keep.state), min(keep.replicas, view.maximum), until):
         return unseen, False
     conditions = [each for each in status.get("conditions") or () if each.get("type") == ConditionType.KEPT]
     condition = conditions[0] if conditions else {}
-    problem = _degraded(view := view_of(service))
-    line = f"{status.get('phase') or 'Unknown'}: {condition.get('message') or 'on its way'}"
+    line = f"{view.state}: {condition.get('message') or 'on its way'}"
     reached = condition.get("status") == "True"
     if view.standby_period and not keep.asleep:
         # A replica on standby is ready too, and the pin of a wake is not worth a word.
         reached = reached and view.standby.get("state") == StandbyState.AWAKE
-        doing = state_text(view.standby) if view.standby else view.turn.get("message") or "not resident yet"
-        line = f"{view.phase}: {doing}"
-    if problem is not None:
+        doing = (
+            state_text(view.standby)
+            if view.standby
+            else view.turn.get("message") or "its engine has not started yet"
+        )
+        line = f"{view.state}: {doing}"
+    if problem := view.degraded:
         line += f" ({problem.reason}: {(view.failure or problem).message})"
     return " ".join(line.split()), reached
 
@@ -320,7 +358,3 @@ def _as_a_request(spec: Object) -> float:
         )
     except ValueError as error:
         raise ClusterError(f"spec.scaling: {error}; say how long with --for") from error
-
-
-def _degraded(view: ServiceView) -> Problem | None:
-    return next((problem for problem in view.problems if problem.condition == ConditionType.DEGRADED), None)

@@ -4,28 +4,25 @@ from __future__ import annotations
 
 import contextlib
 import fcntl
-import math
 import time
+from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final
 
 from noctaya_api import names
-from noctaya_api._shared.usage.gateway_usage import NotAUsagePage, parse_gateway_usage
 from noctaya_api.keep import Keep, keep_of, time_text
 
 from noctaya_cli.cluster.access import ClusterError, NotThere, Outdated
-from noctaya_cli.control.local_pages import read_page
+from noctaya_cli.cluster.gateway_client import ACTIVITY, USAGE, GatewayClient, RunGateway
 from noctaya_cli.local.request_files import RequestFiles
 from noctaya_cli.local.runs import Run, RunningService, RunState, read_run
-from noctaya_cli.views.activity import last_request, parse_activity, unseen_before
-from noctaya_cli.views.demand import GatewayNumbers
-from noctaya_cli.views.gateway_trouble import with_trouble
+from noctaya_cli.views.demand import last_request
 from noctaya_cli.views.hint import Target
-from noctaya_cli.views.next_sleep import NextSleep, is_running, next_sleep
+from noctaya_cli.views.memory import Holder
 from noctaya_cli.views.objects import Object
-from noctaya_cli.views.service_view import ServiceView, view_of
+from noctaya_cli.views.service_view import ServiceView
 from noctaya_cli.views.status import Fleet
 
 if TYPE_CHECKING:  # `status` does without these, and without what single methods import
@@ -43,6 +40,7 @@ class LocalControl:
     def __init__(self, run: Run, *, among_others: bool = False) -> None:
         self.run = run
         self.target = Target(local=True, run=run.state.pid if among_others else None)
+        self._gateway = RunGateway(run.state.operations)
 
     def now(self) -> datetime:
         """The time of this machine."""
@@ -50,15 +48,18 @@ class LocalControl:
 
     def fleet(self) -> Fleet:
         """Its services in the order of its manifests; none if it has ended."""
-        state = self.state()
-        services = state.services if state else ()
+        state = self.state() or self.run.state.model_copy(update={"services": (), "memory": ()})
+        problems = [f"{name} is left out: {reason}" for name, reason in state.left_out.items()]
+        if state.edit_refusal:
+            problems.insert(0, f"The last edit was refused and changed nothing: {state.edit_refusal}")
+        hint = f" in {state.models_file}; `noctaya add MODEL` adds one" if state.models_file else ""
         return Fleet(
-            services=tuple(map(_view, services)),
-            numbers={(each.namespace, each.name): found for each in services if (found := _numbers(each))},
+            services=tuple(self._views(state, state.services)),
             target=self.target,
-            address=self.run.state.url,
-            sleeps=self._sleeps(services),
-            memory=state.memory if state else (),
+            address=state.url,
+            memory=state.memory,
+            file_problems=tuple(problems),
+            empty="No models." if problems else f"No models{hint}.",
         )
 
     def state(self) -> RunState | None:
@@ -68,30 +69,23 @@ class LocalControl:
 
     def explain(self, name: str) -> Explanation:
         """The service, the gateway's numbers and the latest events."""
-        from noctaya_cli.views.explain import Happening, explanation_of  # noqa: PLC0415
+        from noctaya_cli.views.explain import Explanation  # noqa: PLC0415
 
-        running = self._running(name)
-        events = tuple(
-            Happening(at=each.at, reason=each.reason, note=each.note, warning=each.warning)
-            for each in running.events
-        )
-        found = explanation_of(
-            _view(running), _numbers(running), events=events, now=self.now(), target=self.target
-        )
-        return replace(found, sleep=self._sleeps([running]).get((running.namespace, name)))
+        (view,) = self._views(self.state() or self.run.state, [self._running(name)])
+        return Explanation(service=view, now=self.now(), target=self.target)
 
     def usage(self, name: str | None = None) -> UsageReport:
         """From the run's file and its gateway; no services if it has ended."""
-        from noctaya_cli.views.usage.counting import Reading, checked_page, report_of  # noqa: PLC0415
+        from noctaya_cli.views.usage.counting import Reading, report_of  # noqa: PLC0415
 
         services = self._services() if name is None else (self._running(name),)
         page, notes = None, []
         try:
-            page = checked_page(read_page(self.run.state, names.PATH_USAGE)) if services else None
+            page = self._gateway.read(USAGE) if services else None
         except NotThere:
             notes.append("requests and tokens are unknown: this run is of an older release")
-        except (ClusterError, NotAUsagePage) as error:
-            notes.append(f"requests and tokens are unknown: the run gave no valid answer: {error}")
+        except ClusterError as error:
+            notes.append(f"requests and tokens are unknown: {error}")
         reading = Reading(services=[(each.namespace, each.name) for each in services], shared=True, page=page)
         return report_of([each.object for each in services], [reading], now=self.now(), notes=notes)
 
@@ -109,7 +103,7 @@ class LocalControl:
         wanted = None if keep is None else (keep.state, keep.until and time_text(keep.until), keep.replicas)
         deadline = time.monotonic() + CONFIRMATION_TIMEOUT
         while time.monotonic() < deadline:
-            seen = view_of(self._running(name).object).keep
+            seen = self._running(name).view.keep
             if wanted == ((seen["state"], seen.get("until"), seen["replicas"]) if seen else None):
                 return
             time.sleep(INTERVAL)
@@ -118,9 +112,7 @@ class LocalControl:
         """A warning if keeping `name` awake lacks room, or leaves none for another service; else empty."""
         from noctaya_cli.control.crowding import crowding  # noqa: PLC0415
 
-        run = read_run(self.run.directory)
-        services = run.state.services if run is not None else ()
-        return crowding(name, {each.name: each.needs for each in services if each.needs is not None})
+        return crowding(name, {each.name: each.needs for each in self._services() if each.needs is not None})
 
     def logs(
         self, name: str, *, follow: bool, tail: int | None, failed: bool, remark: Callable[[str], None]
@@ -142,8 +134,12 @@ class LocalControl:
         running = self._running(name)
         if self._files(name).stop() is None and not set(token.split()) & set(running.replicas):
             waiting = "; waiting requests start it again" if running.held else ""
-            return ("stopped" if token else "no replica was running") + waiting, True
-        return view_of(running.object).stopping or "stopping its replicas", False
+            return ("stopped" if token else "it was not running") + waiting, True
+        return running.view.stopping or "stopping its engine", False
+
+    def gateway(self, service: ServiceView) -> GatewayClient:
+        """Return the client of the run's only gateway."""
+        return RunGateway(self.run.state.operations, url=service.url, service="/".join(service.key))
 
     def _services(self) -> tuple[RunningService, ...]:
         return state.services if (state := self.state()) else ()
@@ -153,21 +149,26 @@ class LocalControl:
         annotations = {} if keep is None else {names.ANNOTATION_KEEP: keep.text}
         return {**running.object, "metadata": {**running.object["metadata"], "annotations": annotations}}
 
-    def _sleeps(self, services: Sequence[RunningService]) -> dict[tuple[str, str], NextSleep | None]:
-        """The next sleep of those that run. The gateway is asked only if there are any."""
-        running = [(each, view) for each in services if is_running(view := view_of(each.object))]
+    def _views(self, state: RunState, services: Sequence[RunningService]) -> Iterator[ServiceView]:
+        """Add memory and last request to each service. The gateway is asked only if any is running."""
+        held = defaultdict[str, dict[str, Holder]](dict)
+        for device in state.memory:
+            for holder in device.holders:
+                held[holder.service][device.name] = holder
         report, began = None, None
-        with contextlib.suppress(ClusterError, NotAUsagePage):
-            if running:
-                report = parse_activity(read_page(self.run.state, names.PATH_ACTIVITY))
-                began = parse_gateway_usage(read_page(self.run.state, names.PATH_USAGE)).started
-        now, found = self.now(), {}
-        for each, view in running:
-            key = f"{each.namespace}/{each.name}"
-            unseen = math.inf if began is None else unseen_before(began, view)
-            last = last_request((report or {}).get(key), now, unseen_until=unseen)
-            found[each.namespace, each.name] = next_sleep(self._object(each), view, last, now)
-        return found
+        with contextlib.suppress(ClusterError):
+            if any(each.view.is_running for each in services):
+                report = self._gateway.read(ACTIVITY).services
+                began = self._gateway.read(USAGE).started
+        now = self.now()
+        for each in services:
+            view = replace(each.view, memory=held[each.name])
+            if view.is_running:
+                # Without an answer, a request may have ended at any time until now.
+                activity = (report or {}).get("/".join(view.key))
+                last = last_request(activity, now, began=began or now, start=view.activation)
+                view = replace(view, stored=self._object(each), last_request=last)
+            yield view
 
     def _files(self, name: str) -> RequestFiles:
         return RequestFiles(self.run.directory, name)
@@ -193,21 +194,3 @@ class LocalControl:
 
 def _manifest_keep(running: RunningService) -> Keep | None:
     return keep_of(running.object["metadata"]["annotations"])
-
-
-def _view(running: RunningService) -> ServiceView:
-    return with_trouble(view_of(running.object), _numbers(running))
-
-
-def _numbers(running: RunningService) -> GatewayNumbers | None:
-    if running.demand is None or running.held is None or running.pending is None:
-        return None
-    return GatewayNumbers(
-        running.demand,
-        running.held,
-        running.pending,
-        1,
-        fullest=running.pending,
-        unreadable_keys=running.unreadable_keys,
-        malformed_keys=running.malformed_keys,
-    )

@@ -71,7 +71,7 @@ def _replicas(
     if not shown:
         remark(f"{name} has not been started" + ("; waiting for a start" if follow else ""))
     elif run.live and not running:
-        remark(f"no replica of {name} runs; this is the output of the last one")
+        remark(f"{name} is not running; this is the output of its last start")
     logs = [_Log(path) for path in shown]
     for log in logs:
         lines = log.new_lines(to_the_end=not follow)

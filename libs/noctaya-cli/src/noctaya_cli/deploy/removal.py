@@ -5,6 +5,7 @@ from contextlib import suppress
 
 from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
 
+from noctaya_cli.cluster.absent import read_service
 from noctaya_cli.cluster.access import (
     Cluster,
     ClusterError,
@@ -14,7 +15,6 @@ from noctaya_cli.cluster.access import (
     gateways_path,
     service_path,
 )
-from noctaya_cli.cluster.stopping import read_service
 from noctaya_cli.deploy.aliases import alias_patch, aliases_of, recorded_aliases, without_services
 from noctaya_cli.deploy.gateways import update_gateway
 from noctaya_cli.deploy.manifests import token_secret_name

@@ -7,12 +7,11 @@ import time
 from collections.abc import Callable, Sequence
 
 from noctaya_api._shared.standby.messages import SupervisorState
-from noctaya_api.gateway_services import ListedStandby
+from noctaya_api.gateway_services import ListedService, ListedStandby
 
 from noctaya_cli.local.display.sentences import describe_wake
 from noctaya_cli.local.events import EventKind, EventLog
 from noctaya_cli.local.gateway.process import Gateway
-from noctaya_cli.local.gateway.stats import GatewayStats
 from noctaya_cli.local.replicas.failure import Failure
 from noctaya_cli.local.replicas.freeze import Signs, read_load
 from noctaya_cli.local.replicas.replica import Replica
@@ -43,7 +42,9 @@ class GatewayWatch:
         timelines: TimelineRecorder,
         standby_key: str = "",
     ) -> None:
-        self.stats: GatewayStats | None = None
+        self.stats: ListedService | None = None
+        self.asked_at = 0.0
+        """When the gateway was asked for `stats`, in seconds of time.monotonic()."""
         self._gateway = gateway
         self._service = service
         self._events = events
@@ -92,7 +93,7 @@ class GatewayWatch:
     async def look(self) -> None:
         """Read the numbers once."""
         self._look_wanted.clear()
-        stats = await self._gateway.stats(self._service)
+        stats, asked_at = await self._read()
         if stats is not None:
             before = self.stats
             if self._standby_key and (
@@ -102,7 +103,7 @@ class GatewayWatch:
             if stats.standby is not None:
                 self._report_standby(stats.standby)
             self._report(stats)
-        self.stats = stats
+        self.stats, self.asked_at = stats, asked_at
 
     async def pause(self) -> None:
         """Wait until the next look is due."""
@@ -116,18 +117,22 @@ class GatewayWatch:
             return
         await asyncio.sleep(DRAIN_SETTLE)
         while True:
-            stats = await self._gateway.stats(self._service)
+            stats, _ = await self._read()
             if stats is None and (self._gateway.stopping or not self._gateway.slow):
                 return
             if stats is not None and stats.pending <= stats.held:
                 return
             await asyncio.sleep(STATS_INTERVAL)
 
+    async def _read(self) -> tuple[ListedService | None, float]:
+        listing = await self._gateway.stats(self._service)
+        return (None, 0.0) if listing is None else (listing.services.get(self._service), listing.asked_at)
+
     def _last_output(self) -> float:
         if (stats := self.stats) is None or stats.progress_seconds is None:
             return -math.inf
         # The event loop's clock need not be that of `asked_at`.
-        age = time.monotonic() - stats.asked_at + stats.progress_seconds
+        age = time.monotonic() - self.asked_at + stats.progress_seconds
         return asyncio.get_running_loop().time() - age
 
     async def _follow_activations(self) -> None:
@@ -158,15 +163,15 @@ class GatewayWatch:
             text = f"{what}; `noctaya logs {self._service} --local` says why"
             self._events.emit(EventKind.WARNING, {"text": text}, service=self._service)
 
-    def _report(self, stats: GatewayStats) -> None:
+    def _report(self, stats: ListedService) -> None:
         before = self.stats
         if before is None or (stats.demand, stats.pending) != (before.demand, before.pending):
             details = {"demand": stats.demand, "pending": stats.pending}
             self._events.emit(EventKind.DEMAND, details, service=self._service)
-        for name, reason in stats.unreachable.items():
+        for name, reason in stats.unreachable_names.items():
             if name not in self._unreachable:
                 self._events.emit(EventKind.NOTE, {"text": reason}, service=self._service)
-        self._unreachable = set(stats.unreachable)
+        self._unreachable = set(stats.unreachable_names)
         last = self._timelines.last(self._service)
         if not self._activated or (last is not None and last.resident):
             return

@@ -47,7 +47,8 @@ class Lookout:
         while True:
             if self._resting():
                 was_slow = self._gateway.slow
-                found = await self._gateway.all_stats() or {}
+                listing = await self._gateway.all_stats()
+                found = listing.services if listing else {}
                 for name, service in self._resting().items():
                     if was_slow or self._gateway.slow or found.get(name) != service.stats:
                         service.wake()

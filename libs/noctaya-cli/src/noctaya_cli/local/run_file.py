@@ -1,4 +1,4 @@
-"""What a `noctaya run` tells other commands on this machine: a file in its directory."""
+"""The file in a run's directory from which other commands on this machine read its state."""
 
 from __future__ import annotations
 
@@ -10,16 +10,12 @@ from pathlib import Path
 from typing import Any, Final
 
 from noctaya_cli.local.control_file import ControlFile
-from noctaya_cli.local.display.sentences import describe
-from noctaya_cli.local.events import EventKind
-from noctaya_cli.local.runs import FILE, RecentEvent, RunningService, RunState, born
-from noctaya_cli.local.service_object import object_of, timestamp
+from noctaya_cli.local.runs import FILE, RunState, born
 from noctaya_cli.local.status import ServiceStatus
 from noctaya_cli.views.memory import DeviceMemory
 
 INTERVAL: Final = 0.25
 """Seconds between two looks for something new to write."""
-WARNINGS: Final = frozenset({EventKind.WARNING, EventKind.REPLICA_EXITED, EventKind.REPLICA_UNREADY})
 
 
 class RunFile:
@@ -75,37 +71,6 @@ class RunFile:
         for status in self._statuses():
             known = before.get(status.name)
             if known is None or known[0] is not status:
-                known = status, service_of(status).model_dump()
+                known = status, status.published.model_dump()
             self._dumps[status.name] = known
         return [dump for _, dump in self._dumps.values()]
-
-
-def service_of(status: ServiceStatus) -> RunningService:
-    """What others are told of a service."""
-    return RunningService(
-        namespace=status.namespace,
-        name=status.name,
-        url=status.url,
-        object=object_of(status),
-        demand=status.demand,
-        pending=status.pending,
-        held=status.held,
-        needs=status.needs,
-        routed=status.routed,
-        unreadable_keys=status.unreadable_keys,
-        malformed_keys=status.malformed_keys,
-        planned_size=status.plan.turns.size if status.plan else None,
-        measured_size=status.measured_size,
-        vendor=status.plan.turns.vendor if status.plan else "",
-        context=status.plan.context if status.plan else None,
-        replicas=status.replica_names,
-        events=tuple(
-            RecentEvent(
-                at=timestamp(event.wall),
-                reason=event.kind.title().replace("_", ""),
-                note=(describe(event) or "").removeprefix(f"{event.kind}: "),
-                warning=event.kind in WARNINGS,
-            )
-            for event in status.events
-        ),
-    )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
 from typing import Any, Final
@@ -11,22 +11,16 @@ from pydantic import BaseModel, ConfigDict, ValidationError
 
 from noctaya_cli.local.machine import is_running, state_directory
 from noctaya_cli.models.size import Capacity, Size
+from noctaya_cli.views.demand import GatewayNumbers
+from noctaya_cli.views.gateway_trouble import with_numbers
 from noctaya_cli.views.memory import DeviceMemory
+from noctaya_cli.views.service_view import Happening, ServiceView, view_of
 
 FILE: Final = "status.json"
 
 
 class _Document(BaseModel):
     model_config = ConfigDict(frozen=True, extra="ignore")
-
-
-class RecentEvent(_Document):
-    """Something that happened to a service, like an Event of a cluster."""
-
-    at: str
-    reason: str
-    note: str
-    warning: bool
 
 
 class Needs(_Document):
@@ -63,7 +57,7 @@ class RunningService(_Document):
     held: int | None
     replicas: tuple[str, ...]
     """The names of those that are not gone."""
-    events: tuple[RecentEvent, ...]
+    events: tuple[Happening, ...]
     needs: Needs | None = None
     """None if it takes no part in turns."""
     unreadable_keys: str = ""
@@ -79,6 +73,23 @@ class RunningService(_Document):
     """Tokens; None if the engine decides."""
     routed: bool = True
     """False until the gateway has read the service's document."""
+
+    @cached_property
+    def view(self) -> ServiceView:
+        """The service as all views show it."""
+        view = replace(view_of(self.object), events=self.events, vendor=self.vendor, context=self.context)
+        if self.demand is None or self.held is None or self.pending is None:
+            return view
+        numbers = GatewayNumbers(
+            self.demand,
+            self.held,
+            self.pending,
+            1,
+            fullest=self.pending,
+            unreadable_keys=self.unreadable_keys,
+            malformed_keys=self.malformed_keys,
+        )
+        return with_numbers(view, numbers)
 
 
 class RunState(_Document):

@@ -15,13 +15,13 @@ from pathlib import Path
 from typing import Final
 
 from noctaya_api._shared.scaling.override import Override
+from noctaya_api.gateway_services import ListedService
 from noctaya_api.v1alpha1.llmservice_status import PrewarmStatus, StopState
 
 from noctaya_cli.local import notices
 from noctaya_cli.local.events import EventKind, EventLog
 from noctaya_cli.local.failure_watch import FailureWatch
 from noctaya_cli.local.gateway.process import Gateway
-from noctaya_cli.local.gateway.stats import GatewayStats
 from noctaya_cli.local.gateway_files import GatewayFiles
 from noctaya_cli.local.gateway_watch import GatewayWatch
 from noctaya_cli.local.holds import Holds
@@ -159,7 +159,7 @@ class LocalService:
         return not self._woken.is_set()
 
     @property
-    def stats(self) -> GatewayStats | None:
+    def stats(self) -> ListedService | None:
         """The gateway's numbers as it has last seen them."""
         return self._watch.stats
 
@@ -290,9 +290,7 @@ class LocalService:
             replicas=len(live),
             maximum=self.plan.scaling.maximum,
             leaving=len(self._replicas.replicas) - len(live),
-            demand=stats.demand if stats is not None else None,
-            pending=stats.pending if stats is not None else None,
-            held=stats.held if stats is not None else None,
+            listed=stats,
             activation=self._timelines.last(name),
             schedule=self._clock.override.schedule_status,
             turn=None if self._claim is None else self._claim.status(),
@@ -308,13 +306,11 @@ class LocalService:
             trouble=self._trouble(),
             standby=self._watch.standby if live else None,
             policy_pending=bool(
-                self._supervision and stats and stats.asked_at < self._supervision.policy_from
+                self._supervision and stats and self._watch.asked_at < self._supervision.policy_from
             ),
             former=self._timelines.former(name),
             events=self._timelines.events(name),
             usage=self._usage.manifest(name),
-            unreadable_keys=stats.problem if stats is not None else "",
-            malformed_keys=stats is not None and stats.malformed_keys,
         )
 
     @property

@@ -43,4 +43,4 @@ class ServiceLog:
     def write_failed(self, error: OSError) -> None:
         """A control file can't be written."""
         cause = f"{error.strerror or error} ({self._directory})"
-        self.emit(EventKind.NOTE, text=f"can't tell the gateway about its replicas, trying again: {cause}")
+        self.emit(EventKind.NOTE, text=f"can't write to the run's directory, trying again: {cause}")

@@ -1,31 +1,50 @@
-"""What is shown of a service, and the rules that name its phase (the ones of `status.phase` in a cluster).
+"""The facts about one service of a run, and the LLMService that they amount to, as a cluster would have it.
 
-Pure.
+Views never read these facts: they get the `ServiceView` of that object. Pure.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from datetime import UTC, datetime
+from functools import cached_property
 from typing import Any
 
+from noctaya_api import names
+from noctaya_api._shared.engine.tasks import stated_task
 from noctaya_api._shared.standby.messages import SupervisorState
-from noctaya_api.conditions import Phase
-from noctaya_api.gateway_services import ListedStandby
-from noctaya_api.keep import Keep
+from noctaya_api.activation_timeline import swap_fields, wake_record
+from noctaya_api.conditions import ConditionType, KeepReason, Phase, Reason, StepReason
+from noctaya_api.duration import format_duration
+from noctaya_api.gateway_services import ListedService, ListedStandby
+from noctaya_api.keep import Keep, time_text
 from noctaya_api.v1alpha1.llmservice_schedule import ScheduleStatus
-from noctaya_api.v1alpha1.llmservice_status import PrewarmState, PrewarmStatus, StopState, TurnStatus
+from noctaya_api.v1alpha1.llmservice_status import (
+    ActivationOutcome,
+    PrewarmState,
+    PrewarmStatus,
+    StandbyState,
+    StopState,
+    TurnStatus,
+)
+from pydantic.alias_generators import to_camel
 
-from noctaya_cli.local.events import Event
+from noctaya_cli.local.display.sentences import describe
+from noctaya_cli.local.events import Event, EventKind
 from noctaya_cli.local.notices import prewarm_failure
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.replicas.failure import Failure
 from noctaya_cli.local.replicas.replica import Replica, ReplicaPhase
-from noctaya_cli.local.runs import Needs
-from noctaya_cli.local.timeline import Activation
+from noctaya_cli.local.runs import Needs, RunningService
+from noctaya_cli.local.timeline import Activation, Mark
 from noctaya_cli.local.trouble import Trouble
 from noctaya_cli.models.size import Size
+from noctaya_cli.views.local_remedies import REPLICA_FAILED
+from noctaya_cli.views.service_view import Happening
+from noctaya_cli.views.waterfall import CALLED_OFF
 
-__all__ = ["Phase", "ServiceStatus", "classify_phase", "prewarm_phase"]
+__all__ = ["Phase", "ServiceStatus", "classify_phase", "object_of", "prewarm_phase", "record_of"]
 
+_WARNINGS = frozenset({EventKind.WARNING, EventKind.REPLICA_EXITED, EventKind.REPLICA_UNREADY})
 _RESIDENT_PHASES: dict[str, Phase] = {
     SupervisorState.AWAKE: Phase.READY,
     SupervisorState.DRAINING: Phase.READY,
@@ -34,11 +53,9 @@ _RESIDENT_PHASES: dict[str, Phase] = {
 """In its supervisor's other states, a resident is on standby."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True)
 class ServiceStatus:
-    """A snapshot. `demand`, `pending` and `held`, those of `pending` that wait for a replica, are None while
-    the gateway doesn't answer.
-    """
+    """A snapshot of a service."""
 
     name: str
     namespace: str
@@ -51,9 +68,8 @@ class ServiceStatus:
     replicas: int
     maximum: int
     leaving: int
-    demand: int | None
-    pending: int | None
-    held: int | None
+    listed: ListedService | None
+    """What the gateway says of it; None while the gateway doesn't answer."""
     activation: Activation | None
     schedule: ScheduleStatus | None = None
     turn: TurnStatus | None = None
@@ -81,17 +97,41 @@ class ServiceStatus:
     """The latest that matter to people, the newest first."""
     usage: Mapping[str, Any] | None = None
     """`status.usage` as JSON."""
-    unreadable_keys: str = ""
-    """Why the gateway refuses all its requests; empty if it doesn't."""
-    malformed_keys: bool = False
-    """Whether a line of its key file is invalid."""
     routed: bool = True
     """False until the gateway has read the service's document."""
 
-    @property
-    def remedy(self) -> str:
-        """What to do about a failure whose cause is a known one; else empty."""
-        return self.failure.cause.remedy if self.failure is not None and self.failure.cause else ""
+    @cached_property
+    def published(self) -> RunningService:
+        """The service as the run's file has it."""
+        listed, plan = self.listed, self.plan
+        return RunningService(
+            namespace=self.namespace,
+            name=self.name,
+            url=self.url,
+            object=object_of(self),
+            demand=listed.demand if listed else None,
+            pending=listed.pending if listed else None,
+            held=listed.held if listed else None,
+            unreadable_keys=listed.problem if listed else "",
+            malformed_keys=listed is not None and listed.key_file_malformed,
+            needs=self.needs,
+            routed=self.routed,
+            planned_size=plan.turns.size if plan else None,
+            measured_size=self.measured_size,
+            vendor=plan.turns.vendor if plan else "",
+            context=plan.context if plan else None,
+            replicas=self.replica_names,
+            events=tuple(
+                Happening(
+                    at=_timestamp(event.wall),
+                    reason=event.kind.title().replace("_", ""),
+                    note=sentence.removeprefix(f"{event.kind}: "),
+                    warning=event.kind in _WARNINGS,
+                )
+                for event in self.events
+                if (sentence := describe(event))
+            ),
+        )
 
 
 def prewarm_phase(prewarm: PrewarmStatus | None) -> tuple[Phase, str] | None:
@@ -124,3 +164,162 @@ def classify_phase(
     if replicas:
         return Phase.PENDING if waits else Phase.LOADING, waits
     return (Phase.SCALED_TO_ZERO, "") if minimum == 0 else (Phase.PENDING, "")
+
+
+def object_of(status: ServiceStatus) -> dict[str, Any]:
+    """The fields of an LLMService that commands read. The annotation `keep` is the manifest's."""
+    spec: dict[str, Any] = {"model": {"source": {"uri": status.model}}, "scaling": {"max": status.maximum}}
+    annotations = {}
+    if (plan := status.plan) is not None:
+        if task := stated_task(plan.endpoint.optional):
+            spec["model"]["task"] = task
+        spec["endpoint"] = {"maxQueue": plan.endpoint.max_queue}
+        spec["scaling"] |= {
+            "min": plan.scaling.minimum,
+            "activationTimeout": f"{plan.endpoint.activation_timeout:f}s",
+            "scaleDownStabilization": f"{plan.scaling.stabilization:f}s",
+            "schedules": list(plan.written_schedules),
+        }
+        if plan.scaling.keep_warm:
+            spec["scaling"]["keepWarm"] = format_duration(plan.scaling.keep_warm)
+        if plan.scaling.standby is not None:
+            spec["scaling"]["standby"] = format_duration(plan.scaling.standby)
+        annotations = {names.ANNOTATION_KEEP: plan.keep.text} if plan.keep is not None else {}
+    fields = {
+        "phase": status.phase,
+        "resolvedRuntime": status.runtime,
+        "replicas": status.ready,
+        "endpointURL": status.url,
+        "conditions": list(_conditions(status)),
+        "keep": status.keep and _keep(status.keep, status.maximum),
+        "prewarm": status.prewarm and status.prewarm.manifest(),
+        "schedule": status.schedule and status.schedule.manifest(),
+        "turn": status.turn and status.turn.manifest(),
+        "standby": _standby(status),
+        "lastStop": status.stop and {"state": status.stop, "message": _stop_message(status)},
+        "lastFailure": status.failure and _failure(status.failure),
+        "lastActivation": status.activation
+        and record_of(status.activation, failing=status.phase is Phase.DEGRADED),
+        "recentActivations": [record_of(each) for each in status.former],
+        "usage": status.usage,
+    }
+    return {
+        "metadata": {"namespace": status.namespace, "name": status.name, "annotations": annotations},
+        "spec": spec,
+        "status": _present(fields),
+    }
+
+
+def _timestamp(unix_time: float) -> str:
+    """RFC 3339 with milliseconds."""
+    return datetime.fromtimestamp(unix_time, UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+
+
+def _conditions(status: ServiceStatus) -> Iterator[dict[str, str]]:
+    failed = status.phase is Phase.DEGRADED
+    if failed and status.prewarm is not None and status.prewarm.state is PrewarmState.FAILED:
+        yield _condition(ConditionType.DEGRADED, True, StepReason.PREWARM_FAILED, status.reason)
+    elif failed:
+        trouble = status.trouble or Trouble(REPLICA_FAILED, status.reason)
+        yield _condition(ConditionType.DEGRADED, True, trouble.reason, trouble.message)
+    elif status.reason and status.turn is None and not (status.standby and status.standby.message):
+        yield _condition(ConditionType.READY, False, Reason.PENDING, status.reason)
+    if status.keep is not None:
+        yield _condition(ConditionType.KEPT, *_kept(status, status.keep))
+
+
+def _kept(status: ServiceStatus, keep: Keep) -> tuple[bool, str, str]:
+    """Whether the service is as it is to be kept, with reason and message."""
+    until = f" until {time_text(keep.until)}" if keep.until is not None else ""
+    if keep.asleep:
+        if status.replicas + status.leaving:
+            return False, KeepReason.FALLING_ASLEEP, "finishing its requests"
+        return True, KeepReason.ASLEEP, f"kept asleep{until}"
+    wanted = min(keep.replicas, status.maximum)
+    standby = _standby(status)
+    if standby is not None and standby["state"] != StandbyState.AWAKE and status.ready:
+        waits = standby.get("message") or f"its engine is {standby['state'].lower()}"
+        return False, KeepReason.WAKING, f"not awake yet, kept{until}; {waits}"
+    if status.policy_pending and status.ready:
+        return False, KeepReason.WAKING, f"kept{until}; waiting for its engine to confirm that"
+    if status.ready >= wanted:
+        return True, KeepReason.AWAKE, f"kept awake{until}"
+    held = "; waiting for the weights" if status.phase is Phase.PREWARMING else ""
+    turn = f"; {status.turn.message}" if status.turn is not None else ""
+    ready = f"{status.ready} of {wanted} replicas are ready" if wanted > 1 else "not awake yet"
+    return False, KeepReason.WAKING, f"{ready}, kept{until}{held}{turn}"
+
+
+def _standby(status: ServiceStatus) -> dict[str, Any] | None:
+    if (listed := status.standby) is None:
+        return None
+    fields = {
+        "state": listed.state.title(),
+        "device": listed.device,
+        "message": listed.message,
+        "failedWakes": listed.failed_wakes,
+        "failedSleeps": listed.failed_sleeps,
+    }
+    return {name: value for name, value in fields.items() if value}
+
+
+def _stop_message(status: ServiceStatus) -> str:
+    running = status.listed.pending - status.listed.held if status.listed else 0
+    if status.stop is StopState.DRAINING and running:
+        return f"waiting for {running} running answer{'s' if running > 1 else ''}"
+    return "stopping its engine"
+
+
+def _condition(kind: ConditionType, holds: bool, reason: str, message: str) -> dict[str, str]:
+    return {"type": kind, "status": str(holds), "reason": reason, "message": message}
+
+
+def _keep(keep: Keep, maximum: int) -> dict[str, Any]:
+    until = keep.until and time_text(keep.until)
+    return _present({"state": keep.state, "replicas": min(keep.replicas, maximum), "until": until})
+
+
+def _failure(failure: Failure) -> dict[str, Any]:
+    message = failure.said or f"{failure.reason}; it printed nothing"
+    if failure.said and not failure.by_itself:  # its last words are no error then
+        message = f"{failure.reason}; it said: {failure.said}"
+    return _present(
+        {
+            "time": _timestamp(failure.at),
+            "pod": failure.replica,
+            "message": message,
+            "cause": failure.cause and failure.cause.name,
+            "remedy": failure.cause and failure.cause.remedy,
+        }
+    )
+
+
+def record_of(activation: Activation, *, failing: bool = False) -> dict[str, Any]:
+    """Describe an activation as an ActivationRecord; with `failing`, one that goes on counts as failed."""
+    marks, listed = activation.marks, activation.listed
+    if listed is not None and listed.resident:
+        ended = activation.ended and _timestamp(activation.epoch + activation.ended)
+        return wake_record(listed).manifest() | _present({"ended": ended})
+    moments = {
+        "requested": min(marks.values()),
+        "kedaTold": marks.get(Mark.ACTIVATED) if Mark.REQUESTED in marks else None,
+        "scheduled": activation.placed,
+        "started": marks.get(Mark.PROCESS_STARTED),
+        "ready": marks.get(Mark.READY),
+        "firstByte": marks.get(Mark.FIRST_BYTE),
+        "ended": activation.ended,
+    }
+    over = activation.ended is not None
+    outcome = ActivationOutcome.FAILED if over or failing else ActivationOutcome.IN_PROGRESS
+    return _present(
+        {
+            "outcome": ActivationOutcome.SUCCEEDED if activation.ready else outcome,
+            "message": None if activation.ready else activation.obstacle or (CALLED_OFF if over else None),
+            **{name: _timestamp(activation.epoch + at) for name, at in _present(moments).items()},
+            **{to_camel(name): value for name, value in (swap_fields(listed) if listed else {}).items()},
+        }
+    )
+
+
+def _present(fields: Mapping[str, Any]) -> dict[str, Any]:
+    return {name: value for name, value in fields.items() if value is not None}

@@ -10,7 +10,6 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from enum import StrEnum
 
-from noctaya_api.activation_timeline import swap_fields
 from noctaya_api.gateway_activations import ListedActivation
 from noctaya_api.v1alpha1.llmservice_status import RECENT_ACTIVATIONS
 
@@ -23,9 +22,6 @@ class Mark(StrEnum):
     REQUESTED = "requested"
     ACTIVATED = "activated"
     PROCESS_STARTED = "process started"
-    OTHER_SLEEP = "other model sleeps"
-    ENGINE_STARTED = "engine started"
-    WAKING = "waking"
     READY = "ready"
     FIRST_BYTE = "first byte"
 
@@ -37,12 +33,6 @@ MARK_OF = {
     EventKind.REPLICA_READY: Mark.READY,
     EventKind.FIRST_BYTE: Mark.FIRST_BYTE,
 }
-SWAP_MARKS = {
-    "other_sleep_started": Mark.OTHER_SLEEP,
-    "started": Mark.ENGINE_STARTED,
-    "wake_started": Mark.WAKING,
-}
-"""By the fields of an ActivationRecord."""
 NOTABLE = frozenset(
     {
         EventKind.NOTE,
@@ -84,11 +74,6 @@ class Activation:
         """Whether it began with a replica on standby."""
         return self.listed is not None and self.listed.resident
 
-    @property
-    def kind(self) -> str:
-        """What people call it."""
-        return "from standby" if self.resident else "cold start"
-
     def follow(self, listed: ListedActivation) -> None:
         """Take the gateway's moments."""
         self.listed = listed
@@ -96,10 +81,6 @@ class Activation:
             Mark.REQUESTED: listed.requested,
             Mark.READY: listed.ready,
             Mark.FIRST_BYTE: listed.first_byte,
-        }
-        swap = swap_fields(listed)
-        moments |= {
-            mark: datetime.fromisoformat(swap[name]) for name, mark in SWAP_MARKS.items() if name in swap
         }
         self.marks |= {mark: at.timestamp() - self.epoch for mark, at in moments.items() if at is not None}
         if listed.ended is not None and listed.ready is None:
@@ -113,17 +94,6 @@ class Activation:
     def ready(self) -> bool:
         """True once a replica has been ready."""
         return Mark.READY in self.marks
-
-    def steps(self) -> list[tuple[Mark, float]]:
-        """Marks in time order with the seconds since the first one."""
-        ordered = sorted(self.marks.items(), key=lambda item: (item[1], list(Mark).index(item[0])))
-        return [(mark, at - ordered[0][1]) for mark, at in ordered]
-
-    def elapsed(self, now: float) -> float:
-        """Seconds from the first mark to readiness or the first byte, to `now` while still on the way."""
-        first = min(self.marks.values())
-        last = self.marks.get(Mark.FIRST_BYTE, self.marks.get(Mark.READY, self.ended or now))
-        return max(0.0, last - first)
 
 
 @dataclass(slots=True)

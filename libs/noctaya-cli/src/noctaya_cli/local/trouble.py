@@ -5,9 +5,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from noctaya_api.conditions import ObservationReason
-from noctaya_api.gateway_services import SILENT_AFTER, UNRESPONSIVE_AFTER
+from noctaya_api.gateway_services import SILENT_AFTER, UNRESPONSIVE_AFTER, ListedService
 
-from noctaya_cli.local.gateway.stats import GatewayStats
 from noctaya_cli.local.plan.ports import LOOPBACK
 from noctaya_cli.local.replicas.failure import Failure
 from noctaya_cli.local.replicas.replica import Replica, ReplicaPhase
@@ -45,7 +44,7 @@ def gateway_trouble(silent_seconds: float) -> Trouble | None:
 
 
 def find_trouble(
-    replicas: Sequence[Replica], stats: GatewayStats | None, failure: Failure | None
+    replicas: Sequence[Replica], stats: ListedService | None, failure: Failure | None
 ) -> Trouble | None:
     """The worst that is wrong; `replicas` are all that are not gone, and `failure` is the last one."""
     for replica in replicas:
@@ -65,7 +64,7 @@ def find_trouble(
     return None
 
 
-def _unanswered_probes(replica: Replica, stats: GatewayStats | None) -> str:
+def _unanswered_probes(replica: Replica, stats: ListedService | None) -> str:
     """The gateway probes more often than the run, and so notices first."""
     if stats is not None and replica.phase is ReplicaPhase.READY:
         for each in stats.unresponsive:
@@ -74,7 +73,7 @@ def _unanswered_probes(replica: Replica, stats: GatewayStats | None) -> str:
     return ""
 
 
-def _server_errors(ready: Sequence[Replica], stats: GatewayStats | None) -> Trouble | None:
+def _server_errors(ready: Sequence[Replica], stats: ListedService | None) -> Trouble | None:
     failing = {each.address: each for each in stats.failing if each.lasting} if stats is not None else {}
     for replica in ready:
         if (errors := failing.get(f"{LOOPBACK}:{replica.port}")) is not None:
@@ -83,7 +82,7 @@ def _server_errors(ready: Sequence[Replica], stats: GatewayStats | None) -> Trou
     return None
 
 
-def _silence(stats: GatewayStats | None) -> str:
+def _silence(stats: ListedService | None) -> str:
     if stats is None:
         return ""
     if stats.silent_seconds >= SILENT_AFTER:

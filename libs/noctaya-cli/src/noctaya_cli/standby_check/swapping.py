@@ -15,7 +15,6 @@ from noctaya_cli.control.local import INTERVAL, LocalControl
 from noctaya_cli.local.request_files import RequestFiles
 from noctaya_cli.local.runs import RunState
 from noctaya_cli.local.supervision import CHECK_SLEEP_AFTER, POLICY_DELAY, policy_file
-from noctaya_cli.views.service_view import view_of
 
 TIMEOUT: Final = 30.0
 """Seconds in which a run follows the request."""
@@ -51,7 +50,7 @@ def swapping(control: Control, pair: Sequence[str]) -> Iterator[dict[str, float]
 
 def in_the_way(state: RunState, pair: Sequence[str]) -> list[tuple[str, str]]:
     """Namespace and name of the services without standby on a device which the pair has, or can't avoid."""
-    plain = {each.name for each in state.services if not view_of(each.object).standby_period}
+    plain = {each.name for each in state.services if not each.view.standby_period}
     devices = [{each.service for each in device.holders} for device in state.memory[:-1] or state.memory]
     needed = [names for names in devices if names & {*pair}]
     if not needed and all(names & plain for names in devices):

@@ -9,17 +9,17 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from noctaya_api._shared.standby.messages import SupervisorState
-from noctaya_api.conditions import ConditionType, Phase
+from noctaya_api.conditions import Phase
 from noctaya_api.duration import parse_duration
 from noctaya_api.gateway_activations import ListedActivation
 from noctaya_api.gateway_services import ListedStandby
 from noctaya_api.keep import KeepError, keep_of
 
-from noctaya_cli.cluster.access import ClusterError
+from noctaya_cli.cluster.access import ClusterError, lines_of
+from noctaya_cli.cluster.gateway_client import ACTIVATIONS, SERVICES, GatewayClient
 from noctaya_cli.control.interface import Control
 from noctaya_cli.control.local import LocalControl
 from noctaya_cli.standby_check.answers import Answer, read_answer, request_body
-from noctaya_cli.standby_check.gateways import Gateway, gateway_of, read_activations, read_service
 from noctaya_cli.standby_check.report import CPU, Kind, Report, Step
 from noctaya_cli.standby_check.sizes import Comparison, comparisons, has_measurement, has_remains
 from noctaya_cli.standby_check.swapping import swapping
@@ -49,11 +49,17 @@ class Options:
 @dataclass(kw_only=True)
 class _Model:
     name: str
-    gateway: Gateway
+    gateway: GatewayClient
     sleep_after: float
     references: tuple[str, ...] = ()
     failed_sleeps: int = 0
     """The supervisor's count when the model was last awake."""
+
+    def standby(self) -> ListedStandby | None:
+        """Read what its supervisor says now. Raises ClusterError."""
+        if not (services := self.gateway.read(SERVICES).services):
+            raise ClusterError(f"{self.name} is no longer served")
+        return services[0].standby
 
 
 class Check:
@@ -91,7 +97,7 @@ class Check:
 
     def _separate(self, first: _Model, second: _Model) -> None:
         """Two that are awake together would stay so, and never swap."""
-        states = [read_service(model.gateway, model.name).standby for model in (first, second)]
+        states = [model.standby() for model in (first, second)]
         if all(each and each.state == SupervisorState.AWAKE for each in states):
             self._progress(
                 f"both are awake; waiting {first.sleep_after:g} s until {first.name} is on standby"
@@ -123,10 +129,10 @@ class Check:
                 self._progress(f"waiting for the weights of {name}")
             time.sleep(10 * INTERVAL)
             view = view_of(self._control.service(name))
-        if broken := next((each for each in view.problems if each.condition == ConditionType.DEGRADED), None):
-            raise ClusterError(f"{name} is degraded: {broken.reason}: {broken.message}")
+        if broken := view.degraded:
+            raise ClusterError(f"{name} has failed: {broken.text}")
         idle = parse_duration(raw["spec"]["scaling"].get("scaleDownStabilization") or _DEFAULT_IDLE)
-        return _Model(name=name, gateway=gateway_of(self._control, view), sleep_after=idle)
+        return _Model(name=name, gateway=self._control.gateway(view), sleep_after=idle)
 
     def _refuse(self, view: ServiceView, annotations: dict[str, str]) -> None:
         if not view.standby_period:
@@ -150,7 +156,7 @@ class Check:
     def _step(self, model: _Model, other: _Model, *, swap: int) -> None:
         label = f"swap {swap} of {self._options.swaps}: " if swap else "first request: "
         self._progress(label + model.name)
-        before = read_activations(model.gateway, model.name)
+        before = model.gateway.read(ACTIVATIONS).activations
         answer = self._ask(model)
         activation = self._activation(model, known={each.id for each in before if each.ended})
         kind = _kind(activation)
@@ -179,7 +185,8 @@ class Check:
     def _ask(self, model: _Model) -> Answer:
         # The API server keeps the header Authorization for itself.
         key, timeout = self._options.api_key, self._options.timeout
-        lines = model.gateway.complete(request_body(model.name), {"x-api-key": key} if key else {}, timeout)
+        headers = {"x-api-key": key} if key else {}
+        lines = lines_of(model.gateway.post("/v1/completions", request_body(model.name), headers, timeout))
         try:
             return read_answer(lines, timeout=timeout, clock=time.monotonic)
         except ClusterError as error:
@@ -206,7 +213,7 @@ class Check:
 
     def _activation(self, model: _Model, *, known: set[str]) -> ListedActivation | None:
         """The activation that the last request waited for; None if it did not wait."""
-        fresh = (each for each in read_activations(model.gateway, model.name) if each.id not in known)
+        fresh = (each for each in model.gateway.read(ACTIVATIONS).activations if each.id not in known)
         return next((each for each in fresh if each.ready), None)
 
     def _awake(self, model: _Model) -> ListedStandby:
@@ -242,7 +249,7 @@ class Check:
         self._progress(f"waiting {last.sleep_after:g} s until both are on standby; --quick leaves this out")
         self._await_sleep(last)
         state = self._await(last, lambda each: each.memory_bytes is not None)
-        states = [read_service(model.gateway, model.name).standby for model in models]
+        states = [model.standby() for model in models]
         if state is not None and all(each and each.state == SupervisorState.STANDBY for each in states):
             self._report.standby_memory = state.memory_bytes
         elif state is not None and state.failed_sleeps > last.failed_sleeps:
@@ -257,7 +264,7 @@ class Check:
     ) -> ListedStandby | None:
         """The first state of which `holds` is true; when time is up, the last one."""
         for _ in _attempts(timeout or NEWS_TIMEOUT, 10 * INTERVAL if timeout else INTERVAL):
-            state = read_service(model.gateway, model.name).standby
+            state = model.standby()
             if state is not None and holds(state):
                 break
         return state

@@ -1,4 +1,4 @@
-"""The page's box to try a model: one request to the service's gateway, passed on line by line."""
+"""The page's box to try a model: one request to the service's gateway, passed on as it arrives."""
 
 from __future__ import annotations
 
@@ -7,20 +7,18 @@ import json
 import threading
 from collections.abc import AsyncGenerator
 from contextlib import aclosing, suppress
-from functools import partial
 from typing import Any, Final, Literal
 
-import httpx
 from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
 from pydantic import BaseModel, Field
 
-from noctaya_cli.cluster.access import TIMEOUT, ClusterError
+from noctaya_cli.cluster.access import ClusterError
+from noctaya_cli.cluster.gateway_client import GatewayClient
 from noctaya_cli.control.interface import Control
-from noctaya_cli.standby_check.gateways import COMPLETIONS, gateway_of
 from noctaya_cli.ui.work import Busy, Threads
-from noctaya_cli.views.service_view import ServiceView, view_of
+from noctaya_cli.views.service_view import view_of
 
 MAX_TOKENS: Final = 512
 MAX_BYTES: Final = 2 << 20
@@ -59,7 +57,7 @@ class Question(BaseModel):
         body = {"stream": True, "max_tokens": MAX_TOKENS, "stream_options": {"include_usage": True}}
         if self.chat:
             return "/v1/chat/completions", {**body, "messages": [{"role": "user", "content": self.prompt}]}
-        return COMPLETIONS, {**body, "prompt": self.prompt}
+        return "/v1/completions", {**body, "prompt": self.prompt}
 
 
 class Answers:
@@ -75,10 +73,8 @@ class Answers:
         try:
             if self._open > MAX_ANSWERS:
                 raise Busy(f"{MAX_ANSWERS} answers are under way already; cancel one")  # noqa: TRY301
-            service = view_of(await self._threads.start(partial(control.service, name)))
-            local = control.target.local
-            chunks = _local(service, question) if local else self._proxied(control, service, question)
-            async with aclosing(chunks):
+            gateway = await self._threads.start(lambda: control.gateway(view_of(control.service(name))))
+            async with aclosing(self._pass_on(gateway, name, question)) as chunks:
                 async for chunk in chunks:
                     yield chunk
         except (ClusterError, Busy) as error:
@@ -86,53 +82,28 @@ class Answers:
         finally:
             self._open -= 1
 
-    async def _proxied(
-        self, control: Control, service: ServiceView, question: Question
-    ) -> AsyncGenerator[bytes]:
-        """Through the API server. Its client blocks, so a cancelled request ends with its next line."""
+    async def _pass_on(self, gateway: GatewayClient, name: str, question: Question) -> AsyncGenerator[bytes]:
+        """Read the answer in a thread. On a cluster, a cancelled request ends only with its next bytes."""
         loop, left = asyncio.get_running_loop(), threading.Event()
-        lines: asyncio.Queue[bytes] = asyncio.Queue()
-        path, body, headers = question.request(service.name)
+        chunks: asyncio.Queue[bytes] = asyncio.Queue()
 
         def read() -> None:
             size = 0
-            for line in gateway_of(control, service).complete(body, headers, SILENCE_TIMEOUT, path=path):
+            for chunk in gateway.post(*question.request(name), SILENCE_TIMEOUT):
                 if left.is_set():
                     return
-                size = _bounded(size + len(line) + 1)
+                if (size := size + len(chunk)) > MAX_BYTES:
+                    raise ClusterError(f"the answer is far longer than its {MAX_TOKENS} tokens")
                 with suppress(RuntimeError):  # the loop has ended
-                    loop.call_soon_threadsafe(lines.put_nowait, f"{line}\n".encode())
+                    loop.call_soon_threadsafe(chunks.put_nowait, chunk)
 
         reading = self._threads.start(read)
-        reading.add_done_callback(lambda _: lines.put_nowait(b""))
+        reading.add_done_callback(lambda _: chunks.put_nowait(b""))
         try:
-            while line := await lines.get():
-                yield line
+            while chunk := await chunks.get():
+                yield chunk
             await reading
         finally:
             left.set()
+            gateway.cancel()
             reading.cancel()
-
-
-async def _local(service: ServiceView, question: Question) -> AsyncGenerator[bytes]:
-    path, body, headers = question.request(service.name)
-    timeout, size = httpx.Timeout(TIMEOUT, read=SILENCE_TIMEOUT), 0
-    try:
-        async with (
-            httpx.AsyncClient(timeout=timeout, trust_env=False, verify=False) as client,  # noqa: S501 - no TLS
-            client.stream(
-                "POST", service.url.removesuffix("/v1") + path, json=body, headers=headers
-            ) as answer,
-        ):
-            async for chunk in answer.aiter_bytes():
-                size = _bounded(size + len(chunk))
-                yield chunk
-    except httpx.HTTPError as error:
-        cause = str(error).partition("\n")[0] or type(error).__name__
-        raise ClusterError(f"{service.name} gave no whole answer: {cause}") from error
-
-
-def _bounded(size: int) -> int:
-    if size > MAX_BYTES:
-        raise ClusterError(f"the answer is far longer than its {MAX_TOKENS} tokens")
-    return size

@@ -12,8 +12,8 @@ from typing import Final, Literal
 from noctaya_cli.cluster.access import TIMEOUT, ClusterError
 from noctaya_cli.control import keeping
 from noctaya_cli.control.interface import Control
+from noctaya_cli.control.keeping import restart_cause
 from noctaya_cli.control.local import LocalControl
-from noctaya_cli.control.stopping import restart_cause
 from noctaya_cli.ui.work import Busy, Threads
 from noctaya_cli.views.service_view import view_of
 

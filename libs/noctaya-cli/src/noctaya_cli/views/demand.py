@@ -1,8 +1,18 @@
-"""Demand and queue of a service, summed over its gateways."""
+"""What the gateways of a service say of its requests. Pure."""
 
 from __future__ import annotations
 
+import math
 from dataclasses import dataclass
+from datetime import datetime
+from typing import Final
+
+from noctaya_api._shared.turns.gateways import Activity
+from noctaya_api.gateway_services import ListedService
+from noctaya_api.v1alpha1.llmservice_status import ActivationRecord
+
+MAX_COUNT: Final = 2**53
+"""No real counter gets this far, and JSON readers keep smaller numbers exact."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,3 +36,77 @@ class GatewayNumbers:
     """Why a gateway refuses all its requests; empty if none does."""
     malformed_keys: bool = False
     """Whether a line of its key file is invalid."""
+
+    @classmethod
+    def of(cls, listed: ListedService) -> GatewayNumbers:
+        """Take the numbers of one gateway from its list of services."""
+        return cls(
+            listed.demand,
+            listed.held,
+            listed.pending,
+            1,
+            fullest=listed.pending,
+            unreadable_keys=listed.problem,
+            malformed_keys=listed.key_file_malformed,
+        )
+
+    @property
+    def running(self) -> int:
+        """The requests that an engine is answering."""
+        return max(0, self.pending - self.held)
+
+    @property
+    def text(self) -> str:
+        """The open requests in words, such as `1 request running, 2 requests queued`."""
+        counts = [(self.running, "running"), (self.held, "queued")]
+        parts = [f"{count} request{'s' * (count != 1)} {what}" for count, what in counts if count]
+        return ", ".join(parts) or "no requests"
+
+    def __add__(self, other: GatewayNumbers) -> GatewayNumbers:
+        """Add the numbers of another gateway."""
+        return GatewayNumbers(
+            self.demand + other.demand,
+            self.held + other.held,
+            self.pending + other.pending,
+            self.gateways + other.gateways,
+            fullest=max(self.fullest, other.fullest),
+            refused=self.refused + other.refused,
+            streams=self.streams + other.streams,
+            unaware=self.unaware + other.unaware,
+            unreadable_keys=self.unreadable_keys or other.unreadable_keys,
+            malformed_keys=self.malformed_keys or other.malformed_keys,
+        )
+
+
+@dataclass(frozen=True, kw_only=True)
+class LastRequest:
+    """The Unix times between which a service's last request ended; by default nothing is known."""
+
+    earliest: float = -math.inf
+    latest: float = math.inf
+    busy: bool = False
+
+    def __or__(self, other: LastRequest) -> LastRequest:
+        """Combine what two gateways know."""
+        return LastRequest(
+            earliest=max(self.earliest, other.earliest),
+            latest=max(self.latest, other.latest),
+            busy=self.busy or other.busy,
+        )
+
+
+def last_request(
+    activity: Activity | None, now: datetime, *, began: datetime | None, start: ActivationRecord | None
+) -> LastRequest:
+    """Read what one gateway knows.
+
+    If the gateway `began` after the service's last `start`, requests may have gone to a gateway that is gone.
+    """
+    if activity is not None and activity.busy:
+        return LastRequest(busy=True)
+    if activity is not None and activity.idle_seconds is not None:
+        ended = now.timestamp() - activity.idle_seconds
+        return LastRequest(earliest=ended, latest=ended)
+    if began is None or (start is not None and began <= datetime.fromisoformat(start.requested)):
+        return LastRequest(latest=-math.inf)
+    return LastRequest(latest=began.timestamp())

@@ -1,65 +1,233 @@
-"""The facts that `noctaya explain SERVICE` shows. Pure."""
+"""`noctaya explain SERVICE`: what a service does, what is wrong, the fix, and its last cold starts. Pure."""
 
 from __future__ import annotations
 
+import re
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime
+from typing import Any
 
-from noctaya_cli.views.demand import GatewayNumbers
-from noctaya_cli.views.former_starts import formers_of
+from noctaya_api.activation_timeline import phases
+from noctaya_api.turns import Obstacle
+from noctaya_api.v1alpha1.llmservice_status import ActivationRecord, PrewarmState, StandbyState
+
+from noctaya_cli.text.sizes import size_text
+from noctaya_cli.text.status_text import schedule_lines, standby_text, turn_text
+from noctaya_cli.text.terminal import folded
 from noctaya_cli.views.gateway_view import GatewayView
 from noctaya_cli.views.hint import DEFAULT, Target
-from noctaya_cli.views.next_sleep import NextSleep
-from noctaya_cli.views.service_view import ServiceView
-from noctaya_cli.views.waterfall import Waterfall, waterfall_of
+from noctaya_cli.views.next_sleep import next_sleep, sleep_sentence
+from noctaya_cli.views.service_advice import advice_on
+from noctaya_cli.views.service_view import Problem, ServiceView
+from noctaya_cli.views.status import service_json
+from noctaya_cli.views.waterfall import (
+    LOCAL_MEANING,
+    MEANING,
+    Waterfall,
+    age,
+    draw_former_text,
+    draw_svg,
+    draw_text,
+    waterfall_of,
+)
 
-
-@dataclass(frozen=True, kw_only=True)
-class Happening:
-    """One Event about the service."""
-
-    at: str
-    reason: str
-    note: str
-    warning: bool
+_DOWNLOAD_STATES: Mapping[str, str] = {
+    PrewarmState.PENDING: "waiting for the download",
+    PrewarmState.RUNNING: "downloading",
+    PrewarmState.COMPLETE: "downloaded",
+    PrewarmState.FAILED: "the download failed",
+}
 
 
 @dataclass(frozen=True, kw_only=True)
 class Explanation:
-    """Everything `explain` shows."""
+    """Everything that `explain` shows."""
 
     service: ServiceView
-    numbers: GatewayNumbers | None
-    picture: Waterfall | None
-    former: tuple[tuple[str, Waterfall], ...]
-    """Age and picture of the cold starts before the last one."""
-    events: tuple[Happening, ...]
-    remarks: tuple[str, ...]
     now: datetime
+    remarks: tuple[str, ...] = ()
+    """What could not be looked at, and why."""
     gateway: GatewayView | None = None
-    """The one that it shares with other services."""
+    """The gateway that it shares with other services."""
     target: Target = DEFAULT
     """Where commands in advice have to lead."""
-    sleep: NextSleep | None = None
+
+    @property
+    def picture(self) -> Waterfall | None:
+        """The last start; None if none is on record."""
+        return self._picture_of(self.service.activation) if self.service.activation else None
+
+    @property
+    def formers(self) -> list[Waterfall]:
+        """The starts before it, the newest first."""
+        return [self._picture_of(record) for record in self.service.former]
+
+    @property
+    def meanings(self) -> Mapping[str, str]:
+        """What had happened at the end of each phase of a start."""
+        return LOCAL_MEANING if self.target.local else MEANING
+
+    def _picture_of(self, record: ActivationRecord) -> Waterfall:
+        return waterfall_of(record, service=self.target.label(*self.service.key), now=self.now)
 
 
-def explanation_of(
-    service: ServiceView,
-    numbers: GatewayNumbers | None,
-    *,
-    events: tuple[Happening, ...],
-    now: datetime,
-    target: Target = DEFAULT,
-) -> Explanation:
-    """These facts, with the pictures of the service's cold starts."""
-    label, record = target.label(service.namespace, service.name), service.activation
-    return Explanation(
-        service=service,
-        numbers=numbers,
-        picture=waterfall_of(record, service=label, now=now) if record else None,
-        former=formers_of(service.former, service=label, now=now),
-        events=events,
-        remarks=(),
-        now=now,
-        target=target,
+def draw_explanation(found: Explanation, *, width: int) -> Iterator[str]:
+    """Draw the page."""
+    service, local = found.service, found.target.local
+    replicas = f", {service.ready} of at most {service.maximum} replicas ready"
+    yield f"{found.target.label(*service.key)}: {service.state}{replicas * (service.maximum > 1)}"
+    for label, text in facts_of(found).items():
+        yield from folded(text, width=width, first=f"  {label.lower():<9}", rest=" " * 11)
+    if service.stale:
+        yield "  the operator has not applied its latest spec yet"
+    yield ""
+    yield from _problems(found, width=width)
+    yield ""
+    if (picture := found.picture) is None:
+        yield "No cold start is on record."
+    else:
+        yield from draw_text(picture, width=width, meanings=found.meanings)
+    if formers := found.formers:
+        yield ""
+        yield from draw_former_text(formers, width=width)
+    if service.events:
+        yield ""
+        yield "Recently:"
+    for each in service.events:
+        # The notes of a run are whole sentences, and its reasons are names for programs.
+        said = " ".join((each.note if local else f"{each.reason}: {each.note}").split())
+        line = f"  {_age_of(each.at, found.now):>5} ago  {said}"
+        yield line if len(line) <= width else line[: width - 1] + "…"
+    for remark in found.remarks:
+        yield from folded(f"({remark})", width=width, first="", rest="")
+
+
+def facts_of(found: Explanation) -> dict[str, str]:
+    """Say each thing that is true of the service now, under its label; the page shows the same."""
+    service, now = found.service, found.now
+    sleep = next_sleep(service, now)
+    memory = (f"{size_text(each.size)} of {name} ({each.origin})" for name, each in service.memory.items())
+    facts = {
+        "Model": service.model,
+        "Task": service.task,
+        "Runtime": service.runtime,
+        "URL": service.url,
+        "Gateway": _gateway_line(found.gateway) if found.gateway else service.gateway,
+        "Demand": _demand_line(found),
+        "Memory": ", ".join(memory),
+        "Standby": service.standby_period and standby_line(service),
+        "Kept": service.kept(now),
+        "Schedule": "; ".join(schedule_lines(service.schedule)),
+        "Sleeps": sleep_sentence(sleep, now) if sleep else "",
+        "Turn": _turn_line(service.turn, now) if service.turn else service.delay,
+        "Stop": service.stopping,
+        "Weights": _weights_line(service.prewarm) if service.prewarm else "",
+    }
+    return {label: text for label, text in facts.items() if text not in {"", "-"}}
+
+
+def json_of(found: Explanation) -> dict[str, Any]:
+    """Describe the service for programs."""
+    service, record = found.service, found.service.activation
+    return {
+        **service_json(service, found.now),
+        "prewarm": dict(service.prewarm) or None,
+        "problems": [_problem_json(each, found) for each in service.problems],
+        "lastFailure": dict(service.last_failure) or None,
+        "lastStop": dict(service.last_stop) or None,
+        "lastActivation": record.manifest() if record else None,
+        "phases": dict(phases(record)) if record else {},
+        "recentActivations": [{**each.manifest(), "phases": dict(phases(each))} for each in service.former],
+        "events": [{"at": each.at, "reason": each.reason, "note": each.note} for each in service.events],
+        "remarks": list(found.remarks),
+    }
+
+
+def svg_of(found: Explanation) -> str | None:
+    """Draw the cold starts as an SVG file; None when none is on record."""
+    return draw_svg(picture, found.formers) if (picture := found.picture) else None
+
+
+def standby_line(service: ServiceView) -> str:
+    """Name the state and the device of the resident engine, and how long it stays."""
+    state = standby_text(service.standby) if service.standby else "no engine runs"
+    if (device := service.standby.get("device")) and f"device {device}" not in state:
+        state += f"; device {device}"
+    period = re.sub(r"(?<=[hm])(0[ms])+$", "", service.standby_period)
+    return f"{state}; stays in memory for {period} after a request"
+
+
+def _problem_json(problem: Problem, found: Explanation) -> dict[str, str | None]:
+    advice = advice_on(problem, found.service, found.target)
+    return {
+        **problem.json,
+        "meaning": advice.meaning if advice else None,
+        "remedy": advice.action if advice else None,
+    }
+
+
+def _gateway_line(gateway: GatewayView) -> str:
+    services = f"{gateway.services} service{'s' if gateway.services != 1 else ''}"
+    return f"{gateway.name}, {gateway.url} ({services}, {gateway.ready} of {gateway.replicas} Pods ready)"
+
+
+def _demand_line(found: Explanation) -> str:
+    if (numbers := found.service.numbers) is None:
+        return ""
+    if found.target.local:
+        return numbers.text
+    total = f"{numbers.demand} at {numbers.gateways} gateway{'s' if numbers.gateways != 1 else ''}"
+    rest = "; the rest is for clients that may come back" if numbers.demand > numbers.pending else ""
+    return f"{total} ({numbers.text}{rest})" if numbers.demand or numbers.pending else total
+
+
+def _weights_line(prewarm: Mapping[str, Any]) -> str:
+    state = str(prewarm.get("state") or "unknown")
+    # A size beyond any disk's would not fit a float.
+    done, total, rate = (
+        size_text(min(count, 1 << 63)) if isinstance(count, int) and count > 0 else ""
+        for count in map(prewarm.get, ("bytesDone", "bytesTotal", "bytesPerSecond"))
     )
+    amount = f"{done} of {total}" if done and total else done
+    parts = (
+        _DOWNLOAD_STATES.get(state, state),
+        amount,
+        rate and f"{rate}/s",
+        str(prewarm.get("message") or ""),
+    )
+    return ", ".join(filter(None, parts))
+
+
+def _turn_line(turn: Mapping[str, Any], now: datetime) -> str:
+    """Say who waits for whose accelerators, why, about how long, and since when."""
+    reason = f"{turn['reason']}, " if turn.get("reason") else ""
+    return f"{turn_text(turn, now)} ({reason}for {_age_of(str(turn.get('since')), now)} so far)"
+
+
+def _problems(found: Explanation, *, width: int) -> Iterator[str]:
+    service = found.service
+    if service.standby.get("state") == StandbyState.DOWN:
+        why = service.standby.get("message") or "a sleep failed"
+        yield from folded(f"The engine was ended, because {why}.", width=width, first="", rest="")
+    elif not service.problems and service.turn.get("reason") == Obstacle.KEPT:
+        yield "Nothing has failed, but it can't start while the other model is kept awake."
+    elif not service.problems:
+        yield "Nothing is wrong."
+    for each in service.problems:
+        elapsed = _age_of(each.since, found.now)
+        since = each.since and (f"{elapsed} ago" if each is service.failure else f"for {elapsed}")
+        # Only a cluster has conditions that the user can look up.
+        details = ", ".join(filter(None, ("" if found.target.local else each.condition, since)))
+        yield f"✖ {each.reason} ({details})" if details else f"✖ {each.reason}"
+        yield from folded(each.message, width=width, first="  ", rest="  ")
+        if advice := advice_on(each, service, found.target):
+            yield from folded(advice.meaning, width=width, first="  ", rest="  ")
+            yield from folded(f"→ {advice.action}", width=width, first="  ", rest="    ")
+
+
+def _age_of(moment: str, now: datetime) -> str:
+    try:
+        return age((now - datetime.fromisoformat(moment)).total_seconds())
+    except (ValueError, TypeError):  # no time, or one without a zone
+        return "?"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from noctaya_api.conditions import ObservationReason
+from noctaya_api.conditions import ObservationReason, Phase
 
 from noctaya_cli.views.demand import GatewayNumbers
 from noctaya_cli.views.remedies import KEDA_NOT_LISTENING, NOT_AT_GATEWAY, QUEUE_FULL, CommandReason
@@ -16,15 +16,12 @@ _NOT_UP_TO_KEDA = frozenset({ObservationReason.NODE_LOST, ObservationReason.ENGI
 """Reasons for which no replica is ready although KEDA has asked for one."""
 
 
-def with_trouble(
+def with_numbers(
     service: ServiceView, numbers: GatewayNumbers | None, streams: int | None = None
 ) -> ServiceView:
-    """A service with what its gateways say is wrong, after what its conditions say.
+    """Add the numbers of a service's gateways, and the problems that they show.
 
-    Args:
-        service: as its object tells.
-        numbers: of its gateways; None when they could not be asked.
-        streams: that KEDA has open to it; None when that is not known.
+    `streams` are those that KEDA has open to the service. Both are None where they are not known.
     """
     if numbers is None:
         return service
@@ -34,8 +31,7 @@ def with_trouble(
         _unaware(service, numbers),
         _unheard(service, numbers, streams),
     )
-    found = [sign for sign in signs if sign]
-    return replace(service, problems=(*service.problems, *found)) if found else service
+    return replace(service, numbers=numbers, problems=(*service.problems, *filter(None, signs)))
 
 
 def key_file_problem(unreadable: str, *, malformed: bool) -> Problem | None:
@@ -53,8 +49,8 @@ def _full(service: ServiceView, numbers: GatewayNumbers) -> Problem | None:
     if numbers.fullest < service.slots:
         return None
     refused = f", {numbers.refused} requests refused so far" if numbers.refused else ""
-    where = "the gateway" if numbers.gateways == 1 else "a gateway"
-    message = f"all {service.slots} slots of {where} are taken{refused}"
+    where = "" if numbers.gateways == 1 else " at one of its gateways"
+    message = f"all {service.slots} slots for requests are taken{where}{refused}"
     return Problem(condition=GATEWAY, reason=QUEUE_FULL, message=message)
 
 
@@ -76,7 +72,7 @@ def _unheard(service: ServiceView, numbers: GatewayNumbers, streams: int | None)
         message = (
             f"demand is {numbers.demand}, no replica is there, and KEDA has no stream open to this service"
         )
-    elif service.phase == "ScaledToZero" and not service.problems:
+    elif service.phase == Phase.SCALED_TO_ZERO and not service.problems:
         message = "KEDA has no stream open to this service: the next cold request would wait"
     else:
         return None

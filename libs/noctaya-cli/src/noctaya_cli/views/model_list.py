@@ -1,79 +1,64 @@
 """The tables and JSON of `noctaya list` and `noctaya ps`. Pure."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from enum import StrEnum
 from typing import Any, Final
 
 from noctaya_api.conditions import Phase
 from rich.filesize import decimal
 
-from noctaya_cli.text.sizes import size_text
 from noctaya_cli.text.table import draw_table
 from noctaya_cli.text.terminal import folded
-from noctaya_cli.views.next_sleep import NextSleep, sleep_json, sleep_text
+from noctaya_cli.views.memory import RAM, amount_json, amount_text
+from noctaya_cli.views.next_sleep import next_sleep, sleep_json, sleep_text
+from noctaya_cli.views.service_view import ServiceView
+from noctaya_cli.views.state import State
 from noctaya_cli.views.status import Fleet
 
-
-class State(StrEnum):
-    """How far a model is from answering."""
-
-    LEFT_OUT = "left out"
-    NOT_DOWNLOADED = "not downloaded"
-    NOT_SERVED = "not served"
-    DOWNLOADING = "downloading"
-    PENDING = "pending"
-    NOT_LOADED = "not loaded"
-    LOADING = "loading"
-    LOADED = "loaded"
-    STANDBY = "on standby"
-    FAILING = "failing"
-
-
-_STATES: Final[dict[str, State]] = {
-    Phase.PREWARMING: State.DOWNLOADING,
-    Phase.SCALED_TO_ZERO: State.NOT_LOADED,
-    Phase.LOADING: State.LOADING,
-    Phase.READY: State.LOADED,
-    Phase.STANDBY: State.STANDBY,
-    Phase.DEGRADED: State.FAILING,
+ESTIMATE_NOTE: Final = "~ is an estimate of the most that the model takes; it may use less so far."
+_JSON_STATES: Final[Mapping[str, str]] = {
+    Phase.PREWARMING: "downloading",
+    Phase.SCALED_TO_ZERO: "not loaded",
+    Phase.LOADING: "loading",
+    Phase.READY: "loaded",
+    Phase.STANDBY: "on standby",
+    Phase.DEGRADED: "failing",
 }
+"""The values of `state` that programs rely on; any other phase is `pending`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ModelRow:
-    """One model. `size`, of its files, and `memory` are bytes; None and empty text mean unknown."""
+    """A model under its name in the models file, with the service that serves it, if one does."""
 
     name: str
     service: str
     source: str
-    state: State
+    view: ServiceView | None = None
+    unserved: State = State.NOT_SERVED
+    """Its state if it has no `view`."""
     problem: str = ""
     url: str = ""
     size: int | None = None
-    memory: int | None = None
-    processor: str = ""
-    context: int | None = None
-    sleep: NextSleep | None = None
+    """Bytes of its files; None if unknown."""
 
     @property
-    def is_loaded(self) -> bool:
-        """Whether it takes memory."""
-        return self.sleep is not None or self.state in (State.LOADING, State.LOADED, State.STANDBY)
+    def state(self) -> State:
+        """The word for what it is doing."""
+        return self.view.state if self.view else self.unserved
 
 
 def rows_of(fleet: Fleet) -> list[ModelRow]:
-    """A row for each service."""
+    """Make a row for each service."""
     return [
         ModelRow(
             name=each.name,
             service=each.name,
             source=each.model,
-            state=_STATES.get(each.phase, State.PENDING),
+            view=each,
             problem=problem.message if (problem := each.failure or each.problem) else "",
             url=fleet.address or each.url,
-            sleep=fleet.sleeps.get((each.namespace, each.name)),
         )
         for each in fleet.services
     ]
@@ -85,42 +70,63 @@ def draw_list(rows: Sequence[ModelRow], *, width: int | None) -> Iterator[str]:
     yield from draw_table(("NAME", "SIZE", "STATE", "SOURCE"), cells, width=width)
     for row in rows:
         if row.problem:
-            yield from folded(
-                f"✖ {row.name}: {' '.join(row.problem.split())}", width=width, first="", rest="  "
-            )
+            yield from folded(f"✖ {row.name}: {row.problem}", width=width, first="", rest="  ")
 
 
 def draw_loaded(rows: Sequence[ModelRow], *, now: datetime, width: int | None) -> Iterator[str]:
-    """The table of `ps`."""
+    """Draw the table of `ps`."""
     cells = [
         (
             row.name,
-            row.state,
-            size_text(row.memory) if row.memory else "-",
-            row.processor or "-",
-            str(row.context or "-"),
-            {"never": "forever", "when idle": "idle again"}.get(text := sleep_text(row.sleep, now), text),
+            view.state,
+            _processor(view) or "-",
+            amount_text([each for name, each in view.memory.items() if name != RAM]),
+            amount_text([each for name, each in view.memory.items() if name == RAM]),
+            str(view.context or "-"),
+            sleep_text(next_sleep(view, now), now),
         )
-        for row in rows
+        for row, view in _loaded(rows)
     ]
-    header = ("NAME", "STATE", "MEMORY", "PROCESSOR", "CONTEXT", "UNTIL")
-    return draw_table(header, cells, width=width, spare=("CONTEXT", "STATE", "PROCESSOR"))
+    header = ("NAME", "STATE", "PROCESSOR", "GPU MEMORY", "RAM", "CONTEXT", "SLEEPS")
+    yield from draw_table(header, cells, width=width, spare=("CONTEXT", "PROCESSOR", "SLEEPS"))
+    if any(not each.is_measured for _, view in _loaded(rows) for each in view.memory.values()):
+        yield from folded(ESTIMATE_NOTE, width=width, first="", rest="  ")
 
 
-def list_json(row: ModelRow) -> dict[str, Any]:
-    """A row of `list` for programs."""
-    return _common_json(row) | {"bytes": row.size, "problem": row.problem or None}
+def list_json(rows: Sequence[ModelRow]) -> list[dict[str, Any]]:
+    """Describe the rows of `list` for programs."""
+    return [_common_json(row) | {"bytes": row.size, "problem": row.problem or None} for row in rows]
 
 
-def loaded_json(row: ModelRow, now: datetime) -> dict[str, Any]:
-    """A row of `ps` for programs."""
-    return _common_json(row) | {
-        "memoryBytes": row.memory,
-        "processor": row.processor or None,
-        "context": row.context,
-        "sleep": sleep_json(row.sleep, now),
-    }
+def loaded_json(rows: Sequence[ModelRow], now: datetime) -> list[dict[str, Any]]:
+    """Describe the rows of `ps` for programs."""
+    return [
+        {
+            **_common_json(row),
+            "memoryBytes": sum(each.size for each in view.memory.values()) or None,
+            "memoryByDevice": {name: amount_json(each) for name, each in view.memory.items()},
+            "processor": _processor(view) or None,
+            "context": view.context,
+            "sleep": sleep_json(next_sleep(view, now), now),
+        }
+        for row, view in _loaded(rows)
+    ]
+
+
+def _loaded(rows: Sequence[ModelRow]) -> Iterator[tuple[ModelRow, ServiceView]]:
+    """Yield the models that take memory."""
+    for row in rows:
+        if row.view and (row.view.is_running or row.view.phase in {Phase.LOADING, Phase.READY}):
+            yield row, row.view
+
+
+def _processor(view: ServiceView) -> str:
+    cards = ", ".join(name for name in view.memory if name != RAM)
+    return cards or ("CPU" if view.vendor == "cpu" else "GPU" if view.vendor else "")
 
 
 def _common_json(row: ModelRow) -> dict[str, Any]:
-    return {name: getattr(row, name) or None for name in ("name", "service", "source", "state", "url")}
+    state = _JSON_STATES.get(row.view.phase, "pending") if row.view else row.unserved
+    return {name: getattr(row, name) or None for name in ("name", "service", "source", "url")} | {
+        "state": state
+    }

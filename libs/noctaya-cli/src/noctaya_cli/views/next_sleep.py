@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
@@ -18,8 +18,8 @@ from noctaya_api.schedules import Window, parse_schedules
 from noctaya_api.v1alpha1.llmservice_scaling import Scaling
 from noctaya_api.v1alpha1.llmservice_status import TurnState
 
-from noctaya_cli.views.objects import Object
 from noctaya_cli.views.service_view import ServiceView
+from noctaya_cli.views.state import State
 from noctaya_cli.views.waterfall import age
 
 MAX_DELAY: Final = 90.0
@@ -46,15 +46,6 @@ class Cause(StrEnum):
 
 
 @dataclass(frozen=True, kw_only=True)
-class LastRequest:
-    """The Unix times between which a service's last request ended; by default nothing is known."""
-
-    earliest: float = -math.inf
-    latest: float = math.inf
-    busy: bool = False
-
-
-@dataclass(frozen=True, kw_only=True)
 class NextSleep:
     """Unix times; infinite where none is in sight or known."""
 
@@ -71,14 +62,9 @@ class NextSleep:
         return min(self.standby_at, self.zero_at)
 
 
-def is_running(service: ServiceView) -> bool:
-    """Whether it has a replica that can go to sleep."""
-    return service.phase != "Deleting" and (service.ready > 0 or service.phase == Phase.STANDBY)
-
-
-def next_sleep(raw: Object, service: ServiceView, last: LastRequest, now: datetime) -> NextSleep | None:
-    """The next sleep of the LLMService `raw`; None if it is not running."""
-    if not is_running(service):
+def next_sleep(service: ServiceView, now: datetime) -> NextSleep | None:
+    """Work out when a service sleeps; None if it is not running."""
+    if not service.is_running:
         return None
     moment, on_standby = now.timestamp(), service.phase == Phase.STANDBY
     giving = service.turn.get("state") == TurnState.GIVING
@@ -86,12 +72,13 @@ def next_sleep(raw: Object, service: ServiceView, last: LastRequest, now: dateti
         cause = Cause.STOP if service.stopping else Cause.TURN
         return NextSleep(cause=cause, zero_at=moment, on_standby=on_standby)
     unknown = NextSleep(cause=Cause.UNKNOWN, on_standby=on_standby)
-    if (rules := _rules_of(raw)) is None or (service.paused and not service.asleep and not giving):
+    if (rules := _rules_of(service.stored)) is None or (service.paused and not service.asleep and not giving):
         return unknown
     # A start is demand until it has ended, unless only a pin asked for it.
     pinned = rules.keep is not None and rules.keep.holds(now) and not _long_stay(rules.scaling)
     ready = service.activation.ready if service.activation is not None and not pinned else None
     started = datetime.fromisoformat(ready).timestamp() if ready else -math.inf
+    last = service.last_request
     ends = (moment,) if last.busy else (last.earliest, last.latest)
     early, *late = (
         _follow(rules, min(max(end, started), moment), moment, on_standby=on_standby)
@@ -104,13 +91,13 @@ def next_sleep(raw: Object, service: ServiceView, last: LastRequest, now: dateti
     return early if all(each == early for each in late) else replace(early, zero_at=math.inf)
 
 
-def sleep_text(sleep: NextSleep | None, now: datetime) -> str:
-    """In short: `in 4m`, `standby in 4m`, `zero in 7h`, `now`, `when idle`, `never`, `?`, or a dash."""
+def sleep_text(sleep: NextSleep | None, now: datetime, *, asleep: str = State.ASLEEP) -> str:
+    """In short: `in 4m`, `standby in 4m`, `asleep in 7h`, `now`, `when idle`, `never`, `?`, or a dash."""
     if sleep is None:
         return "-"
     if sleep.at == math.inf:
         return {Cause.BUSY: "when idle", Cause.UNKNOWN: "?"}.get(sleep.cause, "never")
-    step = "standby " if sleep.standby_at < math.inf else "zero " if sleep.on_standby else ""
+    step = "standby " if sleep.standby_at < math.inf else f"{asleep} " if sleep.on_standby else ""
     return step + _from_now(sleep.at, now)
 
 
@@ -118,13 +105,17 @@ def sleep_sentence(sleep: NextSleep, now: datetime) -> str:
     """Both steps and their cause."""
     if sleep.at == math.inf:
         return _WITHOUT_TIME[sleep.cause]
-    steps = (("to standby", sleep.standby_at), ("to zero", sleep.zero_at))
+    steps = ((State.STANDBY, sleep.standby_at), (State.ASLEEP, sleep.zero_at))
     times = (
         f"{step} {_from_now(at, now)}" + (f" ({_time(at)})" if at > now.timestamp() else "")
         for step, at in steps
         if at < math.inf
     )
-    sooner = "; sooner if its room is needed" if sleep.kept_warm and sleep.cause is not Cause.ASLEEP else ""
+    sooner = (
+        "; sooner if another model needs its memory"
+        if sleep.kept_warm and sleep.cause is not Cause.ASLEEP
+        else ""
+    )
     return f"{', '.join(times)}, {_WITH_TIME[sleep.cause]}{sooner}"
 
 
@@ -137,23 +128,23 @@ def sleep_json(sleep: NextSleep | None, now: datetime) -> dict[str, Any] | None:
         "to": "standby" if sleep.standby_at < math.inf else "zero" if sleep.zero_at < math.inf else None,
         "zeroAt": _time(sleep.zero_at),
         "reason": sleep.cause.value,
-        "text": sleep_text(sleep, now),
+        "text": sleep_text(sleep, now, asleep="zero"),
     }
 
 
 _WITH_TIME: Final = {
     Cause.IDLE: "unless a request comes",
     Cause.PIN: "after its pin has ended",
-    Cause.SCHEDULE: "after the window of a schedule",
+    Cause.SCHEDULE: "after its schedule has ended",
     Cause.ASLEEP: "since it is kept asleep from then on",
     Cause.STOP: "since it is being stopped",
-    Cause.TURN: "since it yields its accelerators",
+    Cause.TURN: "since it makes room for another model",
 }
 _WITHOUT_TIME: Final = {
     Cause.BUSY: "not while it has requests",
     Cause.PIN: "not while it is pinned",
     Cause.SCHEDULE: "not while its schedules keep it awake",
-    Cause.MINIMUM: "not to zero, because of scaling.min",
+    Cause.MINIMUM: "never, because of scaling.min",
     Cause.UNKNOWN: "at an unknown time",
 }
 
@@ -171,7 +162,7 @@ class _Rules:
     """It may have expired."""
 
 
-def _rules_of(raw: Object) -> _Rules | None:
+def _rules_of(raw: Mapping[str, Any]) -> _Rules | None:
     """None for a spec that is invalid, or of another version."""
     wanted = ("min", "max", "scaleDownStabilization", "keepWarm", "standby", "schedules")
     try:

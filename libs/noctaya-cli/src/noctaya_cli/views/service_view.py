@@ -1,4 +1,4 @@
-"""An LLMService as a person looks at it: state, demand, last cold start, what is wrong. Pure.
+"""The one model of a service that every view shows, on this machine and in a cluster. Pure.
 
 Read leniently from the raw object: a status written by another version must still be shown.
 """
@@ -10,14 +10,37 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Final
 
-from noctaya_api.conditions import ConditionType, KeepReason, Phase, ProtectionReason, Reason
+from noctaya_api.conditions import (
+    ConditionType,
+    KeepReason,
+    ObservationReason,
+    Phase,
+    ProtectionReason,
+    Reason,
+)
 from noctaya_api.keep import KeepState
 from noctaya_api.turns import Obstacle
-from noctaya_api.v1alpha1.llmservice_status import ActivationOutcome, ActivationRecord, StopState, TurnState
+from noctaya_api.v1alpha1.llmservice_status import (
+    ActivationOutcome,
+    ActivationRecord,
+    StandbyState,
+    StopState,
+    TurnState,
+)
 from pydantic import ValidationError
 
-from noctaya_cli.text.schedule_text import window_in_force, window_text
+from noctaya_cli.text.status_text import (
+    is_at_rest,
+    keep_text,
+    standby_text,
+    turn_text,
+    window_in_force,
+    window_text,
+)
+from noctaya_cli.views.demand import GatewayNumbers, LastRequest
+from noctaya_cli.views.memory import Holder
 from noctaya_cli.views.remedies import CommandReason
+from noctaya_cli.views.state import STATE_OF_PHASE, State
 from noctaya_cli.views.waterfall import CALLED_OFF, age
 
 QUIET = frozenset(
@@ -27,6 +50,8 @@ QUIET = frozenset(
 """Reasons of Ready=False that are no problem by themselves."""
 ENGINE_FAILED: Final = "EngineFailed"
 """The reason of the problem that `status.lastFailure` tells."""
+DELETING: Final = "Deleting"
+"""In place of the phase of an object that is being deleted."""
 DEFAULT_SLOTS: Final = 100
 """`endpoint.maxQueue` of an object that was stored before the CRD had its default."""
 
@@ -42,11 +67,33 @@ class Problem:
     remedy: str = ""
     """What the status itself advises."""
 
+    @property
+    def text(self) -> str:
+        """Its reason and its message in one line."""
+        return " ".join(f"{self.reason}: {self.message}".split())
+
+    @property
+    def json(self) -> dict[str, str]:
+        """The same for programs."""
+        return {"condition": self.condition, "reason": self.reason, "message": self.message}
+
+
+@dataclass(frozen=True, kw_only=True)
+class Happening:
+    """One Event about a service."""
+
+    at: str
+    reason: str
+    note: str
+    warning: bool
+
 
 @dataclass(frozen=True, kw_only=True)
 class ServiceView:
-    """One row of `noctaya status`."""
+    """A service. `view_of` reads its object; a `Control` adds what its gateways and its run know."""
 
+    stored: Mapping[str, Any]
+    """The LLMService that it was read from."""
     namespace: str
     name: str
     phase: str
@@ -83,14 +130,66 @@ class ServiceView:
     """`spec.scaling.standby`; empty without standby."""
     standby: Mapping[str, Any] = field(default_factory=dict)
     """`status.standby`; empty without a resident replica."""
+    delay: str = ""
+    """Why no replica starts, where neither a turn nor a problem says so."""
+    numbers: GatewayNumbers | None = None
+    """None if no gateway was asked, or none has answered."""
+    last_request: LastRequest = field(default_factory=LastRequest)
+    events: tuple[Happening, ...] = ()
+    """The latest ones, the newest first."""
+    memory: Mapping[str, Holder] = field(default_factory=dict)
+    """On this machine: what the run counts for it, by the name of each device."""
+    vendor: str = ""
+    """On this machine: of its accelerators."""
+    context: int | None = None
+    """On this machine: tokens, unless the engine decides."""
+
+    @property
+    def key(self) -> tuple[str, str]:
+        """Its namespace and name."""
+        return self.namespace, self.name
+
+    @property
+    def state(self) -> State:
+        """The word for what it is doing."""
+        state = STATE_OF_PHASE.get(self.phase, State.UNKNOWN)
+        yields = self.turn.get("state") == TurnState.GIVING and self.ready <= 1
+        ends = self.stopping or yields or (self.asleep and self.ready)
+        if self.phase == DELETING or (ends and state in {State.STARTING, State.AWAKE, State.STANDBY}):
+            return State.STOPPING
+        if state not in {State.ASLEEP, State.STARTING, State.STANDBY} or self.asleep:
+            return state
+        if (
+            self.turn.get("state") == TurnState.WAITING
+            or self.standby.get("state") == StandbyState.WAITING
+            or any(each.reason == ObservationReason.SCHEDULING_DELAYED for each in self.problems)
+        ):
+            return State.WAITING
+        # The phase follows a request only when a replica is asked for, and a wake not at all.
+        wanted = self.standby.get("state") == StandbyState.WAKING or (self.numbers and self.numbers.held)
+        unheard = any(each.reason == CommandReason.KEDA_NOT_LISTENING for each in self.problems)
+        return (State.WAITING if unheard else State.STARTING) if wanted else state
+
+    @property
+    def is_running(self) -> bool:
+        """Whether it has a replica that can go to sleep."""
+        return self.phase != DELETING and (self.ready > 0 or self.phase == Phase.STANDBY)
+
+    @property
+    def degraded(self) -> Problem | None:
+        """The problem of its condition Degraded."""
+        return next((each for each in self.problems if each.condition == ConditionType.DEGRADED), None)
+
+    def notes(self, now: datetime) -> list[str]:
+        """Say what it waits for or is busy with, beyond its state."""
+        standby = "" if is_at_rest(self.standby) else standby_text(self.standby)
+        turn = turn_text(self.turn, now) if self.turn else self.delay
+        return list(filter(None, (self.stopping, standby, turn)))
 
     @property
     def asleep(self) -> bool:
         """Whether it is kept asleep, by hand or by a schedule."""
-        return (
-            str(self.keep.get("state") or "").lower() == "asleep"
-            or window_in_force(self.schedule).get("state") == KeepState.ASLEEP
-        )
+        return (self.keep or window_in_force(self.schedule)).get("state") == KeepState.ASLEEP
 
     @property
     def stopping(self) -> str:
@@ -135,10 +234,9 @@ class ServiceView:
         return next((each for each in records if each is not None and each.resident == resident), None)
 
     def kept(self, now: datetime) -> str:
-        """What overrides demand, in short: `awake 2`, `nights: asleep, 25m left`, or a dash."""
+        """What overrides demand, in short: `awake`, `nights: asleep, 25m left`, or a dash."""
         if self.keep:
-            state = str(self.keep.get("state") or "?").lower()
-            said = state if state == "asleep" else f"{state} {self.keep.get('replicas', '?')}"
+            said = keep_text(self.keep)
         elif window := window_in_force(self.schedule):
             said = window_text(window)
         else:
@@ -152,36 +250,39 @@ class ServiceView:
 
 def view_of(service: Mapping[str, Any]) -> ServiceView:
     """The view of a raw LLMService."""
-    metadata, spec = _mapping(service, "metadata"), _mapping(service, "spec")
-    status = _mapping(service, "status")
-    source = _mapping(_mapping(spec, "model"), "source")
+    metadata, spec = mapping_at(service, "metadata"), mapping_at(service, "spec")
+    status = mapping_at(service, "status")
+    source = mapping_at(mapping_at(spec, "model"), "source")
     generation, going = metadata.get("generation"), bool(metadata.get("deletionTimestamp"))
+    delays = (each.get("message") for each in _conditions(status) if each.get("reason") == Reason.PENDING)
     return ServiceView(
+        stored=service,
+        delay=str(next(delays, None) or ""),
         namespace=str(metadata.get("namespace") or ""),
         name=str(metadata.get("name") or ""),
-        phase="Deleting" if going else str(status.get("phase") or "Unknown"),
+        phase=DELETING if going else str(status.get("phase") or "Unknown"),
         runtime=str(status.get("resolvedRuntime") or "-"),
         model=str(source.get("uri") or "-"),
-        task=str(_mapping(spec, "model").get("task") or ""),
-        ready=_integer(status.get("replicas")),
-        maximum=_integer(_mapping(spec, "scaling").get("max"), 1),
-        slots=_integer(_mapping(spec, "endpoint").get("maxQueue"), DEFAULT_SLOTS),
+        task=str(mapping_at(spec, "model").get("task") or ""),
+        ready=integer_of(status.get("replicas")),
+        maximum=integer_of(mapping_at(spec, "scaling").get("max"), 1),
+        slots=integer_of(mapping_at(spec, "endpoint").get("maxQueue"), DEFAULT_SLOTS),
         stale=bool(generation) and status.get("observedGeneration", generation) != generation,
         activation=_activation(status.get("lastActivation")),
         former=_former(status),
         # What its conditions say while its objects go one after the other is true and no trouble.
         problems=() if going else (*problems_of(status), *_engine_failure(status), *_stalled_turn(status)),
-        prewarm=_mapping(status, "prewarm"),
-        keep=_mapping(status, "keep"),
+        prewarm=mapping_at(status, "prewarm"),
+        keep=mapping_at(status, "keep"),
         gateway=str(status.get("gateway") or ""),
-        turn=_mapping(status, "turn"),
-        schedule=_mapping(status, "schedule"),
-        last_failure=_mapping(status, "lastFailure"),
-        last_stop=_mapping(status, "lastStop"),
-        minimum=_integer(_mapping(spec, "scaling").get("min")),
+        turn=mapping_at(status, "turn"),
+        schedule=mapping_at(status, "schedule"),
+        last_failure=mapping_at(status, "lastFailure"),
+        last_stop=mapping_at(status, "lastStop"),
+        minimum=integer_of(mapping_at(spec, "scaling").get("min")),
         url=str(status.get("endpointURL") or ""),
-        standby_period=str(_mapping(spec, "scaling").get("standby") or ""),
-        standby=_mapping(status, "standby"),
+        standby_period=str(mapping_at(spec, "scaling").get("standby") or ""),
+        standby=mapping_at(status, "standby"),
     )
 
 
@@ -242,14 +343,14 @@ def _duration_text(record: ActivationRecord | None, now: datetime) -> str:
 
 
 def _engine_failure(status: Mapping[str, Any]) -> tuple[Problem, ...]:
-    if not (failure := _mapping(status, "lastFailure")):
+    if not (failure := mapping_at(status, "lastFailure")):
         return ()
     message, since, remedy = (str(failure.get(name) or "") for name in ("message", "time", "remedy"))
     return (Problem(condition="Engine", reason=ENGINE_FAILED, message=message, since=since, remedy=remedy),)
 
 
 def _stalled_turn(status: Mapping[str, Any]) -> tuple[Problem, ...]:
-    if (turn := _mapping(status, "turn")).get("reason") != Obstacle.STALLED:
+    if (turn := mapping_at(status, "turn")).get("reason") != Obstacle.STALLED:
         return ()
     return (Problem(condition="Turn", reason=CommandReason.TURN_STALLED, message=str(turn.get("message"))),)
 
@@ -274,10 +375,12 @@ def _conditions(status: Mapping[str, Any]) -> Sequence[Mapping[str, Any]]:
     return [each for each in raw if isinstance(each, Mapping)] if isinstance(raw, list) else []
 
 
-def _mapping(parent: Mapping[str, Any], name: str) -> Mapping[str, Any]:
+def mapping_at(parent: Mapping[str, Any], name: str) -> Mapping[str, Any]:
+    """Return a member that should be a mapping; an empty mapping if it is anything else."""
     value = parent.get(name)
     return value if isinstance(value, Mapping) else {}
 
 
-def _integer(value: object, default: int = 0) -> int:
+def integer_of(value: object, default: int = 0) -> int:
+    """Return a value that should be a whole number, or else the default."""
     return value if isinstance(value, int) and not isinstance(value, bool) else default

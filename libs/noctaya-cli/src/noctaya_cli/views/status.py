@@ -3,46 +3,37 @@
 from __future__ import annotations
 
 import textwrap
-from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field, replace
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from datetime import datetime
-from typing import Any
+from typing import Any, Final
 
-from noctaya_cli.text.schedule_text import schedule_lines
-from noctaya_cli.text.standby_text import is_at_rest, standby_text
+from noctaya_cli.text.status_text import schedule_lines
 from noctaya_cli.text.table import draw_table
 from noctaya_cli.text.terminal import folded
-from noctaya_cli.text.turn_text import turn_line
-from noctaya_cli.views.demand import GatewayNumbers
-from noctaya_cli.views.gateway_view import GatewayView, draw_gateways
+from noctaya_cli.views.gateway_view import GatewayView
 from noctaya_cli.views.hint import DEFAULT, Target
-from noctaya_cli.views.memory import DeviceMemory
-from noctaya_cli.views.memory_bars import draw_memory, memory_json, service_memory_json
-from noctaya_cli.views.next_sleep import NextSleep, sleep_json, sleep_text
+from noctaya_cli.views.memory import DeviceMemory, draw_memory, memory_json, service_memory_json
+from noctaya_cli.views.next_sleep import next_sleep, sleep_json, sleep_text
 from noctaya_cli.views.service_advice import advice_on
-from noctaya_cli.views.service_view import ServiceView
+from noctaya_cli.views.service_view import ENGINE_FAILED, Problem, ServiceView
 
-HEADER = ("NAME", "PHASE", "REPLICAS", "DEMAND", "QUEUE", "KEPT", "LAST COLD START", "PROBLEM")
-GATEWAY = "GATEWAY"
-"""Before the last column, where a service is reached through an LLMGateway."""
-WAKE = "LAST WAKE"
-"""After the last cold start, where a service has standby."""
-SLEEPS = "SLEEPS"
-"""After these, while a service runs."""
-URL = "URL"
-"""In its place on this machine."""
-WIDE = 110
+WIDE: Final = 110
 """Columns from which a run with an address for all models also shows each model's own."""
-SPARE = ("LAST COLD START", "QUEUE", WAKE, "KEPT", GATEWAY, "DEMAND", SLEEPS, "REPLICAS", URL)
+OPTIONAL: Final = frozenset({"KEPT", "LAST WAKE", "SLEEPS", "GATEWAY"})
+"""Columns that are left out while they have only dashes."""
+SPARE: Final = (
+    *("LAST COLD START", "QUEUE", "LAST WAKE", "KEPT", "GATEWAY"),
+    *("DEMAND", "REQUESTS", "SLEEPS", "REPLICAS", "URL"),
+)
 """Columns that a narrow terminal does without, the first one first."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Fleet:
-    """All services that were asked for."""
+    """All services of one place."""
 
     services: tuple[ServiceView, ...]
-    numbers: Mapping[tuple[str, str], GatewayNumbers]
     remark: str = ""
     """Why numbers are missing, if they are."""
     gateways: tuple[GatewayView, ...] = ()
@@ -51,189 +42,192 @@ class Fleet:
     """Where commands in hints have to lead."""
     address: str = ""
     """The URL of all models of a run on this machine."""
-    sleeps: Mapping[tuple[str, str], NextSleep | None] = field(default_factory=dict)
-    """The next sleep of each service that runs."""
     memory: tuple[DeviceMemory, ...] = ()
     """The devices of a run whose services share them by size."""
+    file_problems: tuple[str, ...] = ()
+    """A sentence for a refused edit of a run's files, and one for each model that the run left out."""
+    empty: str = "No models; `noctaya deploy MODEL` adds one."
+    """What stands in place of a table without services."""
 
 
 def draw_fleet(fleet: Fleet, *, now: datetime, everywhere: bool, width: int | None) -> Iterator[str]:
-    """The table of services, their turns, and the table of the gateways that they share."""
+    """Draw the table of services, what they wait for, and the table of the gateways that they share."""
     if fleet.services:
         yield from _draw_services(fleet, now=now, everywhere=everywhere, width=width)
-    for service in fleet.services:
-        name = f"{service.namespace}/{service.name}" if everywhere else service.name
-        if service.schedule and fleet.target.local:  # a cluster has too many services for a line each
-            line = f"Schedules of {name}: {'; '.join(schedule_lines(service.schedule))}"
-            yield from folded(line, width=width, first="", rest="  ")
-        if service.stopping:
-            yield from folded(f"Stop of {name}: {service.stopping}", width=width, first="", rest="  ")
-        if not is_at_rest(service.standby):
-            yield from folded(f"{name} is {standby_text(service.standby)}", width=width, first="", rest="  ")
-        yield from _draw_turn(name, service, now=now, width=width)
+    yield from _draw_notes(fleet, now=now, everywhere=everywhere, width=width)
     if fleet.services and fleet.gateways:
         yield ""
     if fleet.gateways:
-        yield from draw_gateways(fleet.gateways, everywhere=everywhere, width=width)
+        yield from _draw_gateways(fleet.gateways, everywhere=everywhere, width=width)
 
 
 def draw_run(fleet: Fleet, *, now: datetime, width: int | None, height: int | None) -> Iterator[str]:
-    """The services of a run, and the memory of its devices.
+    """Draw the problems of a run's files, its services, and the memory of its devices.
 
-    Where `height` is too small for all lines, the bars and the turns stand above the table, without holders.
+    Where `height` is too small for all lines, the bars and the notes stand above the table, without holders.
     """
-    lines = list(draw_fleet(fleet, now=now, everywhere=False, width=width))
-    if fleet.memory:
-        lines += ["", *draw_memory(fleet.memory, width=width)]
-    if height is None or len(lines) <= height or not fleet.memory:
-        yield from lines
-        return
-    yield from draw_memory(fleet.memory, width=width, brief=True)
+    fleet = replace(fleet, services=problems_first(fleet.services))
+    head = list(draw_file_problems(fleet, width=width)) or ([] if fleet.services else [fleet.empty])
+    table = list(_draw_services(fleet, now=now, everywhere=False, width=width)) if fleet.services else []
+    notes = list(_draw_notes(fleet, now=now, everywhere=False, width=width))
+    lines = [*head, *table, *notes, *([""] if fleet.memory else []), *draw_memory(fleet.memory, width=width)]
+    if height is not None and len(lines) > height and fleet.memory:
+        lines = [*head, *draw_memory(fleet.memory, width=width, brief=True), *notes, *table]
+    yield from lines
+
+
+def draw_file_problems(fleet: Fleet, *, width: int | None) -> Iterator[str]:
+    """Draw what is wrong with a run's files."""
+    for problem in fleet.file_problems:
+        for number, line in enumerate(problem.splitlines()):
+            yield from folded(line, width=width, first="  " if number else "✖ ", rest="  ")
+
+
+def _draw_notes(fleet: Fleet, *, now: datetime, everywhere: bool, width: int | None) -> Iterator[str]:
     for service in fleet.services:
-        yield from _draw_turn(service.name, service, now=now, width=width)
-    rest = replace(fleet, services=tuple(replace(service, turn={}) for service in fleet.services))
-    yield from draw_fleet(rest, now=now, everywhere=False, width=width)
-
-
-def file_problems(left_out: Mapping[str, str], edit_refusal: str) -> list[str]:
-    """A sentence for a refused edit of a run's files, and one for each model that the run left out."""
-    refusal = [f"The last edit was refused and changed nothing: {edit_refusal}"] if edit_refusal else []
-    return refusal + [f"{name} is left out: {reason}" for name, reason in left_out.items()]
-
-
-def no_models_text(models_file: str) -> str:
-    """What a run without models shows in place of its table."""
-    return f"No models in {models_file}; `noctaya add MODEL` adds one." if models_file else "No models."
-
-
-def _draw_turn(name: str, service: ServiceView, *, now: datetime, width: int | None) -> Iterator[str]:
-    if service.turn:
-        line = turn_line(name, service.turn, now)
-        yield from textwrap.wrap(line, width=width or len(line), subsequent_indent="  ")
+        name = f"{service.namespace}/{service.name}" if everywhere else service.name
+        notes = service.notes(now)
+        if service.schedule and fleet.target.local:  # a cluster has too many services for a line each
+            notes.insert(0, f"schedule {'; '.join(schedule_lines(service.schedule))}")
+        for note in notes:
+            yield from folded(f"{name}: {note}", width=width, first="", rest="  ")
 
 
 def _draw_services(fleet: Fleet, *, now: datetime, everywhere: bool, width: int | None) -> Iterator[str]:
-    """The table; below it what is wrong in full, where the terminal has no room for it in a row."""
-    rows = [row_of(fleet, each, now=now) for each in fleet.services]
-    header: tuple[str, ...] = HEADER
-    if any(service.standby_period for service in fleet.services):
-        header = (*header[:-1], WAKE, header[-1])
-        rows = [
-            (*row[:-1], service.last_wake(now), row[-1])
-            for service, row in zip(fleet.services, rows, strict=True)
-        ]
-    if any(fleet.sleeps.values()):
-        header = (*header[:-1], SLEEPS, header[-1])
-        rows = [
-            (*row[:-1], sleep_text(fleet.sleeps.get((each.namespace, each.name)), now), row[-1])
-            for each, row in zip(fleet.services, rows, strict=True)
-        ]
-    if any(service.gateway for service in fleet.services):
-        header = (*header[:-1], GATEWAY, header[-1])
-        rows = [
-            (*row[:-1], service.gateway or "-", row[-1])
-            for service, row in zip(fleet.services, rows, strict=True)
-        ]
-    if fleet.target.local and (width is None or not fleet.address or width >= WIDE):
-        header = (*header[:-1], URL, header[-1])
-        rows = [(*row[:-1], each.url, row[-1]) for each, row in zip(fleet.services, rows, strict=True)]
-    if everywhere:
-        header = ("NAMESPACE", *header)
-        rows = [(each.namespace, *row) for each, row in zip(fleet.services, rows, strict=True)]
-    drawn = list(draw_table(header, rows, width=None))
-    if width is None or max(map(len, drawn)) <= width:
-        yield from drawn
-        for each in fleet.services:
-            yield from _draw_failure(each, fleet.target, width=width)
-        return
-    wrong = [(each, each.problem) for each in fleet.services if each.problem]
-    reasons = {(each.namespace, each.name): found.reason for each, found in wrong}
-    rows = [
-        (*row[:-1], reasons.get((each.namespace, each.name), "-"))
-        for each, row in zip(fleet.services, rows, strict=True)
-    ]
-    spare = SPARE if any(each.kept(now) != "-" for each in fleet.services) else ("KEPT", *SPARE)
-    yield from draw_table(header, rows, width=width, spare=spare)
-    if wrong:
+    """Draw the table, and below it what is wrong in full where the terminal has no room for it in a row."""
+    services, local = fleet.services, fleet.target.local
+    cells: dict[str, Callable[[ServiceView], object]] = {
+        "NAMESPACE": lambda each: each.namespace,
+        "NAME": lambda each: each.name,
+        "STATE": lambda each: each.state + "*" * each.stale,
+        "REPLICAS": lambda each: f"{each.ready}/{each.maximum}",
+        "DEMAND": lambda each: each.numbers.demand if each.numbers else "-",
+        "REQUESTS": lambda each: each.numbers.running if each.numbers else "-",
+        "QUEUE": lambda each: each.numbers.held if each.numbers else "-",
+        "KEPT": lambda each: each.kept(now),
+        "LAST COLD START": lambda each: each.cold_start(now),
+        "LAST WAKE": lambda each: each.last_wake(now),
+        "SLEEPS": lambda each: sleep_text(next_sleep(each, now), now),
+        "GATEWAY": lambda each: each.gateway or "-",
+        "URL": lambda each: each.url,
+    }
+    wanted = {
+        "NAMESPACE": everywhere,
+        "REPLICAS": not local or any(each.maximum > 1 for each in services),
+        "DEMAND": not local,
+        "REQUESTS": local,
+        "URL": local and (width is None or not fleet.address or width >= WIDE),
+    }
+    columns = {
+        title: [str(cell(each)) for each in services]
+        for title, cell in cells.items()
+        if wanted.get(title, True)
+    }
+    problems = [each.problem for each in services]
+    table, is_short = _table_with_problems(columns, problems, width=width, spare=SPARE)
+    yield from table
+    wrong = [(each, each.problem) for each in services if each.problem]
+    if wrong and is_short:
         yield ""
-    for each, found in wrong:
-        if found is not each.failure:
-            yield from textwrap.wrap(
-                f"✖ {each.name}: {found.reason}: {' '.join(found.message.split())}",
-                width=width,
-                subsequent_indent="  ",
-                max_lines=3,
-                placeholder=" …",
-            )
-        yield from _draw_failure(each, fleet.target, width=width)
-    if wrong:
+    for service, problem in wrong:
+        if is_short and problem is not service.failure:
+            yield from _draw_problem(service.name, problem, width=width)
+        # The engine's own error line is never cut.
+        if (failure := service.failure) and (advice := advice_on(failure, service, fleet.target)):
+            yield from folded(f"✖ {service.name}: {failure.message}", width=width, first="", rest="  ")
+            yield from folded(f"→ {advice.action}", width=width, first="  ", rest="    ")
+    if wrong and is_short:
         first = wrong[0][0]
         yield fleet.target.hint(f"→ noctaya explain {first.name} -n {first.namespace}")
+    if any(each.stale for each in services):
+        yield from folded(
+            "* the operator has not applied its latest spec yet", width=width, first="", rest="  "
+        )
 
 
-def _draw_failure(service: ServiceView, target: Target, *, width: int | None) -> Iterator[str]:
-    """The engine's own error line, never cut, and what to do about it."""
-    if (failure := service.failure) is not None and (advice := advice_on(failure, service, target)):
-        yield from folded(f"✖ {service.name}: {failure.message}", width=width, first="", rest="  ")
-        yield from folded(f"→ {advice.action}", width=width, first="  ", rest="    ")
+def _draw_gateways(gateways: Sequence[GatewayView], *, everywhere: bool, width: int | None) -> Iterator[str]:
+    columns = {
+        **({"NAMESPACE": [each.namespace for each in gateways]} if everywhere else {}),
+        "GATEWAY": [each.name for each in gateways],
+        "URL": [each.url for each in gateways],
+        "SERVICES": [str(each.services) for each in gateways],
+        "REPLICAS": [f"{each.ready}/{each.replicas}" for each in gateways],
+    }
+    problems = [next(iter(each.problems), None) for each in gateways]
+    table, is_short = _table_with_problems(columns, problems, width=width, spare=("REPLICAS", "SERVICES"))
+    yield from table
+    for gateway in gateways if is_short else ():
+        for problem in gateway.problems:
+            yield from _draw_problem(gateway.name, problem, width=width)
 
 
-def row_of(fleet: Fleet, service: ServiceView, *, now: datetime) -> tuple[str, ...]:
-    """The cells of one service, without its namespace."""
-    numbers = fleet.numbers.get((service.namespace, service.name))
-    problem = service.problem
-    said = f"{problem.reason}: {problem.message}" if problem else "-"
-    if problem is not None and problem is service.failure:
-        said = problem.reason
-    return (
-        service.name,
-        f"{service.phase}*" if service.stale else service.phase,
-        f"{service.ready}/{service.maximum}",
-        "-" if numbers is None else str(numbers.demand),
-        "-" if numbers is None else str(numbers.held),
-        service.kept(now),
-        service.cold_start(now),
-        " ".join(said.split()),
+def _table_with_problems(
+    columns: Mapping[str, Sequence[str]],
+    problems: Sequence[Problem | None],
+    *,
+    width: int | None,
+    spare: Sequence[str],
+) -> tuple[list[str], bool]:
+    """Draw a table with a last column of problems, and say whether it had room only for their reasons."""
+    shown = {title: cells for title, cells in columns.items() if title not in OPTIONAL or {*cells} != {"-"}}
+    header = (*shown, "PROBLEM")
+    reasons = [each.reason if each else "-" for each in problems]
+    whole = [
+        each.text if each and each.reason != ENGINE_FAILED else reason
+        for each, reason in zip(problems, reasons, strict=True)
+    ]
+    lines = list(draw_table(header, list(zip(*shown.values(), whole, strict=True)), width=None))
+    if width is None or max(map(len, lines)) <= width:
+        return lines, False
+    rows = list(zip(*shown.values(), reasons, strict=True))
+    return list(draw_table(header, rows, width=width, spare=spare)), True
+
+
+def _draw_problem(name: str, problem: Problem, *, width: int | None) -> list[str]:
+    line = f"✖ {name}: {problem.text}"
+    return textwrap.wrap(
+        line, width=width or len(line), subsequent_indent="  ", max_lines=3, placeholder=" …"
     )
 
 
+def service_json(service: ServiceView, now: datetime) -> dict[str, Any]:
+    """Describe a service for programs, as far as `status` and `explain` say the same."""
+    return {
+        "namespace": service.namespace,
+        "name": service.name,
+        "phase": service.phase,
+        "state": service.state,
+        "replicas": {"ready": service.ready, "max": service.maximum},
+        "demand": service.numbers.demand if service.numbers else None,
+        "queue": service.numbers.held if service.numbers else None,
+        "runtime": service.runtime,
+        "model": service.model,
+        **({"task": service.task} if service.task else {}),
+        "keep": dict(service.keep) or None,
+        "schedule": dict(service.schedule) or None,
+        "sleep": sleep_json(next_sleep(service, now), now),
+        "turn": dict(service.turn) or None,
+        "gateway": service.gateway or None,
+        **({"standby": dict(service.standby) or None} if service.standby_period else {}),
+    }
+
+
 def json_of(fleet: Fleet, *, now: datetime) -> list[dict[str, Any]]:
-    """The same for programs."""
+    """Describe all services for programs."""
     found, devices = [], memory_json(fleet.memory)
     for each in fleet.services:
-        numbers = fleet.numbers.get((each.namespace, each.name))
-        record = each.last_record(resident=False)
-        standby = {
-            "standby": dict(each.standby) or None,
-            "lastWake": each.last_wake(now) if each.last_record(resident=True) else None,
-        }
+        last_wake = each.last_wake(now) if each.last_record(resident=True) else None
         found.append(
             {
-                "namespace": each.namespace,
-                "name": each.name,
-                "phase": each.phase,
+                **service_json(each, now),
                 "stale": each.stale,
-                "replicas": {"ready": each.ready, "max": each.maximum},
-                "demand": numbers.demand if numbers else None,
-                "queue": numbers.held if numbers else None,
-                "runtime": each.runtime,
-                "model": each.model,
-                **({"task": each.task} if each.task else {}),
-                "keep": dict(each.keep) or None,
-                "schedule": dict(each.schedule) or None,
-                "sleep": sleep_json(fleet.sleeps.get((each.namespace, each.name)), now),
-                "turn": dict(each.turn) or None,
-                "gateway": each.gateway or None,
                 **({"url": each.url, "address": fleet.address or None} if fleet.target.local else {}),
                 **({"memory": service_memory_json(devices, each.name)} if devices else {}),
                 "lastFailure": {key: value for key, value in each.last_failure.items() if key != "log"}
                 or None,
-                "lastColdStart": each.cold_start(now) if record else None,
-                **(standby if each.standby_period else {}),
-                "problems": [
-                    {"condition": p.condition, "reason": p.reason, "message": p.message}
-                    for p in each.problems
-                ],
+                "lastColdStart": each.cold_start(now) if each.last_record(resident=False) else None,
+                **({"lastWake": last_wake} if each.standby_period else {}),
+                "problems": [problem.json for problem in each.problems],
             }
         )
     return found

@@ -1,15 +1,15 @@
-"""One cold start or wake as a picture: a bar for each phase on one axis of time, as text or SVG. Pure."""
+"""Cold starts and wakes as pictures: a bar for each phase on one axis of time, as text or SVG. Pure."""
 
 from __future__ import annotations
 
 import re
 import textwrap
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
-from noctaya_api.activation_timeline import spans
+from noctaya_api.activation_timeline import PHASES, spans
 from noctaya_api.v1alpha1.llmservice_status import ActivationOutcome, ActivationRecord
 
 from noctaya_cli.text.terminal import xml_text
@@ -28,7 +28,7 @@ MEANING: Final = {
     "first_byte": "the first answer began",
 }
 """What had happened at the end of each phase."""
-LOCAL_MEANING: Final = {**MEANING, "demand": "the run saw the request", "scheduling": "its turn had come"}
+LOCAL_MEANING: Final = {**MEANING, "demand": "the run saw the request", "scheduling": "there was room for it"}
 CALLED_OFF: Final = "the start was called off before a replica was ready"
 """The message of a local activation that a sleep, a stop or an edit has ended, and that is no failure."""
 
@@ -57,6 +57,22 @@ _NEXT: Final = {
     "load": "load",
 }
 """What is going on after each phase; a node has weights to wait for, images to pull, containers to start."""
+LETTERS: Final = {
+    "demand": "d",
+    "autoscaling": "a",
+    "scheduling": "s",
+    "weights": "w",
+    "image_pull": "i",
+    "start": "e",
+    "device_wait": "q",
+    "other_sleep": "z",
+    "load": "l",
+    "wake": "k",
+    "first_byte": "b",
+}
+"""A former start is a line of these. A phase that is too short for a letter is drawn over by the next one."""
+_WORDS: Final = {**LABELS, "start": "engine start"}
+_ROOM: Final = 34
 _NAMES: Final = 12
 _EIGHTHS: Final = " ▏▎▍▌▋▊▉█"
 
@@ -86,7 +102,11 @@ class Bar:
 class Waterfall:
     """A cold start ready to be drawn."""
 
-    title: str
+    headline: str
+    """Such as `cold start of 2.50 s`."""
+    age: str
+    """The time since its request, such as `5m`."""
+    service: str
     bars: tuple[Bar, ...]
     total: float
     """Seconds until the first byte, until ready, or until the last thing known."""
@@ -100,6 +120,16 @@ class Waterfall:
     """Whether some of its times are whole seconds."""
     remarks: tuple[str, ...] = ()
     """With standby: which model had the device, and why a wake became a full start."""
+
+    @property
+    def title(self) -> str:
+        """Whose start it is, how long it took, and when."""
+        return f"{self.service}: {self.headline}, {self.age} ago"
+
+    @property
+    def going_on(self) -> bool:
+        """Whether it has neither succeeded nor failed yet."""
+        return not self.finished and not self.failed and any(bar.going_on for bar in self.bars)
 
     @property
     def finished(self) -> bool:
@@ -143,10 +173,9 @@ def waterfall_of(record: ActivationRecord, *, service: str, now: datetime) -> Wa
     else:
         total = max((bar.end for bar in bars), default=0.0)
     return Waterfall(
-        title=(
-            f"{service}: {_headline(record, total=total if ready is None else ready)}, "
-            f"{age((now - begun).total_seconds())} ago"
-        ),
+        headline=_headline(record, total=total if ready is None else ready),
+        age=age((now - begun).total_seconds()),
+        service=service,
         bars=bars,
         total=total,
         ready=ready,
@@ -168,9 +197,17 @@ def _next_phase(record: ActivationRecord, last: str) -> str:
 
 def _standby_remarks(record: ActivationRecord) -> Iterator[str]:
     if record.other_model:
-        yield f"the device came from {record.other_model}"
+        yield f"it took over the device from {record.other_model}"
     if record.start_reason:
-        yield f"not woken: {record.start_reason}"
+        yield f"it had to start anew: {record.start_reason}"
+
+
+def summary_parts(picture: Waterfall) -> list[str]:
+    """Say in a few words how long a start took, and then each of its phases."""
+    phases = [
+        f"{bar.label} {bar.seconds:.2f}{' …' * (bar.going_on and picture.going_on)}" for bar in picture.bars
+    ]
+    return [picture.headline + ":" * bool(phases), *phases[:1], *(f"→ {phase}" for phase in phases[1:])]
 
 
 def draw_text(picture: Waterfall, *, width: int = 80, meanings: Mapping[str, str] = MEANING) -> Iterator[str]:
@@ -199,22 +236,16 @@ def draw_text(picture: Waterfall, *, width: int = 80, meanings: Mapping[str, str
         yield from _folded(f"  {' '.join(remark.split())}", width=width)
     if picture.coarse:
         yield from _folded(COARSE, width=width)
-    if picture.note:
-        yield from _folded(f"  in the way: {' '.join(picture.note.split())}", width=width)
+    if picture.note and not picture.called_off:
+        note = " ".join(picture.note.split())
+        yield from _folded(f"  cause: {note}", width=width)
     if picture.activation_id:
         yield f"  activation: {picture.activation_id}"
 
 
-def draw_svg(
-    picture: Waterfall, *, below: Callable[[int], Iterable[str]] = lambda top: (), rows: int = 0
-) -> str:
-    """The same as a stand-alone SVG file, light and dark alike.
-
-    Args:
-        picture: what to draw.
-        below: draws further rows, given where they begin.
-        rows: how many those are.
-    """
+def draw_svg(picture: Waterfall, formers: Sequence[Waterfall] = ()) -> str:
+    """Draw a start, and the starts before it, as a stand-alone SVG file for light and dark pages."""
+    rows = len(formers)
     row, left, right, top = ROW, LEFT, RIGHT, TOP
     height = top + row * (len(picture.bars) + rows) + 34 + (20 if rows else 0)
     scale = (right - left) / picture.total if picture.total > 0 else 0.0
@@ -242,10 +273,58 @@ def draw_svg(
         f'<line class="axis" x1="{left}" x2="{right}" y1="{base}" y2="{base}"/>',
         f'<text x="{left}" y="{base + 18}">0</text>',
         f'<text x="{right}" y="{base + 18}" text-anchor="end">{picture.total:.2f} s {picture.end}</text>',
-        *below(base + 44),
+        *_former_svg(formers, top=base + 44),
         "</svg>",
     ]
     return "\n".join(parts) + "\n"
+
+
+def draw_former_text(formers: Sequence[Waterfall], *, width: int = 80) -> Iterator[str]:
+    """Lines of at most `width` columns (at least 36)."""
+    drawn = {bar.phase for picture in formers for bar in picture.bars}
+    legend = ", ".join(f"{LETTERS[phase]} {_WORDS.get(phase, phase)}" for phase in PHASES if phase in drawn)
+    head = f"Before that{f' ({legend})' if legend else ''}:"
+    yield from textwrap.wrap(head, width=max(36, width), subsequent_indent="  ")
+    longest = max(picture.total for picture in formers)
+    room = max(10, width - _ROOM)
+    for picture in formers:
+        spent = _spent(picture)
+        yield f"  {picture.age:>5} ago {spent:>11}  {_letters(picture, longest=longest, room=room)}".rstrip()
+
+
+def _former_svg(formers: Sequence[Waterfall], *, top: int) -> Iterator[str]:
+    """Rows of a picture that begin at `top`, each a bar of segments on a scale of their own."""
+    longest = max((picture.total for picture in formers), default=0.0)
+    scale = (RIGHT - LEFT) / longest if longest > 0 else 0.0
+    for number, picture in enumerate(formers):
+        y = top + ROW * number
+        yield f'<text x="{LEFT - 10}" y="{y + 13}" text-anchor="end">{xml_text(picture.age)} ago</text>'
+        for bar in picture.bars:
+            kind = "long" if bar is picture.longest else "bar"
+            yield (
+                f'<rect class="{kind}" x="{LEFT + bar.begin * scale:.1f}" y="{y}" height="17" '
+                f'width="{max(1.0, bar.seconds * scale - 1):.1f}">'
+                f"<title>{xml_text(bar.label)} {bar.seconds:.2f} s</title></rect>"
+            )
+        spent = _spent(picture)
+        yield f'<text x="{RIGHT + 90}" y="{y + 13}" text-anchor="end">{spent}</text>'
+
+
+def _spent(picture: Waterfall) -> str:
+    if picture.finished:
+        return f"{picture.total:.2f} s"
+    return "called off" if picture.called_off else "failed"
+
+
+def _letters(picture: Waterfall, *, longest: float, room: int) -> str:
+    if longest <= 0:
+        return ""
+    cells = [" "] * room
+    for bar in picture.bars:
+        begin = min(room - 1, int(bar.begin / longest * room))
+        end = max(begin + 1, min(room, round(bar.end / longest * room)))
+        cells[begin:end] = LETTERS.get(bar.phase, "?") * (end - begin)
+    return "".join(cells)
 
 
 def _folded(text: str, *, width: int) -> list[str]:

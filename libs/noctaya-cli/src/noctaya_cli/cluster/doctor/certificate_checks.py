@@ -12,7 +12,6 @@ from datetime import UTC, datetime
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.gateway.operations_port import operations_port
 
 from noctaya_cli.cluster.access import ClusterError, NotAllowed, NotThere, Reader, core_path
 from noctaya_cli.cluster.doctor.finding import (
@@ -22,13 +21,14 @@ from noctaya_cli.cluster.doctor.finding import (
     unknown,
     warning,
 )
-from noctaya_cli.cluster.doctor.objects import OURS, field, key_of
-from noctaya_cli.cluster.pod_metrics import has_address, pods_by_service, read_metrics
+from noctaya_cli.cluster.doctor.objects import field, key_of
+from noctaya_cli.cluster.gateway_client import METRICS, PodGateway
+from noctaya_cli.cluster.pods import gateway_pods, has_address, own_pods, pods_by_service
 from noctaya_cli.views.objects import Object
 
 EXPIRES_SOON: Final = 14.0
 """Days; what certificate issuers commonly renew within."""
-EXPIRY: Final = 'noctaya_gateway_scaler_certificate_expiry_timestamp_seconds{side="server"}'
+EXPIRY: Final = "noctaya_gateway_scaler_certificate_expiry_timestamp_seconds"
 _RENEW: Final = "Renew it; it is reloaded by itself."
 _LATEST: Final = datetime.max.replace(tzinfo=UTC).timestamp()
 
@@ -43,17 +43,13 @@ def check_certificates(
     secured = [(each, secret) for each in services if (secret := _secret_of(each))]
     if not secured:
         return
-    aggregates, gateways = (
-        pods_by_service(cluster.items(core_path("pods", namespace), labels=f"{OURS},{label}"))
-        for label in (names.LABEL_SCALER, names.LABEL_GATEWAY)
-    )
+    aggregates = pods_by_service(own_pods(cluster, namespace, names.LABEL_SCALER))
+    gateways = pods_by_service(gateway_pods(cluster, namespace))
     for service, secret in secured:
         key = key_of(service)
         where = f"{key[0]}/{secret}, the certificate of {key[1]}'s scaler"
         # With an aggregate scaler KEDA talks to that one, and gateways have no certificate.
-        pods = [(pod, names.AGGREGATOR_PORT) for pod in aggregates.get(key, ())]
-        pods = pods or [(pod, operations_port(pod)) for pod in gateways.get(key, ())]
-        ends, why = _shown(cluster, pods)
+        ends, why = _shown(cluster, aggregates.get(key) or gateways.get(key, []))
         if ends is not None:
             yield _judged(where, ends, now)
         else:
@@ -67,16 +63,16 @@ def _secret_of(service: Object) -> str:
     return str(field(scaling, "externalScaler", "tls").get("serverSecretName") or "")
 
 
-def _shown(cluster: Reader, pods: list[tuple[Object, int]]) -> tuple[datetime | None, str]:
+def _shown(cluster: Reader, pods: list[Object]) -> tuple[datetime | None, str]:
     """The earliest end among the certificates that Pods show, and why there is none."""
     found: list[datetime] = []
     why = "its scaler has no Pod"
-    for pod, port in pods:
+    for pod in pods:
         if not has_address(pod):
             why = "its scaler has not started"
             continue
         try:
-            stamp = read_metrics(cluster, pod, port).get(EXPIRY)
+            stamp = PodGateway(cluster, pod).read(METRICS).value(EXPIRY, side="server")
         except NotAllowed:
             why = "reading it needs permission to get pods/proxy"
         except ClusterError as error:

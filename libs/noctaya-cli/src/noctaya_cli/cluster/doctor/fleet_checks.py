@@ -7,17 +7,9 @@ from collections.abc import Iterator
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.gateway.operations_port import operations_port
 from noctaya_api.conditions import ConditionType
 
-from noctaya_cli.cluster.access import ClusterError, NotAllowed, Reader, core_path
-from noctaya_cli.cluster.demand import (
-    KEY_FILE_MALFORMED,
-    KEY_FILE_UNAVAILABLE,
-    UNREADABLE,
-    gateway_pods,
-    service_of,
-)
+from noctaya_cli.cluster.access import ClusterError, NotAllowed, Reader
 from noctaya_cli.cluster.doctor.finding import (
     Finding,
     counted,
@@ -27,9 +19,19 @@ from noctaya_cli.cluster.doctor.finding import (
     warning,
 )
 from noctaya_cli.cluster.doctor.key_checks import key_file_findings
-from noctaya_cli.cluster.doctor.objects import OURS, field, key_of, path_of
+from noctaya_cli.cluster.doctor.objects import field, key_of, path_of
 from noctaya_cli.cluster.doctor.operator_checks import missing_image, other_registry
-from noctaya_cli.cluster.pod_metrics import has_address, is_ready, name_of, pods_by_service, read_metrics
+from noctaya_cli.cluster.gateway_client import METRICS, PodGateway
+from noctaya_cli.cluster.pods import (
+    gateway_of,
+    gateway_pods,
+    has_address,
+    is_ready,
+    name_of,
+    own_pods,
+    pods_by_service,
+)
+from noctaya_cli.cluster.status import numbers_of
 from noctaya_cli.views.gateway_trouble import key_file_problem
 from noctaya_cli.views.objects import Object
 from noctaya_cli.views.remedies import QUEUE_FULL, remedy
@@ -54,7 +56,7 @@ def check_services(services: list[Object]) -> Iterator[Finding]:
             advice = remedy(found.reason)
             yield problem(
                 "services",
-                f"{where}: {found.reason}: {' '.join(found.message.split())}",
+                f"{where}: {found.text}",
                 remedy=advice_for(advice.action, namespace=view.namespace, name=view.name)
                 if advice
                 else f"noctaya explain {view.name} -n {view.namespace}",
@@ -72,30 +74,30 @@ def check_services(services: list[Object]) -> Iterator[Finding]:
 
 def check_streams(cluster: Reader, services: list[Object]) -> Iterator[Finding]:
     """Whether KEDA listens to each service's scaler, whether demand gets through, and its key files."""
-    aggregates = pods_by_service(cluster.items(core_path("pods"), labels=f"{OURS},{names.LABEL_SCALER}"))
-    gateways = pods_by_service(cluster.items(core_path("pods"), labels=f"{OURS},{names.LABEL_GATEWAY}"))
+    aggregates = pods_by_service(own_pods(cluster, None, names.LABEL_SCALER))
+    gateways = pods_by_service(gateway_pods(cluster, None))
     heard = 0
     for service in services:
         key, where = key_of(service), path_of(service)
-        fronts = [(pod, operations_port(pod)) for pod in gateways.get(key, ()) if has_address(pod)]
-        scalers = [(pod, names.AGGREGATOR_PORT) for pod in aggregates.get(key, ()) if has_address(pod)]
+        fronts = [pod for pod in gateways.get(key, ()) if has_address(pod)]
+        scalers = [pod for pod in aggregates.get(key, ()) if has_address(pod)]
         streams, unread = 0, False
-        for pod, port in (*fronts, *scalers):
+        for pod in (*fronts, *scalers):
             try:
-                numbers = read_metrics(cluster, pod, port)
+                metrics = PodGateway(cluster, pod).read(METRICS)
             except NotAllowed:
                 raise
             except ClusterError as error:
                 unread = True
                 yield unknown("demand", f"{where}: Pod {name_of(pod)} could not be asked: {error}")
                 continue
-            unreadable = UNREADABLE if numbers.get(KEY_FILE_UNAVAILABLE) else ""
-            keys = key_file_problem(unreadable, malformed=bool(numbers.get(KEY_FILE_MALFORMED)))
+            numbers = numbers_of(metrics)
+            keys = key_file_problem(numbers.unreadable_keys, malformed=numbers.malformed_keys)
             yield from key_file_findings(key[0], name_of(pod), {key[1]: keys})
-            streams += int(numbers.get("noctaya_gateway_scaler_streams", 0))
-            waiting = numbers.get("noctaya_gateway_undelivered_demand_seconds", 0.0)
+            streams += numbers.streams
+            waiting = metrics.value("noctaya_gateway_undelivered_demand_seconds") or 0.0
             slots = view_of(service).slots
-            if (pod, port) in fronts and numbers.get("noctaya_gateway_pending", 0.0) >= slots:
+            if pod in fronts and numbers.pending >= slots:
                 advice = remedy(QUEUE_FULL)
                 yield problem(
                     "demand",
@@ -151,4 +153,5 @@ def check_gateways(cluster: Reader, services: list[Object]) -> Iterator[Finding]
 
 def _owner(pod: Object) -> tuple[str, str]:
     """Namespace and name of the service that a gateway's Pod belongs to."""
-    return key_of(pod)[0], service_of(pod)
+    gateway = gateway_of(pod)
+    return gateway.namespace, "" if gateway.shared else gateway.name

@@ -46,7 +46,7 @@ def key_file_findings(namespace: str, pod: str, problems: Mapping[str, Problem |
     for found, services in affected.items():
         where = f"{namespace}/{listed(services)} at Pod {pod}"
         finding = warning if found.reason == remedies.CommandReason.KEY_FILE_MALFORMED else problem
-        what = f"{where}: {found.reason}: {' '.join(found.message.split())}"
+        what = f"{where}: {found.text}"
         yield finding(AREA, what, remedy=remedies.REMEDIES[found.reason].action)
 
 

@@ -6,10 +6,8 @@ from collections.abc import Iterator
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.gateway.operations_port import operations_port
 
-from noctaya_cli.cluster.access import ClusterError, NotAllowed, Reader, core_path
-from noctaya_cli.cluster.demand import list_services
+from noctaya_cli.cluster.access import ClusterError, NotAllowed, Reader
 from noctaya_cli.cluster.doctor.finding import (
     Finding,
     Level,
@@ -21,8 +19,10 @@ from noctaya_cli.cluster.doctor.finding import (
     warning,
 )
 from noctaya_cli.cluster.doctor.key_checks import key_file_findings
-from noctaya_cli.cluster.doctor.objects import OURS, field
-from noctaya_cli.cluster.pod_metrics import is_ready, name_of, pods_by_service, read_metrics
+from noctaya_cli.cluster.doctor.objects import field
+from noctaya_cli.cluster.gateway_client import METRICS, SERVICES, PodGateway
+from noctaya_cli.cluster.pods import is_ready, name_of, own_pods, pods_by_service
+from noctaya_cli.cluster.status import STREAMS
 from noctaya_cli.views.gateway_trouble import key_file_problem
 from noctaya_cli.views.gateway_view import NAMES, GatewayView, gateway_view_of
 from noctaya_cli.views.objects import Object
@@ -38,7 +38,7 @@ def check_shared_gateways(
     """Every LLMGateway, with the services that are reached through it."""
     if not gateways:
         return
-    pods = cluster.items(core_path("pods"), labels=f"{OURS},{names.LABEL_LLMGATEWAY}")
+    pods = own_pods(cluster, None, names.LABEL_LLMGATEWAY)
     scalers = pods_by_service([pod for pod in pods if names.LABEL_SCALER in field(pod, "metadata", "labels")])
     fronts = pods_by_service(
         [pod for pod in pods if names.LABEL_SCALER not in field(pod, "metadata", "labels")]
@@ -66,7 +66,7 @@ def check_shared_gateways(
 def _conditions(gateway: GatewayView) -> Iterator[Finding]:
     for found in gateway.problems:
         advice = remedy(found.reason)
-        said = f"{gateway.namespace}/{gateway.name}: {found.reason}: {' '.join(found.message.split())}"
+        said = f"{gateway.namespace}/{gateway.name}: {found.text}"
         action = (
             advice.action if advice else f"kubectl -n {gateway.namespace} describe llmgateway {gateway.name}"
         )
@@ -93,10 +93,9 @@ def _delivery(
     for pod in filter(is_ready, pods):
         where = f"{gateway.namespace}/{gateway.name}: Pod {name_of(pod)}"
         try:
-            services = list_services(cluster, pod)
-            faults = read_metrics(cluster, pod, operations_port(pod)).get(
-                "noctaya_gateway_document_faults", 0
-            )
+            client = PodGateway(cluster, pod)
+            services = client.read(SERVICES).services
+            faults = client.read(METRICS).count("noctaya_gateway_document_faults")
         except NotAllowed:
             raise
         except ClusterError as error:
@@ -118,7 +117,7 @@ def _delivery(
         if faults:
             yield problem(
                 AREA,
-                f"{where} can't use {faults:.0f} of the documents that describe its services",
+                f"{where} can't use {faults} of the documents that describe its services",
                 remedy=f"kubectl -n {gateway.namespace} logs {name_of(pod)} names them. Usual cause: gateway "
                 "and operator of different versions.",
             )
@@ -132,12 +131,10 @@ def _streams(
     ready = list(filter(is_ready, scalers))
     if not expected or not ready:
         return
-    streams, where = 0.0, f"{gateway.namespace}/{gateway.name}"
+    streams, where = 0, f"{gateway.namespace}/{gateway.name}"
     for pod in ready:
         try:
-            streams += read_metrics(cluster, pod, names.AGGREGATOR_PORT).get(
-                "noctaya_gateway_scaler_streams", 0
-            )
+            streams += PodGateway(cluster, pod).read(METRICS).count(STREAMS)
         except NotAllowed:
             raise
         except ClusterError as error:
@@ -153,6 +150,6 @@ def _streams(
     elif streams < expected:
         yield warning(
             AREA,
-            f"{where}: KEDA listens to {streams:.0f} of {expected} services",
+            f"{where}: KEDA listens to {streams} of {expected} services",
             remedy="This is normal for a few seconds after a change. If it persists, read KEDA's log.",
         )

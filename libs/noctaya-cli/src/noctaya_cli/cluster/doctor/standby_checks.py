@@ -18,7 +18,7 @@ from noctaya_cli.cluster.doctor.finding import Finding, good, listed, look, prob
 from noctaya_cli.cluster.doctor.network_policies import admits_others, ingress_policies, read_policies
 from noctaya_cli.cluster.doctor.objects import field, path_of, read_engines
 from noctaya_cli.models.nodes import read_nodes
-from noctaya_cli.text.standby_text import failures_text
+from noctaya_cli.text.status_text import failures_text
 from noctaya_cli.views.objects import Object
 from noctaya_cli.views.service_view import ServiceView, view_of
 

@@ -20,7 +20,7 @@ from rich.live import Live
 from rich.text import Text
 
 from noctaya_cli.control.file.following import command_for, runs_of, wait_for_runs
-from noctaya_cli.local.display.progress import describe_progress
+from noctaya_cli.local.display.sentences import describe_progress
 from noctaya_cli.local.given.lookups import PENDING
 from noctaya_cli.local.given.preparation import plan_entry
 from noctaya_cli.local.plan.download import Download

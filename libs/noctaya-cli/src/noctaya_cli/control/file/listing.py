@@ -10,13 +10,13 @@ from noctaya_api.model_source import ModelSource
 
 from noctaya_cli.control.file.following import runs_of
 from noctaya_cli.control.local import LocalControl
-from noctaya_cli.local.scaling.room import HOST_NAME
 from noctaya_cli.models.contents import Neighbours, list_neighbours, read_contents
 from noctaya_cli.models.errors import ModelUnavailable, OptionError
 from noctaya_cli.models.file.reading import ModelsFile, read_models_file
 from noctaya_cli.models.on_disk.sources import EntryModels, Located, resolve_source
 from noctaya_cli.models.weights_cache import downloaded_size
-from noctaya_cli.views.model_list import ModelRow, State, rows_of
+from noctaya_cli.views.model_list import ModelRow, rows_of
+from noctaya_cli.views.state import State
 
 
 def file_rows(file: ModelsFile) -> Iterator[ModelRow]:
@@ -29,13 +29,13 @@ def file_rows(file: ModelsFile) -> Iterator[ModelRow]:
     has_followed = any(not run.state.edit_refusal for run in runs)
     sources, neighbours = EntryModels(file), cache(list_neighbours)
     for entry in file.entries:
-        row = ModelRow(name=entry.name, service=entry.service, source=entry.source, state=State.NOT_SERVED)
+        row = ModelRow(name=entry.name, service=entry.service, source=entry.source)
         try:
             rows = [_on_disk(_row_of(each, row), each, neighbours) for each in sources.of(entry)]
         except OptionError as error:
             if has_followed and entry.service not in served:
                 continue  # a folder, whose models the run has under their own names
-            rows = [replace(row, state=State.LEFT_OUT, problem=str(error))]
+            rows = [replace(row, unserved=State.LEFT_OUT, problem=str(error))]
         for found in rows:
             live = served.pop(found.service, found)
             yield replace(live, name=found.name, source=live.source or found.source, size=found.size)
@@ -49,14 +49,14 @@ def _row_of(located: Located, entry: ModelRow) -> ModelRow:
 
 
 def run_rows(control: LocalControl) -> list[ModelRow]:
-    """A run's models with their memory, and those that it leaves out."""
+    """List a run's models, and those that it leaves out."""
     state, names = control.run.state, {}
     if state.models_file:
         with suppress(OptionError):
             names = {each.service: each.name for each in read_models_file(Path(state.models_file)).entries}
-    rows = [_with_memory(row, control) for row in rows_of(control.fleet()) if row.name not in state.left_out]
+    rows = [row for row in rows_of(control.fleet()) if row.name not in state.left_out]
     rows += [
-        ModelRow(name=name, service=name, source="", state=State.LEFT_OUT, problem=reason)
+        ModelRow(name=name, service=name, source="", unserved=State.LEFT_OUT, problem=reason)
         for name, reason in state.left_out.items()
     ]
     return [replace(row, name=names.get(row.service, row.name)) for row in rows]
@@ -72,25 +72,12 @@ def with_sizes(rows: Sequence[ModelRow]) -> Iterator[ModelRow]:
         yield replace(row, size=size)
 
 
-def _with_memory(row: ModelRow, control: LocalControl) -> ModelRow:
-    if (service := control.run.service(row.service)) is None:
-        return row
-    held = {
-        device.name: size
-        for device in control.run.state.memory
-        if (size := sum(each.size for each in device.holders if each.service == row.service))
-    }
-    cards = ", ".join(name for name in held if name != HOST_NAME)
-    processor = cards or ("CPU" if service.vendor == "cpu" else "GPU" if service.vendor else "")
-    return replace(row, memory=sum(held.values()) or None, processor=processor, context=service.context)
-
-
 def _on_disk(row: ModelRow, located: Located, neighbours: Neighbours) -> ModelRow:
     if isinstance(located.model, ModelSource):
         size = downloaded_size(located.model)
-        return replace(row, state=State.NOT_DOWNLOADED) if size is None else replace(row, size=size)
+        return replace(row, unserved=State.NOT_DOWNLOADED) if size is None else replace(row, size=size)
     try:
         files = read_contents(located.model, neighbours).listing.files
         return replace(row, size=sum(each.size for each in files))
     except (OSError, ModelUnavailable, OptionError) as error:
-        return replace(row, state=State.LEFT_OUT, problem=str(error))
+        return replace(row, unserved=State.LEFT_OUT, problem=str(error))

@@ -2,36 +2,28 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from datetime import datetime
 
 from rich.console import Console, ConsoleOptions, Group, RenderableType, RenderResult
 from rich.text import Text
 
-from noctaya_cli.local.display.progress import progress_parts
-from noctaya_cli.local.status import Phase, ServiceStatus
-from noctaya_cli.local.timeline import Activation, Mark
+from noctaya_cli.local.display.sentences import progress_parts
 from noctaya_cli.local.weights import DownloadProgress
 from noctaya_cli.text.terminal import plain
+from noctaya_cli.views.service_view import ServiceView
+from noctaya_cli.views.state import State
+from noctaya_cli.views.waterfall import summary_parts, waterfall_of
 
 BAR_WIDTH = 20
 STYLE = {
-    Phase.READY: ("●", "bold green"),
-    Phase.LOADING: ("◐", "bold yellow"),
-    Phase.PREWARMING: ("↓", "bold blue"),
-    Phase.SCALED_TO_ZERO: ("○", "cyan"),
-    Phase.STANDBY: ("◒", "bold cyan"),
-    Phase.PENDING: ("◌", "dim"),
-    Phase.DEGRADED: ("✖", "bold red"),
+    State.AWAKE: ("●", "bold green"),
+    State.STARTING: ("◐", "bold yellow"),
+    State.DOWNLOADING: ("↓", "bold blue"),
+    State.ASLEEP: ("○", "cyan"),
+    State.STANDBY: ("◒", "bold cyan"),
+    State.FAILED: ("✖", "bold red"),
 }
-MARK_STYLE = {
-    Mark.REQUESTED: "white",
-    Mark.ACTIVATED: "cyan",
-    Mark.PROCESS_STARTED: "yellow",
-    Mark.OTHER_SLEEP: "blue",
-    Mark.ENGINE_STARTED: "yellow",
-    Mark.WAKING: "yellow",
-    Mark.READY: "green",
-    Mark.FIRST_BYTE: "magenta",
-}
+OTHER_STYLE = ("◌", "yellow")
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,34 +55,32 @@ def prose(text: str, style: str, *, first: int = 2, rest: int = 4) -> Flow:
 
 
 def render_service(
-    status: ServiceStatus, *, now: float, is_open: bool = True, download: DownloadProgress | None = None
+    service: ServiceView, *, now: datetime, is_open: bool = True, download: DownloadProgress | None = None
 ) -> RenderableType:
-    """Its state, its address if that `is_open`, what is wrong, its download, and its last activation."""
-    body: list[RenderableType] = [render_state(status)]
+    """Draw its state, its address if that `is_open`, its download, what is wrong, and its last start."""
+    body: list[RenderableType] = [render_state(service)]
     if is_open:
-        body.append(Flow([Text(status.url, "underline")]))
+        body.append(Flow([Text(service.url, "underline")]))
     if download is not None:
         body.append(render_download(download))
-    if status.reason and not (download is not None and status.phase is Phase.PREWARMING):
-        style = "red" if status.phase is Phase.DEGRADED else "yellow"
-        body += [prose(line, style) for line in status.reason.split("\n")]
-    if status.remedy:
-        body.append(prose(status.remedy, "yellow"))
-    if status.activation is not None and status.activation.marks:
-        body.append(render_activation(status.activation, now=now))
+    body += [prose(note, "yellow") for note in service.notes(now)]
+    for problem in service.problems:
+        body += [prose(line, "red") for line in problem.message.split("\n")]
+        body += [prose(problem.remedy, "yellow")] if problem.remedy else []
+    if service.activation is not None:
+        head, *phases = summary_parts(waterfall_of(service.activation, service=service.name, now=now))
+        body.append(Flow([Text(head, "bold"), *map(Text, phases)]))
     return Group(*body)
 
 
-def render_state(status: ServiceStatus) -> Flow:
-    """Name, phase and numbers."""
-    sign, style = STYLE[status.phase]
-    replicas = Text(f"replicas {status.ready}/{status.replicas}")
-    if status.maximum > 1:
-        replicas.append(f" (max {status.maximum})", style="dim")
-    pieces = [Text(f"{sign} {status.name}", style), Text(status.phase, style), replicas]
-    if status.leaving:
-        pieces.append(Text(f"leaving {status.leaving}", "dim"))
-    pieces.append(Text(f"demand {unknown(status.demand)}  queue {unknown(status.pending)}"))
+def render_state(service: ServiceView) -> Flow:
+    """Draw its name, its state and its open requests."""
+    sign, style = STYLE.get(service.state, OTHER_STYLE)
+    pieces = [Text(f"{sign} {service.name}", style), Text(service.state, style)]
+    if service.maximum > 1:
+        pieces.append(Text(f"{service.ready} of at most {service.maximum} replicas ready"))
+    if service.numbers is not None and service.numbers.pending:
+        pieces.append(Text(service.numbers.text))
     return Flow(pieces, gap="  ", first=0)
 
 
@@ -99,18 +89,3 @@ def render_download(progress: DownloadProgress) -> Flow:
     filled = min(BAR_WIDTH, BAR_WIDTH * progress.done // progress.total) if progress.total else 0
     bar = Text.assemble(("█" * filled, "blue"), ("·" * (BAR_WIDTH - filled), "dim"))
     return Flow([bar, *map(Text, progress_parts(progress))], gap="  ")
-
-
-def render_activation(activation: Activation, *, now: float) -> Flow:
-    """The steps of a cold start or a wake, each with the seconds since the request."""
-    pieces = [Text(f"{activation.kind} {activation.elapsed(now):.2f} s:", "bold")]
-    for index, (mark, since) in enumerate(activation.steps()):
-        pieces.append(Text(f"{'→ ' if index else ''}{mark} {since:.2f}", MARK_STYLE[mark]))
-    if not activation.ready:
-        pieces.append(Text("→ …", "dim"))
-    return Flow(pieces)
-
-
-def unknown(number: int | None) -> str:
-    """A number, or a dash while it isn't known."""
-    return "–" if number is None else str(number)

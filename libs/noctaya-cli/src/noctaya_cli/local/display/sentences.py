@@ -1,30 +1,31 @@
-"""Events as short sentences for people. Pure."""
+"""Events and downloads as short sentences for people. Pure."""
 
 from noctaya_api.gateway_activations import ListedSwap
+from rich.filesize import decimal
 
 from noctaya_cli.local.events import Event, EventKind
-from noctaya_cli.local.timeline import Activation
+from noctaya_cli.local.weights import DownloadProgress
+from noctaya_cli.views.state import STATE_OF_PHASE, State
 
 SENTENCES = {
-    EventKind.SCALER_LOST: "the gateway's scaler does not answer: {reason}",
+    EventKind.SCALER_LOST: "can't see its requests, so it may wake late: {reason}",
     EventKind.ADDRESS: "all models at {url}",
     EventKind.SERVICE_STARTED: "serving {model} at {url}",
     EventKind.SERVICE_STOPPED: "stopped",
     EventKind.NOTE: "note: {text}",
     EventKind.WARNING: "warning: {text}",
-    EventKind.GATEWAY_EXITED: "gateway ended ({reason}), starting it again",
-    EventKind.ACTIVATED: "demand seen, waking the model",
-    EventKind.SCALED: "replicas {from} -> {to}",
-    EventKind.PROCESS_STARTED: "{replica}: process {pid} started on port {port}",
-    EventKind.REPLICA_READY: "{replica}: ready",
-    EventKind.REPLICA_UNREADY: "{replica}: not ready ({reason})",
-    EventKind.REPLICA_DRAINING: "{replica}: draining, {seconds:g} s at most",
-    EventKind.REPLICA_EXITED: "{replica}: ended ({reason}) after {ran_seconds:g} s",
-    EventKind.REPLICA_BACKOFF: "{replica}: next start in {seconds:g} s",
-    EventKind.REPLICA_GONE: "{replica}: gone",
-    EventKind.ACTIVATION_DOOMED: "can't come up: {reason}",
+    EventKind.GATEWAY_EXITED: "the process that takes requests ended ({reason}), and starts again",
+    EventKind.ACTIVATED: "a request wakes it",
+    EventKind.SCALED: "goes from {from} to {to} replicas",
+    EventKind.PROCESS_STARTED: "engine {replica} started as process {pid} on port {port}",
+    EventKind.REPLICA_READY: "engine {replica} is ready",
+    EventKind.REPLICA_UNREADY: "engine {replica} is not ready ({reason})",
+    EventKind.REPLICA_DRAINING: "engine {replica} may finish its answers for up to {seconds:g} s",
+    EventKind.REPLICA_EXITED: "engine {replica} ended ({reason}) after {ran_seconds:g} s",
+    EventKind.REPLICA_BACKOFF: "engine {replica} starts again in {seconds:g} s",
+    EventKind.REPLICA_GONE: "engine {replica} has stopped",
+    EventKind.ACTIVATION_DOOMED: "can't start: {reason}",
     EventKind.SCHEDULE: "{text}",
-    EventKind.PHASE: "{phase}",
     EventKind.AWAITS_ACCELERATORS: "{reason}",
     EventKind.GIVES_ACCELERATORS: "{how}",
     EventKind.AWAITS_DEVICE: "{reason}",
@@ -38,12 +39,24 @@ SENTENCES = {
     EventKind.DOWNLOAD_FINISHED: "downloaded {model}",
     EventKind.DOWNLOAD_FAILED: "can't download {model}: {text}",
 }
-"""Events that are not here matter to programs only."""
+"""Other events, but for the phase, matter to programs only."""
 SEVERAL_LINES = frozenset({EventKind.EDIT_REFUSED, EventKind.DOWNLOAD_FAILED})
+DOWNLOAD_STATES = {
+    "Starting": "starting",
+    "Waiting": "waiting for another run that downloads it",
+    "Listing": "listing the files",
+    "Verifying": "verifying",
+    "Promoting": "finishing",
+}
+"""What the agent does while no bytes arrive."""
 
 
 def describe(event: Event) -> str | None:
     """What happened, in a few words; None for events that only matter to programs."""
+    if event.kind is EventKind.PHASE:
+        return STATE_OF_PHASE.get(str(event.details["phase"]), State.UNKNOWN)
+    if event.kind is EventKind.SCALED and {event.details["from"], event.details["to"]} <= {0, 1}:
+        return None  # the state says so
     sentence = SENTENCES.get(event.kind)
     return None if sentence is None else sentence.format(replica=event.replica, **event.details)
 
@@ -66,7 +79,21 @@ def describe_wake(swap: ListedSwap, *, seconds: float) -> str:
     return f"back from standby in {seconds:.2f} s: {', '.join(phases)}{reason}"
 
 
-def describe_activation(activation: Activation) -> str:
-    """A cold start in one line, each moment in seconds since the first."""
-    steps = " → ".join(f"{mark} {since:.2f}" for mark, since in activation.steps())
-    return f"{activation.kind} {activation.elapsed(0.0):.2f} s: {steps}"
+def progress_parts(progress: DownloadProgress) -> list[str]:
+    """Such as `42%`, `1.2 GB of 2.9 GB`, `35.0 MB/s` and `49s left`."""
+    parts = []
+    if progress.total:
+        percent = min(100, 100 * progress.done // progress.total)
+        parts += [f"{percent}%", f"{decimal(progress.done)} of {decimal(progress.total)}"]
+    if progress.state in DOWNLOAD_STATES:
+        return [*parts, DOWNLOAD_STATES[progress.state]]
+    if progress.rate:
+        parts.append(f"{decimal(progress.rate)}/s")
+    if progress.eta is not None:
+        parts.append(f"{progress.eta}s left" if progress.eta < 120 else f"{round(progress.eta / 60)}m left")
+    return parts or ["downloading"]
+
+
+def describe_progress(progress: DownloadProgress) -> str:
+    """The same in one line."""
+    return ", ".join(progress_parts(progress))

@@ -5,22 +5,24 @@ import io
 import time
 from collections import deque
 from collections.abc import Callable, Mapping
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import TextIO
 
+from noctaya_api.v1alpha1.llmservice_status import ActivationRecord
 from rich.console import Console, Group, RenderableType
 from rich.live import Live
 from rich.text import Text
 
 from noctaya_cli.local.display.picture import prose, render_download, render_service, render_state
-from noctaya_cli.local.display.sentences import describe_activation, describe_in_lines
+from noctaya_cli.local.display.sentences import describe_in_lines
 from noctaya_cli.local.events import Event, EventKind
-from noctaya_cli.local.status import ServiceStatus
+from noctaya_cli.local.status import ServiceStatus, record_of
 from noctaya_cli.local.timeline import Activation, TimelineRecorder
 from noctaya_cli.local.weights import DownloadProgress
 from noctaya_cli.text.terminal import plain
-from noctaya_cli.views.memory import DeviceMemory
-from noctaya_cli.views.memory_bars import draw_memory
+from noctaya_cli.views.memory import DeviceMemory, draw_memory
+from noctaya_cli.views.waterfall import summary_parts, waterfall_of
 
 REFRESH = 0.25
 RECENT = 6
@@ -46,19 +48,19 @@ class PlainLines:
     def __init__(self, out: TextIO, *, timelines: TimelineRecorder) -> None:
         self._out = out
         self._timelines = timelines
-        self._shown_activations: dict[str, Activation] = {}
+        self._shown: dict[str, Activation] = {}
 
     def __call__(self, event: Event) -> None:
         """Write one event, if it says something to people."""
         for sentence in describe_in_lines(event):
             self.line(event.service, sentence, wall=event.wall)
         activation = self._timelines.last(event.service)
-        last_shown = self._shown_activations.get(event.service)
-        if event.kind is EventKind.FIRST_BYTE and activation is not None and activation is not last_shown:
-            self._shown_activations[event.service] = (
-                activation  # a gateway that is restarted has first bytes of its own
-            )
-            self.line(event.service, describe_activation(activation))
+        shown = self._shown.get(event.service)
+        if event.kind is EventKind.FIRST_BYTE and activation is not None and activation is not shown:
+            self._shown[event.service] = activation  # a gateway that is restarted has first bytes of its own
+            record = ActivationRecord.model_validate(record_of(activation))
+            picture = waterfall_of(record, service=event.service, now=datetime.now(UTC))
+            self.line(event.service, " ".join(summary_parts(picture)))
 
     def line(self, source: str, text: str, *, wall: float | None = None) -> None:
         """Write a line of a service or of a process."""
@@ -180,15 +182,15 @@ class LiveView:
     def _services(self, *, brief: bool) -> list[RenderableType]:
         """With `brief`, only the state and the download of those that have nothing to report."""
         parts: list[RenderableType] = []
-        downloads, now = self._downloads(), time.monotonic()
+        downloads, now = self._downloads(), datetime.now(UTC)
         for status in self._statuses()[: self._console.height]:
-            download = downloads.get(status.name)
-            if not brief or (status.reason and download is None):
+            service, download = status.published.view, downloads.get(status.name)
+            if not brief or service.problems or service.notes(now):
                 parts.append(
-                    render_service(status, now=now, is_open=status.name in self._open, download=download)
+                    render_service(service, now=now, is_open=status.name in self._open, download=download)
                 )
             else:
-                parts += [render_state(status), *([] if download is None else [render_download(download)])]
+                parts += [render_state(service), *([] if download is None else [render_download(download)])]
             if not brief:
                 parts.append(Text(""))
         return parts

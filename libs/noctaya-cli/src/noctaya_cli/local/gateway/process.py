@@ -8,19 +8,23 @@ import asyncio
 import contextlib
 import json
 import math
+import time
 from collections import deque
 from collections.abc import Mapping, Sequence
 from pathlib import Path
+from typing import NamedTuple, TypeVar
 
+import httpx
 from noctaya_api import names
 from noctaya_api._shared.turns.gateways import Activity
 from noctaya_api.externalscaler.client import ExternalScalerClient
 from noctaya_api.gateway_activations import ListedActivation
+from noctaya_api.gateway_services import ListedService
 
+from noctaya_cli.cluster.gateway_client import ACTIVATIONS, ACTIVITY, SERVICES, Page
 from noctaya_cli.local.events import RUN, EventKind, EventLog
 from noctaya_cli.local.gateway.documents import REVISION, Documents
 from noctaya_cli.local.gateway.key_messages import KeyMessages
-from noctaya_cli.local.gateway.stats import GatewayProbe, GatewayStats
 from noctaya_cli.local.machine import Machine, write_atomically
 from noctaya_cli.local.plan.gateway_plan import Route, address, failure_file, plan_gateway
 from noctaya_cli.local.plan.ports import LOOPBACK, display_host
@@ -29,6 +33,10 @@ from noctaya_cli.local.replicas.log_tail import bound_size, last_line
 from noctaya_cli.local.replicas.replica import Replica, ReplicaHost, ReplicaPhase
 from noctaya_cli.local.usage_history import usage_settings
 
+T = TypeVar("T")
+
+TIMEOUT = 2.0
+"""Seconds for one page."""
 EVENTS = {
     EventKind.PROCESS_STARTED: EventKind.GATEWAY_STARTED,
     EventKind.REPLICA_EXITED: EventKind.GATEWAY_EXITED,
@@ -44,6 +52,13 @@ TAKE_UP_TIMEOUT = 30.0
 
 class GatewayFailed(Exception):
     """The gateway ended before it ever served, or doesn't serve all services."""
+
+
+class Listing(NamedTuple):
+    """The gateway's services by their names, and when it was asked, in seconds of time.monotonic()."""
+
+    services: Mapping[str, ListedService]
+    asked_at: float
 
 
 class Gateway:
@@ -87,9 +102,9 @@ class Gateway:
         self._documents = documents
         self._directory = machine.directory
         self._events = events
-        self._probe = GatewayProbe(self.operations_url)
+        self._http = httpx.AsyncClient(timeout=TIMEOUT, trust_env=False, verify=False)  # noqa: S501 - no TLS
         self._operations = operations
-        self._reading: asyncio.Task[Mapping[str, GatewayStats] | None] | None = None
+        self._reading: asyncio.Task[Listing | None] | None = None
         self._read_at = -math.inf
         self._asked_alone = deque[float]()
         """When services have lately got an answer of their own."""
@@ -143,7 +158,7 @@ class Gateway:
             async with asyncio.timeout(TAKE_UP_TIMEOUT), self._asking:
                 while self._revision < wanted and not self.stopping:
                     await asyncio.sleep(TAKE_UP_INTERVAL)
-                    if (listed := await self._probe.services()) is not None:
+                    if (listed := await self._page(SERVICES)) is not None:
                         self._revision = int(listed.revisions.get(REVISION, 0))
 
     async def start(self) -> None:
@@ -180,12 +195,12 @@ class Gateway:
         """Release what is left when nobody asks for numbers any more."""
         if self._reading is not None:
             await self._reading
-        await self._probe.close()
+        await self._http.aclose()
         if self._scaler is not None:
             await self._scaler.close()
 
-    async def stats(self, service: str) -> GatewayStats | None:
-        """The numbers of a service; None when the gateway doesn't answer.
+    async def stats(self, service: str) -> Listing | None:
+        """Read a list that has the numbers of a service; None when the gateway doesn't answer.
 
         A gateway that stops answers nobody while it still passes answers on; then this waits for its end, so
         that no drain takes silence for idleness.
@@ -197,9 +212,9 @@ class Gateway:
             found = await self.all_stats()
         if found is None and self.stopping and self._task is not None:
             await asyncio.wait({self._task})
-        return None if found is None else found.get(service)
+        return found
 
-    async def all_stats(self) -> Mapping[str, GatewayStats] | None:
+    async def all_stats(self) -> Listing | None:
         """Read the numbers of all services, or None. Callers at about the same time share one answer."""
         now, fresh = asyncio.get_running_loop().time(), FRESH if len(self._documents.services) > 1 else 0.0
         if self._reading is None or (self._reading.done() and now >= self._read_at + fresh):
@@ -214,20 +229,21 @@ class Gateway:
 
     async def activity(self) -> Mapping[str, Activity] | None:
         """The requests of each service; None when the gateway runs but doesn't answer."""
-        found = await self._probe.activity()
-        if found is None and self._process.phase is not ReplicaPhase.READY and not self.stopping:
-            return {}  # it has crashed, and its requests have ended with it
-        return found
+        if (report := await self._page(ACTIVITY)) is not None:
+            return {key.rpartition("/")[2]: each for key, each in report.services.items()}
+        has_crashed = self._process.phase is not ReplicaPhase.READY and not self.stopping
+        return {} if has_crashed else None  # its requests have ended with it
 
     async def activations(self, service: str) -> list[ListedActivation] | None:
         """The last ones of the service `NAMESPACE/NAME`; None when the gateway doesn't answer."""
-        return await self._probe.activations(service)
+        listed = await self._page(ACTIVATIONS, service)
+        return None if listed is None else listed.activations
 
     async def _check_documents(self) -> None:
         """Raise GatewayFailed for a service that the gateway can't serve, if it can be asked."""
-        listed = await self._probe.stats()
-        if listed is None:
+        if (listing := await self._ask()) is None:
             return
+        listed = listing.services
         for service in self._documents.services:
             if service not in listed:
                 log = self._process.log
@@ -242,13 +258,15 @@ class Gateway:
             self._documents.write()
         except OSError as error:
             if not self._write_failed:
-                text = f"can't tell the gateway about the change, trying again: {error.strerror or error}"
+                text = (
+                    f"can't write the change to the run's directory, trying again: {error.strerror or error}"
+                )
                 self._events.emit(EventKind.WARNING, {"text": text}, service=RUN)
             self._write_failed = True
         else:
             self._write_failed = False
 
-    async def _read(self) -> Mapping[str, GatewayStats] | None:
+    async def _read(self) -> Listing | None:
         if self._write_failed:
             self._write_documents()
         for text, kind in (await asyncio.to_thread(self._key_messages.read)).items():
@@ -266,13 +284,30 @@ class Gateway:
         asked.append(now)
         return True
 
-    async def _ask(self, only: str = "") -> Mapping[str, GatewayStats] | None:
-        found = await self._probe.stats(only)
+    async def _ask(self, only: str = "") -> Listing | None:
+        asked_at, listing, timed_out = time.monotonic(), None, False
+        try:
+            listed = await self._get(SERVICES, only)
+            listing = Listing({each.name: each for each in listed.services}, asked_at)
+        except (httpx.HTTPError, ValueError) as error:
+            timed_out = isinstance(error, httpx.TimeoutException)
         now = asyncio.get_running_loop().time()
-        if not (self.slow and self._probe.timed_out):
+        if not (self.slow and timed_out):
             self._slow_since = now
-        self.slow, self.slow_seconds = self._probe.timed_out, now - self._slow_since
-        return found
+        self.slow, self.slow_seconds = timed_out, now - self._slow_since
+        return listing
+
+    async def _page(self, page: Page[T], only: str = "") -> T | None:
+        with contextlib.suppress(httpx.HTTPError, ValueError):
+            return await self._get(page, only)
+        return None
+
+    async def _get(self, page: Page[T], only: str) -> T:
+        """Read a page, for all services or `only` one. A `GatewayClient` would block the event loop."""
+        response = await self._http.get(
+            self.operations_url + page.path, params={"service": only} if only else None
+        )
+        return page.parse(response.raise_for_status().content)
 
     def _event(self, kind: EventKind, replica: str, details: Mapping[str, object]) -> None:
         if kind is EventKind.REPLICA_EXITED and not self._serving:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 
 from noctaya_api.v1alpha1.llmservice_status import PrewarmState, PrewarmStatus
 
-from noctaya_cli.local.display.progress import describe_progress
+from noctaya_cli.local.display.sentences import describe_progress
 from noctaya_cli.local.events import EventKind, EventLog, note_event
 from noctaya_cli.local.plan.download import Download
 from noctaya_cli.local.plan.service_plan import ServicePlan

@@ -24,7 +24,7 @@ from noctaya_cli.local.replicas.replica_set import ReplicaSet
 from noctaya_cli.local.scaling.room import HERE, RESOURCE, Holding, Need, Portion, Room, devices_of
 from noctaya_cli.local.scaling.waits import ACCELERATORS, MEMORY, Cause, Standing, Stopwatch
 from noctaya_cli.models.size import Size
-from noctaya_cli.text.turn_text import turn_text
+from noctaya_cli.text.status_text import turn_text
 
 NO_TURNS: Final = "waits for a free accelerator, and takes no turns (scaling.turns: false)"
 BUSY_SECONDS: Final = 30.0

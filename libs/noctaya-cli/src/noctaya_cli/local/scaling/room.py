@@ -24,13 +24,13 @@ from noctaya_api.turns import Option, Place
 from noctaya_cli.local.residents import ASSUMED_BYTES, DRIVER_BYTES
 from noctaya_cli.models.size import Capacity, Memory, Size
 from noctaya_cli.text.sizes import size_text
+from noctaya_cli.views.memory import RAM
 
 RESOURCE: Final = "accelerators"
 HERE: Final = "here"
 """The name of this machine as a node."""
 POOL: Final = (RESOURCE, HERE)
 HOST: Final = ("memory", HERE)
-HOST_NAME: Final = "RAM"
 MAX_OPTIONS: Final = 128
 """Sets of accelerators that are compared for one replica. Up to nine accelerators have no more."""
 _RESIDENTS: Final = "residents"
@@ -204,7 +204,7 @@ class Room:
         if not self._has_sizes:
             return Portion()
         if not devices:  # a sleep frees no host memory, so all residents that run may be awake
-            return Portion(size=1, capacities={HOST_NAME: self._limits.capacity.host.total})
+            return Portion(size=1, capacities={RAM: self._limits.capacity.host.total})
         return Portion(
             size=0 if need.size is None or need.whole else need.size.device,
             remains=max(self._remains(need, device) for device in devices) if need.resident else 0,
@@ -224,7 +224,7 @@ class Room:
         chosen = [option for option in options if option.node == node] or options
         lacks = min(map(self._lacking_bytes, chosen), key=lambda each: sum(each.values()), default={})
         return " and ".join(
-            f"{size_text(amount)} more " + (HOST_NAME if where == HERE else f"on {device_name(int(where))}")
+            f"{size_text(amount)} more " + (RAM if where == HERE else f"on {device_name(int(where))}")
             for where, amount in sorted(lacks.items())
         )
 

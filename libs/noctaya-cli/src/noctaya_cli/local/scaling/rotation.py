@@ -24,11 +24,11 @@ from noctaya_cli.local.plan.service_plan import TurnPolicy
 from noctaya_cli.local.replicas.accelerators import Accelerators, Share
 from noctaya_cli.local.runs import Needs
 from noctaya_cli.local.scaling.claim import Claim
-from noctaya_cli.local.scaling.room import HOST_NAME, Limits, Room, device_name
+from noctaya_cli.local.scaling.room import Limits, Room, device_name
 from noctaya_cli.local.scaling.starts import Starts
 from noctaya_cli.local.scaling.waits import Cause
 from noctaya_cli.models.size import Capacity, Memory, Size
-from noctaya_cli.views.memory import DeviceMemory, Holder
+from noctaya_cli.views.memory import RAM, DeviceMemory, Holder
 
 ReadActivity = Callable[[], Awaitable[Mapping[str, Activity] | None]]
 """Returns the activity by the service's name; None if the gateway does not answer."""
@@ -118,7 +118,7 @@ class Rotation:
 
         devices = () if capacity.shares_host_memory else capacity.devices
         bars = [bar(device_name(index), each, index) for index, each in enumerate(devices) if each.total]
-        return (*bars, bar(HOST_NAME, capacity.host, None)) if capacity.host.total else tuple(bars)
+        return (*bars, bar(RAM, capacity.host, None)) if capacity.host.total else tuple(bars)
 
     def set_capacity(self, capacity: Capacity) -> None:
         """Take a new reading of the memory. Nothing stops for it until another model needs room."""

@@ -126,7 +126,7 @@ function showService() {
   draw($("detail-name"), chosen && visible().label(chosen));
   draw($("detail-state"), found && badge(found));
   draw($("explanation"), found && explanation(found), service.error && h("p.bad", withCode(service.error)));
-  draw($("events"), found && events(found.events));
+  draw($("events"), found && events(found.events, place?.id !== "cluster"));
   // What a wake leaves has an end, and can still be made a pin.
   const kept = found?.keep && (!found.keep.until || found.keep.state === "Asleep");
   $("pin").dataset.button = kept ? "unpin" : "pin";

@@ -6,14 +6,13 @@ import { clock, percent } from "./format.js";
 /** Text whose `commands` are set as code. */
 export const withCode = (text) => text.split("`").map((part, index) => (index % 2 ? h("code", part) : part));
 
-export function explanation({ problems, facts, sleep, start, remarks }) {
-  const lines = Object.entries({ ...facts, ...(sleep && { Sleeps: sleep.text }) });
+export function explanation({ problems, facts, start, remarks }) {
   return [
     h("div", problems.map((problem) => h("div.problem",
       h("strong", problem.reason), h("p", problem.message),
       problem.remedy && h("p.quiet", withCode(problem.remedy))))),
-    h("dl.facts", lines.map(([name, text]) =>
-      h("div", { key: name }, h("dt", name), h("dd", name === "Turn" ? withCode(text) : text)))),
+    h("dl.facts", Object.entries(facts).map(([name, text]) =>
+      h("div", { key: name }, h("dt", name), h("dd", ["Turn", "Schedule"].includes(name) ? withCode(text) : text)))),
     h("div", { id: "start" }, h("h3", "Last start"),
       start ? phases(start) : h("p.quiet", "None is on record.")),
     h("div.notes", remarks.map((remark) => h("p", remark))),
@@ -21,7 +20,7 @@ export function explanation({ problems, facts, sleep, start, remarks }) {
 }
 
 function phases({ title, seconds, failed, bars, remarks }) {
-  const kind = (bar) => (!bar.unfinished ? "phase" : failed ? "degraded" : "starting");
+  const kind = (bar) => (!bar.unfinished ? "phase" : failed ? "failed" : "starting");
   return [
     h(failed ? "p.bad" : "p.quiet", title),
     h("div", bars.map((bar) => h("div.lane.timed", { title: bar.meaning && `until ${bar.meaning}` },
@@ -33,16 +32,17 @@ function phases({ title, seconds, failed, bars, remarks }) {
   ];
 }
 
-export function events(found) {
+/** The notes of a run are whole sentences, and its reasons are names for programs. */
+export function events(found, local) {
   if (!found.length) return h("p.quiet", "None are on record.");
   return h("dl.facts", found.map(({ at, reason, note }) =>
-    h("div", { key: at + reason }, h("dt", clock(at, { seconds: true })), h("dd", `${reason}: ${note}`))));
+    h("div", { key: at + reason }, h("dt", clock(at, { seconds: true })), h("dd", local ? note : `${reason}: ${note}`))));
 }
 
 /** What a request that has no answer yet is waiting for. */
 export function waitingFor(service) {
   if (service?.turn?.state === "Waiting") return `its turn: ${service.facts.Turn}`;
-  if (service?.phase === "Prewarming") return `the download: ${service.facts.Weights ?? "it begins"}`;
+  if (service?.state === "downloading") return `the download: ${service.facts.Weights ?? "it begins"}`;
   if (!service?.start?.goingOn) return "the first token";
   return `the start, phase ${service.start.bars.at(-1).label}`;
 }

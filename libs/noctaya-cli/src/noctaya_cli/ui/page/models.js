@@ -4,40 +4,17 @@ import { h, table } from "./dom.js";
 import { UNKNOWN, clock, count, duration, idOf, plural, sum } from "./format.js";
 import { tokens } from "./usage.js";
 
-const STATES = {
-  Ready: "Awake", Loading: "Starting", Prewarming: "Downloading", ScaledToZero: "At zero",
-  Standby: "Standby", Degraded: "Degraded",
-};
 const COLUMNS = [
   ["Model", ".name"], ["Task", ".task.spare"], ["State", ".state"], ["Replicas", ".number.spare"], ["Queue", ".number"],
   ["Last start", ".number.spare"], ["Note", ".note"],
 ];
-const UNREACHED = "the gateway can't be reached";
+const UNREACHED = "the numbers can't be read";
 
-/** One word for a row of `status` or an answer of `explain`. */
-function stateOf({ phase, turn, queue, deviceWait }) {
-  if (deviceWait && phase !== "Degraded") return "Waiting";
-  if (turn?.state === "Waiting" && phase !== "Ready" && phase !== "Degraded") return "Waiting";
-  if (queue > 0 && (phase === "ScaledToZero" || phase === "Standby")) return "Starting";
-  return Object.hasOwn(STATES, phase) ? STATES[phase] : phase;
-}
-
-export function badge(service) {
-  const state = stateOf(service);
-  const known = state === "Waiting" || (state !== STATES.ScaledToZero && Object.values(STATES).includes(state));
-  return h(`span.badge.${known ? state.toLowerCase() : "asleep"}`, { title: service.phase }, state);
-}
-
-function noteOf({ problems: [problem], lastFailure, stopping, turn, deviceWait, kept, sleep }) {
-  if (problem && lastFailure?.message) return lastFailure.message;
-  if (problem) return `${problem.reason}: ${problem.message}`;
-  if (stopping || turn || deviceWait) return stopping || turn?.message || deviceWait;
-  if (kept !== "-") return `kept ${kept}`;
-  return sleep?.at ? `${sleep.text.startsWith(sleep.to) ? "to" : "sleeps"} ${sleep.text}` : "";
-}
+/** The state of a row of `status` or of an answer of `explain`. */
+export const badge = ({ state, phase }) => h(`span.badge.${state}`, { title: phase }, state);
 
 export function matches(service, filter) {
-  const text = `${idOf(service)} ${service.task ?? ""} ${stateOf(service)} ${service.problems.map((each) => each.reason)}`;
+  const text = `${idOf(service)} ${service.task ?? ""} ${service.state} ${service.problems.map((each) => each.reason)}`;
   return filter.toLowerCase().split(/\s+/).every((word) => text.toLowerCase().includes(word));
 }
 
@@ -45,25 +22,27 @@ export function matches(service, filter) {
 export function modelTable(services, { chosen, label }) {
   const stop = services.some((each) => idOf(each) === chosen) ? chosen : idOf(services[0]);
   const hasTasks = services.some((each) => each.task);
+  const hasReplicas = services.some((each) => each.replicas.max > 1);
   const rows = services.map((service) => {
-    const [id, note, waits] = [idOf(service), noteOf(service), stateOf(service) === "Waiting"];
+    const [id, note, waits] = [idOf(service), service.note, service.state === "waiting"];
     const button = { tabindex: id === stop ? 0 : -1, "aria-current": id === chosen, title: id };
     return h(id === chosen ? "tr.chosen" : "tr", { key: id, "data-id": id },
       h("th.name", { scope: "row" }, h("button", button, label(service))),
       hasTasks && h("td.task.spare.quiet", service.task),
       h("td.state", badge(service)),
-      h("td.number.spare", `${service.replicas.ready} of ${service.replicas.max}`),
+      hasReplicas && h("td.number.spare", `${service.replicas.ready} of ${service.replicas.max}`),
       h(service.queue ? "td.number.strong" : "td.number.quiet", service.queue ?? UNKNOWN),
       h("td.number.spare", service.lastColdStart?.replace(/(\d)s( so far)?/, "$1 s") ?? UNKNOWN),
       h(service.problems.length ? "td.note.bad" : waits ? "td.note.quiet.whole" : "td.note.quiet",
         { title: note || null }, note));
   });
-  return table(COLUMNS.filter(([name]) => hasTasks || name !== "Task"), rows);
+  const shown = { Task: hasTasks, Replicas: hasReplicas };
+  return table(COLUMNS.filter(([name]) => shown[name] ?? true), rows);
 }
 
 /** `usage` is the feed of that report; `ended` is whether the run has ended. */
 export function summary(services, { data: usage, error }, ended, fileProblems) {
-  const inState = (...states) => services.filter((each) => states.includes(stateOf(each))).length;
+  const inState = (...states) => services.filter((each) => states.includes(each.state)).length;
   const problems = services.filter((each) => each.problems.length).length;
   const queued = services.some((each) => each.queue != null) && sum(services, (each) => each.queue ?? 0);
   const allHours = usage?.services.flatMap((each) => each.hours ?? []) ?? [];
@@ -78,14 +57,14 @@ export function summary(services, { data: usage, error }, ended, fileProblems) {
   const unknown = (name, reason) =>
     tile(name, "Not known", ended ? "the run has ended" : services.length ? reason : "there are no models");
   const pending = !usage && (error ? "the usage can't be read" : "reading…");
-  const savedName = `${unit === "replica" ? "Replica" : "Accelerator"} time saved`;
+  const savedName = `${unit === "replica" ? "Engine" : "Accelerator"} time saved`;
   return [
-    tile("Awake", `${count(inState("Awake"))} of ${count(services.length)}`,
+    tile("Awake", `${count(inState("awake"))} of ${count(services.length)}`,
       problems ? h("span.bad", `${plural(problems, "model")} with a problem`)
         : fileProblems?.length ? h("span.bad", `${plural(fileProblems.length, "problem")} below`) : "no problems"),
     queued === false ? unknown("Requests in queue", UNREACHED)
       : tile("Requests in queue", count(queued),
-        `${plural(inState("Starting", "Downloading", "Waiting"), "model")} starting or waiting`),
+        `${plural(inState("starting", "downloading", "waiting"), "model")} starting or waiting`),
     !hours.length ? unknown(savedName, pending || "no hours are on record")
       : tile(savedName, duration(3600 * saved), `${share}% of always on, ${since(hours)}`),
     !traffic.length ? unknown("Tokens", pending || UNREACHED)

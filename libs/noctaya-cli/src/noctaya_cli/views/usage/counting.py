@@ -16,20 +16,15 @@ from typing import Final, NamedTuple
 
 from noctaya_api._shared.usage.gateway_usage import (
     GatewayUsage,
-    NotAUsagePage,
     ServiceUsage,
-    parse_gateway_usage,
 )
 from noctaya_api._shared.usage.ledger import STATES, totals
 from noctaya_api.v1alpha1.llmservice_usage import UsageStatus
 
+from noctaya_cli.views.demand import MAX_COUNT
 from noctaya_cli.views.objects import Object
 from noctaya_cli.views.usage.report import Hours, KeyRow, ServiceRow, Span, Timeline, Traffic, UsageReport
 
-MAX_COUNT: Final = 2**53
-"""No real counter gets this far, and JSON readers keep smaller numbers exact."""
-MAX_KEY_NAME: Final = 253
-YEARS: Final = range(1970, 9000)
 NAMES_SHOWN: Final = 3
 REMOVED: Final = "(removed)"
 """Stands for removed keys without a name, where their numbers differ among gateway replicas."""
@@ -49,20 +44,6 @@ class Reading:
     """Whether its page tells services apart."""
     page: GatewayUsage | None
     """None if it could not be read."""
-
-
-def checked_page(body: bytes) -> GatewayUsage:
-    """A page whose numbers can be added and whose times can be shown. Raises NotAUsagePage."""
-    page = parse_gateway_usage(body)
-    if any(moment.year not in YEARS for moment in (page.started, *(each.since for each in page.services))):
-        raise NotAUsagePage("a time is out of range")
-    for service in page.services:
-        if any(len(name) > MAX_KEY_NAME for name in (service.renamed or {}).values()):
-            raise NotAUsagePage("a key's name is too large")
-        for name, usage in service.keys.items():
-            if len(name) > MAX_KEY_NAME or max(vars(usage).values()) > MAX_COUNT:
-                raise NotAUsagePage("a key's name or count is too large")
-    return page
 
 
 def report_of(
