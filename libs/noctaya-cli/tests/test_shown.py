@@ -87,7 +87,7 @@ def test_t1_a_cold_start_gets_a_line_of_its_own() -> None:
         (EventKind.FIRST_BYTE, 3.5),
     ):
         timelines(event(kind, at))
-        lines(event(kind, at))
+        lines(event(kind, at, pid=7, port=8))
     last = out.getvalue().splitlines()[-1]
     assert last.endswith("one: cold start of 2.00 s: demand 0.10 → load 1.80 → first byte 0.50")
 
@@ -175,7 +175,7 @@ def test_a_service_is_drawn_with_its_numbers_and_its_activation() -> None:
     text = drawn(render_service(status().published.view, now=datetime.fromtimestamp(3, UTC)))
     assert "◐ one  starting  0 of at most 3 replicas ready  2 requests queued" in text
     assert "http://127.0.0.1:8080/v1" in text
-    assert "cold start going on for 2.00 s: demand 0.25 → autoscaling 1.75 …" in text
+    assert "cold start going on for 2.00 s: demand 0.25 → scheduling 1.75 …" in text
 
 
 def test_unknown_numbers_are_left_out_and_reasons_are_shown() -> None:

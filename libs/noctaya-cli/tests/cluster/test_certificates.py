@@ -36,7 +36,7 @@ def secured(api: FakeApi) -> FakeApi:
 
 
 def shows(api: FakeApi, pod: objects.Object, value: str, *, port: int = 8080) -> None:
-    api.texts[objects.metrics_path(pod, port)] = f"{objects.metrics()}{EXPIRY} {value}\n"
+    api.texts[objects.metrics_path(pod, port)] = f'{objects.metrics()}{EXPIRY}{{side="server"}} {value}\n'
 
 
 def stored(api: FakeApi, expires: timedelta) -> None:

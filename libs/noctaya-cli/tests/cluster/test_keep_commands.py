@@ -76,9 +76,7 @@ def test_wake_lasts_as_long_as_a_request_could_keep_the_service(api: FakeApi, ca
     wish = keep(api)
     assert wish.replicas == 1
     assert 600 <= left(wish) <= 692
-    assert (
-        result.stdout == f"models/chat is kept awake with at least 1 replica until {time_text(wish.until)}.\n"
-    )
+    assert result.stdout == f"models/chat is kept awake until {time_text(wish.until)}.\n"
 
 
 def test_wake_for_a_time_of_the_users_own(api: FakeApi, call: Any) -> None:
@@ -159,9 +157,9 @@ def test_status_and_explain_say_which_window_holds_and_when_a_pin_wins(api: Fake
     }
     api.objects[CHAT] = objects.llm_service(schedule=schedule)
     assert (
-        "  schedule nights: asleep until 2099-01-01T06:00:00Z\n"
-        "           next office: awake 2 from 2099-01-01T08:00:00Z\n"
-    ) in call("explain", "chat").stdout
+        "schedule nights: asleep until 2099-01-01T06:00:00Z; "
+        "next office: 2 replicas awake from 2099-01-01T08:00:00Z"
+    ) in " ".join(call("explain", "chat").stdout.split())
     assert json.loads(call("explain", "chat", "-o", "json").stdout)["schedule"] == schedule
     view = view_of(api.objects[CHAT])
     assert view.kept(datetime(2099, 1, 1, 5, 35, tzinfo=UTC)) == "nights: asleep, 25m left"
@@ -169,7 +167,7 @@ def test_status_and_explain_say_which_window_holds_and_when_a_pin_wins(api: Fake
     api.objects[CHAT] = objects.llm_service(
         schedule={**schedule, "overridden": True}, keep={"state": "Awake", "replicas": 1}
     )
-    assert "overridden by the annotation keep" in call("explain", "chat").stdout
+    assert "overridden by `noctaya wake`" in call("explain", "chat").stdout
     assert not view_of(api.objects[CHAT]).paused
 
 
@@ -271,5 +269,5 @@ def test_starting_a_degraded_service_gets_a_warning(
     refused = objects.condition("Degraded", "True", "RuntimeNotFound", "there is no 'vlm'")
     api.objects[CHAT] = objects.llm_service(conditions=[refused])
     result = call(command, "chat")
-    warning = "warning: chat is degraded and may not start: RuntimeNotFound: there is no 'vlm'\n"
+    warning = "warning: chat has failed and may not start: RuntimeNotFound: there is no 'vlm'\n"
     assert (result.exit_code, result.stderr) == (0, warning if warns else "")

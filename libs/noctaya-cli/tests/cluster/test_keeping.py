@@ -156,10 +156,10 @@ def test_an_end_that_comes_first_is_said() -> None:
     ("keep", "shown"),
     [
         (None, "-"),
-        ({"state": "Awake", "replicas": 2}, "awake 2"),
+        ({"state": "Awake", "replicas": 2}, "2 replicas awake"),
         ({"state": "Asleep", "replicas": 0}, "asleep"),
         ({"state": "Asleep", "replicas": 0, "until": "2026-11-30T12:25:00Z"}, "asleep, 25m left"),
-        ({"state": "Awake", "until": "soon"}, "awake ?"),
+        ({"state": "Awake", "until": "soon"}, "? replicas awake"),
     ],
 )
 def test_a_row_shows_what_a_service_is_kept(keep: Object | None, shown: str) -> None:

@@ -9,8 +9,8 @@ import pytest
 from noctaya_api import names
 from noctaya_api._shared.scaling.stop import StopRequest, parse_stop
 from noctaya_cli.cluster import logs
-from noctaya_cli.cluster.absent import request_stop, stop_progress
 from noctaya_cli.cluster.access import Cluster, ClusterError, NotAllowed
+from noctaya_cli.control.cluster import ClusterControl
 
 from . import objects
 from .fake_api import FakeApi, Object
@@ -109,27 +109,29 @@ def test_a_stop_is_one_annotation_and_its_progress_is_the_operators(api: FakeApi
     api.date = "Mon, 30 Nov 2026 10:00:00 GMT"
     status = api.objects[SERVICE]["status"]
     status["lastStop"] = {"request": "earlier", "state": "Stopped", "message": "stopped"}
-    token = request_stop(cluster, "models", "chat", drain=False)
+    control = ClusterControl(cluster, "models")
+    token = control.request_stop("chat", drain=False)
     assert api.patches == [{"metadata": {"annotations": {names.ANNOTATION_STOP: token}}}]
     assert (parse_stop(token).drain, token[:16]) == (False, "2026-11-30T10:00")
-    assert stop_progress(cluster, "models", "chat", token) == ("waiting for the operator", False)
+    assert control.stop_progress("chat", token) == ("waiting for the operator", False)
     for state in ("Draining", "Stopping", "Stopped"):
         status["lastStop"] = {"request": token, "state": state, "message": "words"}
-        assert stop_progress(cluster, "models", "chat", token) == ("words", state == "Stopped")
+        assert control.stop_progress("chat", token) == ("words", state == "Stopped")
     status["lastStop"]["state"] = "Failed"
     with pytest.raises(ClusterError, match="was not stopped: words"):
-        stop_progress(cluster, "models", "chat", token)
+        control.stop_progress("chat", token)
 
 
 def test_a_stop_that_can_not_be_made_says_why(api: FakeApi, cluster: Cluster) -> None:
+    control = ClusterControl(cluster, "models")
     with pytest.raises(ClusterError, match="there is no LLMService chad"):
-        request_stop(cluster, "models", "chad", drain=True)
+        control.request_stop("chad", drain=True)
     old = StopRequest(cluster.now() - timedelta(minutes=6)).text
     with pytest.raises(ClusterError, match="withdrawn"):
-        stop_progress(cluster, "models", "chat", old)
+        control.stop_progress("chat", old)
     api.objects[SERVICE]["metadata"]["annotations"] = {names.ANNOTATION_STOP: old}
     with pytest.raises(ClusterError, match="no operator"):
-        stop_progress(cluster, "models", "chat", old)
+        control.stop_progress("chat", old)
     api.forbidden.add("PATCH")
     with pytest.raises(NotAllowed, match="get and patch llmservices"):
-        request_stop(cluster, "models", "chat", drain=True)
+        control.request_stop("chat", drain=True)

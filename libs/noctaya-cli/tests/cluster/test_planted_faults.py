@@ -161,10 +161,10 @@ FAULTS = {
             "→ Further requests are refused with 429 `queue_full`. Raise `spec.scaling.max`",
         ),
         explain=(
-            "✖ QueueFull (Gateway) all 8 slots of the gateway are taken, 5 requests refused so far",
+            "✖ QueueFull (Gateway) all 8 slots for requests are taken, 5 requests refused so far",
             "→ Raise `spec.scaling.max` if replicas are busy",
         ),
-        status="QueueFull: all 8 slots of the gateway are taken, 5 requests refused so far",
+        status="QueueFull: all 8 slots for requests are taken, 5 requests refused so far",
     ),
 }
 PLANTED = pytest.mark.parametrize("planted", FAULTS.values(), ids=FAULTS)

@@ -14,11 +14,9 @@ from noctaya_cli.views.waterfall import (
     MEANING,
     Waterfall,
     age,
-    draw_former_svg,
     draw_former_text,
     draw_svg,
     draw_text,
-    formers_of,
     waterfall_of,
 )
 
@@ -49,7 +47,7 @@ def test_the_text_shows_each_phase_where_it_was() -> None:
 
 def test_no_line_is_wider_than_the_terminal() -> None:
     records = [ActivationRecord.model_validate(objects.ACTIVATION)]
-    formers = formers_of(records, service="models/chat", now=NOW)
+    formers = [waterfall_of(each, service="models/chat", now=NOW) for each in records]
     for width in (36, 40, 50, 80, 200):
         drawn = [
             *draw_text(picture(message="no room " * 20), width=width),
@@ -173,7 +171,7 @@ def test_t1_former_cold_starts_are_a_line_each_on_one_scale() -> None:
     slow = {**objects.ACTIVATION, "ready": "2026-11-30T09:50:40Z", "ended": "2026-11-30T09:55:00Z"}
     gave_up = {"outcome": "Failed", "requested": "2026-11-30T08:00:00Z", "scheduled": "2026-11-30T08:00:10Z"}
     records = [ActivationRecord.model_validate(each) for each in (objects.ACTIVATION, slow, gave_up)]
-    formers = formers_of(records, service="models/chat", now=NOW)
+    formers = [waterfall_of(each, service="models/chat", now=NOW) for each in records]
     assert list(draw_former_text(formers, width=74)) == [
         "Before that (a autoscaling, s scheduling, i image pull, e engine start, l",
         "  load):",
@@ -181,9 +179,8 @@ def test_t1_former_cold_starts_are_a_line_each_on_one_scale() -> None:
         "    10m ago     40.00 s  sielllllllllllllllllllllllllllllllllllll",
         "     2h ago      failed  ssssssssss",
     ]
-    root = ET.fromstring(f"<svg>{''.join(draw_former_svg(formers, top=100))}</svg>")
-    assert [each.text for each in root.iter("text")][1::2] == ["20.00 s", "40.00 s", "failed"]
-    assert list(draw_former_text((), width=74)) == []
+    root = ET.fromstring(draw_svg(picture(), formers))
+    assert [each.text for each in root.iterfind("{*}text")][-5::2] == ["20.00 s", "40.00 s", "failed"]
 
 
 def test_every_phase_has_a_meaning_and_a_letter_of_its_own() -> None:

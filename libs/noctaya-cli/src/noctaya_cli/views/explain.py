@@ -69,7 +69,8 @@ class Explanation:
         return LOCAL_MEANING if self.target.local else MEANING
 
     def _picture_of(self, record: ActivationRecord) -> Waterfall:
-        return waterfall_of(record, service=self.target.label(*self.service.key), now=self.now)
+        label = self.target.label(*self.service.key)
+        return waterfall_of(record, service=label, now=self.now, local=self.target.local)
 
 
 def draw_explanation(found: Explanation, *, width: int) -> Iterator[str]:

@@ -57,6 +57,7 @@ _NEXT: Final = {
     "load": "load",
 }
 """What is going on after each phase; a node has weights to wait for, images to pull, containers to start."""
+_LOCAL_NEXT: Final = {**_NEXT, "demand": "scheduling", "scheduling": "start"}
 LETTERS: Final = {
     "demand": "d",
     "autoscaling": "a",
@@ -154,8 +155,8 @@ class Waterfall:
         return max(self.bars, key=lambda bar: bar.seconds, default=None)
 
 
-def waterfall_of(record: ActivationRecord, *, service: str, now: datetime) -> Waterfall:
-    """The picture of a record as it stands at `now`."""
+def waterfall_of(record: ActivationRecord, *, service: str, now: datetime, local: bool = False) -> Waterfall:
+    """The picture of a record as it stands at `now`, on this machine if `local`."""
     begun = datetime.fromisoformat(record.requested)
     bars = tuple(
         Bar(phase=name, begin=_since(begun, start), end=_since(begun, end))
@@ -168,7 +169,7 @@ def waterfall_of(record: ActivationRecord, *, service: str, now: datetime) -> Wa
     elif going_on or record.ended is not None:
         total = _since(begun, now if record.ended is None else datetime.fromisoformat(record.ended))
         known = max((bar.end for bar in bars), default=0.0)
-        after = _next_phase(record, bars[-1].phase if bars else "")
+        after = _next_phase(record, bars[-1].phase if bars else "", _LOCAL_NEXT if local else _NEXT)
         bars = (*bars, Bar(phase=after, begin=known, end=max(known, total), going_on=True))
     else:
         total = max((bar.end for bar in bars), default=0.0)
@@ -188,11 +189,11 @@ def waterfall_of(record: ActivationRecord, *, service: str, now: datetime) -> Wa
     )
 
 
-def _next_phase(record: ActivationRecord, last: str) -> str:
+def _next_phase(record: ActivationRecord, last: str, following: Mapping[str, str]) -> str:
     """What goes on after the phase `last`."""
     if record.device_requested is not None and record.started is None:
         return SWAP if record.resident else "device_wait"
-    return SWAP if record.resident and not last else _NEXT.get(last, "load")
+    return SWAP if record.resident and not last else following.get(last, "load")
 
 
 def _standby_remarks(record: ActivationRecord) -> Iterator[str]:

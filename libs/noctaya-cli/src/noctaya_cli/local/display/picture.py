@@ -68,7 +68,8 @@ def render_service(
         body += [prose(line, "red") for line in problem.message.split("\n")]
         body += [prose(problem.remedy, "yellow")] if problem.remedy else []
     if service.activation is not None:
-        head, *phases = summary_parts(waterfall_of(service.activation, service=service.name, now=now))
+        picture = waterfall_of(service.activation, service=service.name, now=now, local=True)
+        head, *phases = summary_parts(picture)
         body.append(Flow([Text(head, "bold"), *map(Text, phases)]))
     return Group(*body)
 

@@ -59,7 +59,7 @@ class PlainLines:
         if event.kind is EventKind.FIRST_BYTE and activation is not None and activation is not shown:
             self._shown[event.service] = activation  # a gateway that is restarted has first bytes of its own
             record = ActivationRecord.model_validate(record_of(activation))
-            picture = waterfall_of(record, service=event.service, now=datetime.now(UTC))
+            picture = waterfall_of(record, service=event.service, now=datetime.now(UTC), local=True)
             self.line(event.service, " ".join(summary_parts(picture)))
 
     def line(self, source: str, text: str, *, wall: float | None = None) -> None:
