@@ -8,7 +8,7 @@ spec:
   vendor: cpu
   priority: -1                     # services that select by vendor keep their runtime
   container:
-    image: ghcr.io/ggml-org/llama.cpp:server
+    image: ghcr.io/ggml-org/llama.cpp:server-v1.0.0-b12359-b1b770d
     args:
       - --alias
       - "{{ .Service.Name }}"

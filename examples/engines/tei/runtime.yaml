@@ -8,7 +8,7 @@ spec:
   vendor: cpu
   priority: -1                     # services that select by vendor keep their runtime
   container:
-    image: ghcr.io/huggingface/text-embeddings-inference:cpu-1.9
+    image: ghcr.io/huggingface/text-embeddings-inference:cpu-1.9.4
     args:
       - --model-id
       - "{{ .Model.Path }}"

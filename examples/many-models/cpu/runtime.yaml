@@ -7,7 +7,7 @@ spec:
   family: llamacpp
   vendor: cpu
   container:
-    image: ghcr.io/ggml-org/llama.cpp:server
+    image: ghcr.io/ggml-org/llama.cpp:server-v1.0.0-b12359-b1b770d
     args:
       - --host
       - "0.0.0.0"

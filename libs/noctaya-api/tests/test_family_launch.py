@@ -70,7 +70,11 @@ def test_llamacpp_gets_the_flags_of_the_task_that_the_user_left_open(
     ("text", "choice", "expected"),
     [
         ("", FITTED, "--fit-ctx 8192 --parallel 1"),
-        ("", FITTED | {"build": Build(version=(7100,))}, "--jinja --ctx-size 8192 --parallel 1"),
+        (
+            "",
+            FITTED | {"build": Build(version=(7100,))},
+            "--jinja --ctx-size 8192 --n-gpu-layers 999 --parallel 1",
+        ),
         ("", FITTED | {"devices": (replace(GPU, shares_host_memory=True),)}, "--ctx-size 8192 --parallel 1"),
         ("--fit off", FITTED, "--ctx-size 8192 --parallel 1"),
         ("-fitc 100", FITTED, "--parallel 1"),

@@ -39,7 +39,7 @@ from noctaya_scenarios.release import REPOSITORY
 from noctaya_scenarios.scene import Scene
 
 COMMAND_SECONDS: Final = 300
-LLAMACPP_IMAGE: Final = "ghcr.io/ggml-org/llama.cpp:server"
+LLAMACPP_IMAGE: Final = "ghcr.io/ggml-org/llama.cpp:server-v1.0.0-b12359-b1b770d"
 CPU_MODEL: Final = "hf://Qwen/Qwen3-0.6B-GGUF:Q8_0"
 REAL_FILES: Final = {
     "Qwen/Qwen3-0.6B-GGUF": "Qwen3-0.6B-Q8_0.gguf",

@@ -95,7 +95,7 @@ async def test_a_gated_model_says_what_to_do_and_takes_either_token(
 @pytest.mark.slow
 def test_without_a_fitting_engine_nothing_is_downloaded(host: Host, hub: Hub, weights_cache: Path) -> None:
     host.install("llama-server")
-    assert "pip install vllm" in host.refusal("hf://org/Tiny")
+    assert "To install vLLM" in host.refusal("hf://org/Tiny")
     hub.create("org/both", {**TRANSFORMERS, "a-Q8_0.gguf": GGUF})
     assert "as in hf://org/both/a-Q8_0.gguf@main" in host.refusal("hf://org/both@main")
     assert not weights_cache.exists()

@@ -242,7 +242,9 @@ def test_an_old_llama_server_gets_no_flag_that_it_lacks(host: Host) -> None:
         assert ("--fit-ctx" in host.command("a.gguf")) == has_flag
     # A build from a shallow clone has no number.
     for flags, has_flag in (("--cache-ram --fit-ctx", True), ("--jinja", False)):
-        answer = f"[ $1 = --help ] && echo '--rope-freq-base {flags}' || echo 'version: 1 (1a2b3c4)'"
+        answer = (
+            f"[ $1 = --help ] && echo '--ctx-size --parallel --host {flags}' || echo 'version: 1 (1a2b3c4)'"
+        )
         host.install("llama-server", script=answer)
         command = host.command("a.gguf", env={"NOCTAYA_HOST_MEMORY": "8Gi"})
         assert ("--fit-ctx" in command, "--cache-ram" in command) == (has_flag, has_flag)

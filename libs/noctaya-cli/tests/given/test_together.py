@@ -19,6 +19,7 @@ RAM = {"NOCTAYA_HOST_MEMORY": "128Gi"}
 TOKEN = 36 * 2 * 8 * 128 * 2
 """Bytes of a token in the cache of `checkpoint`."""
 ENCODER = {"architectures": ["BertModel"], "model_type": "bert", "max_position_embeddings": 512}
+ENCODER |= {"num_hidden_layers": 24, "hidden_size": 1024}
 
 
 @pytest.fixture(autouse=True)
@@ -85,6 +86,10 @@ def test_spare_memory_goes_to_caches_of_a_stated_size(host: Host, engine: str) -
     )
     assert 70 * GIB < sum(size(each).device for each in (*chats, encoder)) < 77 * GIB
     assert size(encoder).device < 3 * GIB
+    if engine == "sglang":
+        # Its fraction is of what the others have left free, and must hold the weights and the pool.
+        pool = number("--max-total-tokens", encoder) * 24 * 1024 * 4
+        assert GIB + pool < number("--mem-fraction-static", encoder) * size(encoder).device
     for plan, weights in zip(chats, (16, 8), strict=True):
         if engine == "vllm":
             cache = number("--kv-cache-memory-bytes", plan)

@@ -305,7 +305,7 @@ def _new_spec(family: Family, accelerator: Accelerator | None, image: str) -> di
     if image:
         container["image"] = image
     elif vendor is Vendor.NVIDIA and (tag := FAMILIES[family].nvidia_tag) is not None:
-        container["image"] += tag
+        container["image"] = FAMILIES[family].image_variant(container["image"], tag)
     elif vendor != spec["vendor"]:
         return None
     # Each service sets its own context, and another image may not know the example's word for the longest.

@@ -97,6 +97,7 @@ def bounded(fit: Fit, tokens: int, *, more_cache: int = 0, more_host: int = 0, l
         cache_tokens=(cache or stated) * count // (layout.token_size or 1) * use.counts_tokens,
         is_bounded=True,
         margin=_LEAST_MARGIN if layout.devices and use.takes_placement else 0,
+        spilled=estimate.spilled,
         max_sequences=max_sequences(layout, estimate, 0),
         spare_host_memory=more_host * use.keeps_prompts,
     )
@@ -115,15 +116,17 @@ def spilling(fit: Fit, *, reserved: int) -> Fit:
     """The fit of a model that spills from one device, when it leaves so much of that to others."""
     (device,), (room,) = fit.layout.devices, fit.layout.rooms
     layout = replace(fit.layout, devices=(replace(device, free_memory=room - reserved),))
+    estimate = layout.estimate(fit.context)
     choice = replace(
         fit.choice,
         context=fit.context,
         context_is_minimum=False,
         is_bounded=True,
         margin=layout.use.margin + reserved,
+        spilled=estimate.spilled,
         spare_host_memory=0,
     )
-    result = replace(fit, choice=choice, layout=layout, estimate=layout.estimate(fit.context))
+    result = replace(fit, choice=choice, layout=layout, estimate=estimate)
     others = [each for each in fit.warnings if each not in set(fit_warnings(fit))]
     return replace(result, warnings=(*others, *fit_warnings(replace(result, layout=fit.layout))))
 

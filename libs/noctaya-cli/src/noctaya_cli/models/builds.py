@@ -1,22 +1,31 @@
 """The engines that are installed on this machine, what each can do, and what is wrong with it."""
 
+import contextlib
+import os
 import re
 import shutil
-import subprocess
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from importlib.metadata import distributions
 from pathlib import Path
 from typing import Final
 
 from noctaya_api._shared.engine.description import Build, Device
-from noctaya_api.engine.families import FAMILIES
+from noctaya_api._shared.engine.settings import CommandLine
+from noctaya_api.engine.families import FAMILIES, EngineTraits
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
 
-from noctaya_cli.models.engines import PROGRAMS
+from noctaya_cli.models.answers import TIMEOUT, Questions
+from noctaya_cli.models.devices.listed import listed_devices
+from noctaya_cli.models.engines import PROGRAMS, install_command
+from noctaya_cli.models.visibility import is_engines_name, names_in_build
 
-VERSION_TIMEOUT: Final = 10.0
-_PACKAGE_VERSION: Final = re.compile(r"\w+-(\d+)\.(\d+)\.(\d+)")
+_FLAG: Final = re.compile(r"(?<![\w-])--[a-z][\w-]*")
+_INSTALLERS_FOLDER: Final = ".llama-app"
+_RELEASE: Final = re.compile(r"(?!0\.0\.)(\d{1,9})\.(\d{1,9})\.(\d{1,9})")
+"""A checkout without tags builds a package of the version 0.0.0 or 0.1.dev1."""
+_CPU_LIBRARY: Final = re.compile(r"libggml(?:-base|-cpu[\w-]*|-blas)?\.so[\d.]*")
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,80 +55,185 @@ class EngineReport:
 
 def check_engines(environment: Mapping[str, str], cards: Sequence[Device]) -> list[EngineReport]:
     """Ask every installed engine, and report on those that are missing too. `cards` are the machine's."""
-    builds = {
-        family: installed_build(family, environment) for family in installed_families(environment["PATH"])
-    }
-    return [
-        EngineReport(
-            family,
-            builds.get(family),
-            build_problems(family, builds[family], cards) if family in builds else (),
-            FAMILIES[family].install_hint,
-        )
-        for family in PROGRAMS
-    ]
+    reports = []
+    for family in PROGRAMS:
+        build, install = installed_build(family, environment), install_command(family, cards)
+        problems = build_problems(family, build, cards)
+        if build.command and FAMILIES[family].printed_version and not (build.version or build.flags):
+            question = " ".join((*build.command, "--version"))
+            text = f"`{question}` failed, or told no version in {TIMEOUT:g} s, so it counts as the newest"
+            problems += (Problem("no-answer", text, "Run that command to see why."),)
+        reports.append(EngineReport(family, build if build.command else None, problems, install))
+    return reports
 
 
 def installed_families(path: str) -> list[Family]:
     """List the families whose program is in one of the folders of `path`."""
-    return [family for family, program in PROGRAMS.items() if shutil.which(program, path=path)]
+    return [family for family in PROGRAMS if find_command(family, path)]
 
 
-def installed_build(family: Family, environment: Mapping[str, str]) -> Build:
-    """Ask a family's program what it can do. Call it again for the devices' free memory of the moment."""
-    program = shutil.which(PROGRAMS[family], path=environment["PATH"])
-    if program is None:
+def find_command(family: Family, path: str) -> tuple[str, ...]:
+    """Find a family's program in the folders of `path`, and add the words before its arguments."""
+    traits = FAMILIES[family]
+    if traits.command and (program := shutil.which(traits.command[0], path=path)):
+        return (program, *traits.command[1:])
+    if not traits.other_command or not (program := shutil.which(traits.other_command[0], path=path)):
+        return ()
+    # Other projects have programs of the same name.
+    command = (program, *traits.other_command[1:])
+    is_installers = Path(program).resolve().parent.name == _INSTALLERS_FOLDER
+    return (
+        command if is_installers or _flags(traits, Questions(command, {**os.environ, "PATH": path})) else ()
+    )
+
+
+def installed_build(family: Family, environment: Mapping[str, str], cards: Sequence[Device] = ()) -> Build:
+    """Ask a family's program what it can do; `Build()` if it is not installed.
+
+    Its devices are listed anew at each call, with their free memory. If it could use all `cards` when it was
+    last asked beside the same cards, that list is taken, since asking wakes each card.
+    """
+    traits, command = FAMILIES[family], find_command(family, environment.get("PATH", ""))
+    if not command:
         return Build()
-    return Build(
-        command=(program, *FAMILIES[family].command[1:]), version=_version(family, program, environment)
+    program = Path(command[0]).resolve()
+    if traits.printed_version is None:
+        return replace(_python_build(family, program), command=command)
+    # Ollama would ask the user's own server, whose version may differ.
+    own = {name: value.format(address="127.0.0.1:0") for name, value in traits.env.items()}
+    questions = Questions(command, {**environment, **own})
+    text = questions.recall("--version")
+    printed = traits.printed_version.search(text)
+    build = Build(command=command, version=tuple(map(int, printed.groups())) if printed else ())
+    if not traits.devices_flag:
+        return replace(build, devices=() if _has_only_cpu_libraries(program, environment) else None)
+    if "version" not in text:  # a wrapper that ignores its arguments might start a model for each question
+        return build
+    build = replace(
+        build, version=build.version or _conda_version(traits, program), flags=_flags(traits, questions)
+    )
+    return (
+        replace(build, devices=_devices(traits, questions, cards))
+        if traits.devices_flag in build.flags
+        else build
     )
 
 
 def usable_cards(family: Family, build: Build, cards: Sequence[Device]) -> tuple[Device, ...]:
     """Choose the accelerators on which a build can run, of the `cards` that a run may use. Pure."""
-    # Of the engines for accelerators, only those that place layers by themselves use Apple's.
-    usable = [each for each in cards if FAMILIES[family].splits_layers or each.vendor is not Vendor.CPU]
-    return () if build.devices == () else tuple(usable)
+    if build.devices is not None:
+        names = names_in_build(build, cards)
+        return tuple(each for each in cards if each.id in names)
+    # Only the engines on ggml use Apple's GPU, and cards that no vendor's tool finds.
+    if not FAMILIES[family].splits_layers:
+        return tuple(each for each in cards if each.vendor is not Vendor.CPU and not is_engines_name(each.id))
+    return tuple(each for each in cards if not (is_engines_name(each.id) and each.shares_host_memory))
+
+
+def device_names(
+    family: Family, build: Build, cards: Sequence[Device], line: CommandLine
+) -> tuple[tuple[str, str], ...]:
+    """Pair the id of each card that no vendor's variable can give to an engine with its name for it. Pure."""
+    names = {} if line.has(FAMILIES[family].devices_option) else names_in_build(build, cards)
+    return tuple((card, name) for card, name in names.items() if name)
 
 
 def build_problems(family: Family, build: Build, cards: Sequence[Device]) -> tuple[Problem, ...]:
-    """List what is wrong with an installed build on a machine with these accelerators. Pure."""
-    if not cards or build.devices != ():
-        return ()
-    text = f"this build of {FAMILIES[family].title} can't use the GPU, so its models run on the CPU"
-    return (Problem("no-accelerator", text, f"To install another: {FAMILIES[family].install_hint}"),)
+    """List what is wrong with an installed build on a machine with these accelerators."""
+    traits, problems = FAMILIES[family], []
+    remedy = f"To get a better build: {install_command(family, cards)}"
+    if traits.other_command and build.command and Path(build.command[0]).name == PROGRAMS[family]:
+        remedy += f" (then take {build.command[0]} off the PATH, or it is still preferred)"
+    by_help = traits.version_by_help(" ".join(build.flags)) if traits.version_by_help else ()
+    if () < (build.version or by_help) < traits.oldest_version:
+        text = (
+            f"{traits.title} {version_text(build.version) or 'here'} is older than "
+            f"{version_text(traits.oldest_version)}, the oldest version that is supported, so models may fail"
+        )
+        problems.append(Problem("too-old", text, remedy))
+    # An engine that does not use Apple's GPU has no other build for it.
+    wanted = usable_cards(family, replace(build, devices=None), cards)
+    if wanted and not usable_cards(family, build, cards):
+        card = wanted[0].product or "this machine's GPU"
+        text = f"this build of {traits.title} can't use {card}, so its models run on the CPU"
+        problems.append(Problem("no-accelerator", text, remedy))
+    return tuple(problems)
 
 
-def _version(family: Family, program: str, environment: Mapping[str, str]) -> tuple[int, ...]:
-    traits = FAMILIES[family]
-    if traits.printed_version is not None:
-        # Ollama would ask the user's own server, whose version may differ.
-        own = {name: value.format(address="127.0.0.1:0") for name, value in traits.env.items()}
-        text = _output(program, "--version", {**environment, **own})
-        if printed := traits.printed_version.search(text):
-            return tuple(int(number) for number in printed.groups() if number)
-        if traits.version_by_help is None or "version:" not in text:
-            return ()
-        return traits.version_by_help(_output(program, "--help", environment))
-    # A Python engine takes many seconds to print its version, but its package's folder is named after it.
-    packages = Path(program).resolve().parent.parent.glob(f"lib/python*/*-packages/{family}-*.dist-info")
-    found = [version for each in packages if (version := _PACKAGE_VERSION.match(each.name))]
-    return tuple(map(int, found[0].groups())) if len(found) == 1 else ()
+def version_text(version: tuple[int, ...]) -> str:
+    """Write a version with dots. llama.cpp has one number, that of its build."""
+    return ".".join(map(str, version))
 
 
-def _output(program: str, flag: str, environment: Mapping[str, str]) -> str:
-    """What a program prints for one flag; empty if it hangs or can't be started."""
+def _flags(traits: EngineTraits, questions: Questions) -> frozenset[str]:
+    """Read the flags in a program's help; none if the text is not the help of this engine."""
+    flags = frozenset(_FLAG.findall(questions.recall("--help")))
+    known = {traits.sizing.context.flags[0], traits.sizing.max_sequences.flags[0], traits.host_flag}
+    return flags if known <= flags else frozenset()
+
+
+def _devices(
+    traits: EngineTraits, questions: Questions, cards: Sequence[Device]
+) -> tuple[Device, ...] | None:
+    if not cards:
+        return listed_devices(questions.ask(traits.devices_flag))
+
+    def has_all(text: str) -> bool:
+        return len(names_in_build(Build(devices=listed_devices(text)), cards)) == len(cards)
+
+    given = repr([replace(each, free_memory=0) for each in cards])
+    devices = listed_devices(questions.recall(traits.devices_flag, given=given, lasts=has_all))
+    return devices and tuple(replace(each, free_memory=0) for each in devices)
+
+
+def _conda_version(traits: EngineTraits, program: Path) -> tuple[int, ...]:
+    """Read the build's number from its package, since the programs of conda-forge print a wrong one."""
+    records = program.parent.parent.glob(f"conda-meta/{traits.title}-*.json")
+    numbers = (re.fullmatch(r".*-(\d{4,9})-\w+", each.stem) for each in records)
+    return next(((int(number[1]),) for number in numbers if number), ())
+
+
+def _has_only_cpu_libraries(program: Path, environment: Mapping[str, str]) -> bool:
+    """Tell whether Ollama was packaged without a back end for GPUs, as Arch and conda-forge offer it."""
+    if "OLLAMA_LIBRARY_PATH" in environment:
+        return False
     try:
-        return subprocess.run(  # noqa: S603 - fixed arguments
-            [program, flag],
-            env=environment,
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-            errors="replace",
-            timeout=VERSION_TIMEOUT,
-            check=False,
-        ).stdout
-    except (OSError, subprocess.SubprocessError):
-        return ""
+        files = [each.name for each in (program.parent.parent / "lib" / program.name).iterdir()]
+    except OSError:
+        return False
+    return bool(files) and all(map(_CPU_LIBRARY.fullmatch, files))
+
+
+def _python_build(package: str, program: Path) -> Build:
+    """Read a package's metadata, since an engine in Python takes many seconds to print its version."""
+    versions = next(
+        filter(None, (_package_versions(package, each) for each in _prefixes(program))), set[str]()
+    )
+    if len(versions) != 1:
+        return Build()
+    (version,) = versions
+    release = _RELEASE.match(version)
+    is_for_cpus = "cpu" in version.partition("+")[2].split(".")
+    return Build(
+        version=tuple(map(int, release.groups())) if release else (), devices=() if is_for_cpus else None
+    )
+
+
+def _prefixes(program: Path) -> Iterator[Path]:
+    """Yield the environment that holds a program, then those of the programs that it starts as a script."""
+    yield program.parent.parent
+    with contextlib.suppress(OSError), program.open("rb") as file:
+        if (start := os.fsdecode(file.read(4096))).startswith("#!"):
+            pattern = rf"""(/[^\s"']*)/bin/(?:python[\d.]*|{re.escape(program.name)})\b"""
+            yield from map(Path, re.findall(pattern, start))
+
+
+def _package_versions(package: str, prefix: Path) -> set[str]:
+    """Collect a package's versions in an environment. Links such as lib64 show the same folder twice."""
+    versions = set()
+    for folder in prefix.glob("lib*/python*/*-packages"):
+        versions |= {each.stem.removeprefix(f"{package}-") for each in folder.glob(f"{package}-*.dist-info")}
+        with contextlib.suppress(OSError, ValueError):  # `setup.py develop` leaves a link to the sources
+            sources = (folder / f"{package}.egg-link").read_text().partition("\n")[0]
+            versions |= {each.version for each in distributions(name=package, path=[sources]) if each.version}
+    return versions

@@ -1,11 +1,12 @@
 """Which installed engines can serve a model."""
 
+import platform
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Final
 
-from noctaya_api._shared.engine.description import Format, Model
+from noctaya_api._shared.engine.description import Device, Format, Model
 from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
@@ -43,12 +44,24 @@ def parse_engine(name: str) -> Family:
     return _NAMES[name.lower()]
 
 
+def install_command(family: Family, cards: Sequence[Device]) -> str:
+    """Return the command of an engine's makers for this system, or the address of their instructions."""
+    hints = FAMILIES[family].install_hints
+    keys = (f"{platform.system()} {platform.machine()}", *(each.vendor for each in cards[:1]))
+    return next((hints[key] for key in keys if key in hints), FAMILIES[family].install_hint)
+
+
 def find_candidates(
-    contents: Contents, *, installed: Sequence[Family], wanted: Family | None, task: Task | None = None
+    contents: Contents,
+    *,
+    installed: Sequence[Family],
+    wanted: Family | None,
+    task: Task | None = None,
+    cards: Sequence[Device] = (),
 ) -> list[Candidate]:
     """The installed engines for a model's format and task, the best first, or the `wanted` one.
 
-    `task` wins over what its files say. Raises OptionError, which says what to install.
+    `task` wins over what its files say. Raises OptionError, which says what to install for `cards`.
     """
     models = _models_in(contents, wanted)
     if task is not None:
@@ -66,7 +79,7 @@ def find_candidates(
         ]
     if usable := [each for each in fitting if each.family in installed]:
         return usable
-    raise OptionError(_install_advice(contents, fitting, () if wanted else installed))
+    raise OptionError(_install_advice(contents, fitting, () if wanted else installed, cards))
 
 
 def _models_in(contents: Contents, wanted: Family | None) -> list[Model]:
@@ -115,12 +128,16 @@ def _wanted(family: Family, models: Sequence[Model], fitting: Sequence[Family], 
     raise OptionError(f"--engine {family}: {PROGRAMS[family]} can't load {label}{others}")
 
 
-def _install_advice(contents: Contents, fitting: Sequence[Candidate], installed: Sequence[Family]) -> str:
+def _install_advice(
+    contents: Contents, fitting: Sequence[Candidate], installed: Sequence[Family], cards: Sequence[Device]
+) -> str:
     families, model = [each.family for each in fitting], fitting[0].model
     missing = "none of them is" if len(families) > 1 else "it is not"
     purpose = "" if model.task in {None, Task.GENERATE} else f" to {model.task}"
-    lines = [f"{contents.label} needs {_either(families)}{purpose}, and {missing} on PATH. To install:"]
-    lines += [f"  {PROGRAMS[family]}: {FAMILIES[family].install_hint}" for family in families]
+    lines = [
+        f"{contents.label} needs {_either(families)}{purpose}, and {missing} on PATH.",
+        f"To install {FAMILIES[families[0]].title}: {install_command(families[0], cards)}",
+    ]
     as_gguf = Model(format=Format.GGUF, task=model.task)
     if usable := [family for family in _ranked(as_gguf) if family in installed]:
         what = "an unsplit GGUF file" if model.format is Format.GGUF else "a GGUF version of the model"

@@ -195,6 +195,7 @@ def _fit(layout: Layout, traits: EngineTraits, wishes: Wishes) -> Fit:
         memory_fraction=cap,
         cache=cpu_cache,
         cache_tokens=_cache_tokens(layout, estimate, tokens) if wishes.share else 0,
+        spilled=estimate.spilled,
         max_sequences=max_sequences(layout, estimate, cap),
         spare_host_memory=_spare(layout, estimate, wishes),
         build=wishes.build,

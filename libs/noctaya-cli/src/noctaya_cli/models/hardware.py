@@ -3,11 +3,14 @@
 import platform
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from operator import attrgetter
 from typing import Final
 
-from noctaya_api._shared.engine.description import Device
+from noctaya_api._shared.engine.description import Build, Device
+from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
 
+from noctaya_cli.models.builds import installed_build
 from noctaya_cli.models.devices.amd import find_amd
 from noctaya_cli.models.devices.host import HostMemory, host_memory
 from noctaya_cli.models.devices.nvidia import find_nvidia
@@ -17,6 +20,8 @@ from noctaya_cli.models.visibility import (
     ORDER_VARIABLE,
     ROCR_VARIABLE,
     VARIABLES,
+    is_engines_name,
+    largest_first,
     numbered,
     select,
     visible_names,
@@ -60,10 +65,13 @@ class Hardware:
     """Sentences for the user on tools that failed."""
 
 
-def detect_hardware(environment: Mapping[str, str], *, standby: bool = False) -> Hardware:
-    """The visible accelerators of the first vendor that has any. Raises OptionError.
+def detect_hardware(
+    environment: Mapping[str, str], *, standby: bool = False, asks_engine: bool = True
+) -> Hardware:
+    """Find the visible accelerators of the first vendor that has any. Raises OptionError.
 
     In a run with `standby`, engines number NVIDIA's cards as nvidia-smi does.
+    With `asks_engine`, llama.cpp's list counts where no vendor's tool finds a card: Vulkan needs no tool.
     """
     if standby:
         environment = {**environment, ORDER_VARIABLE: BUS_ORDER}
@@ -73,6 +81,8 @@ def detect_hardware(environment: Mapping[str, str], *, standby: bool = False) ->
         Vendor.AMD: find_amd(tools, host),
         **{vendor: _counted_only(vendor, tools) for vendor in _LISTINGS},
     }
+    if asks_engine and all(cards is None for cards in found.values()):
+        found |= _listed_cards(installed_build(Family.LLAMACPP, environment))
     notes += _tool_notes(tools, found)
     visible = {vendor: cards for vendor, cards in found.items() if cards is not None}
     limits = [len(visible_names(environment[name])) for name in _MASKS if name in environment]
@@ -130,6 +140,17 @@ def _counted_only(vendor: Vendor, tools: Tools) -> list[Device] | None:
     if vendor is Vendor.INTEL:  # the mask may name tiles, which the tool does not list
         return [Device(vendor=vendor, id=name) for name in visible_names(mask)]
     return select(cards, visible_names(mask))
+
+
+def _listed_cards(build: Build) -> dict[Vendor, list[Device]]:
+    """Choose the engine's best card and its like. A card may be listed once for each back end."""
+    listed = largest_first(build.devices or ())
+    cards = [each for each in listed if each.vendor is not Vendor.CPU and is_engines_name(each.id)]
+    if not cards:
+        return {}
+    best = min(cards, key=lambda each: (each.shares_host_memory, each.is_vulkan))
+    kind = attrgetter("vendor", "shares_host_memory", "is_vulkan")
+    return {best.vendor: [each for each in cards if kind(each) == kind(best)]}
 
 
 def _tool_notes(tools: Tools, found: Mapping[Vendor, list[Device] | None]) -> list[str]:

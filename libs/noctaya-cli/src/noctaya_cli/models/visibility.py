@@ -1,12 +1,13 @@
-"""The variables that choose among a machine's accelerators, such as CUDA_VISIBLE_DEVICES."""
+"""The variables that choose among a machine's accelerators, such as CUDA_VISIBLE_DEVICES. Pure."""
 
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from itertools import takewhile
 from types import MappingProxyType
 from typing import Final
 
-from noctaya_api._shared.engine.description import Device
+from noctaya_api._shared.engine.description import Build, Device
 from noctaya_api.v1alpha1.vendor import Vendor
 
 VARIABLES: Final[Mapping[Vendor, str]] = MappingProxyType(
@@ -23,6 +24,8 @@ ROCR_VARIABLE: Final = "ROCR_VISIBLE_DEVICES"
 ORDER_VARIABLE: Final = "CUDA_DEVICE_ORDER"
 BUS_ORDER: Final = "PCI_BUS_ID"
 """With this order CUDA numbers the cards as nvidia-smi does, and not the fastest first."""
+_SAME_MEMORY: Final = 0.15
+"""By this part an engine and a vendor's tool may differ on the memory of one card."""
 _NEARLY: Final = 0.9
 """A card with this part of another's free memory is as good: a desktop takes less than the rest."""
 
@@ -31,6 +34,48 @@ def visible_names(value: str) -> list[str]:
     """The devices in a variable such as CUDA_VISIBLE_DEVICES. A negative number hides all from there on."""
     names = (name.strip() for name in value.split(",") if name.strip())
     return list(takewhile(lambda name: not name.startswith("-"), names))
+
+
+def is_engines_name(name: str) -> bool:
+    """Tell whether a card's id is from an engine's list, as `Vulkan0` is, and not from a vendor's tool."""
+    return re.fullmatch("[A-Za-z]+[0-9]{1,3}", name) is not None
+
+
+def names_in_build(build: Build, cards: Sequence[Device]) -> dict[str, str]:
+    """Map the ids of the cards that a build can use to its own names for them.
+
+    The name is empty for a card that the engine gets by the vendor's variable.
+    """
+    listed, names = build.devices or (), dict[str, str]()
+    for card in cards:
+        of_vendor = [each for each in listed if each.vendor is card.vendor]
+        if is_engines_name(card.id):
+            if any(each.id == card.id for each in of_vendor):
+                names[card.id] = card.id
+        elif any(card.vendor is Vendor.CPU or not each.is_vulkan for each in of_vendor):
+            names[card.id] = ""
+        else:
+            # Vulkan tells no address. Among equal cards, its order is taken to be that of the tool.
+            ordered = sorted(
+                enumerate(of_vendor),
+                key=lambda pair: (
+                    pair[1].shares_host_memory != card.shares_host_memory,
+                    str(pair[0]) != card.id,
+                ),
+            )
+            fitting = (each.id for _, each in ordered if _may_be_same(card, each))
+            if name := next((each for each in fitting if each not in names.values()), ""):
+                names[card.id] = name
+    return names
+
+
+def _may_be_same(card: Device, listed: Device) -> bool:
+    """Compare by memory, since the tools and Vulkan's drivers name AMD's cards differently."""
+    if not card.memory or card.product == listed.product:
+        return True
+    if card.shares_host_memory and listed.shares_host_memory:
+        return True
+    return abs(card.memory - listed.memory) <= _SAME_MEMORY * card.memory
 
 
 def numbered(devices: Sequence[Device]) -> list[Device]:

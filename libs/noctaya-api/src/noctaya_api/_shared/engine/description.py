@@ -112,7 +112,7 @@ class Device:
 
     vendor: Vendor
     id: str = ""
-    """Its name in the vendor's variable of visible devices; empty on a cluster."""
+    """Its name in the vendor's variable of visible devices or in an engine's list; empty on a cluster."""
     product: str = ""
     memory: int = 0
     free_memory: int = 0
@@ -122,6 +122,11 @@ class Device:
     gfx: str = ""
     """AMD's target, such as gfx1100."""
     driver: tuple[int, ...] = ()
+
+    @property
+    def is_vulkan(self) -> bool:
+        """Tell whether an engine lists it for Vulkan, which ignores the vendors' variables."""
+        return self.id.startswith("Vulkan")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -157,6 +162,8 @@ class Choice:
     """Whether other models use the same memory, so that the engine must stay within the estimate."""
     margin: int = 0
     """What an engine that spills must leave free on each device; 0 for its default."""
+    spilled: int = 0
+    """What the devices have no room for, and must stay in host memory."""
     max_sequences: int = 0
     """0 for the engine's default."""
     spare_host_memory: int = 0

@@ -242,9 +242,7 @@ def memory_note(service: LLMService, runtime: InferenceRuntime, weights_bytes: i
     if service.spec.scaling.standby is None or memory is None or not weights_bytes:
         return ""
     family = runtime.spec.family
-    copy = sleeping_bytes(
-        weights_bytes, family, FAMILIES[family].image_build(runtime.spec.container.image).version
-    )
+    copy = sleeping_bytes(weights_bytes, family, FAMILIES[family].version_of(runtime.spec.container.image))
     if memory.amount >= copy + _LEAST_ENGINE_BYTES:
         return ""
     return (

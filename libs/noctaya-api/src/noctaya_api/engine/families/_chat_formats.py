@@ -1,6 +1,7 @@
 """How models write tool calls and thoughts, and the parsers that read them. A new format is a row."""
 
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Final, NamedTuple
@@ -199,6 +200,11 @@ def thinks(model: Model, row: ChatFormat) -> bool:
 def thinks_on_request(model: Model) -> bool:
     """Whether the model thinks only in requests that set `enable_thinking`."""
     return bool(_ON_REQUEST.search(_answer_prompt(model)) or _DEFAULT_OFF.search(model.chat_template))
+
+
+def has_parser(since: Mapping[tuple[int, ...], str], name: str, version: tuple[int, ...]) -> bool:
+    """Tell whether a version has a parser, by a table of the names that each release added."""
+    return any(version >= first and name in names.split() for first, names in since.items())
 
 
 def unknown_tools_note(model: Model, *, has_own_template: bool) -> str:

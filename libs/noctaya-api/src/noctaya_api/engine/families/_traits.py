@@ -112,7 +112,7 @@ class EngineTraits:
     takes_drain_flag: Callable[[str], bool] = lambda _image: False
     """Whether an image is known to take `--shutdown-timeout`."""
     nvidia_tag: str | None = None
-    """Appended to the example's image for CPUs, this gives one for NVIDIA's GPUs."""
+    """With this variant, `image_variant` turns the example's image for CPUs into one for NVIDIA's GPUs."""
     default_args: tuple[str, ...] = ()
     """Its image's arguments for a container without any."""
     port_flags: tuple[str, ...] = ("--port",)
@@ -150,9 +150,20 @@ class EngineTraits:
     """Finds the same numbers in the output of its program's `--version`."""
     version_by_help: Callable[[str], tuple[int, ...]] | None = None
     """The least version that has the flags in the text of `--help`, for a build that prints no number."""
+    oldest_version: tuple[int, ...] = ()
+    """The oldest version that is supported. An older one gets a warning, and is tried all the same."""
+    other_command: tuple[str, ...] = ()
+    """Does the same as `command`, in an installation that lacks that program."""
+    devices_flag: str = ""
+    """Makes its program list the accelerators that it can use. Such a program is asked for its help too."""
+    devices_option: Option = field(default_factory=Option)
+    """Chooses among the accelerators in that list."""
     title: str = ""
     """Its name in a sentence."""
     install_hint: str = ""
+    """Its makers' command that installs it, or the address of their instructions."""
+    install_hints: Mapping[str, str] = field(default_factory=dict)
+    """The same where it differs, by the accelerators' vendor or by a system such as `Darwin arm64`."""
     ranks: Mapping[Format, Mapping[Task, int]] = field(default_factory=dict)
     """The formats and tasks that it serves. Among installed families the lowest rank is chosen."""
     side_tasks: Mapping[Task, tuple[Task, ...]] = field(default_factory=lambda: {Task.EMBED: (Task.RERANK,)})
@@ -194,7 +205,16 @@ class EngineTraits:
         rank = self.ranks.get(model.format, {}).get(model.task or Task.GENERATE)
         return rank if rank is None or self.knows(model) else rank + _LAST_RESORT
 
+    def image_variant(self, image: str, variant: str) -> str:
+        """Put a variant such as `-cuda` into an image's tag: before the version, if a name precedes that."""
+        name = re.match(r".*:[a-z]+(?=-[bv]\d)", image)
+        return image + variant if name is None else name[0] + variant + image[name.end() :]
+
     def image_build(self, image: str) -> Build:
-        """Read the engine's version from the tag of an official image. Any other counts as the newest."""
+        """Describe the engine in an image by its tag. An image without a version counts as the newest."""
+        return Build(version=self.version_of(image))
+
+    def version_of(self, image: str) -> tuple[int, ...]:
+        """Read the engine's version from the tag of an official image; empty for another image."""
         found = self.image_version.match(image) if self.image_version else None
-        return Build(version=tuple(int(number) for number in found.groups() if number) if found else ())
+        return tuple(int(number) for number in found.groups() if number) if found else ()

@@ -16,6 +16,7 @@ from noctaya_api.engine.families._jinja import template_features, template_notes
 from noctaya_api.engine.families._traits import EngineTraits, FilePath, Naming
 from noctaya_api.model_source import ModelSource, Scheme
 from noctaya_api.v1alpha1.task import Task
+from noctaya_api.v1alpha1.vendor import Vendor
 
 _SIZING: Final = Sizing(
     context=Option("--ctx-size", "-c", variable="LLAMA_ARG_CTX_SIZE"),
@@ -52,6 +53,9 @@ _GPU_LAYERS: Final = Option("--n-gpu-layers", "--gpu-layers", "-ngl", variable="
 _CPU_MOE: Final = Option("--cpu-moe", "-cmoe", variable="LLAMA_ARG_CPU_MOE")
 _N_CPU_MOE: Final = Option("--n-cpu-moe", "-ncmoe", variable="LLAMA_ARG_N_CPU_MOE")
 _OVERRIDE: Final = Option("--override-tensor", "-ot", variable="LLAMA_ARG_OVERRIDE_TENSOR")
+_DEVICES: Final = Option("--device", "-dev", variable="LLAMA_ARG_DEVICE")
+_WHOLE_WINDOWS: Final = Option("--swa-full", variable="LLAMA_ARG_SWA_FULL")
+_FLASH_ATTENTION: Final = Option("--flash-attn", "-fa", variable="LLAMA_ARG_FLASH_ATTN")
 _REMOTE_DEVICES: Final = Option("--rpc", variable="LLAMA_ARG_RPC")
 _UNIFIED_MEMORY: Final = Option(variable="GGML_CUDA_ENABLE_UNIFIED_MEMORY")
 _CACHE_TYPES: Final = (
@@ -62,9 +66,18 @@ _PROCESS: Final = 128 << 20
 """Bytes of RAM for the server itself, with its tokenizer and requests."""
 _BITS: Final = {"f32": 32, "q8_0": 8.5, "q5_1": 6, "q5_0": 5.5, "q4_1": 5, "q4_0": 4.5, "iq4_nl": 4.5}
 """For each number in the KV cache, with its block's scale."""
-_FIRST_BUILDS: Final = {_JINJA: 4600, _SHARED_CACHE: 6000, _PROMPT_CACHE: 7000, _FIT_CONTEXT: 7500}
-"""Rounded up. A build whose number is unknown counts as a recent one."""
-_JINJA_BY_DEFAULT: Final = (7500,)
+_OLDEST: Final = 5649
+"""The oldest build that the tests run."""
+_FIRST_BUILDS: Final = {
+    _JINJA: 4600,
+    _WHOLE_WINDOWS: _OLDEST,
+    _CHECKPOINTS: 7000,
+    _PROMPT_CACHE: 7000,
+    _FIT_CONTEXT: 7500,
+    _MARGIN: 7500,
+}
+"""Rounded up, for a build whose flags are unknown. If its number is unknown too, it counts as recent."""
+_EVERY_LAYER: Final = 999
 _PROMPT_CACHE_MIB: Final = 512
 """The most that the estimate, and so a Pod's memory, includes."""
 _DEFAULT_PROMPT_CACHE_MIB: Final = 8192
@@ -79,7 +92,7 @@ _DECODER_PASS: Final = 2048
 def _read_more(line: CommandLine, settings: Settings) -> Settings:
     layers = line.value(_GPU_LAYERS)
     gpu_layers = ALL_LAYERS if layers == "all" else line.number(_GPU_LAYERS) if layers.isdigit() else None
-    if line.value(Option("--device", "-dev", variable="LLAMA_ARG_DEVICE")) == "none":
+    if line.value(_DEVICES) == "none":
         gpu_layers = 0
     rules = (rule.partition("=") for rule in listed(line.values(_OVERRIDE)))
     # A pattern with digits picks some layers, and which ones is not known.
@@ -152,11 +165,12 @@ def _launch(model: Model, choice: Choice, line: CommandLine, path: FilePath) -> 
     sees = has_own or (model.sees_images and _PROJECTOR.flags[0] in args)
     job = _chat(model, choice, line) if _task(model, line) is Task.GENERATE else _vectors(model, choice, line)
     args += job.args + _context_args(choice, line) + _bounds(model, choice, line)
+    args += _device_args(choice, line) + _layer_args(model, choice, line)
     # By default four slots share one context, and all their requests fail when they fill it together.
     if not model.is_encoder:
         args += line.default(_SIZING.max_sequences, 1)
     prompts = _prompt_cache(model) + (choice.spare_host_memory >> 20)
-    if prompts < _DEFAULT_PROMPT_CACHE_MIB and _has_option(choice, _PROMPT_CACHE):
+    if prompts < _DEFAULT_PROMPT_CACHE_MIB and _has_option(choice.build, _PROMPT_CACHE):
         args += line.default(_PROMPT_CACHE, prompts)
     notes = job.notes
     if model.sees_images and not sees and not line.has(_NO_PROJECTOR):
@@ -171,8 +185,10 @@ def _prompt_cache(model: Model) -> int:
     return _PROMPT_CACHE_MIB if has_states or not whole else min(_PROMPT_CACHE_MIB, -(-whole >> 20))
 
 
-def _has_option(choice: Choice, option: Option) -> bool:
-    return not choice.build.version or choice.build.version[0] >= _FIRST_BUILDS[option]
+def _has_option(build: Build, option: Option) -> bool:
+    if build.flags:
+        return option.flags[0] in build.flags
+    return not build.version or build.version[0] >= _FIRST_BUILDS[option]
 
 
 def _version_by_help(text: str) -> tuple[int, ...]:
@@ -185,7 +201,7 @@ def _version_by_help(text: str) -> tuple[int, ...]:
 def _context_args(choice: Choice, line: CommandLine) -> tuple[str, ...]:
     if not choice.context or line.has(_SIZING.context):
         return ()
-    can_fit = bool(choice.devices) and line.value(_FIT) != "off" and _has_option(choice, _FIT_CONTEXT)
+    can_fit = bool(choice.devices) and line.value(_FIT) != "off" and _has_option(choice.build, _FIT_CONTEXT)
     # It has no cap on memory but the context. Fitting fills the device, down to a least context.
     is_capped = choice.memory_fraction or any(device.shares_host_memory for device in choice.devices)
     if can_fit and (line.has(_FIT_CONTEXT) or (choice.context_is_minimum and not is_capped)):
@@ -193,26 +209,54 @@ def _context_args(choice: Choice, line: CommandLine) -> tuple[str, ...]:
     return line.default(_SIZING.context, choice.context * _contexts(line))
 
 
+def _device_args(choice: Choice, line: CommandLine) -> tuple[str, ...]:
+    """Keep the engine off Vulkan devices that were not planned for it, which no vendor's variable hides."""
+    listed = [each for each in choice.build.devices or () if each.vendor is not Vendor.CPU]
+    if not any(each.is_vulkan for each in listed):
+        return ()
+    if not choice.devices:
+        return () if line.has(_GPU_LAYERS) else line.default(_DEVICES, "none")
+    first = choice.devices[0]
+    own = next((each for each in listed if not each.is_vulkan and each.vendor is first.vendor), None)
+    if own is None or any(each.id == first.id for each in listed):
+        return ()  # each replica then gets the names of its devices when it starts
+    # The vendor's back end numbers the devices that its variable leaves from zero.
+    back_end = own.id.rstrip("0123456789")
+    return line.default(_DEVICES, ",".join(f"{back_end}{index}" for index in range(len(choice.devices))))
+
+
+def _layer_args(model: Model, choice: Choice, line: CommandLine) -> tuple[str, ...]:
+    """Count the layers on the devices for a build that can't fit. It would take none of them, or all."""
+    if not choice.devices or _has_option(choice.build, _FIT_CONTEXT):
+        return ()
+    if not choice.spilled:
+        return line.default(_GPU_LAYERS, _EVERY_LAYER)
+    # The layers have only a part of the weights, but each takes its cache along to the host.
+    on_devices = max(0, model.weights - choice.spilled)
+    return line.default(_GPU_LAYERS, model.layer_count * on_devices // (model.weights or 1))
+
+
 def _bounds(model: Model, choice: Choice, line: CommandLine) -> tuple[str, ...]:
     """Beside other models, its use of memory must not depend on what is free at its start."""
     if not choice.is_bounded:
         return ()
     args: tuple[str, ...] = ()
-    if choice.margin and _has_option(choice, _FIT_CONTEXT):
+    if choice.margin and _has_option(choice.build, _MARGIN):
         args += line.default(_MARGIN, choice.margin >> 20)
     if len(choice.devices) > 1:
         args += line.default(_SPLIT, ",".join("1" * len(choice.devices)))
     has_checkpoints = any(each.kind in {CacheKind.WINDOW, CacheKind.RECURRENT} for each in model.layers)
-    if has_checkpoints and _has_option(choice, _PROMPT_CACHE):
+    if has_checkpoints and _has_option(choice.build, _CHECKPOINTS):
         args += line.default(_CHECKPOINTS, max(1, memory.CHECKPOINTS // _slots(line)))
     return args
 
 
 def _chat(model: Model, choice: Choice, line: CommandLine) -> Launch:
     """Tool calls and thoughts are parsed as the chat template writes them."""
-    if not _has_option(choice, _JINJA):
+    if not _has_option(choice.build, _JINJA):
         return Launch(notes=("this build of llama.cpp is too old for tool calls",))
-    args = line.default(_JINJA) if () < choice.build.version < _JINJA_BY_DEFAULT else ()
+    # Jinja became the default shortly before the engine learned to fit.
+    args = () if _has_option(choice.build, _FIT_CONTEXT) else line.default(_JINJA)
     if any(map(line.has, (*_TEMPLATES, Option("--no-jinja")))):
         return Launch(args=args)
     notes = template_notes(model, "pass --chat-template-file")
@@ -237,28 +281,31 @@ def _vectors(model: Model, choice: Choice, line: CommandLine) -> Launch:
 
 
 def _memory_use(model: Model, _device: Device | None, build: Build, line: CommandLine) -> MemoryUse:
-    use = ggml_memory()
+    use, can_fit = ggml_memory(), _has_option(build, _FIT_CONTEXT)
     fits = line.value(_FIT) != "off"
     # Its own fitting stops at a given number of layers. What --override-tensor moves is not known.
     spills = (fits and line.value(_GPU_LAYERS) in {"", "auto", "-1"}) or "=CPU" in line.value(_OVERRIDE)
-    prompts = line.number(_PROMPT_CACHE) or _prompt_cache(model)
+    has_prompt_cache = _has_option(build, _PROMPT_CACHE)
+    prompts = (line.number(_PROMPT_CACHE) or _prompt_cache(model)) if has_prompt_cache else 0
+    # Flash attention became the default shortly before the prompt cache came.
+    has_flash = has_prompt_cache or line.has(_FLASH_ATTENTION)
     # Without a number for the context, it takes the model's limit or fills the device.
     fills = (line.has(_SIZING.context) or line.has(_FIT_CONTEXT)) and not line.number(_SIZING.context)
     return replace(
         use,
         can_be_bounded=not fills and not line.has(_SPLIT),
         takes_placement=not line.has(_MARGIN),
-        keeps_prompts=not line.has(_PROMPT_CACHE),
+        keeps_prompts=has_prompt_cache and not line.has(_PROMPT_CACHE),
         # Its fitting never exceeds the model's limit, which several slots would then divide.
-        measures_context=fits and _contexts(line) == 1,
+        measures_context=can_fit and fits and _contexts(line) == 1,
         spills=spills,
         host_overhead=_PROCESS + (0 if model.is_encoder else prompts << 20),
         slots=_slots(line),
         batch=_pass_size(model, line),
         scores_all_tokens=_task(model, line) is not Task.GENERATE
         and (not model.is_encoder or () < build.version < _LEAN_ENCODERS),
-        whole_windows=line.is_on(Option("--swa-full", variable="LLAMA_ARG_SWA_FULL")),
-        flash_attention=line.value(Option("--flash-attn", "-fa", variable="LLAMA_ARG_FLASH_ATTN")) != "off",
+        whole_windows=line.is_on(_WHOLE_WINDOWS) or not _has_option(build, _WHOLE_WINDOWS),
+        flash_attention=has_flash and line.value(_FLASH_ATTENTION) != "off",
     )
 
 
@@ -333,12 +380,18 @@ def _may_name_model(command: Sequence[str], args: Sequence[str], text: str) -> b
 TRAITS: Final = EngineTraits(
     title="llama.cpp",
     command=("llama-server",),
+    other_command=("llama", "serve"),
+    oldest_version=(_OLDEST,),
+    devices_flag="--list-devices",
+    devices_option=_DEVICES,
     host_flag="--host",
     host_variable="LLAMA_ARG_HOST",
-    program=re.compile(r"\bllama-server\b"),
+    program=re.compile(r"\bllama(?:-server|\s+serve)\b"),
     reads_token_file=False,
-    image_version=re.compile(r".*/llama\.cpp:[\w-]*-b(\d{1,9})"),
-    install_hint="brew install llama.cpp, or a build from https://github.com/ggml-org/llama.cpp/releases",
+    image_version=re.compile(r".*/llama\.cpp:[\w.-]*?-b(\d{1,9})\b"),
+    # The script chooses a build for CUDA, ROCm, Vulkan, Metal or CPUs. It has none for Intel's Macs.
+    install_hint="curl -LsSf https://llama.app/install.sh | sh",
+    install_hints={"Darwin x86_64": "brew install llama.cpp"},
     ranks={Format.GGUF: {Task.GENERATE: 10, Task.EMBED: 10, Task.RERANK: 10}},
     splits_layers=True,
     model_option=_MODEL,

@@ -21,6 +21,7 @@ from noctaya_api.engine.families._traits import (
     Naming,
 )
 from noctaya_api.v1alpha1.task import Task
+from noctaya_api.v1alpha1.vendor import Vendor
 
 _SIZING: Final = Sizing(
     context=Option(*abbreviations("--context-length", "--context-l")),
@@ -31,24 +32,43 @@ _SIZING: Final = Sizing(
 )
 _EMBEDDING: Final = Option("--is-embedding")
 _CACHE_TOKENS: Final = Option(*abbreviations("--max-total-tokens", "--max-total"))
-_CHECKED: Final = (1, 0)
+_CHECKED: Final = (1, 0, 1)
 """The release whose source was read. An unknown version counts as this one."""
-_OLD_PARSERS: Final = frozenset(
-    {
-        "deepseek-r1",
-        "deepseekv3",
-        "glm",
-        "glm45",
-        "gpt-oss",
-        "llama3",
-        "mistral",
-        "pythonic",
-        "qwen",
-        "qwen3",
-        "qwen3_coder",
-    }
-)
-"""Parsers that all releases from 0.5.2 have for tools or for reasoning."""
+_TOOLS_SINCE: Final[dict[tuple[int, ...], str]] = {
+    (0, 5, 2): "deepseekv3 glm gpt-oss llama3 mistral pythonic qwen qwen3_coder",
+    (0, 5, 4): "deepseekv31 kimi_k2 step3",
+    (0, 5, 5): "minimax-m2",
+    (0, 5, 6): "deepseekv32",
+    (0, 5, 7): "glm47 interns1 mimo",
+    (0, 5, 9): "gigachat3 lfm2 step3p5",
+    (0, 5, 11): "gemma4 hunyuan",
+    (0, 5, 12): "deepseekv4 poolside_v1",
+    (0, 5, 13): "apertus2509 cohere_command4 minicpm5",
+    (0, 5, 16): "inkling minimax-m3",
+    (0, 5, 17): "kimi_k3",
+    (0, 5, 18): "muse",
+    (0, 5, 19): "dots ling3",
+    (0, 5, 20): "k2_horizon",
+    (0, 5, 21): "deepseekv41",
+}
+"""The parsers of tool calls that each release added."""
+_REASONING_SINCE: Final[dict[tuple[int, ...], str]] = {
+    (0, 5, 2): "deepseek-r1 glm45 gpt-oss qwen3",
+    (0, 5, 4): "deepseek-v3 step3",
+    (0, 5, 5): "kimi_k2 minimax",
+    (0, 5, 9): "step3p5",
+    (0, 5, 10): "mimo mistral nemotron_3",
+    (0, 5, 11): "gemma4 hunyuan",
+    (0, 5, 12): "deepseek-v4 poolside_v1",
+    (0, 5, 13): "apertus2509 cohere_command4",
+    (0, 5, 16): "inkling minimax-m3",
+    (0, 5, 17): "kimi_k3",
+    (0, 5, 19): "ling3",
+    (0, 5, 20): "granite_thinking_parser k2_horizon",
+    (0, 5, 21): "deepseek-v41",
+}
+_ENCODER_TOKENS: Final = 8192
+"""The least number of tokens that an encoder with a size can read at once, in all requests together."""
 _FORMER_TOOL_PARSERS: Final = {"qwen": "qwen25", "glm": "glm45"}
 """The names before `_RENAMED_IN`. SGLang 1.0 refuses them."""
 _RENAMED_IN: Final = (0, 5, 4)
@@ -93,8 +113,9 @@ def _launch(model: Model, choice: Choice, line: CommandLine, _path: FilePath) ->
     elif _pytorch.may_generate(model) and not line.is_on(_EMBEDDING):
         task = _chat(model, choice.build.version or _CHECKED, line)
     cache: tuple[str, ...] = ()
-    if choice.cache_tokens:
-        cache = line.default(_CACHE_TOKENS, choice.cache_tokens)
+    # Its fraction is of the memory that is free at its start, so only a number of tokens can state a size.
+    if tokens := choice.cache_tokens or (_encoder_tokens(model) if choice.memory_fraction else 0):
+        cache = line.default(_CACHE_TOKENS, tokens)
         choice = replace(choice, memory_fraction=memory.FREE_SHARE)
     size = Launch(args=_pytorch.sizing_args(_SIZING, model, choice, line) + cache)
     return _pytorch.unless_configured(_pytorch.joined(size, task), line)
@@ -104,7 +125,21 @@ def _memory_use(model: Model, _device: Device | None, _build: Build, line: Comma
     # Recurrent states get a part of all free memory, whatever the number of tokens.
     is_recurrent = any(each.kind is CacheKind.RECURRENT for each in model.layers)
     can_be_bounded = not is_recurrent and not line.has(_pytorch.CONFIG)
-    return replace(torch_memory(model), can_be_bounded=can_be_bounded, cache_step=1 << 20, counts_tokens=True)
+    use = torch_memory(model)
+    # Keys and values of 16 bits each, which it reserves although an encoder keeps none.
+    reserved = 4 * model.layer_count * model.hidden_size * _encoder_tokens(model)
+    return replace(
+        use,
+        device_overhead=use.device_overhead + reserved,
+        can_be_bounded=can_be_bounded,
+        cache_step=1 << 20,
+        counts_tokens=True,
+    )
+
+
+def _encoder_tokens(model: Model) -> int:
+    """Count the tokens in an encoder's pool, which must exceed its longest input; 0 for another model."""
+    return max(model.max_context, _ENCODER_TOKENS) + 256 if model.is_encoder else 0
 
 
 def _pooling(model: Model, line: CommandLine) -> Launch:
@@ -126,18 +161,18 @@ def _chat(model: Model, version: tuple[int, ...], line: CommandLine) -> Launch:
     """The parsers of tool calls and thoughts."""
     row = _chat_formats.chat_format(model)
     parts = []
-    for feature, option, name in (
-        ("tools", TOOL_PARSER, row.sglang.tools),
-        ("reasoning", REASONING_PARSER, row.sglang.reasoning if _chat_formats.thinks(model, row) else ""),
+    reasoning = row.sglang.reasoning if _chat_formats.thinks(model, row) else ""
+    for feature, option, name, since in (
+        ("tools", TOOL_PARSER, row.sglang.tools, _TOOLS_SINCE),
+        ("reasoning", REASONING_PARSER, reasoning, _REASONING_SINCE),
     ):
-        is_old = name in _OLD_PARSERS and (feature, name) != ("reasoning", "mistral")
         if line.has(option):
             parts.append(Launch(features=(f"{feature} ({line.value(option)})",)))
-        elif name and (version >= _CHECKED or (is_old and version >= (0, 5, 2))):
+        elif _chat_formats.has_parser(since, name, version):
             known = _FORMER_TOOL_PARSERS.get(name, name) if version < _RENAMED_IN else name
             parts.append(Launch(args=line.default(option, known), features=(f"{feature} ({known})",)))
         elif name:
-            parts.append(Launch(notes=(f"this SGLang may lack the parser {name}, so it is not used",)))
+            parts.append(Launch(notes=(f"this SGLang lacks the parser {name}; update SGLang for {feature}",)))
         elif option is TOOL_PARSER:
             note = _chat_formats.unknown_tools_note(model, has_own_template=line.has(CHAT_TEMPLATE))
             parts.append(Launch(notes=(note,)))
@@ -189,7 +224,9 @@ TRAITS: Final = EngineTraits(
     has_shell=True,
     root_images=re.compile(r"(.*/)?lmsysorg/sglang([:@].*)?"),
     image_version=re.compile(r"(?:.*/)?lmsysorg/sglang:v(\d{1,9})\.(\d{1,9})\.(\d{1,9})"),
-    install_hint="pip install sglang",
+    install_hint="https://docs.sglang.io",
+    install_hints={Vendor.NVIDIA: "pip install sglang"},
+    oldest_version=(0, 5, 8),
     ranks={Format.TRANSFORMERS: {Task.GENERATE: 20, Task.EMBED: 30, Task.RERANK: 30}},
     sizing=_SIZING,
     read_more=_read_more,

@@ -54,21 +54,47 @@ _CHECKED: Final = (0, 35)
 """The release that the tests run. An unknown version counts as this one."""
 _CUDA_13_SINCE: Final = (0, 20)
 _AUTO_CONTEXT_SINCE: Final = (0, 14)
-_TEMPLATE_DEFAULTS_SINCE: Final = (0, 15)
+_TEMPLATE_DEFAULTS_SINCE: Final = (0, 14)
 _RUNNER_SINCE: Final = (0, 11)
 _CACHE_SINCE: Final = (0, 11)
-_PARSERS_SINCE: Final = {
-    (0, 7): "granite hermes internlm llama3_json mistral",
-    (0, 11): "deepseek_r1 deepseek_v31 glm45 hunyuan_a13b llama4_pythonic longcat openai openai_gptoss "
-    "phi4_mini_json qwen3 qwen3_coder seed_oss step3 xlam",
+_BOTH_SINCE: Final[dict[tuple[int, ...], str]] = {
+    (0, 11): "glm45 hunyuan_a13b mistral seed_oss step3",
     (0, 12): "deepseek_v3 ernie45 kimi_k2 minimax_m2 olmo3",
-    (0, 14): "deepseek_v32 functiongemma gigachat3 glm47",
     (0, 16): "step3p5",
-    (0, 18): "granite4 nemotron_v3",
     (0, 19): "gemma4",
-    (0, 20): "deepseek_v4",
+    (0, 20): "deepseek_v4 hy_v3 mimo",
+    (0, 21): "poolside_v1",
+    (0, 24): "minimax_m3",
+    (0, 26): "inkling",
+    (0, 27): "kimi_k3",
+    (0, 28): "ling3 muse_glimmer",
+    (0, 29): "hy_v4",
+    (0, 30): "deepseek_v41 k2_horizon",
+    (0, 33): "muse step5",
+    (0, 34): "zaya",
+    # Earlier releases have these two, but the templates that they accept were not read.
+    _CHECKED: "beam hf",
 }
-"""A release that has these names, not always the first. Any other counts as new in `_CHECKED`."""
+"""The names that each release added, both for tool calls and for thoughts."""
+_TOOLS_SINCE: Final[dict[tuple[int, ...], str]] = {
+    (0, 7): "granite hermes internlm llama3_json mistral",
+    (
+        0,
+        11,
+    ): "deepseek_v3 deepseek_v31 kimi_k2 llama4_pythonic longcat openai phi4_mini_json qwen3_coder xlam",
+    (0, 13): "deepseek_v32 gigachat3",
+    (0, 14): "functiongemma glm47",
+    (0, 18): "granite4",
+    (0, 21): "lfm2",
+    (0, 22): "apertus",
+    (0, 23): "minicpm5",
+    (0, 28): "dots",
+}
+_REASONING_SINCE: Final[dict[tuple[int, ...], str]] = {
+    (0, 11): "deepseek_r1 openai_gptoss qwen3",
+    (0, 18): "nemotron_v3",
+    (0, 31): "granite_thinking_parser",
+}
 _TEMPLATE_PARSERS: Final = frozenset({"hf", "beam"})
 """They follow the checkpoint's `response_template`, and can't be combined with another parser."""
 _THOUGHT_FIELDS: Final = frozenset({"reasoning_content", "thinking"})
@@ -205,13 +231,13 @@ def _chat(model: Model, version: tuple[int, ...], line: CommandLine) -> Launch:
     """The parsers of tool calls and thoughts."""
     given = Parsers(line.value(TOOL_PARSER), line.value(REASONING_PARSER))
     wanted = _parsers(model, version, given)
-    too_new = [
-        name for name, own in zip(wanted, given, strict=True) if name and not own and _since(name) > version
+    known = _known(wanted, version)
+    tools, reasoning = (own or name for name, own in zip(known, given, strict=True))
+    notes = [
+        f"this vLLM lacks the parser {name}; update vLLM for {feature}"
+        for feature, name, used in zip(Parsers._fields, wanted, (tools, reasoning), strict=True)
+        if name and not used
     ]
-    tools, reasoning = (
-        own or ("" if name in too_new else name) for name, own in zip(wanted, given, strict=True)
-    )
-    notes = [f"this vLLM may lack the parser {name}, so it is not used" for name in dict.fromkeys(too_new)]
     args: tuple[str, ...] = ()
     features = []
     if not line.has(Option("--no-enable-auto-tool-choice")):
@@ -245,7 +271,7 @@ def _parsers(model: Model, version: tuple[int, ...], given: Parsers) -> Parsers:
     # `hf` refuses strict tools, a forced tool and parallel_tool_calls=false, which agents send.
     is_confirmed = own.tools and model.chat_template and row.is_own(model)
     is_enough = described.tools or (described.reasoning and not own.tools)
-    return described if is_enough and not is_confirmed and version >= _since(name) else own
+    return described if is_enough and not is_confirmed and _known(described, version) == described else own
 
 
 def _response_fields(template: Mapping[str, object]) -> frozenset[str]:
@@ -265,8 +291,17 @@ def _response_fields(template: Mapping[str, object]) -> frozenset[str]:
     return frozenset(fields if is_served else ())
 
 
-def _since(parser: str) -> tuple[int, ...]:
-    return next((version for version, known in _PARSERS_SINCE.items() if parser in known.split()), _CHECKED)
+def _known(parsers: Parsers, version: tuple[int, ...]) -> Parsers:
+    """Leave out the parsers that a version lacks."""
+
+    def keep(name: str, since: Mapping[tuple[int, ...], str]) -> str:
+        return (
+            name
+            if any(_chat_formats.has_parser(each, name, version) for each in (since, _BOTH_SINCE))
+            else ""
+        )
+
+    return Parsers(keep(parsers.tools, _TOOLS_SINCE), keep(parsers.reasoning, _REASONING_SINCE))
 
 
 def _memory_use(model: Model, device: Device | None, build: Build, line: CommandLine) -> MemoryUse:
@@ -287,7 +322,8 @@ def _memory_use(model: Model, device: Device | None, build: Build, line: Command
         if is_plain
         else use.host_overhead,
         share=1 if measures else use.share,
-        least_free=0 if measures and version else 0.92,
+        # It goes back to its fixed fraction for a model without a KV cache.
+        least_free=0 if measures and version and not model.is_encoder else 0.92,
         measures_context=has_auto or version >= (0, 14),
         sizes_cpu_cache=True,
         can_be_bounded=not line.has(_pytorch.CONFIG)
@@ -360,7 +396,12 @@ TRAITS: Final = EngineTraits(
     has_shell=True,
     root_images=re.compile(r"(?!.*nonroot)(.*/)?(vllm/vllm-openai|ascend/vllm-ascend)([:@].*)?"),
     image_version=re.compile(r"(?:.*/)?vllm-openai[^/:@]*:v?(\d{1,9})\.(\d{1,9})"),
-    install_hint="pip install vllm (other builds than NVIDIA's: https://docs.vllm.ai)",
+    install_hint="https://docs.vllm.ai/en/latest/getting_started/installation/",
+    install_hints={
+        Vendor.NVIDIA: "pip install vllm",
+        Vendor.AMD: "uv pip install vllm --extra-index-url https://wheels.vllm.ai/rocm/",
+    },
+    oldest_version=(0, 11),
     ranks={
         Format.TRANSFORMERS: {Task.GENERATE: 10, Task.EMBED: 20, Task.RERANK: 20, Task.TRANSCRIBE: 10},
         Format.MISTRAL: {Task.GENERATE: 10, Task.TRANSCRIBE: 10},

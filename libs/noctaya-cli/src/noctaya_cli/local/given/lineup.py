@@ -195,7 +195,9 @@ class Lineup:
         if before and before.contents == found and _for_fit(before.wanted.settings) == _for_fit(settings):
             return replace(before, wanted=wanted)
         path = self.run.environment["PATH"]
-        candidates = find_candidates(found, installed=installed, wanted=settings.engine, task=settings.task)
+        candidates = find_candidates(
+            found, installed=installed, wanted=settings.engine, task=settings.task, cards=self.run.cards
+        )
         run = replace(self.run, tasks={candidates[0].model.task})
         chosen = Chosen(wanted, found, fit_best(found, candidates, run, settings))
         try:  # what the planning refuses would otherwise stop all models

@@ -19,6 +19,7 @@ from noctaya_cli.local.plan.engine_key import has_own_key
 from noctaya_cli.local.plan.given_model import GivenModel
 from noctaya_cli.local.plan.inherited import contradicting
 from noctaya_cli.manifests.runtimes import STALL_TIMEOUT, health_of, installed_runtime
+from noctaya_cli.models.builds import device_names
 from noctaya_cli.models.contents import Contents
 from noctaya_cli.models.engines import PROGRAMS
 from noctaya_cli.models.fit_text import fit_rows
@@ -45,7 +46,8 @@ _PURPOSES: Final = {
 
 def make_objects(contents: Contents, fitted: Fitted, run: Circumstances, *, name: str) -> GivenModel:
     """The family's example runtime, and a service for it."""
-    runtime = _runtime(fitted, run.hardware.vendor, run.environment)
+    devices = fitted.fit.choice.devices
+    runtime = _runtime(fitted, run.hardware.vendor if devices else Vendor.CPU, run.environment)
     if contents.ollama and fitted.model.is_imported:
         spec = runtime["spec"]
         spec["container"] = linking_container(contents.ollama, spec["container"])
@@ -60,7 +62,6 @@ def make_objects(contents: Contents, fitted: Fitted, run: Circumstances, *, name
             scaling["keepWarm"] = format_duration(settings.sleep_after)
     if settings.priority:
         scaling["priority"] = settings.priority
-    devices = fitted.fit.choice.devices
     service = {
         "model": model,
         "runtime": {
@@ -79,6 +80,7 @@ def make_objects(contents: Contents, fitted: Fitted, run: Circumstances, *, name
         volumes={} if contents.source else {name: contents.directory},
         aliases=hub_names(contents.ollama or contents.source),
         cards=fitted.cards or interchangeable(devices, run.hardware.cards),
+        device_names=device_names(fitted.family, fitted.fit.choice.build, run.cards, fitted.line),
         revision=contents.listing.revision,
         host_memory=fitted.fit.estimate.host.total,
         preload=bool(settings.preload),

@@ -39,6 +39,7 @@ from noctaya_cli.models.engines import (
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.fields import Settings
 from noctaya_cli.models.file.reading import Entry, ModelsFile, default_path, is_models_file, read_models_file
+from noctaya_cli.models.formats import gguf_models
 from noctaya_cli.models.hardware import Hardware, detect_hardware
 from noctaya_cli.models.naming import unique_name
 from noctaya_cli.models.on_disk.sources import Located
@@ -164,15 +165,22 @@ def _with_models(
     found, left_out = _read(
         models, taken.union((each.service for each in entries), file.aliases if file else ())
     )
+    standby = bool(options.standby) or _has_standby(written) or any(each.settings.standby for each in entries)
+    may_be_gguf = file is not None or any(
+        gguf_models(each.path for each in contents.listing.files) or contents.listing.model_file
+        for _, contents in found
+    )
+    hardware = detect_hardware(environment, standby=standby, asks_engine=may_be_gguf)
+    run = _circumstances(options, hardware, environment)
     installed, candidates, chosen = installed_families(environment["PATH"]), {}, {}
     for model, contents in found:
         with _leaving_out(model, left_out):
-            candidates[model.name] = find_candidates(contents, installed=installed, wanted=settings.engine)
+            candidates[model.name] = find_candidates(
+                contents, installed=installed, wanted=settings.engine, cards=run.cards
+            )
     programs = sorted({PROGRAMS[each[0].family] for each in candidates.values()})
     if settings.args and len(programs) > 1:
         raise OptionError(f"the arguments after -- would go to {' and '.join(programs)}. {PER_MODEL}")
-    standby = bool(options.standby) or _has_standby(written) or any(each.settings.standby for each in entries)
-    run = _circumstances(options, detect_hardware(environment, standby=standby), environment)
     has_neighbours = file is not None or len(found) + len(written.services) > 1
     run = replace(
         run,
@@ -215,7 +223,7 @@ def _circumstances(options: RunOptions, hardware: Hardware, environment: Mapping
         hardware=hardware,
         cards=hardware.cards[: options.accelerators],
         environment=environment,
-        build_of=cache(lambda family: installed_build(family, environment)),
+        build_of=cache(lambda family: installed_build(family, environment, hardware.cards)),
     )
 
 
@@ -248,7 +256,7 @@ def _counted_for_manifests(options: RunOptions, environment: Mapping[str, str]) 
         return options
     only_cpus = {each.spec.vendor for each in written.runtimes} == {Vendor.CPU}
     # Also for CPUs alone, since an edit may add a model on an accelerator.
-    found = detect_hardware(environment, standby=standby)
+    found = detect_hardware(environment, standby=standby, asks_engine=False)
     hardware = Hardware(devices=found.devices) if only_cpus else found
     if options.accelerators is None:
         options = replace(options, capacity=capacity_of(hardware, host_memory(environment)))

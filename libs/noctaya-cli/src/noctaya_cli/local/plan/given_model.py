@@ -22,6 +22,8 @@ class GivenModel:
     """The ids of the accelerators that suit it; empty for all."""
     summary: tuple[str, ...]
     """Notes on what was chosen for it, and warnings."""
+    device_names: tuple[tuple[str, str], ...] = ()
+    """Each accelerator's id with the engine's own name for it, where no vendor's variable reaches it."""
     revision: str = ""
     """The version of its weights at their source; empty for a path."""
     host_memory: int = 0

@@ -180,7 +180,9 @@ def _plan_all(written: Manifests, options: RunOptions, *, path: str) -> list[Ser
             limited = "in memory" if options.standby is None else "awake"
             notes.append(f"one model is {limited} at a time; --accelerators N allows N")
         container = replace(plan.container, probes=replace(plan.container.probes, spares_busy=True))
-        turns = replace(plan.turns, cards=model.cards, memory=model.host_memory)
+        turns = replace(
+            plan.turns, cards=model.cards, device_names=model.device_names, memory=model.host_memory
+        )
         weights = plan.weights and replace(plan.weights, revision=model.revision)
         plan = replace(plan, preload=model.preload, weights=weights)
         plans.append(replace(plan, model=model.label, container=container, turns=turns, notes=tuple(notes)))

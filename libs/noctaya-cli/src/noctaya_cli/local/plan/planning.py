@@ -106,7 +106,9 @@ def plan_service(
         storage = storage_at(weights.directory)
     else:
         storage = locate_model(service, source, volumes=volumes, secrets=secrets, note=notes.append)
-    engine = with_entrypoint(resolve_engine(service, runtime, storage, local=True), runtime)
+    engine = with_entrypoint(
+        resolve_engine(service, runtime, storage, local=True), runtime, surroundings.path
+    )
     engine = apply_templates(service, runtime, engine, secrets=secrets, note=notes.append)
     mistakes = likely_mistakes(service, runtime, engine, local=True)
     store = ollama_store(runtime, engine, storage, name=service.metadata.name)

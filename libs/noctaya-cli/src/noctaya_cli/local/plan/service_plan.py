@@ -124,6 +124,8 @@ class TurnPolicy:
     vendor: str = "cpu"
     cards: frozenset[str] = frozenset()
     """The ids of the accelerators that suit its model; empty for all."""
+    device_names: tuple[tuple[str, str], ...] = ()
+    """Each accelerator's id with the engine's own name for it, where no vendor's variable reaches it."""
     takes_turns: bool = True
     priority: int = 0
     min_run: float = 60.0

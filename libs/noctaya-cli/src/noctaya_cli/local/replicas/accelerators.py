@@ -5,15 +5,25 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from types import MappingProxyType
 from typing import Final
 
+from noctaya_api.engine.families import FAMILIES
+from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
 
 from noctaya_cli.models.devices.nvidia import card_uuids
-from noctaya_cli.models.visibility import BUS_ORDER, NO_DEVICE, ORDER_VARIABLE, VARIABLES, visible_names
+from noctaya_cli.models.visibility import (
+    BUS_ORDER,
+    NO_DEVICE,
+    ORDER_VARIABLE,
+    VARIABLES,
+    is_engines_name,
+    visible_names,
+)
 
+_LLAMACPP_DEVICES: Final = FAMILIES[Family.LLAMACPP].devices_option.variable
 _TAKES_UUIDS: Final = re.compile(r"\b(?:llama-server|o?llama serve)\b")
 """The engines that leave CUDA_VISIBLE_DEVICES to CUDA. SGLang and older vLLM crash on a UUID in it."""
 
@@ -124,6 +134,8 @@ class Share:
     vendor: str
     resident: bool = False
     has_size: bool = False
+    device_names: Mapping[str, str] = field(default_factory=dict)
+    """llama.cpp's own name for each card that it does not get by the vendor's variable."""
 
     def take(
         self, devices: frozenset[int] = frozenset(), *, own: Collection[str] = (), words: Sequence[str] = ()
@@ -135,6 +147,12 @@ class Share:
         taken = self.accelerators.take(self.amount, devices=devices, shared=self.resident or self.has_size)
         by_uuid = _TAKES_UUIDS.search(" ".join(words)) is not None
         variables = self.accelerators.environment(taken, self.vendor, by_uuid=by_uuid)
+        cards = dict.fromkeys(self.accelerators.name(index, self.vendor) for index in sorted(taken))
+        if names := [self.device_names[card] for card in cards if card in self.device_names]:
+            # The projector of images has a variable of its own, and would take the first device.
+            return taken, {_LLAMACPP_DEVICES: ",".join(names), "MTMD_BACKEND_DEVICE": names[0]}
+        if any(map(is_engines_name, cards)):  # such a name would hide every card from the vendor's driver
+            return taken, {}
         if not variables.keys().isdisjoint(own):  # a manifest's numbers keep their meaning
             return taken, variables
         return taken, variables | self.accelerators.numbering(self.vendor)

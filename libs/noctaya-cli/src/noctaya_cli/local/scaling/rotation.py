@@ -86,6 +86,7 @@ class Rotation:
             vendor=policy.vendor,
             resident=policy.resident,
             has_size=policy.size is not None,
+            device_names=dict(policy.device_names),
         )
 
     def needs(self, claim: Claim) -> Needs:

@@ -1,0 +1,154 @@
+"""Runs an engine's program for a question such as `--help`, and remembers what it printed."""
+
+import contextlib
+import hashlib
+import json
+import math
+import os
+import signal
+import subprocess
+import tempfile
+import time
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+from typing import IO, Final
+
+from noctaya_cli.models.devices.tools import MAX_OUTPUT
+from noctaya_cli.models.weights_cache import cache_directory
+
+TIMEOUT: Final = 4.0
+"""Seconds for all questions to one program."""
+PAUSE: Final = 30.0
+"""Seconds for which a program that ran out of time is not asked again, and others get less time."""
+_POLL: Final = 0.005
+_DECIDING: Final = ("LD_", "DYLD_", "GGML_", "VK_", "CUDA_", "HIP_", "ROCR_", "HSA_", "ONEAPI_", "ZE_")
+"""The beginnings of the variables that choose a program's libraries and devices."""
+
+_timeouts: dict[str, float] = {}
+"""When each program last ran out of time."""
+_remembered: dict[str, str] = {}
+"""The answers that this process has got, by fingerprint."""
+
+
+class Questions:
+    """The questions to one program, which share one deadline."""
+
+    def __init__(self, command: Sequence[str], environment: Mapping[str, str]) -> None:
+        self._command = tuple(command)
+        # Settings for a server could make the program fail, or connect to other machines.
+        self._environment = {
+            name: value for name, value in environment.items() if not name.startswith("LLAMA_")
+        }
+        now = time.monotonic()
+        others_hang = any(now - when < PAUSE for when in _timeouts.values())
+        self._deadline = now + (TIMEOUT / 4 if others_hang else TIMEOUT)
+
+    def ask(self, flag: str) -> str:
+        """Run the program now. Its output is empty if it fails, hangs or floods."""
+        program = self._command[0]
+        if time.monotonic() - _timeouts.get(program, -math.inf) < PAUSE:
+            return ""
+        try:
+            return _run([*self._command, flag], self._environment, self._deadline)
+        except subprocess.TimeoutExpired:
+            _timeouts[program] = time.monotonic()
+        except OSError:
+            pass
+        return ""
+
+    def recall(self, flag: str, *, given: str = "", lasts: Callable[[str], bool] = bool) -> str:
+        """Return the program's earlier answer, or ask it.
+
+        Args:
+            flag: the question.
+            given: whatever else the answer depends on.
+            lasts: tells whether an answer may be kept.
+        """
+        program = Path(self._command[0])
+        variables = sorted(each for each in self._environment.items() if each[0].startswith(_DECIDING))
+        fingerprint = _digest(self._command, flag, given, variables, _files(program))
+        if fingerprint in _remembered:
+            return _remembered[fingerprint]
+        # One file for each question, so that an update of the program leaves nothing behind.
+        file = cache_directory().with_name("engines") / _digest(self._command, flag)
+        on_disk = not is_wrapper(program)
+        if not (on_disk and (text := _read(file, fingerprint))):
+            text = self.ask(flag)
+            if not lasts(text):
+                return text
+            if on_disk:
+                _write(file, fingerprint, text)
+        _remembered[fingerprint] = text
+        return text
+
+
+def is_wrapper(program: Path) -> bool:
+    """Tell whether a program is a script or a shim, which stays the same when the engine is updated."""
+    try:
+        with program.open("rb") as file:
+            return file.read(2) == b"#!" or program.resolve().name != program.name
+    except OSError:
+        return True
+
+
+def _run(words: Sequence[str], environment: Mapping[str, str], deadline: float) -> str:
+    # A file and not a pipe: the end of a pipe would wait for the program's children too.
+    with tempfile.TemporaryFile() as output:
+        process = subprocess.Popen(  # noqa: S603 - fixed arguments
+            words,
+            env=environment,
+            stdin=subprocess.DEVNULL,
+            stdout=output,
+            stderr=output,
+            start_new_session=True,
+        )
+        try:
+            while process.poll() is None and not _is_flooded(output):
+                if time.monotonic() >= deadline:
+                    raise subprocess.TimeoutExpired(words, TIMEOUT)
+                time.sleep(_POLL)
+        finally:
+            with contextlib.suppress(OSError):
+                os.killpg(process.pid, signal.SIGKILL)
+            # A process that is stuck in the driver outlives even SIGKILL.
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                process.wait(0.5)
+        if process.returncode != 0 or _is_flooded(output):
+            return ""
+        output.seek(0)
+        return output.read(MAX_OUTPUT).decode(errors="replace")
+
+
+def _is_flooded(output: IO[bytes]) -> bool:
+    return os.fstat(output.fileno()).st_size > MAX_OUTPUT
+
+
+def _files(program: Path) -> list[tuple[str, int, int]]:
+    """List the path, size and time of a program and of the libraries that hold its flags and back ends."""
+    real, found = program.resolve(), []
+    folders = (real.parent, real.parent.parent / "lib")
+    libraries = (file for each in folders for name in ("libllama*", "libggml*") for file in each.glob(name))
+    for file in (real, *sorted(libraries)):
+        with contextlib.suppress(OSError):
+            status = file.stat()
+            found.append((str(file), status.st_size, status.st_mtime_ns))
+    return found
+
+
+def _digest(*parts: object) -> str:
+    return hashlib.sha256(json.dumps(parts).encode()).hexdigest()[:32]
+
+
+def _read(file: Path, fingerprint: str) -> str:
+    try:
+        stored, _, text = file.read_text(encoding="utf-8").partition("\n")
+    except (OSError, ValueError):
+        return ""
+    return text if stored == _digest(fingerprint, text) else ""
+
+
+def _write(file: Path, fingerprint: str, text: str) -> None:
+    """Store an answer if the cache can be written. The digest exposes a file that is written in part."""
+    with contextlib.suppress(OSError):
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(f"{_digest(fingerprint, text)}\n{text}", encoding="utf-8")
