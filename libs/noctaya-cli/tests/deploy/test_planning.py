@@ -210,7 +210,11 @@ def test_gguf_runs_on_cpus_without_an_accelerator_and_with_cuda_on_one() -> None
     assert made.service["spec"]["resources"] == {"accelerators": 0, "cpu": "4", "memory": "10752Mi"}
     assert "--ctx-size 31744" in args(plan(gguf(), node(ram="12Gi")))
     assert "a machine with 8 GiB" in refusal(gguf(), node(ram="4Gi"))
-    assert plan(gguf(), gpu_node()).new_objects[0]["spec"]["container"]["image"].endswith(":server-cuda")
+    assert (
+        plan(gguf(), gpu_node())
+        .new_objects[0]["spec"]["container"]["image"]
+        .endswith(":server-cuda-v1.0.0-b12359-b1b770d")
+    )
 
 
 def test_a_checkpoint_without_accelerators_is_pointed_to_gguf() -> None:
