@@ -1,3 +1,4 @@
+# Each runbook_url is a path in this repository. Put the address of your copy before it, as docs/operate/monitoring.md shows.
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
@@ -11,6 +12,7 @@ spec:
           for: 10m
           labels: {severity: warning}
           annotations:
+            runbook_url: docs/operate/monitoring.md#noctayaqueuefull
             summary: "{{ $labels.namespace }}/{{ $labels.llmservice }} refuses requests: its queue is full"
             description: Raise spec.scaling.max or spec.endpoint.maxQueue, or look at why replicas don't come (noctaya explain).
         - alert: NoctayaActivationTimeouts
@@ -24,6 +26,7 @@ spec:
           for: 5m
           labels: {severity: critical}
           annotations:
+            runbook_url: docs/operate/monitoring.md#noctayaactivationtimeouts
             summary: "Cold requests of {{ $labels.namespace }}/{{ $labels.llmservice }} time out"
             description: The model does not become ready within spec.scaling.activationTimeout; noctaya explain shows the slow phase.
         - alert: NoctayaActivationSlow
@@ -31,6 +34,7 @@ spec:
           for: 10m
           labels: {severity: warning}
           annotations:
+            runbook_url: docs/operate/monitoring.md#noctayaactivationslow
             summary: "Cold requests of {{ $labels.namespace }}/{{ $labels.llmservice }} wait over three minutes"
             description: Prewarm the weights (spec.cache.prewarm), keep the image on the nodes, or set spec.scaling.min to 1.
         - alert: NoctayaScalerNotConnected
@@ -48,6 +52,7 @@ spec:
           for: 5m
           labels: {severity: warning}
           annotations:
+            runbook_url: docs/operate/monitoring.md#noctayascalernotconnected
             summary: "KEDA is not connected to {{ $labels.namespace }}/{{ or $labels.llmservice $labels.llmgateway }}"
             description: Cold requests wait for KEDA's next poll; look at KEDA's operator, NetworkPolicies on port 9090, mTLS.
         - alert: NoctayaDemandUnheard
@@ -62,6 +67,7 @@ spec:
           for: 30s
           labels: {severity: critical}
           annotations:
+            runbook_url: docs/operate/monitoring.md#noctayademandunheard
             summary: "{{ $labels.namespace }}/{{ $labels.llmservice }} has demand but KEDA is not connected"
             description: Held requests time out unless KEDA's poll finds them; noctaya doctor names the cause.
         - alert: NoctayaDemandUndelivered
@@ -69,6 +75,7 @@ spec:
           for: 30s
           labels: {severity: critical}
           annotations:
+            runbook_url: docs/operate/monitoring.md#noctayademandundelivered
             summary: "A gateway of {{ $labels.namespace }}/{{ $labels.llmservice }} can't report its demand"
             description: >-
               Look at Deployment {{ if $labels.llmgateway }}{{ $labels.llmgateway }}-llmgateway{{ else }}{{ $labels.llmservice }}{{ end }}-scaler
@@ -78,6 +85,7 @@ spec:
           for: 5m
           labels: {severity: warning}
           annotations:
+            runbook_url: docs/operate/monitoring.md#noctayacertificateexpires
             summary: "The scaler certificate of {{ $labels.namespace }}/{{ or $labels.llmservice $labels.llmgateway }} ends in {{ $value | humanizeDuration }}"
             description: Renew the Secret that externalScaler.tls.serverSecretName names; no restart is needed.
         - alert: NoctayaGatewayDocuments
@@ -85,6 +93,7 @@ spec:
           for: 5m
           labels: {severity: warning}
           annotations:
+            runbook_url: docs/operate/monitoring.md#noctayagatewaydocuments
             summary: "{{ $labels.pod }} of {{ $labels.namespace }}/{{ $labels.llmgateway }} rejects the configuration of {{ $value }} services"
             description: Its log names them; they stay as they were. Check that gateway and operator have the same version.
         - alert: NoctayaStandbyFails
@@ -93,6 +102,7 @@ spec:
           for: 1m
           labels: {severity: warning}
           annotations:
+            runbook_url: docs/operate/monitoring.md#noctayastandbyfails
             summary: "The engine of {{ $labels.namespace }}/{{ $labels.llmservice }} repeatedly fails to {{ $labels.kind }}"
             description: Each failure costs a full start. The engine's log has the cause; check its share of device memory, and spec.resources.memory.
     - name: noctaya-operator
@@ -108,6 +118,7 @@ spec:
           for: 5m
           labels: {severity: warning}
           annotations:
+            runbook_url: docs/operate/monitoring.md#noctayaactivationslowerthanusual
             summary: "Phase {{ $labels.phase }} of {{ $labels.namespace }}/{{ $labels.llmservice }} takes {{ $value | humanizeDuration }}, over twice its usual time"
             description: noctaya explain shows the last cold start; image_pull and weights point to the registry and the storage, load to the node.
         - alert: NoctayaPrewarmStalled
@@ -118,6 +129,7 @@ spec:
           for: 5m
           labels: {severity: warning}
           annotations:
+            runbook_url: docs/operate/monitoring.md#noctayaprewarmstalled
             summary: "The download for {{ $labels.namespace }}/{{ $labels.llmservice }} is stalled"
             description: kubectl logs job/{{ $labels.llmservice }}-prewarm says what it waits for.
         - alert: NoctayaServiceDegraded
@@ -125,6 +137,7 @@ spec:
           for: 10m
           labels: {severity: warning}
           annotations:
+            runbook_url: docs/operate/monitoring.md#noctayaservicedegraded
             summary: "{{ $value }} services are degraded"
             description: noctaya status -A lists them first.
         - alert: NoctayaOperatorNotReconciling
@@ -135,6 +148,7 @@ spec:
           for: 5m
           labels: {severity: critical}
           annotations:
+            runbook_url: docs/operate/monitoring.md#noctayaoperatornotreconciling
             summary: No operator reconciles
             description: Models keep serving, but changes and status updates wait for an operator. Run noctaya doctor.
         - alert: NoctayaReconcileErrors
@@ -148,5 +162,6 @@ spec:
           for: 15m
           labels: {severity: warning}
           annotations:
+            runbook_url: docs/operate/monitoring.md#noctayareconcileerrors
             summary: The API server refuses or fails the operator's requests
             description: Check the operator's log for missing permissions.

@@ -18,6 +18,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, namespace: models, llmservice: chat}
             exp_annotations:
+              runbook_url: docs/operate/monitoring.md#noctayaqueuefull
               summary: "models/chat refuses requests: its queue is full"
               description: Raise spec.scaling.max or spec.endpoint.maxQueue, or look at why replicas don't come (noctaya explain).
 
@@ -37,6 +38,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, namespace: models, llmservice: chat}
             exp_annotations:
+              runbook_url: docs/operate/monitoring.md#noctayaactivationtimeouts
               summary: Cold requests of models/chat time out
               description: The model does not become ready within spec.scaling.activationTimeout; noctaya explain shows the slow phase.
 
@@ -56,6 +58,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, namespace: models, llmservice: chat}
             exp_annotations:
+              runbook_url: docs/operate/monitoring.md#noctayaactivationtimeouts
               summary: Cold requests of models/chat time out
               description: The model does not become ready within spec.scaling.activationTimeout; noctaya explain shows the slow phase.
       - alertname: NoctayaActivationTimeouts
@@ -86,6 +89,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, namespace: models, llmservice: chat}
             exp_annotations:
+              runbook_url: docs/operate/monitoring.md#noctayaactivationslow
               summary: Cold requests of models/chat wait over three minutes
               description: Prewarm the weights (spec.cache.prewarm), keep the image on the nodes, or set spec.scaling.min to 1.
 
@@ -111,6 +115,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, namespace: models, llmservice: chat}
             exp_annotations:
+              runbook_url: docs/operate/monitoring.md#noctayascalernotconnected
               summary: KEDA is not connected to models/chat
               description: Cold requests wait for KEDA's next poll; look at KEDA's operator, NetworkPolicies on port 9090, mTLS.
       - alertname: NoctayaDemandUnheard
@@ -121,6 +126,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, namespace: models, llmservice: chat}
             exp_annotations:
+              runbook_url: docs/operate/monitoring.md#noctayademandunheard
               summary: models/chat has demand but KEDA is not connected
               description: Held requests time out unless KEDA's poll finds them; noctaya doctor names the cause.
 
@@ -138,6 +144,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, namespace: models, llmservice: chat}
             exp_annotations:
+              runbook_url: docs/operate/monitoring.md#noctayademandundelivered
               summary: A gateway of models/chat can't report its demand
               description: Look at Deployment chat-scaler and at NetworkPolicies on port 9091.
 
@@ -170,6 +177,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, namespace: models, llmgateway: all}
             exp_annotations:
+              runbook_url: docs/operate/monitoring.md#noctayascalernotconnected
               summary: KEDA is not connected to models/all
               description: Cold requests wait for KEDA's next poll; look at KEDA's operator, NetworkPolicies on port 9090, mTLS.
       - alertname: NoctayaDemandUnheard
@@ -177,6 +185,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, namespace: models, llmgateway: all, llmservice: chat}
             exp_annotations:
+              runbook_url: docs/operate/monitoring.md#noctayademandunheard
               summary: models/chat has demand but KEDA is not connected
               description: Held requests time out unless KEDA's poll finds them; noctaya doctor names the cause.
       - alertname: NoctayaDemandUndelivered
@@ -184,6 +193,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, namespace: models, llmgateway: all, llmservice: chat}
             exp_annotations:
+              runbook_url: docs/operate/monitoring.md#noctayademandundelivered
               summary: A gateway of models/chat can't report its demand
               description: Look at Deployment all-llmgateway-scaler and at NetworkPolicies on port 9091.
       - alertname: NoctayaQueueFull
@@ -191,6 +201,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, namespace: models, llmservice: chat}
             exp_annotations:
+              runbook_url: docs/operate/monitoring.md#noctayaqueuefull
               summary: "models/chat refuses requests: its queue is full"
               description: Raise spec.scaling.max or spec.endpoint.maxQueue, or look at why replicas don't come (noctaya explain).
       - alertname: NoctayaGatewayDocuments
@@ -198,6 +209,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, namespace: models, llmgateway: all, pod: all-llmgateway-1}
             exp_annotations:
+              runbook_url: docs/operate/monitoring.md#noctayagatewaydocuments
               summary: all-llmgateway-1 of models/all rejects the configuration of 3 services
               description: Its log names them; they stay as they were. Check that gateway and operator have the same version.
 
@@ -213,6 +225,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, namespace: models, llmservice: chat}
             exp_annotations:
+              runbook_url: docs/operate/monitoring.md#noctayacertificateexpires
               summary: The scaler certificate of models/chat ends in 9d 23h 50m 0s
               description: Renew the Secret that externalScaler.tls.serverSecretName names; no restart is needed.
 
@@ -233,6 +246,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, namespace: models, llmservice: chat, phase: load}
             exp_annotations:
+              runbook_url: docs/operate/monitoring.md#noctayaactivationslowerthanusual
               summary: Phase load of models/chat takes 1m 0s, over twice its usual time
               description: noctaya explain shows the last cold start; image_pull and weights point to the registry and the storage, load to the node.
 
@@ -255,6 +269,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, namespace: models, llmservice: chat, kind: wake}
             exp_annotations:
+              runbook_url: docs/operate/monitoring.md#noctayastandbyfails
               summary: The engine of models/chat repeatedly fails to wake
               description: Each failure costs a full start. The engine's log has the cause; check its share of device memory, and spec.resources.memory.
 
@@ -277,6 +292,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, namespace: models, llmservice: chat}
             exp_annotations:
+              runbook_url: docs/operate/monitoring.md#noctayaprewarmstalled
               summary: The download for models/chat is stalled
               description: kubectl logs job/chat-prewarm says what it waits for.
 
@@ -295,7 +311,10 @@ tests:
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: 2 services are degraded, description: noctaya status -A lists them first.}
+            exp_annotations:
+              runbook_url: docs/operate/monitoring.md#noctayaservicedegraded
+              summary: 2 services are degraded
+              description: noctaya status -A lists them first.
 
   - name: an operator that leads and does nothing
     interval: 1m
@@ -312,6 +331,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations: &nobody
+              runbook_url: docs/operate/monitoring.md#noctayaoperatornotreconciling
               summary: No operator reconciles
               description: Models keep serving, but changes and status updates wait for an operator. Run noctaya doctor.
 
@@ -359,6 +379,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, controller: llmservice}
             exp_annotations:
+              runbook_url: docs/operate/monitoring.md#noctayareconcileerrors
               summary: The API server refuses or fails the operator's requests
               description: Check the operator's log for missing permissions.
 
@@ -373,5 +394,6 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, controller: llmservice}
             exp_annotations:
+              runbook_url: docs/operate/monitoring.md#noctayareconcileerrors
               summary: The API server refuses or fails the operator's requests
               description: Check the operator's log for missing permissions.

@@ -11,6 +11,7 @@ import yaml
 from .conftest import ROOT
 
 ALERTS = Path(__file__).with_name("alerts.yaml")
+RUNBOOK = "docs/operate/monitoring.md"
 
 
 def names(rules: dict[str, Any]) -> set[str]:
@@ -42,12 +43,18 @@ def test_every_alert_is_tested_both_ways(rules: dict[str, Any]) -> None:
 def test_every_alert_says_what_to_do_and_how_bad_it_is(rules: dict[str, Any]) -> None:
     for group in rules["groups"]:
         for rule in group["rules"]:
-            assert rule["annotations"].keys() == {"summary", "description"}, rule["alert"]
+            assert rule["annotations"].keys() == {"summary", "description", "runbook_url"}, rule["alert"]
             assert rule["labels"]["severity"] in {"warning", "critical"}, rule["alert"]
             assert "for" in rule, rule["alert"]
 
 
-def test_the_alerts_are_listed(rules: dict[str, Any]) -> None:
-    page = ROOT / "docs" / "operate" / "monitoring.md"
-    listed = re.findall(r"^\| `(Noctaya\w+)` \|", page.read_text(), re.MULTILINE)
-    assert sorted(listed) == sorted(names(rules))
+def test_each_alert_links_to_its_own_section_of_the_manual(rules: dict[str, Any]) -> None:
+    sections = re.findall(r"^### (Noctaya\w+)\n(.*?)(?=^#|\Z)", (ROOT / RUNBOOK).read_text(), re.M | re.S)
+    assert sorted(heading for heading, _ in sections) == sorted(names(rules))
+    for heading, text in sections:
+        assert "- **Look:** " in text, heading
+        assert "- **Do:** " in text, heading
+    for group in rules["groups"]:
+        for rule in group["rules"]:
+            # The anchor of a heading of one word is that word in lower case.
+            assert rule["annotations"]["runbook_url"] == f"{RUNBOOK}#{rule['alert'].lower()}"
