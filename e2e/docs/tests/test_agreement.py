@@ -87,7 +87,7 @@ def test_the_metrics_page_has_every_phase_of_an_activation() -> None:
 
 
 def test_reliability_s_rows_name_tests_of_scenarios() -> None:
-    tests = set(re.findall(r"/e2e/scenarios/tests/(test_\w+)\.py\)", text("operate/reliability.md")))
+    tests = set(re.findall(r"/e2e/scenarios/tests/(test_\w+)\.py\)", text("reference/failures.md")))
     assert len(tests) >= 10
     told = (REPOSITORY / "e2e" / "scenarios" / "README.md").read_text(encoding="utf-8")
     assert [name for name in tests if name not in told] == []
