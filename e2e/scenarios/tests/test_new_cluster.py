@@ -1,5 +1,5 @@
 """Noctaya's life on a cluster that has never seen its images: installed, used under strict rules, removed,
-and then installed and used as the README and the quick start print it.
+and then installed and used as the manual prints it.
 
 These scenarios change or examine what holds for a whole cluster, so they share one of their own.
 """
@@ -37,6 +37,7 @@ from noctaya_scenarios.scene import READY_SECONDS, Scene
 
 pytestmark = [pytest.mark.long, pytest.mark.xdist_group("new-cluster")]
 
+START = "docs/cluster.md"
 SECRET = "registry"
 RANDOM_USER = 1000680000
 RANDOM_USERS = Path(__file__).with_name("random_users.yaml")
@@ -188,19 +189,18 @@ def users_of(pod: dict[str, Any]) -> set[int]:
 
 @pytest.fixture(scope="module")
 def newcomer(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Newcomer:
-    """A reader who has run the README's commands up to `doctor`, on a cluster without special rules."""
+    """A reader who has run the first page's commands up to `doctor`, on a cluster without special rules."""
     lab.release.uninstall()
     lab.kubectl("delete", "mutatingadmissionpolicybinding", "random-users")
     newcomer = Newcomer(lab, tmp_path_factory.mktemp("newcomer"))
-    for command in readme_commands("helm install keda ", "noctaya doctor"):
-        newcomer.run(command)
+    newcomer.follow(commands_between("helm install keda ", "noctaya doctor"))
     assert json.loads(lab.release.helm("get", "values", RELEASE, "-n", NAMESPACE, "--output=json")) is None
     return newcomer
 
 
-def readme_commands(first: str, last: str) -> list[str]:
-    """The README's commands from one beginning to another, with both."""
-    commands = printed_commands("README.md")
+def commands_between(first: str, last: str) -> list[str]:
+    """List the first page's commands from one beginning to another, with both."""
+    commands = printed_commands(START)
     start, end = (
         next(index for index, command in enumerate(commands) if command.startswith(beginning))
         for beginning in (first, last)
@@ -209,10 +209,9 @@ def readme_commands(first: str, last: str) -> list[str]:
 
 
 @pytest.mark.usefixtures("turns")  # for the report of a failure
-def test_the_quick_start_works_as_printed(newcomer: Newcomer, tmp_path: Path) -> None:
+def test_the_demo_works_as_printed(newcomer: Newcomer, tmp_path: Path) -> None:
     """The demo runs in one terminal, and the page's other commands in another."""
-    _, start, *commands = printed_commands("docs/getting-started.md")  # the first needs no cluster
-    assert any(command.startswith("noctaya doctor") for command in commands)
+    start, *commands = commands_between("./dev demo --cluster", "noctaya explain smollm2")
     options = start.replace("--cluster", "--cluster host").replace("8080", str(newcomer.port)).split()[2:]
     # A run that was started in the background ignores Ctrl-C, and what it starts would too.
     signal.signal(signal.SIGINT, signal.default_int_handler)
@@ -225,8 +224,7 @@ def test_the_quick_start_works_as_printed(newcomer: Newcomer, tmp_path: Path) ->
             return "#token=" in demo.output().partition("It stays up")[2]
 
         until(stays_up, within=DEMO_SECONDS, what="the demo stays up and prints the page's address")
-        for command in commands:
-            newcomer.run(command)
+        assert "data: [DONE]" in newcomer.follow(commands)
     except AssertionError as error:
         error.add_note(newcomer.last_logs())  # the demo deletes its Pods before the report is written
         raise
@@ -237,25 +235,33 @@ def test_the_quick_start_works_as_printed(newcomer: Newcomer, tmp_path: Path) ->
     assert code == 0, demo.last_words(20)
 
 
-def test_the_readme_works_as_printed(newcomer: Newcomer, scene: Scene) -> None:
+def test_the_first_page_and_the_guide_to_many_models_work_as_printed(
+    newcomer: Newcomer, scene: Scene
+) -> None:
     newcomer.use_hub(Hub(scene))
-    deploy, *many_models = readme_commands("noctaya deploy hf://", "noctaya explain ")
+    deploy, *asking, delete = commands_between("noctaya deploy hf://", "kubectl delete llmservice ")
+    answer = re.compile(r'"content": ?"[^"]')
 
     def ask(printed: str) -> None:
         forward, curl = printed.splitlines()[-2:]
-        answer = newcomer.run(f"{forward}\ntrap 'kill $!; wait' EXIT\n{curl}")
-        assert re.search(r'"content": ?"[^"]', answer), answer
+        assert answer.search(newcomer.run(f"{forward}\ntrap 'kill $!; wait' EXIT\n{curl}"))
 
-    ask(newcomer.run(deploy))
-    for command in many_models:
-        printed = newcomer.run(command)
-    assert "load" in printed, "explain shows the phases of the start"
+    deployed = newcomer.run(deploy)
+    printed = newcomer.follow(asking)
+    assert answer.search(printed)
+    assert re.search(r"^ +load ", printed, re.MULTILINE), "explain shows the phases of the start"
+    ask(deployed)
+
+    printed = newcomer.follow(printed_commands("docs/guides/many-models.md", cluster=True))
+    assert answer.search(printed)
+    assert "x-noctaya-service: qwen3" in printed
     assert "nothing wrong was found" in newcomer.run("noctaya doctor")
 
-    joined = newcomer.run(f"{deploy.partition('#')[0]} --gateway models")
+    joined = newcomer.run(f"{deploy} --gateway models")
     assert " is at http://models.default.svc/v1" in joined
     ask(joined)
     left = newcomer.run(deploy)
     assert "drops --gateway models" in left
-    assert " is at http://qwen3-0-6b-q8-0.default.svc/v1" in left
+    assert " is at http://chat.default.svc/v1" in left
     ask(left)
+    newcomer.run(delete)

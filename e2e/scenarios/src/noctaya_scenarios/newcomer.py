@@ -1,4 +1,4 @@
-"""Runs the cluster commands of the README and the quick start as they are printed.
+"""Runs the cluster commands of the manual as they are printed.
 
 The test cluster has no GPU and no way to the internet, so these are substituted, and nothing else:
 
@@ -7,9 +7,8 @@ The test cluster has no GPU and no way to the internet, so these are substituted
 - `./dev`: its modules run in this environment.
 - Hugging Face: a stand-in has SmolLM2-135M under the names of the models that are asked, and stubs for the
   others. `deploy` finds it by HF_ENDPOINT, and the example's services get `model.source.endpoint`.
-- Qwen3-8B: the model that the line's comment names for clusters without a GPU.
 - llama.cpp's image: our own build of its server, under that name.
-- curl's image: this machine's curl, which reaches the Service through a port of a node.
+- A second terminal: `kubectl port-forward` runs beside each later `curl`, which waits for its port.
 - Port 8080: a free one.
 """
 
@@ -18,12 +17,12 @@ import os
 import re
 import shutil
 import sys
+from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 import yaml
-from noctaya_api import names
 from noctaya_cluster import ClusterError
 from noctaya_cluster.choice import STATE
 from noctaya_cluster.host.cluster import HostCluster
@@ -36,16 +35,17 @@ from noctaya_parts.commands import run
 from noctaya_scenarios.hub import Hub
 from noctaya_scenarios.lab import Lab
 from noctaya_scenarios.release import REPOSITORY
-from noctaya_scenarios.scene import Scene
 
 COMMAND_SECONDS: Final = 300
 LLAMACPP_IMAGE: Final = "ghcr.io/ggml-org/llama.cpp:server-v1.0.0-b12359-b1b770d"
-CPU_MODEL: Final = "hf://Qwen/Qwen3-0.6B-GGUF:Q8_0"
 REAL_FILES: Final = {
     "Qwen/Qwen3-0.6B-GGUF": "Qwen3-0.6B-Q8_0.gguf",
-    "HuggingFaceTB/SmolLM2-360M-Instruct-GGUF": "smollm2-360m-instruct-q8_0.gguf",
+    "bartowski/SmolLM2-135M-Instruct-GGUF": "SmolLM2-135M-Instruct-Q8_0.gguf",
 }
-STUB_FILES: Final = {"Qwen/Qwen2.5-0.5B-Instruct-GGUF": "qwen2.5-0.5b-instruct-q4_k_m.gguf"}
+STUB_FILES: Final = {
+    "HuggingFaceTB/SmolLM2-360M-Instruct-GGUF": "smollm2-360m-instruct-q8_0.gguf",
+    "Qwen/Qwen2.5-0.5B-Instruct-GGUF": "qwen2.5-0.5b-instruct-q4_k_m.gguf",
+}
 
 
 class Newcomer:
@@ -61,7 +61,7 @@ class Newcomer:
         """For the modules behind `./dev`: this user's caches, and the lab's cluster."""
 
     def use_hub(self, hub: Hub) -> None:
-        """Put the README's models into the hub, and their engine on the nodes."""
+        """Put the pages' models into the hub, and their engine on the nodes."""
         assert isinstance(self._lab.cluster, HostCluster)
         (engine,) = images.ensure("llamacpp-server").values()
         self._lab.cluster.load_image(engine.tar)
@@ -73,6 +73,18 @@ class Newcomer:
                 hub.repository(repository, {file: {"base64": base64.b64encode(content).decode()}})
         self._shell.environment["HF_ENDPOINT"] = hub.address
 
+    def follow(self, commands: Iterable[str]) -> str:
+        """Run printed commands in their order, and return all their output."""
+        forward, printed = "", []
+        for command in commands:
+            if command.startswith("kubectl port-forward "):
+                forward = f"{command} >/dev/null &\ntrap 'kill $!; wait' EXIT\n"
+            elif forward and command.startswith("curl "):
+                printed.append(self.run(f"{forward}{command} --retry 8 --retry-connrefused"))
+            else:
+                printed.append(self.run(command))
+        return "\n".join(printed)
+
     def run(self, command: str) -> str:
         """The output of a printed command, which has to succeed."""
         if command.startswith(("pip install ", "helm install keda ")):
@@ -80,13 +92,8 @@ class Newcomer:
         if command.startswith("./dev images load"):
             settings = (f"{name}={self.dev_environment[name]}" for name in (STATE, "KUBECONFIG"))
             return run("env", *settings, sys.executable, "-m", "noctaya_release.images", "load", timeout=1200)
-        if command.startswith("noctaya deploy "):
-            assert "#" not in command or command.endswith(f"# without a GPU: {CPU_MODEL}")
-            command = command.replace("hf://Qwen/Qwen3-8B", CPU_MODEL)
-        elif command.startswith("kubectl apply -k "):
+        if command.startswith("kubectl apply -k "):
             command = f"kubectl apply -f {self._with_hub(command.split()[3])}"
-        elif command.startswith("kubectl run curl "):
-            command = f"{command.partition(' -- ')[2].strip()} {self._route_to('models')}"
         elif awaited := re.search(r"# wait until (\S+) is (\w+)", command):
             row = re.compile(rf"^{awaited[1]} .*\b{awaited[2]}\b", re.MULTILINE)
             until(lambda: row.search(self._shell.run(command)), within=COMMAND_SECONDS, every=1, what=command)
@@ -110,10 +117,3 @@ class Newcomer:
             service["spec"]["model"]["source"]["endpoint"] = self._shell.environment["HF_ENDPOINT"]
         (file := self._folder / "example.yaml").write_text(yaml.safe_dump_all(objects))
         return file
-
-    def _route_to(self, service: str) -> str:
-        """curl's options that lead it to a Service of the default namespace."""
-        lab = self._lab
-        client = Scene(lab.api, "default", lab.kubectl, lab.reach, lab.gateways).await_reach(service)
-        route = f"{service}.default.svc:{names.SERVICE_PORT}:{client.host}:{client.port}"
-        return f"--noproxy '*' --connect-to {route}"
