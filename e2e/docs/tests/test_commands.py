@@ -28,6 +28,7 @@ ON_A_CLUSTER = {
 def test_the_commands_of_a_page_work_in_their_order(page: str, stage: Stage) -> None:
     begins = any(command.startswith("helm install noctaya ") for command in ON_A_CLUSTER[page])
     stage.prepare(installed=not begins)
+    stage.write_files(page)
     for command in ON_A_CLUSTER[page]:
         stage.run(command)
 

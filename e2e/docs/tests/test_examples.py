@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -86,3 +87,11 @@ def test_no_file_of_the_examples_is_forgotten() -> None:
         if file.suffix in {".yaml", ".yml", ".json"} and file.name != "kustomization.yaml"
     }
     assert there - reached == set()
+
+
+def test_a_page_that_quotes_an_example_agrees_with_its_file() -> None:
+    blocks = [block.content for page in PAGES for block in fences(page)]
+    quotes = [(named[1], block) for block in blocks if (named := re.match(r"# (examples/\S+)\n", block))]
+    assert quotes
+    for file, quote in quotes:
+        assert yaml.safe_load(quote) == yaml.safe_load((REPOSITORY / file).read_text(encoding="utf-8")), file

@@ -6,11 +6,12 @@ With `-s`, the tests print each command with its whole output, from which a page
 from pathlib import Path
 
 import pytest
-from noctaya_docs.commands import ON_ONE_MACHINE, Example, examples_in, fences
+from noctaya_docs.commands import ON_ONE_MACHINE, WITH_THEIR_OWN_FILE, Example, examples_in, fences
 from noctaya_docs.machine import SKIPPED, new_machine
 from noctaya_docs.output import missing_lines
 
-FIRST_GUIDE, ADD_MODELS, FROM_OLLAMA, *WITH_THE_FIRST_RUN = ON_ONE_MACHINE
+FIRST_GUIDE, ADD_MODELS, FROM_OLLAMA, *OTHERS = ON_ONE_MACHINE
+WITH_THE_FIRST_RUN = [page for page in OTHERS if page not in WITH_THEIR_OWN_FILE]
 pytestmark = pytest.mark.timeout(900)
 
 
@@ -40,6 +41,15 @@ def test_the_guide_for_users_of_ollama_and_llama_swap(tmp_path: Path) -> None:
     with new_machine(tmp_path, "llama-server", "ollama") as machine:
         machine.fill_ollamas_store()
         machine.follow(FROM_OLLAMA)
+    if differences := machine.differences():
+        pytest.fail(differences, pytrace=False)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("page", WITH_THEIR_OWN_FILE)
+def test_a_guide_with_its_own_models_file(tmp_path: Path, page: str) -> None:
+    with new_machine(tmp_path, "llama-server") as machine:
+        machine.follow(page)
     if differences := machine.differences():
         pytest.fail(differences, pytrace=False)
 

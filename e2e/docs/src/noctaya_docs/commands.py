@@ -19,6 +19,12 @@ PATTERNS: Final = (
     "examples/**/*.md",
 )
 PAGES = [str(page.relative_to(REPOSITORY)) for glob in PATTERNS for page in sorted(REPOSITORY.glob(glob))]
+WITH_THEIR_OWN_FILE: Final = (
+    "docs/guides/share-a-gpu.md",
+    "docs/guides/cold-starts.md",
+    "docs/guides/many-models.md",
+)
+"""The guides that write a models file and start a run of it."""
 ON_ONE_MACHINE: Final = (
     "docs/getting-started.md",
     "docs/guides/add-models.md",
@@ -27,6 +33,7 @@ ON_ONE_MACHINE: Final = (
     "docs/guides/slow-or-failed.md",
     "docs/guides/keys.md",
     "docs/guides/usage.md",
+    *WITH_THEIR_OWN_FILE,
 )
 """The pages that machine.py runs, except for their sections with "cluster" in the heading."""
 NOT_RUN: Final = {
@@ -49,8 +56,8 @@ NOT_RUN: Final = {
 WITHOUT_CLUSTER: Final = ("pip install ", "noctaya run ", "curl ")
 """Beginnings of commands for a machine alone."""
 OUTPUT: Final = {
-    "kubectl get llmservices": r"\bsmollm2(-360m)? ",
-    "noctaya status": r"\bsmollm2(-360m)? ",
+    "kubectl get llmservices": r"\b(smollm2(-360m)?|chat) ",
+    "noctaya status": r"\b(smollm2(-360m)?|chat) ",
     "noctaya explain": r"[\w-]+/[\w-]+: ",
     "curl ": r"data: \[DONE\]",
 }

@@ -37,6 +37,7 @@ CHAT: Final = MODELS[MAIN]
 REPOSITORIES: Final = {
     "Qwen/Qwen3-0.6B-GGUF": ("Qwen3-0.6B-Q8_0.gguf", CHAT),
     "Qwen/Qwen3-Embedding-0.6B-GGUF": ("Qwen3-Embedding-0.6B-Q8_0.gguf", EMBEDDER),
+    "bartowski/SmolLM2-135M-Instruct-GGUF": ("SmolLM2-135M-Instruct-Q8_0.gguf", CHAT),
     "google/gemma-3-1b-it-qat-q4_0-gguf": ("gemma-3-1b-it-q4_0.gguf", CHAT),
 }
 """The file of each repository, and the model that it really holds. Google's repository is gated."""

@@ -17,7 +17,7 @@ from noctaya_apiserver.operator_process import OperatorProcess
 from noctaya_apiserver.world import stand_ins
 from noctaya_kit import until
 
-from noctaya_docs.commands import OUTPUT, REPOSITORY
+from noctaya_docs.commands import OUTPUT, REPOSITORY, fences
 
 SECONDS: Final = 900.0
 """For one command; the slowest installs packages, which takes a busy machine more than five minutes."""
@@ -115,6 +115,12 @@ class Stage:
         elif self._operator is not None:
             for command in REMOVE:
                 self.run(command)
+
+    def write_files(self, page: str) -> None:
+        """Write each block of a page that begins with `# ~/NAME` into the shell's home folder."""
+        for block in fences(page):
+            if named := re.match(r"# ~/([\w.-]+)\n", block.content):
+                (self._folder / named[1]).write_text(block.content, encoding="utf-8")
 
     def run(self, command: str) -> str:
         if command.startswith("helm uninstall noctaya ") and self._operator is not None:
