@@ -311,3 +311,10 @@ def test_a_storage_class_is_named_only_if_needed(classes: dict[str, bool], wante
     assert choose_storage_class(request, Inventory(storage_classes=classes)) == chosen
     with pytest.raises(DeployError, match="--storage-class one of c, d"):
         choose_storage_class(request, Inventory(storage_classes={"c": False, "d": False}))
+
+
+def test_a_runtime_whose_image_was_not_pinned_yet_is_kept() -> None:
+    (older,) = plan(gguf(), node()).new_objects
+    older["spec"]["container"]["image"] = "ghcr.io/ggml-org/llama.cpp:server"
+    again = plan(gguf(), node(), older)
+    assert (again.service, list(again.new_objects)) == (plan(gguf(), node()).service, [])
