@@ -79,8 +79,9 @@ def test_llama_server_parses_every_flag() -> None:
 
     words = [word for args in sorted(launches(LLAMACPP, [(), (7000,)])) for word in args]
     assert {"--fit-ctx", "--parallel", "--jinja", "--reranking", "--mmproj", "cls", "last"} <= set(words)
-    assert {"--fit-target", "--tensor-split", "--ctx-checkpoints", "--lora"} <= set(words)
+    assert {"--fit-target", "--tensor-split", "--ctx-checkpoints", "--lora", "--n-gpu-layers"} <= set(words)
     assert parses(*words)
+    assert parses("--device", "none")
     assert not parses(*words, "--pooling", "median")
 
 

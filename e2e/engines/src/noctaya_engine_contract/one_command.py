@@ -16,9 +16,9 @@ QUESTION = [{"role": "user", "content": "What is the capital of France?"}]
 def environment_of(home: Path, programs: str, *, hub: str = "") -> dict[str, str | None]:
     """The variables to set or unset on a machine whose only engines are `programs`, separated by spaces."""
     (home / "bin").mkdir(exist_ok=True)
-    for name, path in ensure(*programs.split()).items():
-        if not (home / "bin" / name).exists():
-            (home / "bin" / name).symlink_to(path)
+    for path in ensure(*programs.split()).values():
+        if not (home / "bin" / path.name).exists():
+            (home / "bin" / path.name).symlink_to(path)
     return {
         "PATH": f"{home / 'bin'}:/usr/bin:/bin",
         "HOME": str(home),

@@ -7,7 +7,7 @@ from . import keda, kube_router
 from .commands import Report, ToolError, ToolMissing
 from .gomodule import GO, go_program, module_folder
 from .npm import npm_package
-from .packages import conda_forge, debian_package, python_package
+from .packages import conda_forge, debian_package, python_package, wheel_sources
 from .program import Program, provide
 from .versions import KEDA, KEDA_MODULE, KUBERNETES
 from .vllm import VLLM
@@ -39,6 +39,8 @@ PROGRAMS = {
         Program("nginx", conda_forge("nginx"), "bin/nginx"),
         Program("wrk", conda_forge("wrk"), "bin/wrk"),
         Program("llama-server", conda_forge("llama.cpp=9222"), "bin/llama-server"),
+        Program("oldest-llama-server", conda_forge("llama.cpp=5649"), "bin/llama-server", use_path=False),
+        Program("oldest-ollama", conda_forge("ollama=0.5.12=cpu*"), "bin/ollama", use_path=False),
         Program("ollama", conda_forge("ollama=0.24.0=cpu*"), "bin/ollama", use_path=False),
         VLLM,
         Program("litellm", python_package("litellm[proxy]==1.108.22"), "bin/litellm", use_path=False),
@@ -76,6 +78,11 @@ def ensure(*names: str, report: Report = print) -> dict[str, Path]:
     if unknown := sorted({*names} - {*PROGRAMS}):
         raise UnknownPart(f"there is no program {', '.join(unknown)}; there are {', '.join(PROGRAMS)}")
     return {name: provide(PROGRAMS[name], report) for name in names}
+
+
+def package_source(package: str, version: str, *, report: Report = print) -> Path:
+    """The Python files of a release in the package index. Raises ToolMissing."""
+    return provide(Program(package, wheel_sources(f"{package}=={version}"), package, use_path=False), report)
 
 
 def keda_source(*, report: Report = print) -> Path:

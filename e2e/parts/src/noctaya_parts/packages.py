@@ -3,6 +3,7 @@
 import re
 import shutil
 import sys
+import zipfile
 from pathlib import Path
 
 from .commands import Report, ToolError, run
@@ -31,6 +32,21 @@ def python_package(spec: str) -> Source:
         run(*UV, "pip", "install", "--compile-bytecode", f"--python={folder}/bin/python", spec, cwd=folder)
 
     return Source("python-" + re.sub(r"\W+", "-", spec), fill)
+
+
+def wheel_sources(spec: str) -> Source:
+    """Unpack the Python files of a wheel for Linux, to be read and never run."""
+
+    def fill(folder: Path, report: Report) -> None:
+        platforms = [f"--platform=manylinux{each}_x86_64" for each in ("1", "_2_28", "_2_34")]
+        options = ["--no-deps", "--no-cache-dir", "--only-binary=:all:", "--python-version=3.12", *platforms]
+        run(*UV, "tool", "run", "pip", "download", *options, spec, cwd=folder)
+        (wheel,) = folder.glob("*.whl")
+        with zipfile.ZipFile(wheel) as archive:
+            archive.extractall(folder, [name for name in archive.namelist() if name.endswith(".py")])
+        wheel.unlink()
+
+    return Source("sources-" + spec.replace("==", "-"), fill)
 
 
 def debian_package(name: str) -> Source:
