@@ -157,8 +157,13 @@ def test_only_engines_that_matter_are_asked(host: Host) -> None:
 
 
 def test_the_program_of_llamacpps_installer_is_an_engine(host: Host) -> None:
-    host.install("llama", script="echo 'usage: llama [--help] [--version] {model,stack}'")
-    assert installed_families(host.path) == []
+    for code in (0, 2):
+        host.install(
+            "llama", script=f"echo 'usage: llama [--help] {{model}}' | /usr/bin/tee -a asked; exit {code}"
+        )
+        os.utime(host.folder / "bin/llama", (code, code))
+        assert installed_families(host.path) == installed_families(host.path) == []
+        assert asked(host).count("usage:") == 1
     llama(host, name="llama")
     command = host.command("a.gguf")
     assert command[:2] == ["llama", "serve"]
@@ -210,6 +215,9 @@ def test_cards_without_a_tool_come_from_the_engines_list(host: Host) -> None:
     assert variables(host, "a.gguf", "--", "--device", "Vulkan0") == [{}]
     host.install("vllm")
     assert "runs with vllm on the CPU" in summary(host, "a.gguf", checkpoint(host, "c", 1))
+    for version, place in (("0.24.0", "the CPU"), ("0.40.15", "AMD Radeon")):
+        host.install("ollama", script=f"echo client version is {version}")
+        assert f"runs with ollama on {place}" in summary(host, "a.gguf", engine="ollama")
 
 
 def test_a_vulkan_build_gets_each_card_of_the_tool_by_its_own_name(host: Host) -> None:

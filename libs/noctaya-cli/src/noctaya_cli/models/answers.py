@@ -43,15 +43,19 @@ class Questions:
         others_hang = any(now - when < PAUSE for when in _timeouts.values())
         self._deadline = now + (TIMEOUT / 4 if others_hang else TIMEOUT)
 
+    @property
+    def is_paused(self) -> bool:
+        """Tell whether the program has run out of time a moment ago."""
+        return time.monotonic() - _timeouts.get(self._command[0], -math.inf) < PAUSE
+
     def ask(self, flag: str) -> str:
         """Run the program now. Its output is empty if it fails, hangs or floods."""
-        program = self._command[0]
-        if time.monotonic() - _timeouts.get(program, -math.inf) < PAUSE:
+        if self.is_paused:
             return ""
         try:
             return _run([*self._command, flag], self._environment, self._deadline)
         except subprocess.TimeoutExpired:
-            _timeouts[program] = time.monotonic()
+            _timeouts[self._command[0]] = time.monotonic()
         except OSError:
             pass
         return ""
@@ -62,7 +66,7 @@ class Questions:
         Args:
             flag: the question.
             given: whatever else the answer depends on.
-            lasts: tells whether an answer may be kept.
+            lasts: tells whether an answer may be kept. A failure is never kept on disk.
         """
         program = Path(self._command[0])
         variables = sorted(each for each in self._environment.items() if each[0].startswith(_DECIDING))
@@ -76,7 +80,7 @@ class Questions:
             text = self.ask(flag)
             if not lasts(text):
                 return text
-            if on_disk:
+            if on_disk and text:
                 _write(file, fingerprint, text)
         _remembered[fingerprint] = text
         return text

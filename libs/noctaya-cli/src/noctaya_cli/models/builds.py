@@ -124,10 +124,16 @@ def usable_cards(family: Family, build: Build, cards: Sequence[Device]) -> tuple
     if build.devices is not None:
         names = names_in_build(build, cards)
         return tuple(each for each in cards if each.id in names)
-    # Only the engines on ggml use Apple's GPU, and cards that no vendor's tool finds.
-    if not FAMILIES[family].splits_layers:
-        return tuple(each for each in cards if each.vendor is not Vendor.CPU and not is_engines_name(each.id))
-    return tuple(each for each in cards if not (is_engines_name(each.id) and each.shares_host_memory))
+    traits = FAMILIES[family]
+    has_vulkan = traits.splits_layers and not () < build.version < traits.vulkan_since
+
+    def can_use(card: Device) -> bool:
+        if is_engines_name(card.id):  # unasked, Ollama leaves integrated GPUs out
+            return has_vulkan and not card.shares_host_memory
+        # Only the engines on ggml use Apple's GPU.
+        return traits.splits_layers or card.vendor is not Vendor.CPU
+
+    return tuple(filter(can_use, cards))
 
 
 def device_names(
@@ -167,7 +173,9 @@ def version_text(version: tuple[int, ...]) -> str:
 
 def _flags(traits: EngineTraits, questions: Questions) -> frozenset[str]:
     """Read the flags in a program's help; none if the text is not the help of this engine."""
-    flags = frozenset(_FLAG.findall(questions.recall("--help")))
+    # Another project's program fails each time, and may take seconds for that.
+    text = questions.recall("--help", lasts=lambda answer: bool(answer) or not questions.is_paused)
+    flags = frozenset(_FLAG.findall(text))
     known = {traits.sizing.context.flags[0], traits.sizing.max_sequences.flags[0], traits.host_flag}
     return flags if known <= flags else frozenset()
 

@@ -158,6 +158,8 @@ class EngineTraits:
     """Makes its program list the accelerators that it can use. Such a program is asked for its help too."""
     devices_option: Option = field(default_factory=Option)
     """Chooses among the accelerators in that list."""
+    vulkan_since: tuple[int, ...] = ()
+    """The first version that uses Vulkan unasked, for an engine on ggml that lists no devices."""
     title: str = ""
     """Its name in a sentence."""
     install_hint: str = ""

@@ -136,6 +136,7 @@ TRAITS: Final = EngineTraits(
     root_images=re.compile(r"(.*/)?ollama/ollama([:@].*)?"),
     install_hint="curl -fsSL https://ollama.com/install.sh | sh",
     oldest_version=(0, 5),
+    vulkan_since=_ON_LLAMA_SERVER,
     ranks={Format.GGUF: {Task.GENERATE: 20, Task.EMBED: 20}},
     loads_shards=False,
     splits_layers=True,
