@@ -1,6 +1,6 @@
 """Runs the pages about one machine as they are printed, with real engines and small real models.
 
-The tests have no GPU and reach no GGUF repository, so these are substituted, and nothing else:
+The tests have no GPU and download no GGUF repository, so these are substituted, and nothing else:
 
 - Hugging Face: a stand-in has SmolLM2-135M and all-MiniLM-L6-v2 under the names in REPOSITORIES.
 - The reader's files: `~/gguf` holds links to FILES, and real Ollama creates OLLAMA_MODEL from SmolLM2-135M.
