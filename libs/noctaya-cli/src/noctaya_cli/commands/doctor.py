@@ -2,44 +2,89 @@
 
 from __future__ import annotations
 
+import os
+import sys
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from noctaya_cli.cluster.access import connect
-from noctaya_cli.commands.options import (
-    Context,
-    Format,
-    Kubeconfig,
-    Output,
-)
-from noctaya_cli.commands.output import (
-    exit_on_error,
-    show,
-    show_json,
-    terminal_width,
-)
+from noctaya_cli.cluster.access import Cluster, NoCluster, connect
+from noctaya_cli.commands.options import Context, Format, Kubeconfig, ModelsPath, Output
+from noctaya_cli.commands.output import exit_on_error, show, show_json, terminal_width
+
+if TYPE_CHECKING:
+    from noctaya_cli.cluster.doctor.finding import Finding
 
 
-def doctor(output: Output = Format.TEXT, kubeconfig: Kubeconfig = None, context: Context = None) -> None:
-    """Check a cluster's installation and suggest fixes. Exits with 1 if it finds a problem."""
-    from noctaya_cli.cluster.doctor.finding import Level  # noqa: PLC0415
-    from noctaya_cli.cluster.doctor.report import draw_finding, examine, json_of, summary  # noqa: PLC0415
+def doctor(
+    output: Output = Format.TEXT,
+    kubeconfig: Kubeconfig = None,
+    context: Context = None,
+    local: Annotated[bool, typer.Option("--local", help="Check only this machine.")] = False,
+    file: ModelsPath = None,
+) -> None:
+    """Check this machine or a cluster's installation, and suggest fixes. Exits with 1 for a problem."""
+    from noctaya_cli.control.choice import Place, local_controls  # noqa: PLC0415
 
+    if (local or file) and (kubeconfig or context):
+        raise typer.BadParameter("--local and --file mean this machine; --context and --kubeconfig a cluster")
+    place = Place(kubeconfig=kubeconfig, context=context, local=local or file is not None)
     with exit_on_error():
-        cluster = connect(kubeconfig, context)
-        findings = []
-        cluster.get("/version")  # for the cluster's time: by a clock that is ahead, every Lease is stale
-        for finding in examine(cluster, now=cluster.now()):
-            findings.append(replace(finding, remedy=cluster.target.hint(finding.remedy)))
-            if output is Format.TEXT:
-                show(draw_finding(findings[-1], width=terminal_width() or 100))
-        if output is Format.JSON:
-            show_json(json_of(findings))
-        else:
-            typer.echo(f"\n{summary(findings)}")
-    if any(each.level is Level.PROBLEM for each in findings):
+        runs, cluster, absence = local_controls(place), None, None
+        try:
+            cluster = None if place.only_local else connect(kubeconfig, context)
+        except NoCluster as error:
+            if place.only_cluster:
+                raise
+            absence = error
+        has_problem = False
+        if cluster is None or (runs and output is Format.TEXT):
+            from noctaya_cli.checkup import examine_machine  # noqa: PLC0415
+            from noctaya_cli.local.replicas.child import base_environment  # noqa: PLC0415
+
+            show(["On this machine:"] if cluster else [])
+            environment = os.environ | base_environment(Path(sys.executable).parent)
+            has_problem = _report(examine_machine(environment, runs, file), output, of_cluster=False)
+        if cluster is not None:  # it decides the exit code, so that starting a run changes no script
+            show(["", f"In {cluster.name}:"] if runs and output is Format.TEXT else [])
+            has_problem = _report(_examine_cluster(cluster), output, of_cluster=True)
+        elif absence and not runs and _expects_cluster():
+            raise absence
+    if has_problem:
         raise typer.Exit(1)
 
 
-COMMANDS = {doctor: "Check a cluster's installation and suggest fixes."}
+def _expects_cluster() -> bool:
+    """Whether the user has named a kubeconfig or has one, although no cluster can be asked with it."""
+    return bool(os.environ.get("KUBECONFIG")) or Path("~/.kube/config").expanduser().exists()
+
+
+def _examine_cluster(cluster: Cluster) -> Iterator[Finding]:
+    from noctaya_cli.cluster.doctor.report import examine  # noqa: PLC0415
+
+    cluster.get("/version")  # for the cluster's time: by a clock that is ahead, every Lease is stale
+    for finding in examine(cluster, now=cluster.now()):
+        yield replace(finding, remedy=cluster.target.hint(finding.remedy))
+
+
+def _report(examination: Iterable[Finding], output: Format, *, of_cluster: bool) -> bool:
+    """Show each finding as it is made, and return whether any is a problem."""
+    from noctaya_cli.cluster.doctor.finding import Level  # noqa: PLC0415
+    from noctaya_cli.cluster.doctor.report import draw_finding, json_of, summary  # noqa: PLC0415
+
+    findings = []
+    for finding in examination:
+        findings.append(finding)
+        if output is Format.TEXT:
+            show(draw_finding(finding, width=terminal_width() or 100))
+    if output is Format.JSON:
+        show_json(json_of(findings))
+    else:
+        typer.echo(f"\n{summary(findings, of_cluster=of_cluster)}")
+    return any(each.level is Level.PROBLEM for each in findings)
+
+
+COMMANDS = {doctor: "Check this machine or a cluster, and suggest fixes."}

@@ -75,20 +75,18 @@ def draw_finding(finding: Finding, *, width: int) -> Iterator[str]:
     yield from wrap(finding.remedy, initial_indent=f"{indent}→ ", subsequent_indent=f"{indent}  ")
 
 
-def summary(findings: Iterable[Finding]) -> str:
-    """The last line."""
+def summary(findings: Iterable[Finding], *, of_cluster: bool = True) -> str:
+    """Write the last line. In a cluster, a check that can't be made usually lacks a right."""
     counts = Counter(each.level for each in findings)
-    wrong = ", ".join(counted(counts[level], level) for level in (Level.PROBLEM, Level.WARNING))
-    is_well = not counts[Level.PROBLEM] and not counts[Level.WARNING]
-    return ("nothing wrong was found" if is_well else wrong) + _unseen(counts[Level.UNKNOWN])
-
-
-def _unseen(count: int) -> str:
-    """What a summary must not pass over; the usual reason is a right that is missing."""
+    text = "nothing wrong was found"
+    if counts[Level.PROBLEM] or counts[Level.WARNING]:
+        text = ", ".join(counted(counts[level], level) for level in (Level.PROBLEM, Level.WARNING))
+    if not counts[Level.UNKNOWN]:
+        return text
     roles = (
         f"the roles noctaya-doctor and noctaya-observer grant access ({shipped('examples/security/roles')})"
     )
-    return (f"; {count} could not be checked: {roles}") if count else ""
+    return f"{text}; {counts[Level.UNKNOWN]} could not be checked" + f": {roles}" * of_cluster
 
 
 def json_of(findings: Iterable[Finding]) -> list[dict[str, Any]]:
