@@ -250,14 +250,11 @@ class Layout:
     def _unspilled(self, tokens: int) -> Estimate:
         cache, engine = self.cache(tokens), self.use.host_overhead + self._checkpoints()
         cache, batch = max(cache, self.stated_cache), min(self.use.batch or tokens, tokens)
-        scores = (
-            _FLOAT * batch * (self.model.vocabulary + self.model.hidden_size) * self.use.scores_all_tokens
-        )
+        if self.use.scores_all_tokens:
+            engine += _FLOAT * batch * (self.model.vocabulary + self.model.hidden_size)
         if not self.devices:
             engine += _IMAGE_BUFFER * bool(self.model.projector)
-            host = Need(
-                weights=self.weights, cache=cache, buffers=self.buffers(tokens) + scores, engine=engine
-            )
+            host = Need(weights=self.weights, cache=cache, buffers=self.buffers(tokens), engine=engine)
             return Estimate(devices=(), host=host)
         layers, on_devices = self.model.layer_count, self.settings.gpu_layers
         host_cache = cache * max(0, layers - on_devices) // layers if layers and on_devices is not None else 0
@@ -265,7 +262,7 @@ class Layout:
         mask = _FLOAT * batch * tokens * self.use.uses_ggml
         return Estimate(
             devices=self._spread(self.weights - self.host_weights, cache - host_cache, tokens),
-            host=Need(weights=self.host_weights, cache=host_cache, buffers=mask + scores, engine=engine),
+            host=Need(weights=self.host_weights, cache=host_cache, buffers=mask, engine=engine),
         )
 
     def _spread(self, weights: int, cache: int, tokens: int) -> tuple[Need, ...]:
