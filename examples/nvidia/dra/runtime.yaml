@@ -1,5 +1,6 @@
 # vLLM on GPUs from dynamic resource allocation. Fractions need the feature gate DRAConsumableCapacity and a
-# driver that allows several claims on a device.
+# driver that allows several claims on a device: for NVIDIA's, its gate ConsumableShares and the chart value
+# consumableShares: memory.
 apiVersion: serving.noctaya.io/v1alpha1
 kind: InferenceRuntime
 metadata:

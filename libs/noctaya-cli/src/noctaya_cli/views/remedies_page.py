@@ -24,7 +24,7 @@ Start with these read-only [commands](commands.md). Replace `SERVICE` with your 
 ```sh
 noctaya status -A           # all services, problems first
 noctaya explain SERVICE     # what is wrong with one service, and the fix
-noctaya doctor              # checks a cluster's whole installation
+noctaya doctor              # checks this machine, or a cluster's whole installation
 ```
 
 These commands name a reason, such as `StartFailed`, and its fix. This page has every reason, including
