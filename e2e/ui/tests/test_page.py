@@ -231,7 +231,7 @@ def test_refreshes_of_a_thousand_services_keep_focus_selection_and_scroll(
     sample = next(each for each in fleet["services"] if each["name"] == "untouched")
     services = [{**sample, "name": f"model-{number}"} for number in range(999)]
     services[0]["note"] = "standby in 4m"
-    services.append({**sample, "name": MARKUP[0] * 20, "phase": MARKUP[1]})
+    services.append({**sample, "name": MARKUP[0] * 20, "note": MARKUP[1]})
 
     def answer(route: Route) -> None:
         route.fulfill(json={**fleet, "services": services})

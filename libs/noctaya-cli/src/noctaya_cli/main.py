@@ -16,19 +16,15 @@ from noctaya_cli.commands import (
     explain,
     keys,
     logs,
-    pin,
-    ps,
+    override,
     remove,
     run,
     service,
-    sleep,
     status,
-    stop,
     top,
     ui,
     usage,
     validate,
-    wake,
 )
 from noctaya_cli.commands import list as listing
 from noctaya_cli.shipped import locations
@@ -60,15 +56,14 @@ def noctaya(
 
 
 _PARSERS = {run: run.RunCommand, add: run.RunCommand, service: service.ServiceCommand}
-_OLLAMA_NAMES = {add: "pull", remove: "rm", listing: "ls"}
-_MODULES = (add, run, deploy, listing, ps, remove, service, cache, validate, status, explain, logs, doctor)
-for _module in (*_MODULES, top, usage, ui, wake, pin, stop, sleep, check_standby):
+_OLLAMA_NAMES = {"add": "pull", "remove": "rm", "list": "ls"}
+_MODULES = (add, run, deploy, listing, remove, service, cache, validate, status, explain, logs, doctor)
+for _module in (*_MODULES, top, usage, ui, override, check_standby):
     for _command, _line in _module.COMMANDS.items():
-        app.command("list" if _module is listing else None, short_help=_line, cls=_PARSERS.get(_module))(
-            _command
-        )
-        if _module in _OLLAMA_NAMES:
-            app.command(_OLLAMA_NAMES[_module], hidden=True, cls=_PARSERS.get(_module))(_command)
+        _name = "list" if _command is listing.list_models else _command.__name__.replace("_", "-")
+        app.command(_name, short_help=_line, cls=_PARSERS.get(_module))(_command)
+        if _name in _OLLAMA_NAMES:
+            app.command(_OLLAMA_NAMES[_name], hidden=True, cls=_PARSERS.get(_module))(_command)
 app.add_typer(keys.app)
 
 

@@ -248,6 +248,8 @@ async def test_a_model_is_tried_through_the_api_server_with_its_key(
     assert api.api_key == "sk-1"
     assert (await ask(json={"prompt": "hi", "chat": False})).text == "data: [DONE]\n"
     assert api.api_key is None
+    api.texts[f"{GATEWAY}/embeddings"] = one_long_line = "0.125," * 40_000
+    assert (await ask(json={"prompt": "hi", "task": "embed"})).text == one_long_line
     monkeypatch.setattr(answers, "MAX_BYTES", 5)
     assert "far longer" in message(await ask(json={"prompt": "hi"}))
     api.forbidden.add("POST")

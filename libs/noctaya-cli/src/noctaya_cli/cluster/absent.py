@@ -16,7 +16,8 @@ from noctaya_cli.cluster.access import (
     service_path,
     services_path,
 )
-from noctaya_cli.views.objects import Object
+from noctaya_cli.text.words import listed
+from noctaya_cli.views.objects import Object, key_of
 
 NOT_INSTALLED: Final = "this cluster has no LLMServices: the CRDs of Noctaya are not installed"
 SHOWN: Final = 5
@@ -41,16 +42,16 @@ def absent(cluster: Reader, namespace: str, name: str) -> ClusterError:
         return ClusterError(f"{name} is an LLMGateway, not an LLMService: `noctaya status` shows both")
     known = everywhere or here or []
     if elsewhere := sorted({space for space, each in known if each == name and space != namespace}):
-        return ClusterError(f"{said}; there is one in {_listed(elsewhere)}: add -n {elsewhere[0]}")
+        return ClusterError(f"{said}; there is one in {listed(elsewhere)}: add -n {elsewhere[0]}")
     names = sorted({each for space, each in known if space == namespace})
     close = get_close_matches(name, names, n=SHOWN)
     if close or names:
-        return ClusterError(f"{said}; there is {_listed(close or names)}")
+        return ClusterError(f"{said}; there is {listed(close or names)}")
     return ClusterError(said)
 
 
 def elsewhere(cluster: Reader) -> str:
-    """A hint for who finds a namespace without services; empty when there is none to give."""
+    """Give a hint for a namespace without services; empty when there is none to give."""
     count = len(_looked(cluster, None) or ())
     if not count:
         return ""
@@ -59,7 +60,7 @@ def elsewhere(cluster: Reader) -> str:
 
 def _is_gateway(cluster: Reader, namespace: str, name: str) -> bool:
     try:
-        return (namespace, name) in map(_key, cluster.items(gateways_path(namespace)))
+        return (namespace, name) in map(key_of, cluster.items(gateways_path(namespace)))
     except ClusterError:
         return False
 
@@ -67,19 +68,9 @@ def _is_gateway(cluster: Reader, namespace: str, name: str) -> bool:
 def _looked(cluster: Reader, namespace: str | None) -> list[tuple[str, str]] | None:
     """Namespace and name of services, as far as they may be listed; None where the kind is not known."""
     try:
-        return [_key(each) for each in cluster.items(services_path(namespace))]
+        return [key_of(each) for each in cluster.items(services_path(namespace))]
     except NotThere:
         return None
     except ClusterError:
-        # Only a hint is lost: who asks has been told already that the service is not there.
+        # Only a hint is lost: the error says already that the service is not there.
         return []
-
-
-def _key(service: Object) -> tuple[str, str]:
-    metadata = service.get("metadata") or {}
-    return str(metadata.get("namespace")), str(metadata.get("name"))
-
-
-def _listed(names: list[str]) -> str:
-    more = f" and {len(names) - SHOWN} more" if len(names) > SHOWN else ""
-    return ", ".join(names[:SHOWN]) + more

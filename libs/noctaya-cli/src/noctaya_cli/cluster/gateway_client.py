@@ -37,7 +37,7 @@ from noctaya_cli.cluster.access import (
     core_path,
 )
 from noctaya_cli.views.demand import MAX_COUNT
-from noctaya_cli.views.objects import Object
+from noctaya_cli.views.objects import Object, field, key_of
 
 T = TypeVar("T")
 
@@ -193,11 +193,10 @@ class PodGateway(GatewayClient):
 
     def __init__(self, cluster: Reader, pod: Object, *, service: str = "") -> None:
         super().__init__(service)
-        metadata = pod.get("metadata") or {}
         self._cluster = cluster
-        self._namespace = str(metadata.get("namespace"))
-        self._path = f"{core_path('pods', self._namespace)}/{metadata.get('name')}"
-        is_scaler = names.LABEL_SCALER in (metadata.get("labels") or {})
+        self._namespace, name = key_of(pod)
+        self._path = f"{core_path('pods', self._namespace)}/{name}"
+        is_scaler = names.LABEL_SCALER in field(pod, "metadata", "labels")
         self._port = names.AGGREGATOR_PORT if is_scaler else operations_port(pod)
 
     def post(

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple, TypeVar
 from noctaya_api import names
 
 from noctaya_cli.cluster.access import Reader, core_path
-from noctaya_cli.views.objects import Object
+from noctaya_cli.views.objects import Object, field, key_of
 
 T = TypeVar("T")
 
@@ -45,11 +45,10 @@ def ask_each(pods: Sequence[Object], ask: Callable[[Object], T]) -> list[tuple[O
 
 def gateway_of(pod: Object) -> Gateway:
     """Name the gateway of which a Pod is a replica."""
-    metadata = pod.get("metadata") or {}
-    labels = metadata.get("labels") or {}
+    labels = field(pod, "metadata", "labels")
     shared = labels.get(names.LABEL_LLMGATEWAY)
     name = shared or labels.get(names.LABEL_GATEWAY) or ""
-    return Gateway(str(metadata.get("namespace") or ""), str(name), bool(shared))
+    return Gateway(key_of(pod)[0], str(name), bool(shared))
 
 
 def gateways_of(namespace: str, service: str, llmgateway: str) -> tuple[Gateway, ...]:
@@ -62,25 +61,23 @@ def pods_by_service(pods: list[Object]) -> dict[tuple[str, str], list[Object]]:
     """Pods of gateways or scalers that stay, by namespace and service; shared ones by their LLMGateway."""
     found: dict[tuple[str, str], list[Object]] = {}
     for pod in pods:
-        meta = pod.get("metadata") or {}
-        labels = meta.get("labels") or {}
-        service = next(filter(None, map(labels.get, _OWNERS)), None)
-        if not meta.get("deletionTimestamp"):
-            found.setdefault((str(meta.get("namespace")), str(service)), []).append(pod)
+        service = next(filter(None, map(field(pod, "metadata", "labels").get, _OWNERS)), None)
+        if not field(pod, "metadata").get("deletionTimestamp"):
+            found.setdefault((key_of(pod)[0], str(service)), []).append(pod)
     return found
 
 
 def name_of(pod: Object) -> str:
     """Name of a Pod."""
-    return str((pod.get("metadata") or {}).get("name"))
+    return key_of(pod)[1]
 
 
 def is_ready(pod: Object) -> bool:
     """Whether a Pod takes requests."""
-    conditions = (pod.get("status") or {}).get("conditions") or []
+    conditions = field(pod, "status").get("conditions") or []
     return any(each.get("type") == "Ready" and each.get("status") == "True" for each in conditions)
 
 
 def has_address(pod: Object) -> bool:
     """Whether a Pod can be asked. The API server refuses to pass a request on to one without an IP."""
-    return is_ready(pod) or bool((pod.get("status") or {}).get("podIP"))
+    return is_ready(pod) or bool(field(pod, "status").get("podIP"))

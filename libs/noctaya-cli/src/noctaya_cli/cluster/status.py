@@ -29,10 +29,9 @@ from noctaya_cli.cluster.access import (
 from noctaya_cli.cluster.gateway_client import ACTIVITY, METRICS, SERVICES, Metrics, Page, PodGateway
 from noctaya_cli.cluster.pods import ask_each, gateway_of, gateway_pods, gateways_of, is_ready, own_pods
 from noctaya_cli.views.demand import GatewayNumbers, LastRequest, last_request
-from noctaya_cli.views.gateway_trouble import with_numbers
 from noctaya_cli.views.gateway_view import GatewayView, gateway_view_of
 from noctaya_cli.views.objects import Object
-from noctaya_cli.views.service_view import ServiceView, view_of
+from noctaya_cli.views.service_view import ServiceView, view_of, with_numbers
 from noctaya_cli.views.status import Fleet, problems_first
 
 T = TypeVar("T")

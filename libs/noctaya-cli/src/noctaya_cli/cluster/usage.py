@@ -25,8 +25,8 @@ from noctaya_cli.cluster.pods import (
     has_address,
     name_of,
 )
-from noctaya_cli.views.objects import Object
-from noctaya_cli.views.usage.counting import Key, Reading, entries_of, key_of, report_of, some_of
+from noctaya_cli.views.objects import Object, key_of
+from noctaya_cli.views.usage.counting import Key, Reading, entries_of, report_of, some_of
 from noctaya_cli.views.usage.report import ServiceRow, Traffic, UsageReport
 
 _FORBIDDEN: Final = (

@@ -1,8 +1,10 @@
-"""`noctaya list`."""
+"""`noctaya list` and `noctaya ps`."""
 
 from __future__ import annotations
 
 import os
+from collections.abc import Callable
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -50,6 +52,33 @@ def list_models(
         note(hint)
 
 
+def ps(
+    output: Output = Format.TEXT,
+    namespace: Namespace = None,
+    kubeconfig: Kubeconfig = None,
+    context: Context = None,
+) -> None:
+    """List the models that take memory on this machine, how much, and when they sleep.
+
+    With -n, --context or --kubeconfig, list those of a cluster.
+    """
+    from noctaya_cli.control.choice import NO_RUN, Place, local_controls  # noqa: PLC0415
+    from noctaya_cli.control.file.listing import run_rows  # noqa: PLC0415
+    from noctaya_cli.views.model_list import draw_loaded, loaded_json, rows_of  # noqa: PLC0415
+
+    place = Place(namespace=namespace, kubeconfig=kubeconfig, context=context)
+    with exit_on_error(role=OBSERVER):
+        runs = local_controls(place)
+        groups = [rows_of(place.cluster().fleet())] if place.only_cluster else map(run_rows, runs)
+        rows, now = [row for group in groups for row in group], datetime.now(UTC)
+    if output is Format.JSON:
+        show_json(loaded_json(rows, now))
+        return
+    show(draw_loaded(rows, now=now, width=terminal_width()))
+    if not runs and not place.only_cluster:
+        note(NO_RUN)
+
+
 def _local_rows(file: Path | None) -> tuple[list[ModelRow], str]:
     """The rows, and what to do next."""
     from noctaya_cli.control.choice import Place, local_controls  # noqa: PLC0415
@@ -73,4 +102,7 @@ def _local_rows(file: Path | None) -> tuple[list[ModelRow], str]:
     return rows, hint if rows else f"there is no model yet; {command_for(path, 'add SOURCE')} adds one"
 
 
-COMMANDS = {list_models: "List the models, with their size and state."}
+COMMANDS: dict[Callable[..., None], str] = {
+    list_models: "List the models, with their size and state.",
+    ps: "List the models that take memory.",
+}

@@ -18,6 +18,7 @@ from noctaya_cli.control.interface import Control
 from noctaya_cli.control.local import LocalControl
 from noctaya_cli.local.log_files import replica_logs
 from noctaya_cli.local.runs import Run, read_runs
+from noctaya_cli.text.words import listed
 
 if TYPE_CHECKING:
     from noctaya_cli.control.cluster import ClusterControl
@@ -84,7 +85,7 @@ def local_controls(place: Place) -> list[LocalControl]:
 
 
 def choose(place: Place, name: str, purpose: Purpose, *, remark: Callable[[str], None]) -> Control:
-    """The place of the service `name`. `remark` is told when another place might have been meant.
+    """The place of the service `name`. `remark` is called when another place might have been meant.
 
     Raises:
         ClusterError: there is no such service, or it is not clear which one is meant.
@@ -153,6 +154,4 @@ def _not_here(name: str, live: Sequence[Run], place: Place) -> str:
     names = sorted({service.name for run in live for service in run.state.services})
     if close := get_close_matches(name, names, n=NAMES_SHOWN):
         return f"there is no {name} on this machine (did you mean {' or '.join(close)}?)"
-    shown = ", ".join(names[:NAMES_SHOWN])
-    more = f" and {len(names) - NAMES_SHOWN} more" if len(names) > NAMES_SHOWN else ""
-    return f"there is no {name} on this machine" + (f" (there is {shown}{more})" if shown else "")
+    return f"there is no {name} on this machine" + (f" (there is {listed(names)})" if names else "")

@@ -107,6 +107,10 @@ class ClusterControl:
             raise ClusterError(f"no operator has taken up the request to stop {name}; run `noctaya doctor`")
         return "waiting for the operator", False
 
+    def crowding(self, name: str) -> str:
+        """Give no warning, since only the scheduler knows a cluster's room."""
+        return ""
+
     def gateway(self, service: ServiceView) -> GatewayClient:
         """Find a ready Pod among the service's gateways."""
         own = gateways_of(*service.key, service.gateway)

@@ -16,6 +16,7 @@ from noctaya_cli.manifests.shared_gateway import keys_of, served_by
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.fields import suggestion
 from noctaya_cli.models.file.key_file import with_key, without_key
+from noctaya_cli.text.words import listed
 
 T = TypeVar("T", LLMGateway, LLMService)
 
@@ -71,8 +72,7 @@ class ClusterKeys:
                 group = "these keys apply to" if keys.secret_ref == self._ref else "other keys apply to"
             groups.setdefault(group, []).append(service.name)
         for group, names in sorted(groups.items(), reverse=True):
-            more = f" and {len(names) - _MOST_NAMED} more" if len(names) > _MOST_NAMED else ""
-            yield f"{group}: {', '.join(names[:_MOST_NAMED])}{more}"
+            yield f"{group}: {listed(names, most=_MOST_NAMED)}"
         if changed and self.required:
             yield "the change takes up to two minutes to reach the gateways"
         elif changed:

@@ -65,5 +65,8 @@ class Control(Protocol):
     def stop_progress(self, name: str, token: str) -> tuple[str, bool]:
         """A line about a stop, and whether it is done."""
 
+    def crowding(self, name: str) -> str:
+        """Warn if keeping `name` awake lacks room, or leaves none for another service; else empty."""
+
     def gateway(self, service: ServiceView) -> GatewayClient:
         """Return the client of one gateway process, whose pages list only this service."""

@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import fcntl
 import time
-from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -20,7 +19,7 @@ from noctaya_cli.local.request_files import RequestFiles
 from noctaya_cli.local.runs import Run, RunningService, RunState, read_run
 from noctaya_cli.views.demand import last_request
 from noctaya_cli.views.hint import Target
-from noctaya_cli.views.memory import Holder
+from noctaya_cli.views.memory import parts_by_service
 from noctaya_cli.views.objects import Object
 from noctaya_cli.views.service_view import ServiceView
 from noctaya_cli.views.status import Fleet
@@ -151,10 +150,7 @@ class LocalControl:
 
     def _views(self, state: RunState, services: Sequence[RunningService]) -> Iterator[ServiceView]:
         """Add memory and last request to each service. The gateway is asked only if any is running."""
-        held = defaultdict[str, dict[str, Holder]](dict)
-        for device in state.memory:
-            for holder in device.holders:
-                held[holder.service][device.name] = holder
+        held = parts_by_service(state.memory)
         report, began = None, None
         with contextlib.suppress(ClusterError):
             if any(each.view.is_running for each in services):
@@ -162,7 +158,7 @@ class LocalControl:
                 began = self._gateway.read(USAGE).started
         now = self.now()
         for each in services:
-            view = replace(each.view, memory=held[each.name])
+            view = replace(each.view, memory=held.get(each.name, {}))
             if view.is_running:
                 # Without an answer, a request may have ended at any time until now.
                 activity = (report or {}).get("/".join(view.key))

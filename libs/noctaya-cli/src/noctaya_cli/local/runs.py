@@ -7,14 +7,14 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any, Final
 
+from noctaya_api.conditions import Phase
 from pydantic import BaseModel, ConfigDict, ValidationError
 
 from noctaya_cli.local.machine import is_running, state_directory
 from noctaya_cli.models.size import Capacity, Size
 from noctaya_cli.views.demand import GatewayNumbers
-from noctaya_cli.views.gateway_trouble import with_numbers
 from noctaya_cli.views.memory import DeviceMemory
-from noctaya_cli.views.service_view import Happening, ServiceView, view_of
+from noctaya_cli.views.service_view import Happening, ServiceView, view_of, with_numbers
 
 FILE: Final = "status.json"
 
@@ -77,7 +77,15 @@ class RunningService(_Document):
     @cached_property
     def view(self) -> ServiceView:
         """The service as all views show it."""
-        view = replace(view_of(self.object), events=self.events, vendor=self.vendor, context=self.context)
+        view = view_of(self.object)
+        view = replace(
+            view,
+            leaving=bool(self.replicas) and view.phase == Phase.SCALED_TO_ZERO,
+            events=self.events,
+            measured=self.measured_size,
+            vendor=self.vendor,
+            context=self.context,
+        )
         if self.demand is None or self.held is None or self.pending is None:
             return view
         numbers = GatewayNumbers(

@@ -18,11 +18,9 @@ from noctaya_api._shared.scaling.override import Override
 from noctaya_api.gateway_services import ListedService
 from noctaya_api.v1alpha1.llmservice_status import PrewarmStatus, StopState
 
-from noctaya_cli.local import notices
 from noctaya_cli.local.events import EventKind, EventLog
-from noctaya_cli.local.failure_watch import FailureWatch
 from noctaya_cli.local.gateway.process import Gateway
-from noctaya_cli.local.gateway_files import GatewayFiles
+from noctaya_cli.local.gateway_files import GatewayFiles, asleep_notice, prewarm_notice, refusal
 from noctaya_cli.local.gateway_watch import GatewayWatch
 from noctaya_cli.local.holds import Holds
 from noctaya_cli.local.log_files import replica_logs
@@ -45,7 +43,7 @@ from noctaya_cli.local.service_log import ServiceLog
 from noctaya_cli.local.status import Phase, ServiceStatus, classify_phase, prewarm_phase
 from noctaya_cli.local.supervision import Supervision
 from noctaya_cli.local.timeline import TimelineRecorder
-from noctaya_cli.local.trouble import Trouble
+from noctaya_cli.local.trouble import FailureWatch, Trouble
 from noctaya_cli.local.usage import UsageRecorder
 
 LONGEST_REST: Final = 600.0
@@ -346,7 +344,8 @@ class LocalService:
         if kind is EventKind.ACTIVATED:
             self._timelines.end(self.plan.name, time.monotonic())
             self._watch.activated()
-        self._emit(kind, **details)
+        if kind is not EventKind.SCALER_LOST or not self._gateway.stopping:
+            self._emit(kind, **details)
 
     def _override_changed(self, before: Override | None) -> None:
         if self._opened:
@@ -362,7 +361,7 @@ class LocalService:
         if self._stopper.state is StopState.STOPPING:
             self._files.forget_failures()
         deadline = datetime.now(UTC) + timedelta(seconds=self.plan.endpoint.activation_timeout)
-        if reason := notices.refusal(override, self._prewarm, deadline=deadline):
+        if reason := refusal(override, self._prewarm, deadline=deadline):
             self._files.refuse(reason)
         if self._supervision is not None:
             self._supervision.preload = self.plan.preload
@@ -394,8 +393,8 @@ class LocalService:
     def _publish_notice(self) -> None:
         """A sleep and missing weights come first: no turn would wake the service."""
         self._files.notice(
-            notices.asleep_notice(self._clock.override)
-            or notices.prewarm_notice(self._prewarm, datetime.now(UTC))
+            asleep_notice(self._clock.override)
+            or prewarm_notice(self._prewarm, datetime.now(UTC))
             or self._stopper.notice
             or self._turn_notice
         )

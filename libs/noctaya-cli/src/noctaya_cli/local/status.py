@@ -30,7 +30,7 @@ from pydantic.alias_generators import to_camel
 
 from noctaya_cli.local.display.sentences import describe
 from noctaya_cli.local.events import Event, EventKind
-from noctaya_cli.local.notices import prewarm_failure
+from noctaya_cli.local.gateway_files import prewarm_failure
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.replicas.failure import Failure
 from noctaya_cli.local.replicas.replica import Replica, ReplicaPhase

@@ -13,7 +13,6 @@ from noctaya_cli.cluster.access import TIMEOUT, ClusterError
 from noctaya_cli.control import keeping
 from noctaya_cli.control.interface import Control
 from noctaya_cli.control.keeping import restart_cause
-from noctaya_cli.control.local import LocalControl
 from noctaya_cli.ui.work import Busy, Threads
 from noctaya_cli.views.service_view import view_of
 
@@ -75,7 +74,7 @@ def _keep(button: Button, control: Control, name: str) -> tuple[keeping.Outcome,
         outcome = keeping.change(control, name, keeping.pin(1, None) if button == "pin" else keeping.unpin)
     sentence = keeping.sentence(outcome, control.target)
     pinned = outcome.keep is not None and not outcome.keep.yielding
-    if pinned and isinstance(control, LocalControl) and (crowding := control.crowding(name)):
+    if pinned and (crowding := control.crowding(name)):
         sentence += f" But {crowding}."
     return outcome, sentence
 

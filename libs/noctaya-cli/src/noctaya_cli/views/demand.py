@@ -11,6 +11,8 @@ from noctaya_api._shared.turns.gateways import Activity
 from noctaya_api.gateway_services import ListedService
 from noctaya_api.v1alpha1.llmservice_status import ActivationRecord
 
+from noctaya_cli.text.words import counted
+
 MAX_COUNT: Final = 2**53
 """No real counter gets this far, and JSON readers keep smaller numbers exact."""
 
@@ -59,7 +61,7 @@ class GatewayNumbers:
     def text(self) -> str:
         """The open requests in words, such as `1 request running, 2 requests queued`."""
         counts = [(self.running, "running"), (self.held, "queued")]
-        parts = [f"{count} request{'s' * (count != 1)} {what}" for count, what in counts if count]
+        parts = [f"{counted(count, 'request')} {what}" for count, what in counts if count]
         return ", ".join(parts) or "no requests"
 
     def __add__(self, other: GatewayNumbers) -> GatewayNumbers:

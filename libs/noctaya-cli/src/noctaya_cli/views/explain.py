@@ -12,11 +12,14 @@ from noctaya_api.activation_timeline import phases
 from noctaya_api.turns import Obstacle
 from noctaya_api.v1alpha1.llmservice_status import ActivationRecord, PrewarmState, StandbyState
 
+from noctaya_cli.models.size import Size
 from noctaya_cli.text.sizes import size_text
 from noctaya_cli.text.status_text import schedule_lines, standby_text, turn_text
 from noctaya_cli.text.terminal import folded
+from noctaya_cli.text.words import counted
 from noctaya_cli.views.gateway_view import GatewayView
 from noctaya_cli.views.hint import DEFAULT, Target
+from noctaya_cli.views.memory import RAM
 from noctaya_cli.views.next_sleep import next_sleep, sleep_sentence
 from noctaya_cli.views.service_advice import advice_on
 from noctaya_cli.views.service_view import Problem, ServiceView
@@ -108,7 +111,6 @@ def facts_of(found: Explanation) -> dict[str, str]:
     """Say each thing that is true of the service now, under its label; the page shows the same."""
     service, now = found.service, found.now
     sleep = next_sleep(service, now)
-    memory = (f"{size_text(each.size)} of {name} ({each.origin})" for name, each in service.memory.items())
     facts = {
         "Model": service.model,
         "Task": service.task,
@@ -116,7 +118,7 @@ def facts_of(found: Explanation) -> dict[str, str]:
         "URL": service.url,
         "Gateway": _gateway_line(found.gateway) if found.gateway else service.gateway,
         "Demand": _demand_line(found),
-        "Memory": ", ".join(memory),
+        "Memory": _memory_line(service),
         "Standby": service.standby_period and standby_line(service),
         "Kept": service.kept(now),
         "Schedule": "; ".join(schedule_lines(service.schedule)),
@@ -169,7 +171,7 @@ def _problem_json(problem: Problem, found: Explanation) -> dict[str, str | None]
 
 
 def _gateway_line(gateway: GatewayView) -> str:
-    services = f"{gateway.services} service{'s' if gateway.services != 1 else ''}"
+    services = counted(gateway.services, "service")
     return f"{gateway.name}, {gateway.url} ({services}, {gateway.ready} of {gateway.replicas} Pods ready)"
 
 
@@ -178,9 +180,20 @@ def _demand_line(found: Explanation) -> str:
         return ""
     if found.target.local:
         return numbers.text
-    total = f"{numbers.demand} at {numbers.gateways} gateway{'s' if numbers.gateways != 1 else ''}"
+    total = f"{numbers.demand} at {counted(numbers.gateways, 'gateway')}"
     rest = "; the rest is for clients that may come back" if numbers.demand > numbers.pending else ""
     return f"{total} ({numbers.text}{rest})" if numbers.demand or numbers.pending else total
+
+
+def _memory_line(service: ServiceView) -> str:
+    """Say what the run counts on each device, with the measurement beside an estimate."""
+    parts, seen = [], service.measured or Size()
+    for name, holder in service.memory.items():
+        used = seen.host if name == RAM else seen.remains if holder.on_standby else seen.device
+        remark = f"; it used {size_text(used)} after its start" if used and not holder.is_measured else ""
+        where = "of" if name == RAM else "on"
+        parts.append(f"{size_text(holder.size)} {where} {name} ({holder.origin}{remark})")
+    return ", ".join(parts)
 
 
 def _weights_line(prewarm: Mapping[str, Any]) -> str:

@@ -9,9 +9,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from noctaya_cli.views.objects import Object
+from noctaya_cli.views.objects import Object, field, integer_of
 from noctaya_cli.views.remedies import NAME_LEADS_NOWHERE
-from noctaya_cli.views.service_view import Problem, integer_of, mapping_at, problems_of
+from noctaya_cli.views.service_view import Problem, problems_of
 
 NAMES: Final = "Names"
 """In place of a condition's type."""
@@ -36,8 +36,8 @@ class GatewayView:
 
 def gateway_view_of(gateway: Object) -> GatewayView:
     """The view of a raw LLMGateway."""
-    metadata, spec, status = (mapping_at(gateway, part) for part in ("metadata", "spec", "status"))
-    unreachable = {str(name): str(why) for name, why in mapping_at(status, "unreachableNames").items()}
+    metadata, spec, status = (field(gateway, part) for part in ("metadata", "spec", "status"))
+    unreachable = {str(name): str(why) for name, why in field(status, "unreachableNames").items()}
     problems = () if metadata.get("deletionTimestamp") else problems_of(status, subject="gateway", quiet=())
     if unreachable:
         listed = "; ".join(f"{name}: {why}" for name, why in list(unreachable.items())[:SHOWN])

@@ -68,6 +68,15 @@ def amount_text(holders: Sequence[Holder]) -> str:
     return sign + size_text(sum(each.size for each in holders))
 
 
+def parts_by_service(devices: Sequence[DeviceMemory]) -> dict[str, dict[str, Holder]]:
+    """Sort the parts that the bars show by their service, and then by the name of their device."""
+    found: dict[str, dict[str, Holder]] = {}
+    for device in devices:
+        for holder in _holders(device.holders):
+            found.setdefault(holder.service, {})[device.name] = holder
+    return found
+
+
 def draw_memory(devices: Sequence[DeviceMemory], *, width: int | None, brief: bool = False) -> Iterator[str]:
     """A bar for each device, and unless `brief` a line for each of its parts."""
     if not devices:

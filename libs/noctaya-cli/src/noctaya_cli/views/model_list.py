@@ -16,7 +16,7 @@ from noctaya_cli.views.service_view import ServiceView
 from noctaya_cli.views.state import State
 from noctaya_cli.views.status import Fleet
 
-ESTIMATE_NOTE: Final = "~ is an estimate of the most that the model takes; it may use less so far."
+ESTIMATE_NOTE: Final = "~ marks an estimate of the most that a model takes; it may be using less."
 _JSON_STATES: Final[Mapping[str, str]] = {
     Phase.PREWARMING: "downloading",
     Phase.SCALED_TO_ZERO: "not loaded",
@@ -116,7 +116,9 @@ def loaded_json(rows: Sequence[ModelRow], now: datetime) -> list[dict[str, Any]]
 def _loaded(rows: Sequence[ModelRow]) -> Iterator[tuple[ModelRow, ServiceView]]:
     """Yield the models that take memory."""
     for row in rows:
-        if row.view and (row.view.is_running or row.view.phase in {Phase.LOADING, Phase.READY}):
+        if row.view and (
+            row.view.memory or row.view.is_running or row.view.phase in {Phase.LOADING, Phase.READY}
+        ):
             yield row, row.view
 
 

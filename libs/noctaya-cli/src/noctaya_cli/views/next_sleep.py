@@ -105,9 +105,10 @@ def sleep_sentence(sleep: NextSleep, now: datetime) -> str:
     """Both steps and their cause."""
     if sleep.at == math.inf:
         return _WITHOUT_TIME[sleep.cause]
-    steps = ((State.STANDBY, sleep.standby_at), (State.ASLEEP, sleep.zero_at))
+    has_standby = sleep.on_standby or sleep.standby_at < math.inf
+    steps = ((f"{State.STANDBY} ", sleep.standby_at), (f"{State.ASLEEP} " * has_standby, sleep.zero_at))
     times = (
-        f"{step} {_from_now(at, now)}" + (f" ({_time(at)})" if at > now.timestamp() else "")
+        f"{step}{_from_now(at, now)}" + (f" ({_time(at)})" if at > now.timestamp() else "")
         for step, at in steps
         if at < math.inf
     )

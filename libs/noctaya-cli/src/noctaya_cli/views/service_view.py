@@ -6,7 +6,7 @@ Read leniently from the raw object: a status written by another version must sti
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any, Final
 
@@ -29,6 +29,7 @@ from noctaya_api.v1alpha1.llmservice_status import (
 )
 from pydantic import ValidationError
 
+from noctaya_cli.models.size import Size
 from noctaya_cli.text.status_text import (
     is_at_rest,
     keep_text,
@@ -39,6 +40,7 @@ from noctaya_cli.text.status_text import (
 )
 from noctaya_cli.views.demand import GatewayNumbers, LastRequest
 from noctaya_cli.views.memory import Holder
+from noctaya_cli.views.objects import field, integer_of, key_of
 from noctaya_cli.views.remedies import CommandReason
 from noctaya_cli.views.state import STATE_OF_PHASE, State
 from noctaya_cli.views.waterfall import CALLED_OFF, age
@@ -50,8 +52,13 @@ QUIET = frozenset(
 """Reasons of Ready=False that are no problem by themselves."""
 ENGINE_FAILED: Final = "EngineFailed"
 """The reason of the problem that `status.lastFailure` tells."""
+_HOLD_UP_A_START: Final = frozenset({ObservationReason.SCHEDULING_DELAYED, CommandReason.KEDA_NOT_LISTENING})
 DELETING: Final = "Deleting"
 """In place of the phase of an object that is being deleted."""
+_GATEWAY: Final = "Gateway"
+"""In place of a condition's type."""
+_NOT_UP_TO_KEDA: Final = frozenset({ObservationReason.NODE_LOST, ObservationReason.ENGINE_UNRESPONSIVE})
+"""Reasons for which no replica is ready although KEDA has asked for one."""
 DEFAULT_SLOTS: Final = 100
 """`endpoint.maxQueue` of an object that was stored before the CRD had its default."""
 
@@ -112,33 +119,37 @@ class ServiceView:
     prewarm: Mapping[str, Any]
     keep: Mapping[str, Any]
     """`status.keep`; empty while demand decides."""
-    gateway: str = ""
+    gateway: str
     """The LLMGateway that serves its clients; empty while it has a gateway of its own."""
-    turn: Mapping[str, Any] = field(default_factory=dict)
+    turn: Mapping[str, Any]
     """`status.turn`; empty while the service neither waits for accelerators nor gives its own."""
-    schedule: Mapping[str, Any] = field(default_factory=dict)
+    schedule: Mapping[str, Any]
     """`status.schedule`; empty without schedules."""
-    last_failure: Mapping[str, Any] = field(default_factory=dict)
+    last_failure: Mapping[str, Any]
     """`status.lastFailure`; empty once a start has succeeded."""
-    last_stop: Mapping[str, Any] = field(default_factory=dict)
+    last_stop: Mapping[str, Any]
     """`status.lastStop`; empty before the first `noctaya stop`."""
-    task: str = ""
+    task: str
     """`spec.model.task`; empty if it is unknown."""
-    minimum: int = 0
-    url: str = ""
-    standby_period: str = ""
+    minimum: int
+    url: str
+    standby_period: str
     """`spec.scaling.standby`; empty without standby."""
-    standby: Mapping[str, Any] = field(default_factory=dict)
+    standby: Mapping[str, Any]
     """`status.standby`; empty without a resident replica."""
-    delay: str = ""
+    leaving: bool
+    """Whether a replica that is no longer wanted still finishes its requests."""
+    delay: str
     """Why no replica starts, where neither a turn nor a problem says so."""
     numbers: GatewayNumbers | None = None
     """None if no gateway was asked, or none has answered."""
-    last_request: LastRequest = field(default_factory=LastRequest)
+    last_request: LastRequest = LastRequest()  # noqa: RUF009 - it is frozen
     events: tuple[Happening, ...] = ()
     """The latest ones, the newest first."""
-    memory: Mapping[str, Holder] = field(default_factory=dict)
+    memory: Mapping[str, Holder]
     """On this machine: what the run counts for it, by the name of each device."""
+    measured: Size | None = None
+    """On this machine: what a replica was seen to take after a start."""
     vendor: str = ""
     """On this machine: of its accelerators."""
     context: int | None = None
@@ -153,22 +164,34 @@ class ServiceView:
     def state(self) -> State:
         """The word for what it is doing."""
         state = STATE_OF_PHASE.get(self.phase, State.UNKNOWN)
-        yields = self.turn.get("state") == TurnState.GIVING and self.ready <= 1
-        ends = self.stopping or yields or (self.asleep and self.ready)
-        if self.phase == DELETING or (ends and state in {State.STARTING, State.AWAKE, State.STANDBY}):
+        if self.phase == DELETING:
             return State.STOPPING
-        if state not in {State.ASLEEP, State.STARTING, State.STANDBY} or self.asleep:
+        if state in {State.FAILED, State.DOWNLOADING, State.UNKNOWN}:
             return state
+        turn, standby = self.turn.get("state"), self.standby.get("state")
+        yields = turn == TurnState.GIVING and self.ready <= 1 and state is not State.ASLEEP
         if (
-            self.turn.get("state") == TurnState.WAITING
-            or self.standby.get("state") == StandbyState.WAITING
-            or any(each.reason == ObservationReason.SCHEDULING_DELAYED for each in self.problems)
+            self.stopping
+            or yields
+            or (self.asleep and self.ready)
+            or (self.leaving and state is State.ASLEEP)
         ):
-            return State.WAITING
-        # The phase follows a request only when a replica is asked for, and a wake not at all.
-        wanted = self.standby.get("state") == StandbyState.WAKING or (self.numbers and self.numbers.held)
-        unheard = any(each.reason == CommandReason.KEDA_NOT_LISTENING for each in self.problems)
-        return (State.WAITING if unheard else State.STARTING) if wanted else state
+            return State.STOPPING
+        if state is State.AWAKE or self.asleep:
+            return state
+        # The phase follows a request only once a replica is asked for, and does not follow a wake.
+        if standby == StandbyState.WAKING or (
+            state is not State.WAITING and self.numbers and self.numbers.held
+        ):
+            state = State.STARTING
+        is_held_up = state is State.STARTING and any(
+            each.reason in _HOLD_UP_A_START for each in self.problems
+        )
+        return (
+            State.WAITING
+            if is_held_up or turn == TurnState.WAITING or standby == StandbyState.WAITING
+            else state
+        )
 
     @property
     def is_running(self) -> bool:
@@ -250,39 +273,42 @@ class ServiceView:
 
 def view_of(service: Mapping[str, Any]) -> ServiceView:
     """The view of a raw LLMService."""
-    metadata, spec = mapping_at(service, "metadata"), mapping_at(service, "spec")
-    status = mapping_at(service, "status")
-    source = mapping_at(mapping_at(spec, "model"), "source")
+    metadata, spec = field(service, "metadata"), field(service, "spec")
+    status = field(service, "status")
+    source = field(spec, "model", "source")
     generation, going = metadata.get("generation"), bool(metadata.get("deletionTimestamp"))
-    delays = (each.get("message") for each in _conditions(status) if each.get("reason") == Reason.PENDING)
+    messages = {str(each.get("reason")): str(each.get("message") or "") for each in _conditions(status)}
+    namespace, name = key_of(service)
     return ServiceView(
         stored=service,
-        delay=str(next(delays, None) or ""),
-        namespace=str(metadata.get("namespace") or ""),
-        name=str(metadata.get("name") or ""),
+        memory={},
+        leaving=KeepReason.FALLING_ASLEEP in messages,
+        delay=messages.get(Reason.PENDING, ""),
+        namespace=namespace,
+        name=name,
         phase=DELETING if going else str(status.get("phase") or "Unknown"),
         runtime=str(status.get("resolvedRuntime") or "-"),
         model=str(source.get("uri") or "-"),
-        task=str(mapping_at(spec, "model").get("task") or ""),
+        task=str(field(spec, "model").get("task") or ""),
         ready=integer_of(status.get("replicas")),
-        maximum=integer_of(mapping_at(spec, "scaling").get("max"), 1),
-        slots=integer_of(mapping_at(spec, "endpoint").get("maxQueue"), DEFAULT_SLOTS),
+        maximum=integer_of(field(spec, "scaling").get("max"), 1),
+        slots=integer_of(field(spec, "endpoint").get("maxQueue"), DEFAULT_SLOTS),
         stale=bool(generation) and status.get("observedGeneration", generation) != generation,
         activation=_activation(status.get("lastActivation")),
         former=_former(status),
         # What its conditions say while its objects go one after the other is true and no trouble.
         problems=() if going else (*problems_of(status), *_engine_failure(status), *_stalled_turn(status)),
-        prewarm=mapping_at(status, "prewarm"),
-        keep=mapping_at(status, "keep"),
+        prewarm=field(status, "prewarm"),
+        keep=field(status, "keep"),
         gateway=str(status.get("gateway") or ""),
-        turn=mapping_at(status, "turn"),
-        schedule=mapping_at(status, "schedule"),
-        last_failure=mapping_at(status, "lastFailure"),
-        last_stop=mapping_at(status, "lastStop"),
-        minimum=integer_of(mapping_at(spec, "scaling").get("min")),
+        turn=field(status, "turn"),
+        schedule=field(status, "schedule"),
+        last_failure=field(status, "lastFailure"),
+        last_stop=field(status, "lastStop"),
+        minimum=integer_of(field(spec, "scaling").get("min")),
         url=str(status.get("endpointURL") or ""),
-        standby_period=str(mapping_at(spec, "scaling").get("standby") or ""),
-        standby=mapping_at(status, "standby"),
+        standby_period=str(field(spec, "scaling").get("standby") or ""),
+        standby=field(status, "standby"),
     )
 
 
@@ -343,14 +369,14 @@ def _duration_text(record: ActivationRecord | None, now: datetime) -> str:
 
 
 def _engine_failure(status: Mapping[str, Any]) -> tuple[Problem, ...]:
-    if not (failure := mapping_at(status, "lastFailure")):
+    if not (failure := field(status, "lastFailure")):
         return ()
     message, since, remedy = (str(failure.get(name) or "") for name in ("message", "time", "remedy"))
     return (Problem(condition="Engine", reason=ENGINE_FAILED, message=message, since=since, remedy=remedy),)
 
 
 def _stalled_turn(status: Mapping[str, Any]) -> tuple[Problem, ...]:
-    if (turn := mapping_at(status, "turn")).get("reason") != Obstacle.STALLED:
+    if (turn := field(status, "turn")).get("reason") != Obstacle.STALLED:
         return ()
     return (Problem(condition="Turn", reason=CommandReason.TURN_STALLED, message=str(turn.get("message"))),)
 
@@ -375,12 +401,64 @@ def _conditions(status: Mapping[str, Any]) -> Sequence[Mapping[str, Any]]:
     return [each for each in raw if isinstance(each, Mapping)] if isinstance(raw, list) else []
 
 
-def mapping_at(parent: Mapping[str, Any], name: str) -> Mapping[str, Any]:
-    """Return a member that should be a mapping; an empty mapping if it is anything else."""
-    value = parent.get(name)
-    return value if isinstance(value, Mapping) else {}
+def with_numbers(
+    service: ServiceView, numbers: GatewayNumbers | None, streams: int | None = None
+) -> ServiceView:
+    """Add the numbers of a service's gateways, and the problems that they show.
+
+    `streams` are those that KEDA has open to the service. Both are None where they are not known.
+    """
+    if numbers is None:
+        return service
+    signs = (
+        key_file_problem(numbers.unreadable_keys, malformed=numbers.malformed_keys),
+        _full(service, numbers),
+        _unaware(service, numbers),
+        _unheard(service, numbers, streams),
+    )
+    return replace(service, numbers=numbers, problems=(*service.problems, *filter(None, signs)))
 
 
-def integer_of(value: object, default: int = 0) -> int:
-    """Return a value that should be a whole number, or else the default."""
-    return value if isinstance(value, int) and not isinstance(value, bool) else default
+def key_file_problem(unreadable: str, *, malformed: bool) -> Problem | None:
+    """What is wrong with a service's key file, given why a gateway can't read it, if it can't."""
+    if unreadable:
+        message = f"requests get 503: {unreadable}"
+        return Problem(condition=_GATEWAY, reason=CommandReason.KEY_FILE_UNREADABLE, message=message)
+    if malformed:
+        message = "the key file has an invalid line; the other lines apply"
+        return Problem(condition=_GATEWAY, reason=CommandReason.KEY_FILE_MALFORMED, message=message)
+    return None
+
+
+def _full(service: ServiceView, numbers: GatewayNumbers) -> Problem | None:
+    if numbers.fullest < service.slots:
+        return None
+    refused = f", {numbers.refused} requests refused so far" if numbers.refused else ""
+    where = "" if numbers.gateways == 1 else " at one of its gateways"
+    message = f"all {service.slots} slots for requests are taken{where}{refused}"
+    return Problem(condition=_GATEWAY, reason=CommandReason.QUEUE_FULL, message=message)
+
+
+def _unaware(service: ServiceView, numbers: GatewayNumbers) -> Problem | None:
+    """A shared gateway learns of a service from the operator; until then it knows no such model."""
+    if not numbers.unaware:
+        return None
+    pods = "1 Pod" if numbers.unaware == 1 else f"{numbers.unaware} Pods"
+    message = f"{pods} of the LLMGateway {service.gateway} did not get this service yet"
+    return Problem(condition=_GATEWAY, reason=CommandReason.NOT_AT_GATEWAY, message=message)
+
+
+def _unheard(service: ServiceView, numbers: GatewayNumbers, streams: int | None) -> Problem | None:
+    if service.ready or streams is None or streams or service.paused:
+        return None
+    if any(each.reason in _NOT_UP_TO_KEDA for each in service.problems):
+        return None
+    if numbers.demand:
+        message = (
+            f"demand is {numbers.demand}, no replica is there, and KEDA has no stream open to this service"
+        )
+    elif service.phase == Phase.SCALED_TO_ZERO and not service.problems:
+        message = "KEDA has no stream open to this service: the next cold request would wait"
+    else:
+        return None
+    return Problem(condition=_GATEWAY, reason=CommandReason.KEDA_NOT_LISTENING, message=message)

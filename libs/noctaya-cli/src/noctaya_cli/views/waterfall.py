@@ -28,7 +28,12 @@ MEANING: Final = {
     "first_byte": "the first answer began",
 }
 """What had happened at the end of each phase."""
-LOCAL_MEANING: Final = {**MEANING, "demand": "the run saw the request", "scheduling": "there was room for it"}
+LOCAL_MEANING: Final = {
+    **MEANING,
+    "demand": "the run saw the request",
+    "scheduling": "there was room for it",
+    "load": "the engine loaded the model",
+}
 CALLED_OFF: Final = "the start was called off before a replica was ready"
 """The message of a local activation that a sleep, a stop or an edit has ended, and that is no failure."""
 

@@ -21,10 +21,9 @@ from noctaya_cli.cluster.doctor.finding import (
     unknown,
     warning,
 )
-from noctaya_cli.cluster.doctor.objects import field, key_of
 from noctaya_cli.cluster.gateway_client import METRICS, PodGateway
 from noctaya_cli.cluster.pods import gateway_pods, has_address, own_pods, pods_by_service
-from noctaya_cli.views.objects import Object
+from noctaya_cli.views.objects import Object, field, key_of
 
 EXPIRES_SOON: Final = 14.0
 """Days; what certificate issuers commonly renew within."""

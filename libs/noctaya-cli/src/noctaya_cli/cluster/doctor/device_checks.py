@@ -15,9 +15,10 @@ from noctaya_api.v1alpha1.inference_runtime import Accelerator, SharingMethod
 from pydantic import ValidationError
 
 from noctaya_cli.cluster.access import SERVICES, NotThere, Reader, core_path
-from noctaya_cli.cluster.doctor.finding import Finding, good, listed, look, problem, warning
-from noctaya_cli.cluster.doctor.objects import OURS, field, key_of, path_of
-from noctaya_cli.views.objects import Object
+from noctaya_cli.cluster.doctor.finding import Finding, good, look, problem, warning
+from noctaya_cli.cluster.doctor.objects import OURS, path_of
+from noctaya_cli.text.words import listed
+from noctaya_cli.views.objects import Object, field, key_of
 
 AREA: Final = "devices"
 _DRA: Final = "resource.k8s.io/v1"

@@ -1,6 +1,6 @@
 """What `noctaya doctor` found: one fact, how bad it is, and what to do about it."""
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
@@ -51,16 +51,6 @@ def problem(area: str, what: str, *, remedy: str) -> Finding:
 def unknown(area: str, what: str, *, remedy: str = "") -> Finding:
     """Something that could not be checked."""
     return Finding(area=area, level=Level.UNKNOWN, what=what, remedy=remedy)
-
-
-def listed(names: Sequence[str], *, most: int = SHOWN) -> str:
-    """Join the first names, and count the others."""
-    return ", ".join(names[:most]) + (f" and {len(names) - most} more" if len(names) > most else "")
-
-
-def counted(count: int, noun: str) -> str:
-    """Write a number with its noun."""
-    return f"{count} {noun}{'s' * (count != 1)}"
 
 
 def look(area: str, check: Callable[[], Iterable[Finding]]) -> Iterator[Finding]:

@@ -10,16 +10,9 @@ from noctaya_api import names
 from noctaya_api.conditions import ConditionType
 
 from noctaya_cli.cluster.access import ClusterError, NotAllowed, Reader
-from noctaya_cli.cluster.doctor.finding import (
-    Finding,
-    counted,
-    good,
-    problem,
-    unknown,
-    warning,
-)
+from noctaya_cli.cluster.doctor.finding import Finding, good, problem, unknown, warning
 from noctaya_cli.cluster.doctor.key_checks import key_file_findings
-from noctaya_cli.cluster.doctor.objects import field, key_of, path_of
+from noctaya_cli.cluster.doctor.objects import path_of
 from noctaya_cli.cluster.doctor.operator_checks import missing_image, other_registry
 from noctaya_cli.cluster.gateway_client import METRICS, PodGateway
 from noctaya_cli.cluster.pods import (
@@ -32,11 +25,11 @@ from noctaya_cli.cluster.pods import (
     pods_by_service,
 )
 from noctaya_cli.cluster.status import numbers_of
-from noctaya_cli.views.gateway_trouble import key_file_problem
-from noctaya_cli.views.objects import Object
+from noctaya_cli.text.words import counted
+from noctaya_cli.views.objects import Object, field, key_of
 from noctaya_cli.views.remedies import QUEUE_FULL, remedy
 from noctaya_cli.views.service_advice import advice_for
-from noctaya_cli.views.service_view import view_of
+from noctaya_cli.views.service_view import key_file_problem, view_of
 
 UNDELIVERED: Final = 5.0
 """Seconds a cold request's demand may be on its way; the gateway retries every 2 s."""

@@ -9,11 +9,12 @@ from typing import Final
 from noctaya_api.conditions import ConditionType, ProtectionReason
 
 from noctaya_cli.cluster.access import Reader
-from noctaya_cli.cluster.doctor.finding import Finding, good, listed, problem, warning
+from noctaya_cli.cluster.doctor.finding import Finding, good, problem, warning
 from noctaya_cli.cluster.doctor.network_policies import admits_others, ingress_policies, read_policies
-from noctaya_cli.cluster.doctor.objects import field, key_of, path_of, read_engines
+from noctaya_cli.cluster.doctor.objects import path_of, read_engines
+from noctaya_cli.text.words import listed
 from noctaya_cli.views import remedies
-from noctaya_cli.views.objects import Object
+from noctaya_cli.views.objects import Object, field, key_of
 from noctaya_cli.views.service_view import Problem
 
 AREA: Final = "keys"

@@ -10,8 +10,7 @@ from noctaya_api import names
 from noctaya_api.pod_template.merge import container_of
 
 from noctaya_cli.cluster.access import Reader, core_path
-from noctaya_cli.cluster.doctor.objects import field, key_of
-from noctaya_cli.views.objects import Object
+from noctaya_cli.views.objects import Object, field, key_of
 
 _NAMESPACE_LABEL: Final = "kubernetes.io/metadata.name"
 _GATEWAY_LABELS: Final = frozenset({names.LABEL_GATEWAY, names.LABEL_LLMGATEWAY})

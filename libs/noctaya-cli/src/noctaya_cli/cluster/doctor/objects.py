@@ -1,25 +1,13 @@
-"""Reads the objects that several checks look at. A field may be absent, or of another type."""
+"""Reads the objects that several checks look at."""
 
 from typing import Final
 
 from noctaya_api import names
 
 from noctaya_cli.cluster.access import Reader, core_path
-from noctaya_cli.views.objects import Object
+from noctaya_cli.views.objects import Object, field, key_of
 
 OURS: Final = f"{names.LABEL_MANAGED_BY}={names.MANAGED_BY}"
-
-
-def field(value: object, *path: str) -> Object:
-    """Return the mapping at a path; empty if there is none."""
-    for name in path:
-        value = value.get(name) if isinstance(value, dict) else None
-    return value if isinstance(value, dict) else {}
-
-
-def key_of(obj: Object) -> tuple[str, str]:
-    """Return an object's namespace and name."""
-    return str(field(obj, "metadata").get("namespace")), str(field(obj, "metadata").get("name"))
 
 
 def path_of(obj: Object) -> str:

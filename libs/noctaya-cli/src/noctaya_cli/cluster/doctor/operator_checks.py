@@ -19,9 +19,9 @@ from noctaya_cli.cluster.doctor.finding import (
     problem,
     warning,
 )
-from noctaya_cli.cluster.doctor.objects import container, field, key_of
+from noctaya_cli.cluster.doctor.objects import container
 from noctaya_cli.shipped import operator_install
-from noctaya_cli.views.objects import Object
+from noctaya_cli.views.objects import Object, field, key_of
 
 _COMPONENT: Final = "app.kubernetes.io/component=controller-manager"
 _NAME_LABEL: Final = "app.kubernetes.io/name"

@@ -10,10 +10,11 @@ from urllib.parse import quote
 from noctaya_api import names
 
 from noctaya_cli.cluster.access import NotThere, Reader, core_path
-from noctaya_cli.cluster.doctor.finding import Finding, counted, good, problem, warning
-from noctaya_cli.cluster.doctor.objects import container, field, key_of, path_of
+from noctaya_cli.cluster.doctor.finding import Finding, good, problem, warning
+from noctaya_cli.cluster.doctor.objects import container, path_of
 from noctaya_cli.shipped import operator_install
-from noctaya_cli.views.objects import Object
+from noctaya_cli.text.words import counted
+from noctaya_cli.views.objects import Object, field, key_of
 
 OLDEST_KUBERNETES: Final = (1, 30)
 """As the charts' `kubeVersion` says."""

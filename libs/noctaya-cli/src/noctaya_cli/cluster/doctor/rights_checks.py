@@ -20,15 +20,15 @@ from noctaya_api._shared.cluster.operator_rights import (
 
 from noctaya_cli.cluster.access import ClusterError, Reader, services_path
 from noctaya_cli.cluster.doctor.device_checks import demands_of, read_runtimes
-from noctaya_cli.cluster.doctor.finding import Finding, good, listed, problem, warning
-from noctaya_cli.cluster.doctor.objects import field, key_of
+from noctaya_cli.cluster.doctor.finding import Finding, good, problem, warning
 from noctaya_cli.cluster.doctor.operator_checks import (
     elects_leader,
     find_operators,
     flag_value,
     lease_namespace,
 )
-from noctaya_cli.views.objects import Object
+from noctaya_cli.text.words import listed
+from noctaya_cli.views.objects import Object, field, key_of
 
 _PARALLEL_REVIEWS: Final = 4
 _SHOWN_RIGHTS: Final = 8

@@ -8,26 +8,16 @@ from typing import Final
 from noctaya_api import names
 
 from noctaya_cli.cluster.access import ClusterError, NotAllowed, Reader
-from noctaya_cli.cluster.doctor.finding import (
-    Finding,
-    Level,
-    counted,
-    good,
-    listed,
-    problem,
-    unknown,
-    warning,
-)
+from noctaya_cli.cluster.doctor.finding import Finding, Level, good, problem, unknown, warning
 from noctaya_cli.cluster.doctor.key_checks import key_file_findings
-from noctaya_cli.cluster.doctor.objects import field
 from noctaya_cli.cluster.gateway_client import METRICS, SERVICES, PodGateway
 from noctaya_cli.cluster.pods import is_ready, name_of, own_pods, pods_by_service
 from noctaya_cli.cluster.status import STREAMS
-from noctaya_cli.views.gateway_trouble import key_file_problem
+from noctaya_cli.text.words import counted, listed
 from noctaya_cli.views.gateway_view import NAMES, GatewayView, gateway_view_of
-from noctaya_cli.views.objects import Object
+from noctaya_cli.views.objects import Object, field
 from noctaya_cli.views.remedies import remedy
-from noctaya_cli.views.service_view import ServiceView, view_of
+from noctaya_cli.views.service_view import ServiceView, key_file_problem, view_of
 
 AREA: Final = "llmgateways"
 

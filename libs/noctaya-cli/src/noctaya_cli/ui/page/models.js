@@ -11,7 +11,7 @@ const COLUMNS = [
 const UNREACHED = "the numbers can't be read";
 
 /** The state of a row of `status` or of an answer of `explain`. */
-export const badge = ({ state, phase }) => h(`span.badge.${state}`, { title: phase }, state);
+export const badge = ({ state }) => h(`span.badge.${state}`, state);
 
 export function matches(service, filter) {
   const text = `${idOf(service)} ${service.task ?? ""} ${service.state} ${service.problems.map((each) => each.reason)}`;

@@ -21,8 +21,9 @@ from noctaya_api._shared.usage.gateway_usage import (
 from noctaya_api._shared.usage.ledger import STATES, totals
 from noctaya_api.v1alpha1.llmservice_usage import UsageStatus
 
+from noctaya_cli.text.words import listed
 from noctaya_cli.views.demand import MAX_COUNT
-from noctaya_cli.views.objects import Object
+from noctaya_cli.views.objects import Object, key_of
 from noctaya_cli.views.usage.report import Hours, KeyRow, ServiceRow, Span, Timeline, Traffic, UsageReport
 
 NAMES_SHOWN: Final = 3
@@ -92,23 +93,16 @@ def report_of(
     )
 
 
-def key_of(service: Object) -> Key:
-    """Namespace and name of an LLMService."""
-    metadata = service.get("metadata") or {}
-    return str(metadata.get("namespace") or ""), str(metadata.get("name") or "")
-
-
 def some_of(names: Sequence[str]) -> str:
     """The first few names, and the number of the others."""
-    more = f" and {len(names) - NAMES_SHOWN} more" if len(names) > NAMES_SHOWN else ""
-    return ", ".join(names[:NAMES_SHOWN]) + more
+    return listed(names, most=NAMES_SHOWN)
 
 
 def entries_of(reading: Reading, page: GatewayUsage) -> Iterator[tuple[Key, ServiceUsage]]:
     """Each service of a gateway, with its counters."""
-    listed = {(each.namespace, each.name): each for each in page.services}
+    by_key = {(each.namespace, each.name): each for each in page.services}
     for service in reading.services:
-        entry = listed.get(service) if reading.shared else next(iter(page.services), None)
+        entry = by_key.get(service) if reading.shared else next(iter(page.services), None)
         yield service, entry or ServiceUsage(namespace=service[0], name=service[1], since=page.started)
 
 

@@ -1,0 +1,121 @@
+"""One word for each state, and the same memory, in every view."""
+
+import asyncio
+import json
+import re
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+from noctaya_api.conditions import Phase
+from noctaya_api.v1alpha1.llmservice_status import StopState
+from noctaya_cli.control.choice import Place, local_controls
+from noctaya_cli.local.timeline import Activation, Mark
+from noctaya_cli.models.size import Size
+from noctaya_cli.text.sizes import GIB, MIB
+from noctaya_cli.ui import views
+from noctaya_cli.views.demand import GatewayNumbers
+from noctaya_cli.views.memory import DeviceMemory, Holder
+from noctaya_cli.views.service_view import view_of, with_numbers
+from noctaya_cli.views.state import STATE_OF_PHASE
+
+from .cluster import objects
+from .test_local_status import home, service, start_run
+from .test_picture import Screen
+from .test_targets import noctaya
+
+__all__ = ["home"]
+
+NO_ROOM = [objects.condition("Degraded", "True", "SchedulingDelayed")]
+KEPT_ASLEEP = {"state": "Asleep", "replicas": 0}
+
+
+@pytest.mark.parametrize(
+    ("status", "held", "state"),
+    [
+        ({"phase": "ScaledToZero"}, 1, "starting"),
+        ({"phase": "ScaledToZero", "keep": KEPT_ASLEEP}, 1, "asleep"),
+        ({"phase": "ScaledToZero", "turn": {"state": "Waiting"}}, 1, "waiting"),
+        ({"phase": "Pending"}, 1, "waiting"),
+        ({"phase": "Loading", "conditions": NO_ROOM}, 1, "waiting"),
+        ({"phase": "Standby", "standby": {"state": "Waking"}}, 0, "starting"),
+        ({"phase": "Standby", "standby": {"state": "Waiting"}}, 1, "waiting"),
+        ({"phase": "Ready", "replicas": 1, "turn": {"state": "Waiting"}}, 1, "awake"),
+        ({"phase": "Ready", "replicas": 2, "turn": {"state": "Giving"}}, 0, "awake"),
+        ({"phase": "Ready", "replicas": 1, "turn": {"state": "Giving"}}, 0, "stopping"),
+        ({"phase": "Ready", "replicas": 1, "keep": KEPT_ASLEEP}, 0, "stopping"),
+        ({"phase": "Degraded", "lastStop": {"state": "Draining"}}, 0, "failed"),
+        ({"phase": "OfANewerRelease"}, 0, "unknown"),
+    ],
+)
+def test_the_state_says_what_the_phase_does_not(status: dict[str, Any], held: int, state: str) -> None:
+    view = with_numbers(view_of(objects.llm_service(**status)), GatewayNumbers(held, held, held, 1))
+    assert view.state == state
+
+
+def test_every_view_of_one_machine_has_the_same_word_and_none_of_a_cluster() -> None:
+    starting = Activation({Mark.REQUESTED: 1.0, Mark.ACTIVATED: 1.1})
+    services = {
+        str(STATE_OF_PHASE[phase]): replace(service(f"m{number}", phase, activation=starting), maximum=1)
+        for number, phase in enumerate(Phase)
+    }
+    services["stopping"] = replace(services["awake"], name="last", stop=StopState.DRAINING)
+    asyncio.run(start_run(*services.values()))
+    tables = [noctaya("status").stdout, noctaya("list").stdout, "\n".join(Screen(*services.values()).lines())]
+    page = {each["name"]: each["state"] for each in views.fleet(local_controls(Place())[0])["services"]}
+    for word, each in services.items():
+        explained = noctaya("explain", each.name).stdout
+        assert (page[each.name], explained.splitlines()[0]) == (word, f"{each.name} on this machine: {word}")
+        assert all(re.search(rf"{each.name} +(- +)?{word}\b", table) for table in tables), word
+        shown = " ".join([*tables, explained]).replace("ReplicaFailed", "").lower()
+        assert not re.search("gateway|replica|namespace|keda|autoscal", shown)
+
+
+def test_programs_still_get_the_states_that_list_has_offered() -> None:
+    asyncio.run(start_run(*(service(phase.lower(), phase) for phase in Phase)))
+    assert {each["name"]: each["state"] for each in json.loads(noctaya("list", "-o", "json").stdout)} == {
+        "pending": "pending",
+        "prewarming": "downloading",
+        "loading": "loading",
+        "ready": "loaded",
+        "scaledtozero": "not loaded",
+        "degraded": "failing",
+        "standby": "on standby",
+    }
+
+
+def test_status_says_why_a_model_that_takes_no_turns_waits() -> None:
+    asyncio.run(start_run(service("chat", Phase.PENDING, reason="needs 2.0 GiB more on GPU 0")))
+    assert noctaya("status").stdout.endswith("chat: needs 2.0 GiB more on GPU 0\n")
+
+
+def test_ps_shows_the_parts_of_the_bars_apart_and_marks_estimates() -> None:
+    on_gpu, old = Holder(service="chat", size=10 * GIB, is_measured=True), Holder(service="old", size=GIB)
+    memory = (
+        DeviceMemory(name="GPU 0", total=24 * GIB, holders=(on_gpu, old)),
+        DeviceMemory(name="RAM", total=64 * GIB, holders=(Holder(service="chat", size=7 * GIB),)),
+    )
+    chat = replace(service("chat", Phase.READY), measured_size=Size(device=9 * GIB, host=186 * MIB))
+    leaving = replace(service("old", Phase.SCALED_TO_ZERO), replica_names=("old-1",))
+    asyncio.run(start_run(chat, leaving, memory=memory))
+    *table, note = noctaya("ps").stdout.splitlines()
+    assert [re.split("  +", line)[:5] for line in table] == [
+        ["NAME", "STATE", "PROCESSOR", "GPU MEMORY", "RAM"],
+        ["chat", "awake", "GPU 0", "10.0 GiB", "~7.0 GiB"],
+        ["old", "stopping", "GPU 0", "~1.0 GiB", "-"],
+    ]
+    assert note.startswith("~ marks an estimate")
+    assert "7.0 GiB  chat (estimated)" in noctaya("status").stdout
+    explained = " ".join(noctaya("explain", "chat").stdout.split())
+    assert "10.0 GiB on GPU 0 (measured), 7.0 GiB of RAM (estimated; it used 186 MiB after" in explained
+    row = json.loads(noctaya("ps", "-o", "json").stdout)[0]
+    assert (row["memoryBytes"], row["memoryByDevice"]["RAM"]["bytes"]) == (17 * GIB, 7 * GIB)
+
+
+def test_a_user_without_a_cluster_hears_of_no_kubeconfig(home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv("KUBECONFIG")
+    monkeypatch.setenv("HOME", str(home))
+    for words in (["status"], ["explain", "chat"]):
+        assert "running here, and no cluster is set up" in noctaya(*words).stderr
+    assert "there is no kubeconfig" in noctaya("status", "-n", "models").stderr
