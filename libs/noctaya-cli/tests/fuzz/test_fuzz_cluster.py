@@ -79,7 +79,7 @@ class Cluster:
         found = objects.llm_gateway(endpointURL=text, services=text, unreachableNames={str(text): text})
         return found | {"status": found["status"] | {"conditions": status.get("conditions")}}
 
-    def text(self, path: str, *, largest: int = 0) -> str:
+    def text(self, path: str, *, query: object = None, largest: int = 0) -> str:
         return self._metrics
 
     def merge(self, path: str, change: Object) -> Object:
