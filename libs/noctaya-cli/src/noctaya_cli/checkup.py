@@ -11,7 +11,7 @@ from noctaya_api._shared.engine.description import Device
 from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
 
-from noctaya_cli.cluster.doctor.finding import Finding, counted, good, listed, problem, unknown, warning
+from noctaya_cli.cluster.doctor.finding import Finding, good, problem, unknown, warning
 from noctaya_cli.control.local import LocalControl
 from noctaya_cli.local.given.lookups import PENDING, Lookups
 from noctaya_cli.models.builds import EngineReport, check_engines, usable_cards, version_text
@@ -25,6 +25,7 @@ from noctaya_cli.models.on_disk.sources import EntryModels, Located
 from noctaya_cli.models.visibility import VARIABLES
 from noctaya_cli.models.weights_cache import cache_directory, list_entries, marked_files
 from noctaya_cli.text.sizes import GIB, size_text
+from noctaya_cli.text.words import counted, listed
 from noctaya_cli.validation import validate
 from noctaya_cli.views.service_advice import advice_on
 
