@@ -17,7 +17,7 @@ from noctaya_kit.preloaded import ForkedChild, preload
 preload(
     "noctaya_cli.__main__",
     "noctaya_cli.main",
-    "noctaya_cli.local.given.preparation",
+    "noctaya_cli.local.preparation",
     "noctaya_cli.local.session",
 )
 

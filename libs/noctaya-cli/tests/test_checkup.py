@@ -6,8 +6,8 @@ import sys
 from pathlib import Path
 
 import pytest
-from noctaya_cli.local.given import lookups
 from noctaya_cli.local.runs import FILE
+from noctaya_cli.models import lookups
 from noctaya_cli.models.errors import ModelUnavailable
 
 from .cluster.fake_api import FakeApi

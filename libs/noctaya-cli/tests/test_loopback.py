@@ -13,7 +13,7 @@ import pytest
 from noctaya_api.manifests import load_manifests
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_cli.local.plan import planning
-from noctaya_cli.local.plan.planning import Surroundings, plan_service
+from noctaya_cli.local.plan.planning import Provisions, plan_service
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.replicas import listeners
 from noctaya_cli.local.replicas.replica import ReplicaPhase
@@ -47,7 +47,7 @@ def runtime(family: str | None, *words: str, **env: str) -> InferenceRuntime:
 def plan(engine: InferenceRuntime, *, expose: bool = False, **spec: Any) -> ServicePlan:
     whole = {"model": {"source": {"uri": "hf://org/m"}}, "runtime": {"name": engine.name}} | spec
     service = LLMService.model_validate({"metadata": {"name": "tiny"}, "spec": whole})
-    return plan_service(service, engine, Surroundings(expose_engines=expose))
+    return plan_service(service, engine, Provisions(expose_engines=expose))
 
 
 def line(planned: ServicePlan) -> str:
@@ -55,7 +55,7 @@ def line(planned: ServicePlan) -> str:
 
 
 def unsure(planned: ServicePlan) -> bool:
-    return any("can't tell this engine to listen on 127.0.0.1" in note for note in planned.notes)
+    return any("can't tell this engine to listen on 127.0.0.1" in note for note in map(str, planned.notes))
 
 
 @pytest.mark.parametrize(
@@ -114,7 +114,7 @@ def test_a_script_that_passes_its_arguments_on_gets_the_flag_among_them() -> Non
 def test_a_services_own_arguments_are_rewritten_too() -> None:
     planned = plan(runtime("vllm", "vllm"), runtime={"name": "engine", "argsOverride": ["--host", ANY]})
     assert line(planned) == "vllm --host 127.0.0.1"
-    assert any("--expose-engines" in note for note in planned.notes)
+    assert any("--expose-engines" in note for note in map(str, planned.notes))
 
 
 @pytest.mark.parametrize(

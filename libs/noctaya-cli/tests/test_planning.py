@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
-from noctaya_cli.local.plan.planning import UNUSED_SIZE, Surroundings, plan_services
+from noctaya_cli.local.plan.planning import UNUSED_SIZE, Provisions, plan_services
 from noctaya_cli.local.plan.probes import Exec, GrpcHealth, HttpGet, Probe, TcpSocket
 from noctaya_cli.local.plan.scaling_policy import ScalingPolicy
 from noctaya_cli.local.plan.service_plan import ServicePlan
@@ -34,71 +34,71 @@ def service(uri: str = "pvc://models/tiny", **spec: Any) -> LLMService:
 
 
 @pytest.fixture
-def here(tmp_path: Path) -> Surroundings:
+def here(tmp_path: Path) -> Provisions:
     (tmp_path / "models" / "tiny").mkdir(parents=True)
     (tmp_path / "keys").mkdir()
     (tmp_path / "keys" / "api").write_text("secret\n")
     volumes, secrets = {"models": tmp_path / "models"}, {"keys": tmp_path / "keys"}
-    return Surroundings(volumes=volumes, secrets=secrets, path=str(PYTHON.parent))
+    return Provisions(volumes=volumes, secrets=secrets, path=str(PYTHON.parent))
 
 
 def plan(
-    here: Surroundings, svc: LLMService | None = None, engine: InferenceRuntime | None = None
+    here: Provisions, svc: LLMService | None = None, engine: InferenceRuntime | None = None
 ) -> ServicePlan:
     (planned,) = plan_services([svc or service()], [engine or runtime()], here)
     return planned
 
 
-def refusal(here: Surroundings, svc: LLMService | None = None, engine: InferenceRuntime | None = None) -> str:
+def refusal(here: Provisions, svc: LLMService | None = None, engine: InferenceRuntime | None = None) -> str:
     with pytest.raises(PlanError) as caught:
         plan(here, svc, engine)
     return str(caught.value)
 
 
-def test_a_claim_is_the_directory_that_was_given_for_it(here: Surroundings) -> None:
+def test_a_claim_is_the_directory_that_was_given_for_it(here: Provisions) -> None:
     container = plan(here).container
     directory = here.volumes["models"] / "tiny"
     assert container.command_line(port=8123) == [PYTHON.name, "--model", str(directory), "--port", "8123"]
 
 
-def test_a_claim_without_a_directory_names_the_option(here: Surroundings) -> None:
+def test_a_claim_without_a_directory_names_the_option(here: Provisions) -> None:
     assert refusal(here, service("pvc://other/x")) == (
         "LLMService/tiny: spec.model.source.uri: say where the claim other is: --volume other=DIR"
     )
 
 
-def test_a_path_that_is_not_in_the_claim_is_an_error(here: Surroundings) -> None:
+def test_a_path_that_is_not_in_the_claim_is_an_error(here: Provisions) -> None:
     message = refusal(here, service("pvc://models/none"))
     assert "models/none does not exist" in message
 
 
-def test_hub_models_are_passed_on_with_a_note(here: Surroundings) -> None:
+def test_hub_models_are_passed_on_with_a_note(here: Provisions) -> None:
     planned = plan(here, service("hf://org/name"))
     assert "org/name" in planned.container.command_line(port=1)
-    assert any("downloads hf://org/name itself" in note for note in planned.notes)
+    assert any("downloads hf://org/name itself" in note for note in map(str, planned.notes))
 
 
-def test_modelscope_models_bring_their_environment(here: Surroundings) -> None:
+def test_modelscope_models_bring_their_environment(here: Provisions) -> None:
     planned = plan(here, service("modelscope://org/name"))
     assert planned.container.process_environment(port=1, base={})["VLLM_USE_MODELSCOPE"] == "true"
 
 
-def test_oci_models_are_refused_with_a_way_out(here: Surroundings) -> None:
+def test_oci_models_are_refused_with_a_way_out(here: Provisions) -> None:
     assert "use pvc://" in refusal(here, service(f"oci://registry.example/m@sha256:{'0' * 64}"))
 
 
-def test_an_image_without_a_command_can_not_be_run(here: Surroundings) -> None:
+def test_an_image_without_a_command_can_not_be_run(here: Provisions) -> None:
     assert refusal(here, None, runtime({"command": []})) == (
         "InferenceRuntime/engine: spec.container.command: is needed without a cluster: what the image "
         "example/model would start is not known here"
     )
 
 
-def test_a_command_that_is_no_program_here_is_an_error(here: Surroundings) -> None:
+def test_a_command_that_is_no_program_here_is_an_error(here: Provisions) -> None:
     assert "no-such-engine is not a program" in refusal(here, None, runtime({"command": ["no-such-engine"]}))
 
 
-def test_values_from_elsewhere_are_refused(here: Surroundings) -> None:
+def test_values_from_elsewhere_are_refused(here: Provisions) -> None:
     env = [{"name": "TOKEN", "valueFrom": {"secretKeyRef": {"name": "s", "key": "k"}}}]
     message = refusal(here, None, runtime({"env": env}))
     assert message.startswith(
@@ -106,7 +106,7 @@ def test_values_from_elsewhere_are_refused(here: Surroundings) -> None:
     )
 
 
-def test_environment_is_rendered_then_expanded_and_port_is_ours(here: Surroundings) -> None:
+def test_environment_is_rendered_then_expanded_and_port_is_ours(here: Provisions) -> None:
     env = [
         {"name": "NAME", "value": "{{ .Service.Name }}"},
         {"name": "WHERE", "value": "$(NAME):$(PORT)"},
@@ -129,27 +129,27 @@ def test_environment_is_rendered_then_expanded_and_port_is_ours(here: Surroundin
     ],
 )
 def test_only_the_containers_port_after_the_port_option_is_rewritten(
-    here: Surroundings, arguments: list[str], expected: list[str], fixed: str
+    here: Provisions, arguments: list[str], expected: list[str], fixed: str
 ) -> None:
     planned = plan(here, None, runtime({"args": arguments}))
     assert planned.container.command_line(port=8123)[1:] == expected
     assert planned.container.fixed_port == fixed
-    assert any("own port" in note for note in planned.notes) == bool(fixed)
+    assert any("own port" in note for note in map(str, planned.notes)) == bool(fixed)
 
 
-def test_arguments_of_the_service_come_after_those_of_the_runtime(here: Surroundings) -> None:
+def test_arguments_of_the_service_come_after_those_of_the_runtime(here: Provisions) -> None:
     svc = service(runtime={"name": "engine", "argsOverride": ["--name", "{{ .Service.Name }}"]})
     assert plan(here, svc).container.command_line(port=1)[-2:] == ["--name", "tiny"]
 
 
-def test_probes_default_to_health_on_the_replicas_own_port(here: Surroundings) -> None:
+def test_probes_default_to_health_on_the_replicas_own_port(here: Provisions) -> None:
     probes = plan(here).container.probes
     assert probes.startup == Probe(HttpGet("/health"), period=1, failure_threshold=600)
     assert probes.readiness == Probe(HttpGet("/health"), period=10, timeout=1, failure_threshold=3)
     assert probes.liveness is None
 
 
-def test_probes_of_every_kind_are_taken_over(here: Surroundings) -> None:
+def test_probes_of_every_kind_are_taken_over(here: Provisions) -> None:
     health = {
         "startup": {"tcpSocket": {"port": "http"}, "periodSeconds": 2, "failureThreshold": 9},
         "readiness": {
@@ -167,13 +167,13 @@ def test_probes_of_every_kind_are_taken_over(here: Surroundings) -> None:
     assert planned.endpoint.health_path == "/ready"
 
 
-def test_a_probe_of_another_port_keeps_it(here: Surroundings) -> None:
+def test_a_probe_of_another_port_keeps_it(here: Provisions) -> None:
     planned = plan(here, None, runtime(health={"startup": {"grpc": {"port": 9000, "service": "s"}}}))
     assert planned.container.probes.startup is not None
     assert planned.container.probes.startup.action == GrpcHealth(port=9000, service="s")
 
 
-def test_a_probe_of_an_unknown_port_name_is_an_error(here: Surroundings) -> None:
+def test_a_probe_of_an_unknown_port_name_is_an_error(here: Provisions) -> None:
     engine = runtime(health={"startup": {"tcpSocket": {"port": "grpc"}}})
     assert "unknown port 'grpc'" in refusal(here, None, engine)
 
@@ -192,14 +192,14 @@ def test_a_probe_of_an_unknown_port_name_is_an_error(here: Surroundings) -> None
     ],
 )
 def test_drain_and_grace(
-    here: Surroundings, lifecycle: dict[str, Any] | None, drain_timeout: str, drain: float, grace: float
+    here: Provisions, lifecycle: dict[str, Any] | None, drain_timeout: str, drain: float, grace: float
 ) -> None:
     svc = service(scaling={"drainTimeout": drain_timeout})
     container = plan(here, svc, runtime(lifecycle=lifecycle)).container
     assert (container.drain, container.grace) == (drain, grace)
 
 
-def test_scaling_and_endpoint_are_taken_over(here: Surroundings) -> None:
+def test_scaling_and_endpoint_are_taken_over(here: Provisions) -> None:
     svc = service(
         scaling={
             "min": 1,
@@ -239,40 +239,42 @@ def test_scaling_and_endpoint_are_taken_over(here: Surroundings) -> None:
     assert endpoint.api_key_file == endpoint.engine_key_file == here.secrets["keys"] / "api"
 
 
-def test_authentication_without_its_secret_names_the_option(here: Surroundings) -> None:
+def test_authentication_without_its_secret_names_the_option(here: Provisions) -> None:
     svc = service(endpoint={"authentication": {"secretRef": {"name": "other", "key": "api"}}})
     assert "--secret other=DIR" in refusal(here, svc)
 
 
-def test_a_key_that_is_not_in_the_secret_is_an_error(here: Surroundings) -> None:
+def test_a_key_that_is_not_in_the_secret_is_an_error(here: Provisions) -> None:
     svc = service(endpoint={"authentication": {"secretRef": {"name": "keys", "key": "none"}}})
     assert "keys/none does not exist" in refusal(here, svc)
 
 
-def test_the_yield_timeout_counts_without_turns_too(here: Surroundings) -> None:
+def test_the_yield_timeout_counts_without_turns_too(here: Provisions) -> None:
     assert plan(here, service(scaling={"yieldTimeout": "7s"})).turns.yield_timeout == 7
 
 
-def test_accelerators_are_noted(here: Surroundings) -> None:
+def test_accelerators_are_noted(here: Provisions) -> None:
     engine = runtime(vendor="nvidia", accelerator={"resourceName": "nvidia.com/gpu"})
-    assert "accelerators (nvidia.com/gpu) are not reserved or limited here" in plan(here, None, engine).notes
+    assert "accelerators (nvidia.com/gpu) are not reserved or limited here" in map(
+        str, plan(here, None, engine).notes
+    )
 
 
 def test_accelerators_that_are_counted_are_shared_and_more_than_there_are_is_refused(
-    here: Surroundings,
+    here: Provisions,
 ) -> None:
     engine = runtime(vendor="nvidia", accelerator={"resourceName": "nvidia.com/gpu"})
     large = service(resources={"accelerators": 2}, scaling={"priority": 3, "minRunTime": "5s"})
     counted = replace(here, accelerators=2)
     planned = plan(counted, large, engine)
-    assert not [note for note in planned.notes if "accelerators" in note]
+    assert not [note for note in map(str, planned.notes) if "accelerators" in note]
     assert (planned.turns.accelerators, planned.turns.priority, planned.turns.min_run) == (2, 3, 5.0)
     assert plan(counted, large, runtime()).turns.accelerators == 1, "on a CPU"
     message = refusal(replace(here, accelerators=1), large, engine)
     assert message.endswith("spec.resources.accelerators: a replica takes 2, and --accelerators is 1")
 
 
-def test_a_service_on_the_cpu_takes_an_accelerator_only_if_no_other_names_one(here: Surroundings) -> None:
+def test_a_service_on_the_cpu_takes_an_accelerator_only_if_no_other_names_one(here: Provisions) -> None:
     gpu = runtime(vendor="nvidia", accelerator={"resourceName": "nvidia.com/gpu"})
     gpu = gpu.model_copy(update={"metadata": gpu.metadata.model_copy(update={"name": "gpu"})})
     embedder, chat = service(), service(runtime={"name": "gpu"})
@@ -285,13 +287,13 @@ def test_a_service_on_the_cpu_takes_an_accelerator_only_if_no_other_names_one(he
     assert taken(embedder, embedder) == [1, 1]
 
 
-def test_a_missing_runtime_names_the_field(here: Surroundings) -> None:
+def test_a_missing_runtime_names_the_field(here: Provisions) -> None:
     assert refusal(here, service(runtime={"name": "none"})).startswith("LLMService/tiny: spec.runtime.name: ")
     message = refusal(here, service(runtime={"selector": {"vendor": ["nvidia"]}}))
     assert message.startswith("LLMService/tiny: spec.runtime.selector.vendor: ")
 
 
-def test_the_annotation_keep_is_part_of_the_plan(here: Surroundings) -> None:
+def test_the_annotation_keep_is_part_of_the_plan(here: Provisions) -> None:
     kept = service()
     kept.metadata.annotations["serving.noctaya.io/keep"] = "awake 2"
     planned = plan(here, kept)
@@ -302,10 +304,10 @@ def test_the_annotation_keep_is_part_of_the_plan(here: Surroundings) -> None:
     assert refusal(here, kept).startswith("LLMService/tiny: metadata.annotations[serving.noctaya.io/keep]: ")
 
 
-def test_revision_mirror_and_token_reach_the_engine_as_on_a_cluster(here: Surroundings) -> None:
+def test_revision_mirror_and_token_reach_the_engine_as_on_a_cluster(here: Provisions) -> None:
     source = {"uri": "hf://org/name@v2", "endpoint": "https://mirror.example", "secretRef": {"name": "keys"}}
     svc, token = service(model={"source": source}), here.secrets["keys"] / "token"
-    assert any("--secret keys=DIR" in note for note in plan(here, svc).notes)
+    assert any("--secret keys=DIR" in note for note in map(str, plan(here, svc).notes))
     token.write_text("token\n")
     container = plan(here, svc).container
     assert container.arguments[-2:] == ("--revision", "v2")
@@ -314,18 +316,18 @@ def test_revision_mirror_and_token_reach_the_engine_as_on_a_cluster(here: Surrou
         "HF_TOKEN_PATH": str(token),
         "PORT": "1",
     }
-    assert any("revision 'v2'" in note for note in plan(here, svc, runtime(family="custom")).notes)
+    assert any("revision 'v2'" in note for note in map(str, plan(here, svc, runtime(family="custom")).notes))
 
 
-def test_ollama_listens_on_the_replicas_own_port(here: Surroundings) -> None:
+def test_ollama_listens_on_the_replicas_own_port(here: Provisions) -> None:
     planned = plan(here, None, runtime({"args": ["serve"]}, family="ollama"))
     assert planned.container.process_environment(port=8123, base={})["OLLAMA_HOST"] == "127.0.0.1:8123"
     assert planned.endpoint.health_path == "/"
     (note,) = planned.notes
-    assert note.startswith("the command line names no model, so the engine is asked for tiny")
+    assert note.text.startswith("the command line names no model, so the engine is asked for tiny")
 
 
-def test_the_images_version_and_user_do_not_apply_to_a_local_program(here: Surroundings) -> None:
+def test_the_images_version_and_user_do_not_apply_to_a_local_program(here: Provisions) -> None:
     image = {"image": "vllm/vllm-openai:v0.35.0", "args": []}
     engine = runtime(image, lifecycle={"preStopDrain": True}, podSecurity={"runAsUser": 1000})
     container = plan(here, None, engine).container
@@ -348,14 +350,14 @@ SIZED = service(resources={"fraction": {"memory": "12Gi"}, "memory": "2Gi"})
     ],
 )
 def test_a_fraction_is_the_size_where_memory_is_counted(
-    here: Surroundings, engine: InferenceRuntime, capacity: Capacity | None, amount: int, size: Size | None
+    here: Provisions, engine: InferenceRuntime, capacity: Capacity | None, amount: int, size: Size | None
 ) -> None:
     planned = plan(replace(here, accelerators=2, capacity=capacity), SIZED, engine)
     assert (planned.turns.accelerators, planned.turns.size) == (amount, size)
-    assert (UNUSED_SIZE in planned.notes) == (size is None)
+    assert (UNUSED_SIZE in map(str, planned.notes)) == (size is None)
 
 
-def test_a_fraction_is_refused_beyond_the_accelerators_memory(here: Surroundings) -> None:
+def test_a_fraction_is_refused_beyond_the_accelerators_memory(here: Provisions) -> None:
     wide = service(resources={"fraction": {"memory": "12Gi"}, "accelerators": 2})
     assert refusal(replace(here, accelerators=2, capacity=CARDS), wide, GPU).endswith(
         "fraction.memory: 12.0 GiB is more than each of 2 accelerators has (8.0 GiB)"

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 from noctaya_api.manifests import load_manifests
-from noctaya_cli.local.plan.planning import Surroundings, plan_services
+from noctaya_cli.local.plan.planning import Provisions, plan_services
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.manifests.rendering import PlanError
 from noctaya_cli.validation import validate
@@ -49,7 +49,7 @@ def written(folder: Path, spec: str) -> list[Path]:
 
 def planned(folder: Path, spec: str) -> ServicePlan:
     found = load_manifests(written(folder, spec))
-    return plan_services(list(found.services), list(found.runtimes), Surroundings(secrets={"hub": folder}))[0]
+    return plan_services(list(found.services), list(found.runtimes), Provisions(secrets={"hub": folder}))[0]
 
 
 @pytest.mark.parametrize(
@@ -84,7 +84,7 @@ def test_run_says_what_it_applies_and_what_it_ignores(tmp_path: Path) -> None:
         None,
     ]
     assert plan.container.grace == 500
-    assert [note for note in plan.notes if "podTemplate" in note] == [
+    assert [note for note in map(str, plan.notes) if "podTemplate" in note] == [
         "podTemplate applies here: terminationGracePeriodSeconds, variable B, variable TOKEN",
         "podTemplate is ignored here for: priorityClassName, serving.envFrom, container logs, "
         "variable MAYBE, variable POD",

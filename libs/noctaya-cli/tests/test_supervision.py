@@ -19,10 +19,10 @@ from noctaya_cli.local.events import Event, EventKind
 from noctaya_cli.local.machine import Machine
 from noctaya_cli.local.plan.ports import PortPool
 from noctaya_cli.local.plan.service_plan import ContainerPlan, StandbyPlan
-from noctaya_cli.local.residents import GIB
 from noctaya_cli.local.status import record_of
 from noctaya_cli.local.supervision import Supervision
 from noctaya_cli.local.timeline import TimelineRecorder
+from noctaya_cli.text.sizes import GIB
 from noctaya_kit.simulation.fakes import FakeMachine
 
 SERVICE = {

@@ -13,17 +13,21 @@ from noctaya_api.v1alpha1.inference_runtime import Family
 
 from noctaya_cli.cluster.doctor.finding import Finding, good, problem, unknown, warning
 from noctaya_cli.control.local import LocalControl
-from noctaya_cli.local.given.lookups import PENDING, Lookups
 from noctaya_cli.models.builds import EngineReport, check_engines, usable_cards, version_text
 from noctaya_cli.models.contents import Contents
 from noctaya_cli.models.devices.host import HOST_MEMORY_VARIABLE, host_memory
-from noctaya_cli.models.engines import find_candidates
 from noctaya_cli.models.errors import ModelUnavailable, OptionError
 from noctaya_cli.models.file.reading import Entry, ModelsFile, default_path, read_models_file
 from noctaya_cli.models.hardware import Hardware, detect_hardware
+from noctaya_cli.models.lookups import PENDING, Lookups
+from noctaya_cli.models.nodes import Pool
 from noctaya_cli.models.on_disk.sources import EntryModels, Located
 from noctaya_cli.models.visibility import VARIABLES
 from noctaya_cli.models.weights_cache import cache_directory, list_entries, marked_files
+from noctaya_cli.planner.engines import installed_engine
+from noctaya_cli.planner.families import choose_families
+from noctaya_cli.planner.spec import ModelSpec, entry_spec
+from noctaya_cli.planner.target import Target
 from noctaya_cli.text.sizes import GIB, size_text
 from noctaya_cli.text.words import counted, listed
 from noctaya_cli.validation import validate
@@ -134,7 +138,9 @@ def _check_models(
     for entry in file.entries:
         with suppress(OptionError):  # the validation has reported it
             models += ((entry, each) for each in sources.of(entry))
-    installed = [each.family for each in engines if each.build is not None]
+    pool = Pool(name="", cards=tuple(cards))
+    installed = (installed_engine(each.family, each.build, pool, ()) for each in engines if each.build)
+    target = Target(is_machine=True, pools=(pool,), engines=tuple(installed))
     served: dict[Family, list[str]] = {}
     listings = Lookups().read((model for _, model in models), wait=SOURCE_WAIT)
     for (entry, model), found in zip(models, listings, strict=True):
@@ -144,15 +150,16 @@ def _check_models(
             continue
         if found.source is not None and marked_files(found.directory) is None:
             downloads[found.directory] = sum(each.size for each in found.listing.files)
+        spec = entry_spec(
+            ModelSpec(uri="", name="", contents=found), settings, uri=model.label, name=model.name
+        )
         try:
-            best, *_ = find_candidates(
-                found, installed=installed, wanted=settings.engine, task=settings.task, cards=cards
-            )
+            best, *_ = choose_families(spec, target)
         except OptionError as error:
             what, _, remedy = str(error).partition("\n")
             yield problem("models", f"{name}: {what}", remedy=remedy.replace("\n", " ") or _CORRECT)
         else:
-            served.setdefault(best.family, []).append(name)
+            served.setdefault(best, []).append(name)
     yield from (
         good("models", f"{_title(family)} can load {listed(each)}") for family, each in served.items()
     )

@@ -13,7 +13,6 @@ from noctaya_api.manifests import ManifestError, Manifests, load_manifests, prin
 from noctaya_api.schedules import agenda_at, parse_schedules
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 
-from noctaya_cli.deploy.engine_args import flags_of
 from noctaya_cli.local.plan.planning import plan_probes
 from noctaya_cli.local.plan.preview import local_command
 from noctaya_cli.manifests.gateway_validation import describe_gateway, gateway_problems, key_warnings
@@ -32,10 +31,11 @@ from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.key_file import keys_in, read_key_file
 from noctaya_cli.models.file.reading import is_models_file, read_models_file, settings_here
 from noctaya_cli.models.on_disk.sources import EntryModels
+from noctaya_cli.planner.arguments import check_arguments
+from noctaya_cli.planner.spec import ModelSpec, entry_spec
 from noctaya_cli.text.status_text import schedule_lines
 
 UNFINISHED = "note: runtimes, arguments and aliases are checked once the files have no errors"
-_OWN_PORT = "--port: noctaya chooses the engine's port; for your own, use `noctaya run --port`"
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,9 +73,14 @@ def _validate_models_file(path: Path) -> Report:
             problems.append(printable(f"{entry.place}: {entry.name}: {error}"))
             names.add(entry.service)
             continue
-        if any(flag.name == "--port" for flag in flags_of(entry.settings.args)):
-            problems.append(printable(f"{entry.place}: {entry.name}: {_OWN_PORT}"))
-        words = f" -- {shlex.join(settings_here(file, entry).args)}" if entry.settings.args else ""
+        spec = entry_spec(
+            ModelSpec(uri="", name=""), settings_here(file, entry), uri=entry.source, name=entry.service
+        )
+        try:
+            check_arguments(spec)
+        except OptionError as error:
+            problems.append(printable(f"{entry.place}: {entry.name}: {error}"))
+        words = f" -- {shlex.join(spec.engine_args)}" if spec.engine_args else ""
         summary += (f"{each.name}: {each.label}{words}" for each in models)
         names.update(each.name for each in models)
     summary += (f"warning: {each}" for each in file.warnings)

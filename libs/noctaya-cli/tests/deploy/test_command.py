@@ -9,7 +9,7 @@ import pytest
 import yaml
 from noctaya_cli.cluster.access import SERVICES, ClusterError
 from noctaya_cli.deploy.following import FAILURE_GRACE, WaitTimeout, follow, follow_all
-from noctaya_cli.deploy.request import DeployError
+from noctaya_cli.models.errors import OptionError
 
 from . import samples
 from .conftest import TOKEN, Deploy
@@ -216,7 +216,7 @@ def followed(*statuses: Object, timeout: float = 1000) -> list[str]:
 def test_services_are_followed_together_and_a_failure_ends_only_its_own() -> None:
     def failing() -> Iterator[str]:
         yield from ("a1", "")
-        raise DeployError("a2")
+        raise OptionError("a2")
 
     lines = follow_all({"a": failing(), "b": iter(["b1", "", "", "b2"])}, lambda _: None)
     assert [str(line) for _, line in lines] == ["a1", "b1", "a2", "b2"]
@@ -236,7 +236,7 @@ def test_following_shows_the_download_and_outlasts_a_short_failure() -> None:
         "PrewarmFailed: 503",
         "downloading 25% of 4.0 GiB, 100 MiB/s, 31s left",
     ]
-    with pytest.raises(DeployError, match=r"(?s)PrewarmFailed: 503.*noctaya explain chat -n models"):
+    with pytest.raises(OptionError, match=r"(?s)PrewarmFailed: 503.*noctaya explain chat -n models"):
         followed(running, failed, timeout=2 * FAILURE_GRACE)
     with pytest.raises(ClusterError, match="no answer"):
         followed(running, UNREACHABLE)

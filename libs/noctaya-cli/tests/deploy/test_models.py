@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from noctaya_api._shared.weights.listing import ModelListing
 from noctaya_api.v1alpha1.inference_runtime import Family
-from noctaya_cli.deploy import model
+from noctaya_cli.deploy import lookup
 
 from ..fit.models import EMBEDDER_LISTING, HYBRID_CONFIG, MIXTURE_LISTING
 from . import samples
@@ -128,9 +128,9 @@ def test_a_named_file_gets_its_projector_unless_it_is_downloaded_without(
     def inspect(_uri: str, *, environment: Mapping[str, str], include: Sequence[str] = ()) -> ModelListing:
         return both if include else alone
 
-    monkeypatch.setattr(model, "inspect_model", lambda *_, **__: gguf())
+    monkeypatch.setattr(lookup, "inspect_model", lambda *_, **__: gguf())
     deploy()
-    monkeypatch.setattr(model, "inspect_model", inspect)
+    monkeypatch.setattr(lookup, "inspect_model", inspect)
     assert "it reads no images" in deploy("--context-length=8192").stdout
     assert "files" not in api.objects.pop(SERVICE)["spec"]["model"]["source"]
     for words in ((), ("--context-length=8192",)):
@@ -143,7 +143,7 @@ def test_a_named_file_gets_its_projector_unless_it_is_downloaded_without(
 def test_a_task_that_an_older_crd_drops_is_no_edit(
     api: Store, deploy: Deploy, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(model, "inspect_model", lambda *_, **__: EMBEDDER_LISTING)
+    monkeypatch.setattr(lookup, "inspect_model", lambda *_, **__: EMBEDDER_LISTING)
     deploy()
     del api.objects[SERVICE]["spec"]["model"]["task"]
     assert "nothing was changed" in deploy().stdout

@@ -1,19 +1,25 @@
 """What `deploy` chooses for a model on a cluster, and what it says when nothing fits."""
 
 import re
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 import pytest
 from noctaya_api._shared.weights.listing import ModelListing
+from noctaya_api.model_source import parse_model_source
 from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.inference_runtime import Family
-from noctaya_cli.deploy.inventory import Inventory, choose_storage_class, without_cluster
-from noctaya_cli.deploy.manifests import yaml_text
-from noctaya_cli.deploy.model import describe_model
-from noctaya_cli.deploy.planning import Plan, plan_model
-from noctaya_cli.deploy.request import DeployError, Request
+from noctaya_cli.deploy.command import explanation
+from noctaya_cli.deploy.target import without_cluster
+from noctaya_cli.models.contents import Contents
+from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.nodes import read_nodes
+from noctaya_cli.planner import planning
+from noctaya_cli.planner.manifests import storage_class, yaml_text
+from noctaya_cli.planner.spec import ModelSpec
+from noctaya_cli.planner.target import Target, image_engine
+from noctaya_cli.text.notes import Level
 from noctaya_cli.validation import validate
 
 from . import samples
@@ -23,30 +29,58 @@ LARGE = checkpoint(samples.LLAMA_70B, samples.LLAMA_70B_BYTES)
 A100 = ("NVIDIA-A100-SXM4-80GB", 81_920)
 
 
-def plan(listing: ModelListing, *objects: Object, inventory: Inventory | None = None, **options: Any) -> Plan:
+@dataclass
+class Made:
+    """A planned model as `deploy` shows it."""
+
+    service: Object
+    new_objects: tuple[Object, ...]
+    summary: list[str]
+    notes: tuple[str, ...]
+    warnings: tuple[str, ...]
+
+
+def plan(listing: ModelListing, *objects: Object, inventory: Target | None = None, **options: Any) -> Made:
     """The plan on a cluster with these nodes and runtimes."""
-    request = Request(uri="hf://org/model", name="model", **options)
-    inventory = inventory or Inventory(
-        nodes=read_nodes(each for each in objects if "kind" not in each),
-        runtimes=tuple(InferenceRuntime.model_validate(each) for each in objects if "kind" in each),
+    uri = "hf://org/model"
+    contents = Contents(label=uri, source=parse_model_source(uri), directory=Path(), listing=listing)
+    spec = ModelSpec(uri=uri, name="model", has_templates=True, contents=contents, **options)
+    inventory = inventory or Target(
+        pools=read_nodes(each for each in objects if "kind" not in each),
+        engines=tuple(
+            image_engine(InferenceRuntime.model_validate(each)) for each in objects if "kind" in each
+        ),
         storage_classes={"standard": True},
     )
-    return plan_model(request, describe_model(request, listing), inventory)
+    result = planning.plan([spec], inventory)
+    if result.failures:
+        raise OptionError(result.failures["model"])
+    model = result.models["model"]
+    # The hub's names have tests of their own.
+    words = model.manifest["spec"]["runtime"].get("argsOverride", [])
+    if "org/model" in words:
+        del words[words.index("org/model") - 2 : words.index("org/model") + 1]
+    notes, warnings = (
+        tuple(each.text for each in model.notes if each.level is level)
+        for level in (Level.NOTE, Level.WARNING)
+    )
+    new = (model.new_runtime,) if model.new_runtime else ()
+    return Made(model.manifest, new, list(explanation(model)), notes, warnings)
 
 
 def refusal(listing: ModelListing, *objects: Object, **options: Any) -> str:
-    with pytest.raises(DeployError) as caught:
+    with pytest.raises(OptionError) as caught:
         plan(listing, *objects, **options)
     return str(caught.value)
 
 
-def args(made: Plan) -> str:
+def args(made: Made) -> str:
     """The service's arguments, without those for tool calls."""
     words = made.service["spec"]["runtime"].get("argsOverride", ())
     return re.sub("(--enable-auto-tool-choice )?--tool-call-parser [a-z0-9]+ ?", "", " ".join(words)).strip()
 
 
-def runtime_name(made: Plan) -> str:
+def runtime_name(made: Made) -> str:
     return str(made.service["spec"]["runtime"]["name"])
 
 
@@ -307,10 +341,10 @@ def test_a_named_runtime_or_engine_must_be_able_to_load_the_model() -> None:
     [({"a": False, "b": True}, "", ""), ({"a": False}, "", "a"), ({"a": False, "b": True}, "a", "a")],
 )
 def test_a_storage_class_is_named_only_if_needed(classes: dict[str, bool], wanted: str, chosen: str) -> None:
-    request = Request(uri="", name="", storage_class=wanted)
-    assert choose_storage_class(request, Inventory(storage_classes=classes)) == chosen
-    with pytest.raises(DeployError, match="--storage-class one of c, d"):
-        choose_storage_class(request, Inventory(storage_classes={"c": False, "d": False}))
+    request = ModelSpec(uri="", name="", storage_class=wanted)
+    assert storage_class(request, Target(storage_classes=classes)) == chosen
+    with pytest.raises(OptionError, match="--storage-class one of c, d"):
+        storage_class(request, Target(storage_classes={"c": False, "d": False}))
 
 
 def test_a_runtime_whose_image_was_not_pinned_yet_is_kept() -> None:

@@ -7,9 +7,9 @@ import time
 import pytest
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_cli.commands import question
-from noctaya_cli.deploy.engine_args import merged
-from noctaya_cli.deploy.ownership import ANNOTATION
-from noctaya_cli.deploy.request import Request
+from noctaya_cli.deploy.ownership import ANNOTATION, digest_of
+from noctaya_cli.planner.arguments import merged
+from noctaya_cli.planner.spec import ModelSpec
 from typer.testing import Result
 
 from .conftest import TOKEN, Deploy
@@ -107,14 +107,14 @@ def test_standby_and_a_named_secret_are_kept_or_said_to_go(api: Store, first: De
 
 
 def test_the_digest_is_that_of_version_0_5() -> None:
-    request = Request(
+    request = ModelSpec(
         uri="hf://Qwen/Qwen3-8B",
         name="qwen3-8b",
         engine=Family.VLLM,
         gateway="models",
         engine_args=("--seed", "1"),
     )
-    assert request.digest() == "316e35ad7280dbe4"
+    assert digest_of(request) == "316e35ad7280dbe4"
 
 
 def test_keep_keeps_the_part_of_an_accelerator(api: Store, first: Deploy, deploy: Deploy) -> None:

@@ -5,7 +5,7 @@ import json
 import pytest
 from noctaya_api.quantity import parse_quantity
 from noctaya_cli.cluster.access import SERVICES
-from noctaya_cli.deploy import model
+from noctaya_cli.deploy import lookup
 from noctaya_cli.models.errors import ModelUnavailable
 
 from . import samples
@@ -34,7 +34,7 @@ def hub(deploy: Deploy, monkeypatch: pytest.MonkeyPatch) -> None:
         )
         listings[name] = samples.checkpoint(config, GIB)
     monkeypatch.setattr(
-        model, "inspect_model", lambda uri, **_: listings.get(uri.split("/")[-1], samples.checkpoint())
+        lookup, "inspect_model", lambda uri, **_: listings.get(uri.split("/")[-1], samples.checkpoint())
     )
 
 
@@ -161,14 +161,14 @@ def test_a_deployed_model_keeps_its_room_while_its_hub_is_down(
 ) -> None:
     share(api, "HAMi")
     apply(TWO)
-    listing_of = model.inspect_model
+    listing_of = lookup.inspect_model
 
     def inspect(uri: str, **_: object) -> object:
         if uri.endswith("embed"):
             raise ModelUnavailable("Failed", "the hub is down")
         return listing_of(uri)
 
-    monkeypatch.setattr(model, "inspect_model", inspect)
+    monkeypatch.setattr(lookup, "inspect_model", inspect)
     said = apply(TWO.replace("hf://org/chat", "{source: hf://org/chat, priority: 1}")).stdout
     assert sum(map(size, specs(api).values())) >> 20 <= MIB
     assert "chat, embed fit together" in said

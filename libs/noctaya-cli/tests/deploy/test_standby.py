@@ -5,10 +5,10 @@ from typing import Any
 
 import pytest
 from noctaya_api.v1alpha1.inference_runtime import Family
-from noctaya_cli.deploy import model
-from noctaya_cli.deploy.inventory import without_cluster
-from noctaya_cli.deploy.manifests import yaml_text
+from noctaya_cli.deploy import lookup
+from noctaya_cli.deploy.target import without_cluster
 from noctaya_cli.main import app
+from noctaya_cli.planner.manifests import yaml_text
 from noctaya_cli.validation import validate
 from typer.testing import CliRunner
 
@@ -81,7 +81,7 @@ def test_the_share_leaves_2_gb_for_each_other_model_and_decides_the_context() ->
 def test_too_many_shares_are_refused_with_a_share_that_works() -> None:
     crowded = shared_node("NVIDIA-A10", 23_028, shares=8)
     said = refusal(checkpoint(), crowded, standby="8h")
-    assert "room for only 2 other models on standby: -- --gpu-memory-utilization 0.83" in said
+    assert "room for only 2 other models on standby: pass -- --gpu-memory-utilization 0.83" in said
     made = plan(checkpoint(), crowded, standby="8h", engine_args=("--gpu-memory-utilization", "0.83"))
     assert args(made).count("--gpu-memory-utilization") == 1
 
@@ -150,7 +150,7 @@ def test_wrong_usage(words: list[str]) -> None:
 def test_the_namespace_is_checked_before_anything_is_written(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, level: str, code: int, said: str
 ) -> None:
-    monkeypatch.setattr(model, "inspect_model", lambda *_, **__: checkpoint())
+    monkeypatch.setattr(lookup, "inspect_model", lambda *_, **__: checkpoint())
     with Store() as api:
         api.collections[NODES] = [shared_node()]
         namespace = "/api/v1/namespaces/models"

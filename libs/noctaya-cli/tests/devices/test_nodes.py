@@ -8,16 +8,16 @@ from noctaya_api._shared.engine.description import Device
 from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
-from noctaya_cli.deploy.inventory import Inventory
-from noctaya_cli.deploy.node_access import taint_advice
-from noctaya_cli.deploy.offers import Offer, find_offers
-from noctaya_cli.deploy.request import Request
 from noctaya_cli.models.nodes import read_nodes
+from noctaya_cli.planner.engines import find_engines
+from noctaya_cli.planner.node_access import taint_advice
+from noctaya_cli.planner.spec import ModelSpec
+from noctaya_cli.planner.target import Engine, Target, image_engine
 
 from ..deploy.samples import GIB, Object, gpu_node, node, runtime
 
 GPU, INSTANCE, GB = "nvidia.com/gpu", "node.kubernetes.io/instance-type", 10**9
-REQUEST = Request(uri="hf://org/model", name="model")
+REQUEST = ModelSpec(uri="hf://org/model", name="model")
 
 
 def device(labels: Object, resource: str = GPU) -> Device:
@@ -25,25 +25,27 @@ def device(labels: Object, resource: str = GPU) -> Device:
     return found.accelerators[resource].device()
 
 
-def inventory(*objects: Object, classes: tuple[str, ...] | None = None) -> Inventory:
-    return Inventory(
-        nodes=read_nodes(each for each in objects if "kind" not in each),
-        runtimes=tuple(InferenceRuntime.model_validate(each) for each in objects if "kind" in each),
+def inventory(*objects: Object, classes: tuple[str, ...] | None = None) -> Target:
+    return Target(
+        pools=read_nodes(each for each in objects if "kind" not in each),
+        engines=tuple(
+            image_engine(InferenceRuntime.model_validate(each)) for each in objects if "kind" in each
+        ),
         runtime_classes=None if classes is None else frozenset(classes),
     )
 
 
-def offers(*objects: Object, classes: tuple[str, ...] | None = None, **options: Any) -> list[Offer]:
+def offers(*objects: Object, classes: tuple[str, ...] | None = None, **options: Any) -> list[Engine]:
     """Those on accelerators, the existing runtimes first."""
-    found = find_offers(replace(REQUEST, **options), inventory(*objects, classes=classes), [Family.VLLM])
+    found = find_engines(replace(REQUEST, **options), inventory(*objects, classes=classes), [Family.VLLM])
     return [offer for offer in found if offer.resource]
 
 
-def tolerated(offer: Offer) -> list[str | None]:
+def tolerated(offer: Engine) -> list[str | None]:
     return [each.key for each in offer.runtime.spec.accelerator.tolerations]
 
 
-def class_of(offer: Offer) -> str | None:
+def class_of(offer: Engine) -> str | None:
     assert offer.manifest is not None
     name: str | None = offer.manifest["spec"].get("podTemplate", {}).get("spec", {}).get("runtimeClassName")
     return name
@@ -109,9 +111,9 @@ def test_instance_types_select_nodes_only_where_products_differ() -> None:
         return [node(each, labels={INSTANCE: each}, resources={GPU: "1"}) for each in types]
 
     (one,) = offers(*nodes("g5.xlarge", "g5.4xlarge"))
-    assert (len(one.nodes), one.runtime.spec.accelerator.node_selector) == (2, {})
+    assert (len(one.pools), one.runtime.spec.accelerator.node_selector) == (2, {})
     assert {
-        offer.runtime.name: [each.name for each in offer.nodes]
+        offer.runtime.name: [each.name for each in offer.pools]
         for offer in offers(*nodes("g5.xlarge", "g4dn.xlarge"))
     } == {"vllm-a10g-g5-xlarge": ["g5.xlarge"], "vllm-t4-g4dn-xlarge": ["g4dn.xlarge"]}
 
@@ -133,14 +135,14 @@ def test_a_runtime_class_is_set_where_pods_need_it(
 ) -> None:
     (offer,) = offers(worker, classes=classes)
     assert class_of(offer) == chosen
-    assert said in offer.notes[0] if said else not offer.notes
+    assert said in offer.notes[0].text if said else not offer.notes
 
 
 def test_an_existing_runtime_stays_unless_an_option_asks_for_more() -> None:
     cluster = (on("v1.34.1+k3s1"), runtime("mine"))
     mine = offers(*cluster)[0]
-    assert (mine.manifest, "give --runtime-class nvidia" in mine.notes[0]) == (None, True)
-    assert "spec.podTemplate.spec.runtimeClassName" in offers(*cluster, runtime="mine")[0].notes[0]
+    assert (mine.manifest, "give --runtime-class nvidia" in mine.notes[0].text) == (None, True)
+    assert "spec.podTemplate.spec.runtimeClassName" in offers(*cluster, runtime="mine")[0].notes[0].text
     (new,) = offers(*cluster, runtime_class="nvidia")
     assert (class_of(new), new.notes) == ("nvidia", ())
     assert new.manifest is not None
@@ -154,7 +156,7 @@ def test_an_existing_runtime_stays_unless_an_option_asks_for_more() -> None:
 )
 def test_an_empty_pool_gets_the_usual_tolerations(labels: Object, keys: list[str]) -> None:
     (offer,) = offers(node(labels=labels), accelerator_memory=80 * GB)
-    assert (tolerated(offer), "give --toleration KEY=VALUE" in offer.notes[0]) == (keys, True)
+    assert (tolerated(offer), "give --toleration KEY=VALUE" in offer.notes[0].text) == (keys, True)
     (offer,) = offers(node(labels=labels), runtime("mine"), accelerator_memory=80 * GB, toleration="pool=a")
     assert (tolerated(offer), offer.notes) == ([*keys, "pool"], ())
 

@@ -4,11 +4,12 @@ from dataclasses import replace
 from typing import Any
 
 from noctaya_api._shared.engine.description import Build, Device, Model
+from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api._shared.weights.listing import ListedFile, ModelListing
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_cli.models.describe import describe
-from noctaya_cli.models.fit import Fit, Wishes, fit
+from noctaya_cli.models.fit import Constraints, Fit, fit
 from noctaya_cli.models.fit_text import refusal_text
 from noctaya_cli.models.refusal import Refusal
 from noctaya_cli.text.sizes import GIB
@@ -45,8 +46,8 @@ def result(
 ) -> Fit | Refusal:
     version = more.pop("version", (0, 35) if family is VLLM else ())
     build = Build(command=("/bin/engine",) if more.get("is_installed") else (), version=version)
-    wishes = Wishes(args=args.split(), **{"build": build, **more})
-    return fit(model, family, cards, int(host * GIB), wishes)
+    constraints = Constraints(line=CommandLine(args.split(), more.pop("env", {})), **{"build": build, **more})
+    return fit(model, family, cards, int(host * GIB), constraints)
 
 
 def fitted(*arguments: Any, **options: Any) -> Fit:

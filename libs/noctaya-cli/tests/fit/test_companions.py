@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from noctaya_api._shared.engine.description import Build, Device
 from noctaya_api._shared.engine.settings import CommandLine
-from noctaya_cli.models.companions import with_companions
+from noctaya_cli.models.companions import read_companions
 from noctaya_cli.text.sizes import MIB
 
 from ..gguf_files import gguf_bytes
@@ -29,7 +29,7 @@ SMOLLM = {
 )
 def test_a_draft_adds_its_weights_and_its_own_cache(tmp_path: Path, words: str) -> None:
     size = (draft := tmp_path / "draft.gguf").write_bytes(gguf_bytes(SMOLLM, {"a": 4096}))
-    both = with_companions(DENSE_GGUF, CommandLine(words.format(draft).split()))
+    both = read_companions(CommandLine(words.format(draft).split())).added_to(DENSE_GGUF)
     alone, drafted = (fitted(each, LLAMACPP, context=8192).estimate.main for each in (DENSE_GGUF, both))
     # llama-server 9222 logs 180 MiB for this draft's cache.
     assert (drafted.weights - alone.weights, drafted.cache - alone.cache) == (size, 180 * MIB)
@@ -56,12 +56,12 @@ def test_adapters_and_projectors_count(
     for name, size in {"a": 10, "b": 20, "folder/a.safetensors": 40, "folder/README.md": 7}.items():
         (tmp_path / name).write_bytes(bytes(size))
     model = replace(DENSE_GGUF, projector=5)
-    counted = with_companions(model, CommandLine(words))
+    counted = read_companions(CommandLine(words)).added_to(model)
     assert fitted(counted, LLAMACPP).layout.weights - fitted(model, LLAMACPP).layout.weights == more
 
 
 def test_a_draft_that_the_engine_downloads_is_named_as_uncounted() -> None:
-    model = with_companions(DENSE_GGUF, CommandLine(["-hfd", "org/draft"]))
+    model = read_companions(CommandLine(["-hfd", "org/draft"])).added_to(DENSE_GGUF)
     assert (model.draft, "leaves out the draft model org/draft" in model.notes[-1]) == (None, True)
 
 

@@ -47,7 +47,7 @@ def test_in_the_hosts_memory_the_context_stops_at_the_aim(family: Family, cards:
 def test_a_shorter_context_says_how_much_memory_it_lacks() -> None:
     short = fitted(DENSE_GGUF, LLAMACPP, host=10)
     assert (
-        fit_rows(short)["Context"]
+        fit_rows(short)["context"]
         == "19,456 of the model's 40,960 tokens, since 32,768 need 1.8 GiB more memory"
     )
     assert fitted(DENSE_GGUF, LLAMACPP, host=10 + 1.9 / 0.85).context == 32_768
@@ -56,9 +56,9 @@ def test_a_shorter_context_says_how_much_memory_it_lacks() -> None:
 def test_the_models_limit_is_named_beside_a_default_or_a_longer_wish() -> None:
     encoder = Model(format=Format.TRANSFORMERS, is_encoder=True, weights=GIB, max_context=512)
     assert (
-        fit_rows(fitted(encoder, VLLM))["Context"] == "the engine's default; the model's limit is 512 tokens"
+        fit_rows(fitted(encoder, VLLM))["context"] == "the engine's default; the model's limit is 512 tokens"
     )
-    longer, whole = (fit_rows(fitted(encoder, VLLM, context=each))["Context"] for each in (2048, 512))
+    longer, whole = (fit_rows(fitted(encoder, VLLM, context=each))["context"] for each in (2048, 512))
     assert longer == "2,048 tokens, as asked; the model's limit is 512 tokens"
     assert whole == "512 tokens, as asked"
 

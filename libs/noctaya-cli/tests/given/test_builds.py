@@ -271,7 +271,7 @@ def test_a_build_that_cannot_fit_is_given_its_number_of_layers(host: Host) -> No
     assert {word for word in line(plan).split() if word.startswith(("--fit", "--cache-ram", "--jinja"))} == {
         "--jinja"
     }
-    assert "warning" not in "\n".join(plan.notes)
+    assert "warning" not in "\n".join(map(str, plan.notes))
     (plan,) = host.plans(large_gguf(host, "large.gguf", 40), env=RAM)
     assert 0.3 < number("--n-gpu-layers", plan) / SHAPE["block_count"] < 24 / 40
     assert "--n-gpu-layers" not in host.command("large.gguf", "--", "-ngl", "3", env=RAM)

@@ -15,4 +15,4 @@ def test_the_options_of_a_config_file_win(host: Host) -> None:
         host.write("mine.yaml", content)
         (plan,) = host.plans("chat", "--", "--config", "mine.yaml")
         assert "--enable-auto-tool-choice" not in line(plan)
-        assert any("left out" in note for note in plan.notes)
+        assert any("left out" in note for note in map(str, plan.notes))

@@ -20,7 +20,7 @@ spec: {model: {source: {uri: "hf://org/a"}}, runtime: {name: vllm}}
 
 
 def warnings_about(plan: ServicePlan, variable: str) -> list[str]:
-    return [note for note in plan.notes if note.startswith("warning: ") and variable in note]
+    return [note for note in map(str, plan.notes) if note.startswith("warning: ") and variable in note]
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ from noctaya_api.engine.families import FAMILIES
 from noctaya_api.engine.probes import health_path
 from noctaya_api.manifests import load_manifests
 from noctaya_api.v1alpha1.inference_runtime import Family
-from noctaya_cli.local.plan.planning import Surroundings, plan_probes, plan_service
+from noctaya_cli.local.plan.planning import Provisions, plan_probes, plan_service
 from noctaya_cli.manifests.rendering import PlanError
 from noctaya_cli.models.engines import GGUF_FAMILIES, PROGRAMS
 from noctaya_cli.shipped import FILES
@@ -76,7 +76,7 @@ def test_a_runtime_without_a_family_is_not_taken_for_vllm(host: Host) -> None:
     file = host.write("runtime.yaml", yaml.safe_dump(runtime).encode())
     manifests = load_manifests([file, EXAMPLES / "engines/vllm/service.yaml"])
     with pytest.raises(PlanError, match="is needed without a cluster"):
-        plan_service(manifests.services[0], manifests.runtimes[0], Surroundings(path=host.path))
+        plan_service(manifests.services[0], manifests.runtimes[0], Provisions(path=host.path))
 
 
 def test_an_ollama_that_serves_the_users_models_keeps_the_users_store(host: Host) -> None:

@@ -108,7 +108,7 @@ def test_a_projector_for_another_length_of_embeddings_is_not_taken(host: Host, s
     host.write("all/mmproj-F16.gguf", projector(128))
     (plan,) = host.plans(source)
     assert "--mmproj" not in plan.container.arguments
-    assert "mmproj-F16.gguf may be another model's" in " ".join(plan.notes)
+    assert "mmproj-F16.gguf may be another model's" in " ".join(map(str, plan.notes))
     assert str(host.write("all/mmproj-F32.gguf", projector(64))) in host.command(source)
 
 
@@ -180,7 +180,7 @@ def test_llamacpp_reads_the_blobs_and_the_run_says_what_is_unused(host: Host) ->
     assert {*map(str, model.files("model") + model.files("projector")), "5000"} <= set(command)
     assert "5000" not in host.command("ollama://llama3:8b", "--", "-c", "6000")
     (plan,) = host.plans("ollama://llama3:8b")
-    assert "only Ollama uses its system prompt, parameters (top_k)" in plan.notes
+    assert "only Ollama uses its system prompt, parameters (top_k)" in map(str, plan.notes)
     assert command[command.index("--lora") + 1] == str(model.files("adapter")[0])
 
 

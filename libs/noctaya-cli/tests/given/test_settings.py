@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 import yaml
+from noctaya_api._shared.engine.description import Build
 from noctaya_api._shared.weights.listing import ModelListing
 from noctaya_api.manifests import load_manifests
 from noctaya_api.v1alpha1.inference_runtime import Family
@@ -14,7 +15,12 @@ from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.main import app
 from noctaya_cli.models.builds import installed_build
 from noctaya_cli.models.contents import read_contents
-from noctaya_cli.models.engines import PROGRAMS, find_candidates
+from noctaya_cli.models.engines import PROGRAMS
+from noctaya_cli.models.nodes import Pool
+from noctaya_cli.planner.engines import installed_engine
+from noctaya_cli.planner.families import choose_families
+from noctaya_cli.planner.spec import ModelSpec
+from noctaya_cli.planner.target import Target
 from noctaya_cli.validation import validate
 from noctaya_model_hub import Hub
 from typer.testing import CliRunner
@@ -92,8 +98,9 @@ def test_engines_in_the_order_of_preference(host: Host, files: str, architecture
     for name in files.split():
         text = "[]" if name == "modules.json" else json.dumps({"architectures": [architecture]})
         host.write(f"m/{name}", GGUF if name.endswith(".gguf") else text.encode())
-    found = find_candidates(read_contents(host.folder / "m"), installed=list(PROGRAMS), wanted=None)
-    assert [each.family for each in found] == families.split()
+    spec = ModelSpec(uri="m", name="m", contents=read_contents(host.folder / "m"))
+    engines = tuple(installed_engine(family, Build(), Pool(name=""), ()) for family in PROGRAMS)
+    assert list(choose_families(spec, Target(is_machine=True, engines=engines))) == families.split()
 
 
 def test_an_engine_that_cannot_do_the_task_is_used_only_if_asked_for(host: Host) -> None:
@@ -101,7 +108,7 @@ def test_an_engine_that_cannot_do_the_task_is_used_only_if_asked_for(host: Host)
     host.install("ollama")
     assert "needs llama-server to rerank" in host.refusal("rank.gguf")
     assert "warning: ollama is not known to rerank" in "\n".join(
-        host.plans("rank.gguf", engine="ollama")[0].notes
+        map(str, host.plans("rank.gguf", engine="ollama")[0].notes)
     )
 
 
@@ -139,7 +146,7 @@ def test_the_context_suits_an_agent_unless_the_user_or_the_memory_says_otherwise
     assert "--ctx-size" not in host.command("a.gguf", env={"LLAMA_ARG_CTX_SIZE": "512"})
     cards(host, 24_564)
     (plan,) = host.plans(checkpoint(host, "big", 18))
-    assert any(note.startswith("context: ") and "since 32,768 need" in note for note in plan.notes)
+    assert any(note.startswith("context: ") and "since 32,768 need" in note for note in map(str, plan.notes))
 
 
 def test_llama_server_keeps_its_saved_prompts_unless_the_ram_is_short(host: Host) -> None:
@@ -170,11 +177,16 @@ def test_what_cannot_work_is_refused_with_its_sizes(host: Host) -> None:
     cards(host, 24_564)
     refusal = host.refusal(checkpoint(host, "huge", 131))
     assert ("131.0 GiB" in refusal, "what would work" in refusal) == (True, True)
-    assert any(note.startswith("warning: ") for note in host.plans(checkpoint(host, "close", 21.5))[0].notes)
+    assert any(
+        note.startswith("warning: ")
+        for note in map(str, host.plans(checkpoint(host, "close", 21.5))[0].notes)
+    )
     cards(host, 32_768, capability="7.0")
     host.write("lib/python3.12/site-packages/vllm-0.35.0.dist-info/METADATA", b"")
     # An installed engine may be built for this card.
-    assert any("capability 7.0" in note for note in host.plans(checkpoint(host, "small", 2))[0].notes)
+    assert any(
+        "capability 7.0" in note for note in map(str, host.plans(checkpoint(host, "small", 2))[0].notes)
+    )
     host.write("cut.gguf", CHAT[:60])
     assert "cut.gguf can't be read" in host.refusal("cut.gguf")
 
@@ -198,7 +210,7 @@ def test_a_model_gets_only_the_cards_that_it_needs_and_can_use(host: Host) -> No
     cards(host, 4096, 24_564)
     (plan,) = host.plans(checkpoint(host, "a", 15))
     assert (plan.turns.accelerators, plan.turns.cards) == (1, {"1"})
-    assert plan.notes[0].startswith("runs with vllm on Card 24564, for chat, tools")
+    assert plan.notes[0].text.startswith("runs with vllm on Card 24564, for chat, tools")
     cards(host, *[24_564] * 8)
     host.write("a/params.json", b"{}")
     os.truncate(host.write("a/consolidated.safetensors", b""), 15 * GIB)
@@ -224,7 +236,7 @@ def test_a_file_gets_the_projector_beside_it_unless_that_may_be_anothers(
         host.write(name, PROJECTOR if "mmproj" in name else CHAT)
     (plan,) = host.plans("eye-Q4_0.gguf")
     assert f"--mmproj {host.folder / used}" in line(plan) if used else "--mmproj" not in line(plan)
-    assert sum("reads no images" in note for note in plan.notes) == (not used)
+    assert sum("reads no images" in note for note in map(str, plan.notes)) == (not used)
 
 
 def test_the_version_of_a_python_engine_is_read_from_its_package(host: Host) -> None:

@@ -91,7 +91,9 @@ def test_a_model_that_cannot_have_standby_runs_as_before_and_says_why(
     same = {"env": {"NOCTAYA_HOST_MEMORY": "48Gi"}, "gateway_settings": own_key}
     plan = host.plans(*others, *words, standby=HOUR, **same)[-1]
     assert plan.engine == host.plans(*others, *words, **same)[-1].engine
-    assert any(note.startswith("warning: runs without standby") and reason in note for note in plan.notes)
+    assert any(
+        note.startswith("warning: runs without standby") and reason in note for note in map(str, plan.notes)
+    )
     with pytest.raises(OptionError, match=f"no model of this run can have standby\n.*{reason}"):
         check_standby_applies([plan], host.options(*words, standby=HOUR))
 
@@ -117,7 +119,7 @@ def test_manifests_keep_their_own_period_and_count_accelerators_with_standby(
     (plan,) = host.plans("m.yaml", standby=flag, expose_engines=True)
     assert plan.scaling.standby == period
     assert value_of("--host", plan) == ("127.0.0.1" if period else None)
-    assert any("runs without standby" in note for note in plan.notes) == bool(flag and not period)
+    assert any("runs without standby" in note for note in map(str, plan.notes)) == bool(flag and not period)
 
 
 def test_only_a_time_slice_that_was_not_written_follows_the_swap(host: Host) -> None:

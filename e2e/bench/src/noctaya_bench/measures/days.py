@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from statistics import fmean
 from typing import Final
 
-from noctaya_cli.local.given.objects import START_LIMIT
 from noctaya_cli.models.size import Capacity, Memory, Size
+from noctaya_cli.planner.target import START_SECONDS
 from noctaya_kit.simulation.clock import virtual_time
 from noctaya_kit.simulation.run import Simulation, simulation
 
@@ -57,7 +57,7 @@ async def mean_wait(day: Day, *, sized: bool) -> float:
                 size=size if sized else None,
                 accelerators=model.gpus,
                 sleep_after=HOUR,
-                start_limit=START_LIMIT,
+                start_limit=START_SECONDS,
             )
         waits = await asyncio.gather(*(_client(run, day, exchanges) for exchanges in day.clients))
     return fmean(wait for client in waits for wait in client)

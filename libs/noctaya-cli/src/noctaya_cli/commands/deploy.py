@@ -25,7 +25,7 @@ from noctaya_cli.views.naming import namespace_name
 
 if TYPE_CHECKING:
     from noctaya_cli.deploy.file.requests import FileRequest
-    from noctaya_cli.deploy.request import Request
+    from noctaya_cli.planner.spec import ModelSpec
 
 DEPLOYER: Final = "noctaya-deployer"
 TIMED_OUT: Final = 3
@@ -123,11 +123,11 @@ def deploy(  # noqa: PLR0917 - typer turns parameters into options
     """Deploy a model or a models file on a cluster. The same command again changes nothing."""
     from noctaya_api.v1alpha1.inference_runtime import Family  # noqa: PLC0415 - pydantic models
 
-    from noctaya_cli.deploy import command, following, inventory  # noqa: PLC0415
+    from noctaya_cli.deploy import command, following, target  # noqa: PLC0415
     from noctaya_cli.deploy.file import command as file_command  # noqa: PLC0415
-    from noctaya_cli.deploy.request import DeployError, Request  # noqa: PLC0415
     from noctaya_cli.models.errors import OptionError  # noqa: PLC0415
     from noctaya_cli.models.naming import service_name  # noqa: PLC0415
+    from noctaya_cli.planner.spec import ModelSpec  # noqa: PLC0415
 
     _check_runtime(runtime, image=image, has_placement=bool(toleration or runtime_class))
     _check_model_options(name, engine, standby, engine_args)
@@ -142,7 +142,7 @@ def deploy(  # noqa: PLR0917 - typer turns parameters into options
             "write them there, for all models under `defaults`"
         )
     seconds = _seconds(timeout)
-    request = Request(
+    spec = ModelSpec(
         uri=model,
         endpoint="" if is_file else _endpoint(model, endpoint),
         name=name or service_name(model),
@@ -162,29 +162,30 @@ def deploy(  # noqa: PLR0917 - typer turns parameters into options
         keep_image=keep_image,
         preload=preload,
         engine_args=tuple(engine_args or ()),
+        has_templates=True,
     )
     with exit_on_error(role=DEPLOYER):
         try:
             if is_file:
-                asked = _read_file(request, endpoint)
+                asked = _read_file(spec, endpoint)
                 print_manifests = partial(file_command.print_manifests, asked)
                 apply = partial(file_command.deploy, asked, prune=prune)
             else:
-                print_manifests = partial(command.print_manifests, request)
-                apply = partial(command.deploy, request)
+                print_manifests = partial(command.print_manifests, spec)
+                apply = partial(command.deploy, spec)
             try:
                 cluster = connect(kubeconfig, context)
             except NoCluster as error:
                 if not dry_run or kubeconfig or keep:
                     raise
-                print_manifests(inventory.without_cluster(str(error)), None, keep=False)
+                print_manifests(target.without_cluster(str(error)), None, keep=False)
                 return
             if dry_run:
-                print_manifests(inventory.read_inventory(cluster), cluster, keep=keep)
+                print_manifests(target.read_target(cluster), cluster, keep=keep)
             else:
                 approve = partial(_approve, keep=keep, yes=yes)
                 apply(cluster, timeout=seconds if wait else None, keep=keep, approve=approve)
-        except (DeployError, OptionError) as error:
+        except OptionError as error:
             sys.stdout.flush()
             first, *more = Target(kubeconfig, context).hint(str(error)).split("\n")
             complain(first)
@@ -212,7 +213,7 @@ def _is_file(model: str) -> bool:
     return model.lower().endswith((".yaml", ".yml")) or is_models_file(Path(model))
 
 
-def _read_file(options: "Request", endpoint: str) -> "FileRequest":
+def _read_file(options: "ModelSpec", endpoint: str) -> "FileRequest":
     from noctaya_cli.deploy.file.requests import file_request  # noqa: PLC0415
     from noctaya_cli.models.file.reading import is_models_file, read_models_file  # noqa: PLC0415
 
@@ -287,7 +288,7 @@ def _device_bytes(text: str) -> int:
 
 
 def _tolerations(taints: list[str]) -> str:
-    from noctaya_cli.deploy.request import parse_toleration  # noqa: PLC0415
+    from noctaya_cli.planner.spec import parse_toleration  # noqa: PLC0415
 
     each = sorted({taint for text in taints for taint in text.split(",")})
     try:

@@ -11,14 +11,13 @@ from typer.core import TyperCommand
 from noctaya_cli.commands.complaint import fail
 from noctaya_cli.commands.output import show
 from noctaya_cli.local.options import (
-    PER_MODEL,
     RunOptions,
     parse_aliases,
     parse_mapping,
     parse_seconds,
     parse_settings,
 )
-from noctaya_cli.models.errors import OptionError
+from noctaya_cli.models.errors import PER_MODEL, OptionError
 
 ENGINE_ARGUMENTS = "noctaya.engine_arguments"
 Arguments = Annotated[
@@ -151,7 +150,7 @@ def run(  # noqa: PLR0917 - typer turns parameters into options
     noctaya run hf://Qwen/Qwen3-4B hf://Qwen/Qwen3-8B --standby 8h
     noctaya run manifests/
     """
-    from noctaya_cli.local.given.preparation import START_WAIT, with_arguments  # noqa: PLC0415
+    from noctaya_cli.local.preparation import START_WAIT, with_arguments  # noqa: PLC0415
     from noctaya_cli.local.replicas.child import base_environment  # noqa: PLC0415
     from noctaya_cli.models.devices.host import HOST_MEMORY_VARIABLE, parse_size  # noqa: PLC0415
 
@@ -199,7 +198,7 @@ def run(  # noqa: PLR0917 - typer turns parameters into options
 
 def _print_dry_run(options: RunOptions, *, path: str) -> None:
     """The summary goes to standard error, so that the manifests can be redirected. Raises OptionError."""
-    from noctaya_cli.local.given.dry_run import dry_run  # noqa: PLC0415
+    from noctaya_cli.local.dry_run import dry_run  # noqa: PLC0415
 
     result = dry_run(options, path=path)
     show(result.summary, err=True)

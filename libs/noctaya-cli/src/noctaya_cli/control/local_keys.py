@@ -11,7 +11,7 @@ from noctaya_api._shared.keys.key_file import KeyLine
 
 from noctaya_cli.local.runs import RunState, read_runs
 from noctaya_cli.models.errors import OptionError
-from noctaya_cli.models.file.editing import edit_file, preview_edit, with_keys
+from noctaya_cli.models.file.editing import Editor, edit_file, with_keys
 from noctaya_cli.models.file.key_file import content_of, with_key, without_key
 from noctaya_cli.models.file.reading import DEFAULT_KEY_FILE, default_path, path_in, read_models_file
 from noctaya_cli.models.file.rewriting import locked, replace_file
@@ -45,7 +45,7 @@ class LocalKeys:
         """Store a key, name its file in the models file, and return the key file."""
         models = None if self.required else self._models
         if models:
-            preview_edit(models, _name_key_file)
+            Editor(models).preview(_name_key_file)
         content = self._edit(lambda old: with_key(old, key, line))
         try:
             if models:

@@ -1,32 +1,14 @@
 """The aliases that `deploy` gives an LLMGateway, and their record, which tells them from hand edits. Pure."""
 
 import json
-from collections.abc import Container, Mapping
+from collections.abc import Container
 from typing import Any
 
-from noctaya_api._shared.gateway.aliases import Targets, is_model_name, parse_aliases
-from noctaya_api.model_source import ModelSourceError, parse_model_source
+from noctaya_api._shared.gateway.aliases import Targets, parse_aliases
 
-from noctaya_cli.deploy.ownership import ANNOTATION, value_at
+from noctaya_cli.deploy.ownership import ANNOTATION
+from noctaya_cli.planner.target import value_at
 from noctaya_cli.views.objects import Object
-
-
-def hub_aliases(uris: Mapping[str, str]) -> dict[str, tuple[str, ...]]:
-    """The hubs' names, given each service's URI. A full name wins over a repository's, then the first."""
-    full, repositories = [], []
-    for service, uri in uris.items():
-        try:
-            source = parse_model_source(uri, allow_tags=True)
-        except ModelSourceError:
-            continue
-        if source.is_hub:
-            full.append((uri.partition("://")[2], service))
-            repositories.append((source.repository, service))
-    aliases: dict[str, tuple[str, ...]] = {}
-    for alias, service in (*full, *repositories):
-        if is_model_name(alias) and alias not in uris:
-            aliases.setdefault(alias, (service,))
-    return aliases
 
 
 def aliases_of(gateway: Object) -> Targets:

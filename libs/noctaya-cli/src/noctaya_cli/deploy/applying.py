@@ -1,11 +1,12 @@
 """Writes a plan to the cluster, and undoes it if the cluster refuses a part."""
 
 import base64
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
 from noctaya_api import names
 from noctaya_api.model_source import ModelSourceError, parse_model_source
+from noctaya_api.v1alpha1.task import Task
 
 from noctaya_cli.cluster.access import (
     Cluster,
@@ -16,11 +17,14 @@ from noctaya_cli.cluster.access import (
     gateways_path,
     services_path,
 )
-from noctaya_cli.deploy.inventory import RUNTIMES, Inventory
-from noctaya_cli.deploy.manifests import token_secret_name
-from noctaya_cli.deploy.ownership import is_ours, marked, record_of, service_patch, value_at
-from noctaya_cli.deploy.planning import Plan, find
-from noctaya_cli.deploy.request import DeployError, Request
+from noctaya_cli.deploy.lookup import find
+from noctaya_cli.deploy.ownership import digest_of, file_gateway, is_ours, marked, record_of, service_patch
+from noctaya_cli.deploy.target import RUNTIMES
+from noctaya_cli.models.errors import OptionError
+from noctaya_cli.planner.manifests import token_secret_name
+from noctaya_cli.planner.planning import PlannedModel
+from noctaya_cli.planner.spec import ModelSpec
+from noctaya_cli.planner.target import Target, value_at
 from noctaya_cli.views.objects import Object
 
 _INSTEAD: Final = {
@@ -30,50 +34,50 @@ _INSTEAD: Final = {
 """What a user can do who may not create an object of this kind."""
 
 
-def is_deployed(request: Request, live: Object, inventory: Inventory) -> bool:
-    """Whether this command line made the service as it is. Raises DeployError if it may not be changed."""
-    name, record, spec = request.name, record_of(live), live.get("spec") or {}
+def is_deployed(spec: ModelSpec, live: Object, target: Target) -> bool:
+    """Whether this command line made the service as it is. Raises OptionError if it may not be changed."""
+    name, record = spec.name, record_of(live)
+    other_name = "another name" if spec.from_file else "another --name"
     if live["metadata"].get("deletionTimestamp"):
-        raise DeployError(f"the LLMService {name} is being deleted; deploy again when it is gone")
+        raise OptionError(f"the LLMService {name} is being deleted; deploy again when it is gone")
     if record is None:
-        raise DeployError(f"the LLMService {name} was not made by `noctaya deploy`; choose another --name")
-    if record.file_gateway not in {"", request.file_gateway}:
-        raise DeployError(
+        raise OptionError(f"the LLMService {name} was not made by `noctaya deploy`; choose {other_name}")
+    if record.file_gateway not in {"", file_gateway(spec)}:
+        raise OptionError(
             f"the LLMService {name} belongs to the models file of the LLMGateway {record.file_gateway}; "
-            "change it there, or choose another --name"
+            f"change it there, or choose {other_name}"
         )
-    runtime = (spec.get("runtime") or {}).get("name")
-    if record.request == request.digest():
-        known = {each.name for each in inventory.runtimes}
-        return not runtime or runtime in known or "runtimes" in inventory.unreadable
-    source = (spec.get("model") or {}).get("source") or {}
+    runtime = value_at(live, "spec.runtime.name", "")
+    if record.request == digest_of(spec):
+        return not runtime or target.engine(runtime) is not None or "runtimes" in target.unreadable
+    source = value_at(live, "spec.model.source", Object())
     if (_canonical(source.get("uri", "")), source.get("endpoint", "")) != (
-        _canonical(request.uri),
-        request.endpoint,
+        _canonical(spec.uri),
+        spec.endpoint,
     ):
         origin = " from ".join(filter(None, (source.get("uri"), source.get("endpoint"))))
-        same_model = _canonical(source.get("uri", "")) == _canonical(request.uri)
-        keep = "add --keep to stay with that server, " if same_model and not request.endpoint else ""
-        raise DeployError(
-            f"the LLMService {name} serves {origin}; {keep}choose another --name, or delete it first: "
+        same_model = _canonical(source.get("uri", "")) == _canonical(spec.uri)
+        keep = "add --keep to stay with that server, " if same_model and not spec.endpoint else ""
+        raise OptionError(
+            f"the LLMService {name} serves {origin}; {keep}choose {other_name}, or delete it first: "
             f"`noctaya remove {name} -n {live['metadata'].get('namespace')}`"
         )
     return False
 
 
-def has_new_source(request: Request, live: Object) -> bool:
+def has_new_source(spec: ModelSpec, live: Object) -> bool:
     """Whether the models file that made a service now names another model for it."""
     record = record_of(live)
-    if not record or record.file_gateway != request.gateway or live["metadata"].get("deletionTimestamp"):
+    if not record or record.file_gateway != spec.gateway or live["metadata"].get("deletionTimestamp"):
         return False
     known = (_canonical(value_at(each, "spec.model.source.uri", "")) for each in (live, record.fields))
-    return _canonical(request.uri) not in known
+    return _canonical(spec.uri) not in known
 
 
-def lacks_token(cluster: Cluster, request: Request, live: Object, namespace: str) -> bool:
+def lacks_token(cluster: Cluster, spec: ModelSpec, live: Object, namespace: str) -> bool:
     """Whether the service names the Secret that `deploy` makes, and that is known to be gone."""
     source = ((live.get("spec") or {}).get("model") or {}).get("source") or {}
-    if source.get("secretRef") != {"name": (name := token_secret_name(request.name))}:
+    if source.get("secretRef") != {"name": (name := token_secret_name(spec.name))}:
         return False
     try:
         return find(cluster, f"{core_path('secrets', namespace)}/{name}") is None
@@ -90,15 +94,18 @@ class Writes(NamedTuple):
     token_secret: Object | None
 
 
-def check_plan(cluster: Cluster, request: Request, plan: Plan, live: Object | None) -> Writes:
-    """Have the server check each new object, and write nothing. Raises DeployError and ClusterError."""
-    namespace, patch, changed = request.namespace or cluster.namespace, None, list[str]()
+def check_plan(
+    cluster: Cluster, model: PlannedModel, new_objects: Sequence[Object], live: Object | None
+) -> Writes:
+    """Have the server check each new object, and write nothing. Raises OptionError and ClusterError."""
+    spec, patch, changed = model.spec, None, list[str]()
+    namespace = spec.namespace or cluster.namespace
     if live is not None and (record := record_of(live)) is not None:
-        patch, changed = service_patch(request, live, record, plan.service)
-    secret, secret_exists = _secret(cluster, request, plan, namespace)
-    wanted = [*plan.new_objects, *([secret] if secret and not secret_exists else [])]
-    wanted += [] if live else [plan.service]
-    wanted = [marked(each, request, embeds=plan.model.embeds) for each in wanted]
+        patch, changed = service_patch(spec, live, record, model.manifest)
+    secret, secret_exists = _secret(cluster, spec, namespace)
+    wanted = [*new_objects, *([secret] if secret and not secret_exists else [])]
+    wanted += [] if live else [model.manifest]
+    wanted = [marked(each, spec, embeds=model.placement.model.task is Task.EMBED) for each in wanted]
     for obj in wanted:
         _create(cluster, obj, namespace, dry_run=True)
     return Writes(wanted, patch, changed, secret)
@@ -106,20 +113,20 @@ def check_plan(cluster: Cluster, request: Request, plan: Plan, live: Object | No
 
 def apply_plan(
     cluster: Cluster,
-    request: Request,
-    plan: Plan,
+    model: PlannedModel,
+    new_objects: Sequence[Object],
     live: Object | None,
     *,
     report: Callable[[str], None],
     before_writing: Callable[[], None] = lambda: None,
 ) -> None:
-    """Create what is missing and update the service `live`. Raises DeployError and ClusterError.
+    """Create what is missing and update the service `live`. Raises OptionError and ClusterError.
 
     The server checks every new object first. If a write fails all the same, this run's objects are deleted,
     unless it fails with Outdated.
     """
-    namespace = request.namespace or cluster.namespace
-    wanted, patch, changed, secret = check_plan(cluster, request, plan, live)
+    spec, namespace = model.spec, model.spec.namespace or cluster.namespace
+    wanted, patch, changed, secret = check_plan(cluster, model, new_objects, live)
     before_writing()
     created: list[Object] = []
     try:
@@ -136,12 +143,12 @@ def apply_plan(
     for obj in created:
         report(f"created {obj['kind']} {obj['metadata']['name']}")
     if patch:
-        report(f"updated LLMService {request.name}: {', '.join(changed) or 'no field differs'}")
-        cache, planned = service["spec"].get("cache") or {}, plan.service["spec"]["cache"]
+        report(f"updated LLMService {spec.name}: {', '.join(changed) or 'no field differs'}")
+        cache, planned = service["spec"].get("cache") or {}, model.manifest["spec"]["cache"]
         if unmet := [f"{name} {value}" for name, value in planned.items() if cache.get(name) != value]:
             report(f"note: the cache stays as it is, without {' and '.join(unmet)}")
     if secret:
-        owner = {"apiVersion": names.API_VERSION, "kind": "LLMService", "name": request.name}
+        owner = {"apiVersion": names.API_VERSION, "kind": "LLMService", "name": spec.name}
         owners = [owner | {"uid": service["metadata"]["uid"]}]
         try:
             # A Secret of an earlier run gets the token that has just worked.
@@ -151,19 +158,19 @@ def apply_plan(
             report(f"the Secret {secret['metadata']['name']} will outlive the service: {error}")
 
 
-def _secret(cluster: Cluster, request: Request, plan: Plan, namespace: str) -> tuple[Object | None, bool]:
+def _secret(cluster: Cluster, spec: ModelSpec, namespace: str) -> tuple[Object | None, bool]:
     """The Secret for the user's token, if the model needs one, and whether an earlier run made it."""
-    if not plan.model.token:
+    if not spec.token:
         return None, False
-    name = token_secret_name(request.name)
-    data = {names.MODEL_TOKEN_KEY: base64.b64encode(plan.model.token.encode()).decode()}
+    name = token_secret_name(spec.name)
+    data = {names.MODEL_TOKEN_KEY: base64.b64encode(spec.token.encode()).decode()}
     secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "data": data}
     try:
         stored = find(cluster, _path(secret, namespace))
     except NotAllowed as error:
         raise NotAllowed(f"{error}; {_INSTEAD['Secret']}") from error
     if stored is not None and not is_ours(stored):
-        raise DeployError(
+        raise OptionError(
             f"the Secret {name} was not made by `noctaya deploy`; to use it, add --secret {name}"
         )
     return secret, stored is not None
@@ -174,7 +181,7 @@ def _create(cluster: Cluster, obj: Object, namespace: str, *, dry_run: bool = Fa
         return cluster.create(_collection(obj, namespace), obj, dry_run=dry_run)
     except NotAllowed as error:
         # The command adds the example role to a NotAllowed, and that role may not create runtimes.
-        kind = DeployError if obj["kind"] == "InferenceRuntime" else NotAllowed
+        kind = OptionError if obj["kind"] == "InferenceRuntime" else NotAllowed
         raise kind("; ".join(filter(None, (str(error), _INSTEAD.get(obj["kind"]))))) from error
 
 

@@ -2,8 +2,9 @@
 
 import sys
 import time
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from typing import Final, TypeVar
 
@@ -11,18 +12,24 @@ from noctaya_api.manifests import printable
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
 
-from noctaya_cli.cluster.access import WRITE_ATTEMPTS, Cluster, Outdated, service_path
+from noctaya_cli.cluster.access import WRITE_ATTEMPTS, Cluster, Outdated, gateways_path, service_path
+from noctaya_cli.deploy.aliases import alias_values
 from noctaya_cli.deploy.applying import apply_plan, is_deployed, lacks_token
 from noctaya_cli.deploy.following import WaitTimeout, follow, follow_all, usage
-from noctaya_cli.deploy.gateways import add_hub_names, final_gateway
-from noctaya_cli.deploy.inventory import Inventory, may_create_runtimes, read_inventory, require_runtimes
+from noctaya_cli.deploy.gateways import add_hub_names, final_gateway, gateway_labels, gateway_manifest
 from noctaya_cli.deploy.last_run import dropped, keeping, last_run
-from noctaya_cli.deploy.manifests import token_secret_name, yaml_text
-from noctaya_cli.deploy.ownership import record_of
-from noctaya_cli.deploy.planning import Plan, find, make_plan
+from noctaya_cli.deploy.lookup import find, look_up, stored_model
+from noctaya_cli.deploy.ownership import essentials, is_ours, record_of
 from noctaya_cli.deploy.preloading import preload
-from noctaya_cli.deploy.recovery import recovery_notes
-from noctaya_cli.deploy.request import DeployError, Request
+from noctaya_cli.deploy.target import may_create_runtimes, read_target
+from noctaya_cli.models.errors import OptionError
+from noctaya_cli.planner.engines import require_runtimes
+from noctaya_cli.planner.manifests import hub_aliases, token_secret_name, yaml_text
+from noctaya_cli.planner.notes import recovery_notes
+from noctaya_cli.planner.planning import Plan, PlannedModel, plan
+from noctaya_cli.planner.spec import ModelSpec
+from noctaya_cli.planner.target import Target, value_at
+from noctaya_cli.text.notes import Level
 from noctaya_cli.views.objects import Object
 from noctaya_cli.views.service_view import view_of
 
@@ -35,33 +42,33 @@ Approve = Callable[[list[str]], None]
 """Gets what a run is about to drop of the last one's options, and raises to prevent that."""
 
 
-def print_manifests(request: Request, inventory: Inventory, cluster: Cluster | None, *, keep: bool) -> None:
+def print_manifests(spec: ModelSpec, target: Target, cluster: Cluster | None, *, keep: bool) -> None:
     """The dry run: manifests on stdout, and the reasons on stderr."""
-    namespace = request.namespace or (cluster.namespace if cluster else "default")
-    live = find(cluster, service_path(namespace, request.name)) if keep and cluster else None
-    if live and (last := last_run(request.name, live, inventory)):
-        request = keeping(last, request)
-        is_deployed(request, live, inventory)  # refuses the options of another model
-    plan = make_plan(request, inventory, cluster, namespace, live=live, dry_run=True)
+    namespace = spec.namespace or (cluster.namespace if cluster else "default")
+    live = find(cluster, service_path(namespace, spec.name)) if keep and cluster else None
+    if live and (last := last_run(spec.name, live, target)):
+        spec = keeping(last, spec)
+        is_deployed(spec, live, target)  # refuses the options of another model
+    model, gateway = _plan_one(spec, target, cluster, live, namespace=namespace, dry_run=True)
     for line in (
-        *explanation(plan),
-        *(f"note: {note}" for note in inventory.missing),
-        *token_notes(request, plan),
+        *explanation(model),
+        *(f"note: {each}" for each in target.missing),
+        *token_notes(model.spec),
     ):
         print(printable(line), file=sys.stderr)
-    print(yaml_text([*plan.earlier_objects, *plan.new_objects, plan.service]), end="")
+    earlier = [essentials(gateway)] if gateway and is_ours(gateway) else []
+    objects = [*earlier_runtime(model), *earlier, *_new_objects(model, gateway), model.manifest]
+    print(yaml_text(objects), end="")
 
 
-def deploy(
-    request: Request, cluster: Cluster, *, timeout: float | None, keep: bool, approve: Approve
-) -> None:
+def deploy(spec: ModelSpec, cluster: Cluster, *, timeout: float | None, keep: bool, approve: Approve) -> None:
     """Deploy the model and follow it for `timeout` seconds; None for not at all."""
-    namespace = request.namespace or cluster.namespace
-    request = with_retries(partial(_plan_and_apply, request, cluster, keep=keep), cluster, approve)
-    asked, preloads = request.gateway, [request.name] * request.preload
-    if errors := await_services(cluster, namespace, [request.name], asked, timeout, preloads=preloads):
-        raise errors[request.name]
-    tell(cluster, "", *usage_lines(cluster, cluster.get(service_path(namespace, request.name)), asked))
+    namespace = spec.namespace or cluster.namespace
+    spec = with_retries(partial(_plan_and_apply, spec, cluster, keep=keep), cluster, approve)
+    asked, preloads = spec.gateway, [spec.name] * spec.preload
+    if errors := await_services(cluster, namespace, [spec.name], asked, timeout, preloads=preloads):
+        raise errors[spec.name]
+    tell(cluster, "", *usage_lines(cluster, cluster.get(service_path(namespace, spec.name)), asked))
 
 
 def tell(cluster: Cluster, *lines: str) -> None:
@@ -125,7 +132,7 @@ def await_services(
             preload(
                 cluster, namespace, name, max(0, begun + timeout - time.monotonic()), partial(tell, cluster)
             )
-        except (DeployError, WaitTimeout) as error:
+        except (OptionError, WaitTimeout) as error:
             errors[name] = error
     return errors
 
@@ -147,53 +154,93 @@ def usage_lines(cluster: Cluster, service: Object, asked: str, models: Sequence[
     )
 
 
-def token_notes(request: Request, plan: Plan) -> Iterator[str]:
-    """For a dry run: how to make the Secret with the hub's token, if the model needs one."""
-    if plan.model.token:
-        where = f" -n {request.namespace}" if request.namespace else ""
-        command = f"kubectl create secret generic {token_secret_name(request.name)}{where}"
+def explanation(model: PlannedModel) -> Iterator[str]:
+    """Show a model's choices as a table, and then its notes and warnings."""
+    for each in model.notes:
+        is_choice = each.level is Level.CHOICE
+        yield f"{each.code.capitalize():<10} {each.text}" if is_choice else f"{each.level}: {each.text}"
+
+
+def token_notes(spec: ModelSpec) -> Iterator[str]:
+    """Tell the user of a dry run how to make the Secret with the hub's token, if the model needs one."""
+    if spec.token:
+        where = f" -n {spec.namespace}" if spec.namespace else ""
+        command = f"kubectl create secret generic {token_secret_name(spec.name)}{where}"
         command += " --from-literal=token=TOKEN"
         yield f"note: the model needs your token, which is not printed: `{command}`"
 
 
-def _plan_and_apply(request: Request, cluster: Cluster, approve: Approve, *, keep: bool) -> Request:
-    """Returns the request with the kept options. Raises Outdated if another writer was faster."""
-    namespace = request.namespace or cluster.namespace
-    inventory, say = read_inventory(cluster), partial(tell, cluster)
-    if inventory.missing:
-        raise DeployError("\n".join(inventory.missing))
-    live = find(cluster, service_path(namespace, request.name))
-    last = last_run(request.name, live, inventory) if live else None
+def earlier_runtime(model: PlannedModel) -> list[Object]:
+    """List the model's runtime if an earlier run made it, since manifests for Git need it too."""
+    written = model.runtime.model_dump(mode="json", exclude_unset=True, exclude_none=True)
+    return [essentials(written)] if is_ours(written) else []
+
+
+def _plan_and_apply(spec: ModelSpec, cluster: Cluster, approve: Approve, *, keep: bool) -> ModelSpec:
+    """Return the spec with the kept options. Raises Outdated if another writer was faster."""
+    namespace = spec.namespace or cluster.namespace
+    target, say = read_target(cluster), partial(tell, cluster)
+    if target.missing:
+        raise OptionError("\n".join(target.missing))
+    live = find(cluster, service_path(namespace, spec.name))
+    last = last_run(spec.name, live, target) if live else None
     if last and keep:
-        request = keeping(last, request)
-    if live and is_deployed(request, live, inventory) and not lacks_token(cluster, request, live, namespace):
-        say(f"{request.name} is already deployed in {namespace} with these options; nothing was changed")
-        used = (live["spec"].get("runtime") or {}).get("name")
-        for runtime in (each for each in inventory.runtimes if each.name == used):
-            say(*(f"note: {note}" for note in recovery_notes(live, runtime)))
-    else:
-        if "runtimes" in inventory.unreadable and not may_create_runtimes(cluster):
-            require_runtimes(inventory)
-        plan = make_plan(request, inventory, cluster, namespace, live=live)
-        say(*explanation(plan), *([_KEPT_CHOICES] if keep and last and not last.exact else []), "")
-        drops = list(dropped(last, request, plan.service, namespace)) if last else []
-        apply_plan(cluster, request, plan, live, report=say, before_writing=lambda: approve(drops))
-        if request.gateway:
-            say(*add_hub_names(cluster, namespace, request))
-    return request
+        spec = keeping(last, spec)
+    if live and is_deployed(spec, live, target) and not lacks_token(cluster, spec, live, namespace):
+        say(f"{spec.name} is already deployed in {namespace} with these options; nothing was changed")
+        if engine := target.engine(value_at(live, "spec.runtime.name", "")):
+            say(*(f"note: {each}" for each in recovery_notes(live, engine.runtime)))
+        return spec
+    if "runtimes" in target.unreadable and not may_create_runtimes(cluster):
+        require_runtimes(target)
+    model, gateway = _plan_one(spec, target, cluster, live, namespace=namespace, dry_run=False)
+    say(*explanation(model), *([_KEPT_CHOICES] if keep and last and not last.exact else []), "")
+    drops = list(dropped(last, spec, model.manifest, namespace)) if last else []
+    apply_plan(
+        cluster, model, _new_objects(model, gateway), live, report=say, before_writing=lambda: approve(drops)
+    )
+    if spec.gateway:
+        say(*add_hub_names(cluster, namespace, spec))
+    return spec
 
 
-def explanation(plan: Plan) -> Iterable[str]:
-    """A plan's choices, notes and warnings."""
-    warnings = (f"warning: {warning}" for warning in plan.warnings)
-    return (*plan.summary, *(f"note: {note}" for note in plan.notes), *warnings)
+def _plan_one(
+    spec: ModelSpec,
+    target: Target,
+    cluster: Cluster | None,
+    live: Object | None,
+    *,
+    namespace: str,
+    dry_run: bool,
+) -> tuple[PlannedModel, Object | None]:
+    """Plan a model, and return its LLMGateway too if that exists. Raises OptionError and ClusterError."""
+    gateway = (
+        find(cluster, f"{gateways_path(namespace)}/{spec.gateway}") if cluster and spec.gateway else None
+    )
+    if spec.gateway:
+        target = replace(target, labels=gateway_labels(gateway or gateway_manifest(spec.gateway, namespace)))
+    previous = Plan(stored={spec.name: stored_model(live)} if live else {})
+    result = plan([look_up(spec, cluster, namespace, live, dry_run=dry_run)], target, previous)
+    if result.failures:
+        raise OptionError(result.failures[spec.name])
+    return result.models[spec.name], gateway
+
+
+def _new_objects(model: PlannedModel, gateway: Object | None) -> list[Object]:
+    """List the runtime and the LLMGateway, where the cluster lacks them."""
+    spec, objects = model.spec, [model.new_runtime] if model.new_runtime else []
+    if spec.gateway and gateway is None:
+        objects.append(new := gateway_manifest(spec.gateway, spec.namespace))
+        if aliases := hub_aliases({spec.name: spec.uri}):
+            new["spec"]["aliases"] = alias_values(aliases)
+    return objects
 
 
 def _reranker_family(cluster: Cluster, service: Object) -> Family:
     """The family of a reranker's engine, which decides its API; `custom` for other models, or if unknown."""
     view = view_of(service)
-    runtimes = read_inventory(cluster).runtimes if view.task == Task.RERANK else ()
-    return next((each.spec.family for each in runtimes if each.name == view.runtime), Family.CUSTOM)
+    engine = read_target(cluster).engine(view.runtime) if view.task == Task.RERANK else None
+    return engine.family if engine else Family.CUSTOM
 
 
 def _embeds(service: Object) -> bool:

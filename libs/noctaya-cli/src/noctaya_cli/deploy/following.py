@@ -9,7 +9,7 @@ from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
 
 from noctaya_cli.cluster.access import ClusterError, NotAllowed, NotThere
-from noctaya_cli.deploy.request import DeployError
+from noctaya_cli.models.errors import OptionError
 from noctaya_cli.text.first_request import curl_arguments
 from noctaya_cli.text.sizes import size_text
 from noctaya_cli.views.objects import Object
@@ -38,7 +38,7 @@ def follow(
 ) -> Iterator[str]:
     """A line whenever the service's state changes, until it is ready behind `gateway_of(service)`.
 
-    An empty line ends each look at the service; the caller pauses then. Raises DeployError and WaitTimeout.
+    An empty line ends each look at the service; the caller pauses then. Raises OptionError and WaitTimeout.
     """
     begun = healthy_at = clock()
     shown = ""
@@ -60,7 +60,7 @@ def follow(
         yield ""
 
 
-def failure(view: ServiceView, problem: Problem) -> DeployError:
+def failure(view: ServiceView, problem: Problem) -> OptionError:
     """The error for a service's problem, with the engine's own error line and the remedy."""
     advice, engine = remedy(problem.reason), view.failure
     action = advice_for(advice.action, namespace=view.namespace, name=view.name) if advice else ""
@@ -70,7 +70,7 @@ def failure(view: ServiceView, problem: Problem) -> DeployError:
         (engine and engine.remedy) or action,
         f"the service stays; `noctaya explain {view.name} -n {view.namespace}` says more",
     )
-    return DeployError("\n".join(filter(None, lines)))
+    return OptionError("\n".join(filter(None, lines)))
 
 
 def follow_all(
@@ -85,7 +85,7 @@ def follow_all(
                     yield name, line
             except StopIteration:
                 del pending[name]
-            except (DeployError, WaitTimeout, NotThere) as error:
+            except (OptionError, WaitTimeout, NotThere) as error:
                 del pending[name]
                 yield name, error
         if pending:

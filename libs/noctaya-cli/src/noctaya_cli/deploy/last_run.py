@@ -12,11 +12,12 @@ from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.inference_runtime import Family
 
-from noctaya_cli.deploy.engine_args import flags_of, merged, without
-from noctaya_cli.deploy.inventory import Inventory
-from noctaya_cli.deploy.manifests import GATEWAY_LABEL, token_secret_name
-from noctaya_cli.deploy.ownership import Record, engine_args_of, record_of, value_at
-from noctaya_cli.deploy.request import Request
+from noctaya_cli.deploy.gateways import GATEWAY_LABEL
+from noctaya_cli.deploy.ownership import Record, digest_of, options_of, record_of
+from noctaya_cli.planner.arguments import flags_of, merged, without
+from noctaya_cli.planner.manifests import token_secret_name
+from noctaya_cli.planner.spec import ModelSpec
+from noctaya_cli.planner.target import Target, engine_args_of, value_at
 from noctaya_cli.text.sizes import size_text
 from noctaya_cli.views.objects import Object
 
@@ -41,37 +42,37 @@ _CONSEQUENCES: Final = {
 class LastRun:
     """The command line that a service was last deployed with."""
 
-    request: Request
+    spec: ModelSpec
     fields: Object
     """The labels and the spec that it wrote."""
     family: Family | None
     """Of the service's runtime, if that is still there."""
     exact: bool = True
-    """False if the options were not recorded, so that `request` also holds what `deploy` chose by itself."""
+    """False if the options were not recorded, so that `spec` also holds what `deploy` chose by itself."""
 
 
-def last_run(name: str, live: Object, inventory: Inventory) -> LastRun | None:
+def last_run(name: str, live: Object, target: Target) -> LastRun | None:
     """None for a service that `deploy` did not make."""
     if (record := record_of(live)) is None:
         return None
     runtime_name = value_at(record.fields, "spec.runtime.name", "")
-    runtime = next((each for each in inventory.runtimes if each.name == runtime_name), None)
+    runtime = engine.runtime if (engine := target.engine(runtime_name)) else None
     family, words = runtime.spec.family if runtime else None, tuple(engine_args_of(record.fields))
     written = _written_request(name, record, live)
     if record.options is not None:
         own_words = words[-record.engine_words :] if record.engine_words else ()
-        found: Request | None = Request(
+        found: ModelSpec | None = ModelSpec(
             uri=written.uri, name=name, endpoint=written.endpoint, engine_args=own_words, **record.options
         )
     else:
         candidates = _candidates(written, runtime, live)
-        found = next((each for each in candidates if each.digest() == record.request), None)
-    return LastRun(request=found or written, fields=record.fields, family=family, exact=found is not None)
+        found = next((each for each in candidates if digest_of(each) == record.request), None)
+    return LastRun(spec=found or written, fields=record.fields, family=family, exact=found is not None)
 
 
-def keeping(last: LastRun, new: Request) -> Request:
+def keeping(last: LastRun, new: ModelSpec) -> ModelSpec:
     """The last run's options and the new ones. A new one also wins over those that contradict it."""
-    kept = last.request
+    kept = last.spec
     if new.runtime:
         kept = replace(kept, engine=None, image="", toleration="", runtime_class="")
     if new.image or new.toleration or new.runtime_class or new.engine not in {None, last.family}:
@@ -88,7 +89,7 @@ def keeping(last: LastRun, new: Request) -> Request:
         kept = replace(kept, context_length=0)
     if settings.devices:
         kept = replace(kept, accelerators=None)
-    options: dict[str, Any] = kept.options() | new.options()
+    options: dict[str, Any] = options_of(kept) | options_of(new)
     return replace(
         new,
         **options,
@@ -98,14 +99,14 @@ def keeping(last: LastRun, new: Request) -> Request:
     )
 
 
-def dropped(last: LastRun, request: Request, planned: Object, namespace: str) -> Iterator[str]:
-    """Each option of the last run that `request` leaves out, and what follows. `planned` is its service."""
-    before, now = last.request.options(), request.options()
+def dropped(last: LastRun, spec: ModelSpec, planned: Object, namespace: str) -> Iterator[str]:
+    """Each option of the last run that `spec` leaves out, and what follows. `planned` is its service."""
+    before, now = options_of(last.spec), options_of(spec)
     labels, new_labels = (
         value_at(each, "metadata.labels", dict[str, str]()) for each in (last.fields, planned)
     )
     # An LLMGateway without a selector keeps the service.
-    if (gateway := last.request.gateway) and not labels.items() <= new_labels.items():
+    if (gateway := last.spec.gateway) and not labels.items() <= new_labels.items():
         url = names.endpoint_url(gateway, namespace)
         yield f"--gateway {gateway}: the service leaves that gateway, and {url} will answer 404 for it"
     unchanged = {} if last.exact else _choices(planned)
@@ -113,13 +114,11 @@ def dropped(last: LastRun, request: Request, planned: Object, namespace: str) ->
         if option in before and option not in now and before[option] != unchanged.get(option):
             value = size_text(before[option]) if option == "accelerator_memory" else before[option]
             yield f"--{option.replace('_', '-')} {value}: {consequence}"
-    if last.request.preload and not (request.preload or request.from_file):
+    if last.spec.preload and not (spec.preload or spec.from_file):
         yield "--preload: an idle model is no longer kept warm"
-    given = {flag.name for flag in flags_of(request.engine_args)}
+    given = {flag.name for flag in flags_of(spec.engine_args)}
     chosen = [] if last.exact else flags_of(engine_args_of(planned))
-    lost = [
-        flag for flag in flags_of(last.request.engine_args) if flag.name not in given and flag not in chosen
-    ]
+    lost = [flag for flag in flags_of(last.spec.engine_args) if flag.name not in given and flag not in chosen]
     if lost:
         words = [word for flag in lost for word in flag.masked().words]
         yield f"the engine's arguments {shlex.join(words)}"
@@ -133,12 +132,12 @@ def _choices(service: Object) -> dict[str, Any]:
     }
 
 
-def _written_request(name: str, record: Record, live: Object) -> Request:
+def _written_request(name: str, record: Record, live: Object) -> ModelSpec:
     """A request that asks for everything that the record's fields have."""
     fields = record.fields
     secret = value_at(fields, "spec.model.source.secretRef.name", "")
     labels = value_at(fields, "metadata.labels", dict[str, str]())
-    return Request(
+    return ModelSpec(
         uri=value_at(fields, "spec.model.source.uri", ""),
         name=name,
         endpoint=value_at(fields, "spec.model.source.endpoint", ""),
@@ -152,7 +151,7 @@ def _written_request(name: str, record: Record, live: Object) -> Request:
     )
 
 
-def _candidates(written: Request, runtime: InferenceRuntime | None, live: Object) -> Iterator[Request]:
+def _candidates(written: ModelSpec, runtime: InferenceRuntime | None, live: Object) -> Iterator[ModelSpec]:
     """The command lines that may have led to a service whose record has only their digest.
 
     They lack --accelerator-memory, whose value leaves no exact trace.
@@ -167,11 +166,10 @@ def _candidates(written: Request, runtime: InferenceRuntime | None, live: Object
     }
     origins = [{"runtime": ""}, {"runtime": written.runtime}]
     if runtime is not None:
-        spec = runtime.spec
-        origins.append({"runtime": "", "image": spec.container.image})
-        values["engine"] = {None, spec.family}
-        line = CommandLine((*spec.container.args, *words))
-        values["context_length"] = {0, FAMILIES[spec.family].settings(line).context}
+        origins.append({"runtime": "", "image": runtime.spec.container.image})
+        values["engine"] = {None, runtime.spec.family}
+        line = CommandLine((*runtime.spec.container.args, *words))
+        values["context_length"] = {0, FAMILIES[runtime.spec.family].settings(line).context}
     for origin, choice in product(origins, product(*values.values())):
         changes: dict[str, Any] = origin | dict(zip(values, choice, strict=True))
         yield replace(written, **changes)

@@ -4,24 +4,49 @@ import copy
 import json
 from collections.abc import Iterator, Mapping
 from dataclasses import asdict, dataclass, replace
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from noctaya_api import names
+from noctaya_api.v1alpha1.inference_runtime import Family
 
-from noctaya_cli.deploy.engine_args import masked, unmasked
-from noctaya_cli.deploy.request import OPTIONS, DeployError, Request
+from noctaya_cli.models.errors import OptionError
+from noctaya_cli.planner.arguments import masked, unmasked
+from noctaya_cli.planner.engines import ENV_LABEL
+from noctaya_cli.planner.spec import ModelSpec, short_digest
+from noctaya_cli.planner.target import engine_args_of, value_at
 from noctaya_cli.views.objects import Object
 
 ANNOTATION: Final = f"{names.GROUP}/deployed"
 LABEL: Final = "app.kubernetes.io/created-by"
 CREATOR: Final = "noctaya-deploy"
-ENV_LABEL: Final = f"{names.GROUP}/deployed-env"
-"""On a runtime with a model's own variables: their digest, so that no other model gets them."""
 PRELOADED: Final = f"{names.GROUP}/preloaded"
 """The annotation of a service that a preload has started with its present runtime and arguments."""
 
+OPTIONS: Final = {
+    "engine": Family,
+    "runtime": str,
+    "image": str,
+    "accelerators": int,
+    "accelerator_memory": int,
+    "context_length": int,
+    "storage_class": str,
+    "secret": str,
+    "gateway": str,
+    "standby": str,
+    "toleration": str,
+    "runtime_class": str,
+    "keep_image": bool,
+    "preload": bool,
+}
+"""The fields of a spec that a service's record holds, with their types. `secret` is a Secret's name."""
+_DIGESTED: Final = (
+    *OPTIONS,
+    *("uri", "name", "endpoint", "engine_args"),
+    *("from_file", "env", "task", "memory", "sleep_after", "priority"),
+)
+"""The fields of a spec in its digest. Clusters store that, so a field can't leave or get another name."""
+
 FieldPath = tuple[str, ...]
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -35,7 +60,7 @@ class Record:
     embeds: bool = False
     """Whether the model gives embeddings, so that a second run needs no hub for its example."""
     options: dict[str, Any] | None = None
-    """`Request.options`; None in the records of version 0.5."""
+    """What `options_of` gave; None in the records of version 0.5."""
     engine_words: int = 0
     """How many words at the end of the engine's arguments the user gave."""
     file_gateway: str = ""
@@ -45,6 +70,26 @@ class Record:
         """The record as it is stored: without secrets among the engine's arguments."""
         stored = replace(self, fields=_with_engine_args(self.fields, masked(engine_args_of(self.fields))))
         return {ANNOTATION: json.dumps(asdict(stored), separators=(",", ":"))}
+
+
+def options_of(spec: ModelSpec) -> dict[str, Any]:
+    """Return those of OPTIONS that are given."""
+    values = {name: getattr(spec, name) for name in OPTIONS}
+    return {name: value for name, value in values.items() if value or (name, value) == ("accelerators", 0)}
+
+
+def digest_of(spec: ModelSpec) -> str:
+    """Tell a repeated command from another one. Options that a later version adds don't change the digest."""
+    values = {name: getattr(spec, name) for name in _DIGESTED}
+    given = {name: value for name, value in values.items() if value or name == "accelerators"}
+    if spec.from_file:
+        given.pop("preload", None)  # stored digests of files lack it
+    return short_digest(given, 16)
+
+
+def file_gateway(spec: ModelSpec) -> str:
+    """Name the LLMGateway whose models file asks for a model; empty for a single model."""
+    return spec.gateway if spec.from_file else ""
 
 
 def record_of(service: Object) -> Record | None:
@@ -66,22 +111,9 @@ def record_of(service: Object) -> Record | None:
         return None
 
 
-def value_at(obj: Object, path: str, default: T) -> T:
-    """The value at a dotted path; `default` if there is none of its type."""
-    value: Any = obj
-    for name in path.split("."):
-        value = value.get(name) if isinstance(value, Mapping) else None
-    return value if isinstance(value, type(default)) else default
-
-
 def annotations_of(obj: Object) -> dict[str, str]:
     """An object's annotations."""
     return value_at(obj, "metadata.annotations", dict[str, str]())
-
-
-def engine_args_of(service: Object) -> list[str]:
-    """The arguments that a service appends to its runtime's."""
-    return [str(word) for word in value_at(service, "spec.runtime.argsOverride", list[object]())]
 
 
 def is_ours(obj: Object) -> bool:
@@ -89,18 +121,28 @@ def is_ours(obj: Object) -> bool:
     return ((obj.get("metadata") or {}).get("labels") or {}).get(LABEL) == CREATOR
 
 
-def marked(obj: Object, request: Request, *, embeds: bool) -> Object:
+def marked(obj: Object, spec: ModelSpec, *, embeds: bool) -> Object:
     """The object as `deploy` creates it: labelled, and a service with its record."""
     metadata = {**obj["metadata"], "labels": {**obj["metadata"].get("labels", {}), LABEL: CREATOR}}
     if obj["kind"] == "LLMService":
-        metadata["annotations"] = _record(request, _fields(obj), embeds=embeds).annotations()
+        metadata["annotations"] = _record(spec, _fields(obj), embeds=embeds).annotations()
     return {**obj, "metadata": metadata}
 
 
-def service_patch(request: Request, live: Object, record: Record, wanted: Object) -> tuple[Object, list[str]]:
+def essentials(obj: Object) -> Object:
+    """Return a stored object without what the server added."""
+    metadata: dict[str, Any] = {"name": obj["metadata"]["name"]}
+    if namespace := obj["metadata"].get("namespace"):
+        metadata["namespace"] = namespace
+    if digest := (obj["metadata"].get("labels") or {}).get(ENV_LABEL):
+        metadata["labels"] = {ENV_LABEL: digest}
+    return {"apiVersion": names.API_VERSION, "kind": obj["kind"], "metadata": metadata, "spec": obj["spec"]}
+
+
+def service_patch(spec: ModelSpec, live: Object, record: Record, wanted: Object) -> tuple[Object, list[str]]:
     """A merge patch of what differs from the last run, and those fields' names.
 
-    Raises DeployError if one of them was edited since.
+    Raises OptionError if one of them was edited since.
     """
     fields = _fields(wanted)
     before, after, now = (dict(_leaves(each)) for each in (record.fields, fields, live))
@@ -111,8 +153,8 @@ def service_patch(request: Request, live: Object, record: Record, wanted: Object
         path for path in {**before, **after} if after.get(path) not in (before.get(path), now.get(path))
     ]
     if edited := [".".join(path) for path in changed if now.get(path) != before.get(path)]:
-        raise DeployError(
-            f"{', '.join(edited)} of the LLMService {request.name} was edited since it was deployed; nothing "
+        raise OptionError(
+            f"{', '.join(edited)} of the LLMService {spec.name} was edited since it was deployed; nothing "
             "was changed\nedit the service itself, or delete it and deploy again"
         )
     patch = _nested({path: after.get(path) for path in changed})
@@ -122,21 +164,21 @@ def service_patch(request: Request, live: Object, record: Record, wanted: Object
     resources = patch.get("spec", {}).get("resources", {})
     if resources.get("fraction") == {"memory": None}:
         resources["fraction"] = None
-    annotations: Object = _record(request, _nested(after), embeds=record.embeds).annotations()
+    annotations: Object = _record(spec, _nested(after), embeds=record.embeds).annotations()
     if PRELOADED in annotations_of(live) and "runtime" in patch.get("spec", {}):
         annotations[PRELOADED] = None
     patch.setdefault("metadata", {})["annotations"] = annotations
     return patch, [".".join(path) for path in changed]
 
 
-def _record(request: Request, fields: Object, *, embeds: bool) -> Record:
+def _record(spec: ModelSpec, fields: Object, *, embeds: bool) -> Record:
     return Record(
-        request=request.digest(),
+        request=digest_of(spec),
         fields=fields,
         embeds=embeds,
-        options=request.options(),
-        engine_words=len(request.engine_args),
-        file_gateway=request.file_gateway,
+        options=options_of(spec),
+        engine_words=len(spec.engine_args),
+        file_gateway=file_gateway(spec),
     )
 
 

@@ -24,8 +24,9 @@ from noctaya_cli.cluster.access import (
     service_path,
 )
 from noctaya_cli.deploy.following import FAILURE_GRACE, POLL_SECONDS, WaitTimeout, failure, read_patiently
-from noctaya_cli.deploy.ownership import PRELOADED, annotations_of, value_at
-from noctaya_cli.deploy.request import DeployError
+from noctaya_cli.deploy.ownership import PRELOADED, annotations_of
+from noctaya_cli.models.errors import OptionError
+from noctaya_cli.planner.target import value_at
 from noctaya_cli.views.objects import Object
 from noctaya_cli.views.service_view import view_of
 from noctaya_cli.views.waterfall import age
@@ -37,7 +38,7 @@ _PIN_MARGIN: Final = 60
 def preload(cluster: Cluster, namespace: str, name: str, timeout: float, say: Callable[[str], None]) -> None:
     """Pin a service until its engine is ready, unless an earlier run started it with these arguments.
 
-    Raises DeployError with the engine's own error, and WaitTimeout.
+    Raises OptionError with the engine's own error, and WaitTimeout.
     """
     path = service_path(namespace, name)
     before = cluster.get(path)
@@ -84,7 +85,7 @@ def _await_start(
         view = view_of(service := read_patiently(read, time.monotonic, time.sleep))
         now = time.monotonic()
         if not _has_pin(service, pin):
-            raise DeployError(f"{view.name} was pinned, unpinned or put to sleep during its preload")
+            raise OptionError(f"{view.name} was pinned, unpinned or put to sleep during its preload")
         if view.failure and view.last_failure != earlier:
             raise failure(view, view.failure)
         if _has_started(service) and _is_rolled_out(cluster, before, say):

@@ -17,8 +17,9 @@ from noctaya_cli.cluster.access import (
 )
 from noctaya_cli.deploy.aliases import alias_patch, aliases_of, recorded_aliases, without_services
 from noctaya_cli.deploy.gateways import update_gateway
-from noctaya_cli.deploy.manifests import token_secret_name
-from noctaya_cli.deploy.ownership import is_ours, value_at
+from noctaya_cli.deploy.ownership import is_ours
+from noctaya_cli.planner.manifests import token_secret_name
+from noctaya_cli.planner.target import value_at
 from noctaya_cli.views.objects import Object
 
 

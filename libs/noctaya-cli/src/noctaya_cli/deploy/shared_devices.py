@@ -12,11 +12,10 @@ from noctaya_api.v1alpha1.inference_runtime import SharingMethod
 from noctaya_api.v1alpha1.vendor import Vendor
 
 from noctaya_cli.models.devices.labels import INSTANCE_TYPE, NVIDIA_GPU, product_label, read_device
-from noctaya_cli.models.nodes import VOLCANO_GPU, Accelerator, Node, vendor_of
+from noctaya_cli.models.nodes import HOSTNAME, VOLCANO_GPU, Accelerator, Pool, vendor_of
 from noctaya_cli.text.sizes import GIB, MIB
 from noctaya_cli.views.objects import Object
 
-HOSTNAME: Final = "kubernetes.io/hostname"
 _PLUGINS: Final = (
     (SharingMethod.HAMI, NVIDIA_GPU, "hami.io/node-nvidia-register"),
     (SharingMethod.VOLCANO, VOLCANO_GPU, "volcano.sh/node-vgpu-register"),
@@ -25,7 +24,7 @@ _SMALLEST_GPU: Final = 6 * GIB
 """Assumed of an unknown product, to tell whether Volcano counts in MiB."""
 
 
-def with_virtual_gpus(node: Node) -> Node:
+def with_virtual_gpus(node: Pool) -> Pool:
     """The node with the real GPUs behind the slots that HAMi or Volcano advertise."""
     found = dict(node.accelerators)
     for method, resource, annotation in _PLUGINS:
@@ -52,8 +51,8 @@ def with_virtual_gpus(node: Node) -> Node:
 
 
 def with_device_classes(
-    nodes: Sequence[Node], classes: Sequence[Object], slices: Sequence[Object]
-) -> tuple[Node, ...]:
+    nodes: Sequence[Pool], classes: Sequence[Object], slices: Sequence[Object]
+) -> tuple[Pool, ...]:
     """The nodes with an accelerator for each DeviceClass that has devices there, under the class's name."""
     devices = [each for each in dra.devices_of(slices) if not each.taints]
     found = {node.name: dict(node.accelerators) for node in nodes}
@@ -68,7 +67,7 @@ def with_device_classes(
     return tuple(replace(node, accelerators=found[node.name]) for node in nodes)
 
 
-def _claimed(node: Node, name: str, devices: Sequence[dra.Device]) -> Accelerator:
+def _claimed(node: Pool, name: str, devices: Sequence[dra.Device]) -> Accelerator:
     least = min(devices, key=lambda each: each.memory or 0)
     own = _accelerator(node, name, least.product, len(devices))
     if least.memory:
@@ -78,7 +77,7 @@ def _claimed(node: Node, name: str, devices: Sequence[dra.Device]) -> Accelerato
     return replace(own, method=method, claimed=least, count=1 if name.startswith("mig.") else own.count)
 
 
-def _selectors(nodes: Sequence[Node], own: Mapping[str, Accelerator]) -> Iterator[tuple[str, dict[str, str]]]:
+def _selectors(nodes: Sequence[Pool], own: Mapping[str, Accelerator]) -> Iterator[tuple[str, dict[str, str]]]:
     """For each node a label that only nodes with its product have, or none if all nodes have that product.
 
     The download claims no device, and binds the cache to the node on which it runs.
@@ -93,7 +92,7 @@ def _selectors(nodes: Sequence[Node], own: Mapping[str, Accelerator]) -> Iterato
             yield node.name, dict([each for each in labels if each not in elsewhere][:1])
 
 
-def _accelerator(node: Node, resource: str, product: str, count: int) -> Accelerator:
+def _accelerator(node: Pool, resource: str, product: str, count: int) -> Accelerator:
     vendor = vendor_of(resource) or Vendor.NVIDIA
     prefix = f"{vendor}.com/gpu"
     labels = {**node.labels, **({f"{prefix}.product": product} if product else {})}

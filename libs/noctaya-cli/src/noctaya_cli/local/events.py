@@ -14,6 +14,8 @@ from enum import StrEnum
 from pathlib import Path
 from typing import TextIO
 
+from noctaya_cli.text.notes import Level, Note
+
 RUN = "noctaya"
 """The `service` of events that concern the run as a whole."""
 
@@ -136,7 +138,6 @@ class EventFile:
         self._file.close()
 
 
-def note_event(note: str) -> tuple[EventKind, str]:
-    """The kind and text of the event for a plan's note, which may be marked as a warning."""
-    text = note.removeprefix("warning: ")
-    return EventKind.NOTE if text == note else EventKind.WARNING, text
+def note_event(note: Note) -> tuple[EventKind, str]:
+    """Return the kind and text of the event for a plan's note."""
+    return (EventKind.WARNING, note.text) if note.level is Level.WARNING else (EventKind.NOTE, str(note))

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from difflib import get_close_matches
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
@@ -20,15 +21,12 @@ from noctaya_cli.text.amounts import idle_seconds_of, seconds_of
 if TYPE_CHECKING:
     from noctaya_api.v1alpha1.vendor import Vendor
 
-    from noctaya_cli.local.plan.given_model import GivenModel
     from noctaya_cli.local.snapshot import Snapshot
+    from noctaya_cli.models.file.reading import ModelsFile
     from noctaya_cli.models.size import Capacity
+    from noctaya_cli.planner.planning import PlannedModel
 
 SETTING_PREFIX = "NOCTAYA_"
-PER_MODEL = (
-    "Each model has its own engine and args in the models file: `noctaya add MODEL -- ARGS`, "
-    "then `noctaya run`"
-)
 
 
 class Editable(Protocol):
@@ -54,7 +52,7 @@ class RunOptions:
 
     files: list[Path]
     """Manifests, and directories of them."""
-    models: tuple[GivenModel, ...] = ()
+    models: tuple[PlannedModel, ...] = ()
     """Models that were given by URI or path, or in the models file."""
     models_file: Path | None = None
     file_snapshot: Snapshot | None = None
@@ -80,6 +78,8 @@ class RunOptions:
     gateway_settings: Mapping[str, str] = field(default_factory=dict)
     aliases: Targets = field(default_factory=dict)
     """Further model names and patterns, each with the names of its services."""
+    shell: frozenset[str] = frozenset()
+    """The names of the variables that the engines of given models would inherit."""
     accelerators: int | None = None
     """How many this machine has, on which services take turns; None: they are not counted."""
     asked_accelerators: int | None = None
@@ -186,3 +186,33 @@ def parse_settings(values: list[str]) -> dict[str, str]:
             raise OptionError(f"--gateway-env {name}: there is no such setting{meant}")
         found[name] = setting
     return found
+
+
+def check_key_file(options: RunOptions, file: ModelsFile | None) -> None:
+    """Raise OptionError if the key file for all models is missing."""
+    if options.api_key_file is not None:
+        if not os.path.isfile(options.api_key_file):  # noqa: PTH113 - never raises
+            raise OptionError(f"--api-key-file {options.api_key_file}: there is no such file")
+    elif file and file.keys and not os.path.isfile(file.keys):  # noqa: PTH113
+        raise OptionError(
+            f"{file.path}: keys: there is no file {file.keys}; `noctaya keys add NAME` makes it, "
+            "and `keys: none` asks for no key"
+        )
+
+
+def with_edited_keys(options: RunOptions, file: ModelsFile) -> RunOptions:
+    """Return the options with the keys of an edited models file. Only `keys: none` takes the keys away.
+
+    A first key file is taken even if it is missing: all requests are refused until it is there.
+    Raises OptionError if a later key file is missing.
+    """
+    from noctaya_cli.models.file.reading import NO_KEYS  # noqa: PLC0415 - `--help` does without pydantic
+
+    former = options.file_keys
+    # A key file that is called `none` is missing for a moment while an editor saves it.
+    is_open = file.is_open and not (former and former.name.lower() == NO_KEYS)
+    if former is not None and file.keys is None and not is_open:
+        return replace(options, keeps_file_keys=True)
+    if former not in {None, file.keys}:
+        check_key_file(options, file)
+    return replace(options, file_keys=file.keys, keeps_file_keys=False, file_is_open=is_open)

@@ -33,7 +33,6 @@ from noctaya_cli.local.replicas.accelerators import Accelerators, TooFewVisible
 from noctaya_cli.local.replicas.child import base_environment, spawn_guarded
 from noctaya_cli.local.replicas.log_tail import LogFollower
 from noctaya_cli.local.replicas.probe_attempt import ProbeClient
-from noctaya_cli.local.residents import HOST_SHARE
 from noctaya_cli.local.run_file import RunFile
 from noctaya_cli.local.scaling.preload import Preloader
 from noctaya_cli.local.scaling.rotation import Rotation
@@ -45,6 +44,7 @@ from noctaya_cli.local.usage import saving_recorder
 from noctaya_cli.models.devices import host
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.size import Capacity, Memory
+from noctaya_cli.planner.standby import HOST_SHARE
 from noctaya_cli.text.sizes import size_text
 from noctaya_cli.views.memory import DeviceMemory
 

@@ -25,9 +25,9 @@ from noctaya_cli.local.plan.ports import LOOPBACK
 from noctaya_cli.local.plan.probes import HttpGet, Probe, Probes
 from noctaya_cli.local.plan.service_plan import ContainerPlan, StandbyPlan
 from noctaya_cli.local.request_files import RequestFiles
-from noctaya_cli.local.residents import resident_memory
 from noctaya_cli.local.scaling.room import Portion
 from noctaya_cli.models.visibility import VARIABLES
+from noctaya_cli.planner.standby import resident_memory
 
 TENANT: Final = "local"
 """Of all runs that share a lock, since they are one user's."""

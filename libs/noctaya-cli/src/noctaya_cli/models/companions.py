@@ -3,7 +3,7 @@
 import json
 from collections.abc import Iterator
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
@@ -30,21 +30,41 @@ _NAMED_ADAPTERS: Final = Option("--lora-modules", "--lora-paths")
 _WEIGHT_SUFFIXES: Final = frozenset({".safetensors", ".bin", ".gguf"})
 
 
-def with_companions(model: Model, line: CommandLine) -> Model:
-    """Add the sizes of the files on this machine that a command line names. The engine reports a bad path."""
-    if line.has(_PROJECTOR) or line.has(_NO_PROJECTOR):
-        model = replace(model, projector=_size(line.value(_PROJECTOR)))
+@dataclass(frozen=True, kw_only=True)
+class Companions:
+    """What a command line adds to a model. Sizes are bytes."""
+
+    projector: int | None = None
+    """None if the command line leaves the model's own."""
+    adapters: int = 0
+    draft: Model | None = None
+    notes: tuple[str, ...] = ()
+
+    def added_to(self, model: Model) -> Model:
+        """Return the model with these. Pure."""
+        return replace(
+            model,
+            projector=model.projector if self.projector is None else self.projector,
+            adapters=model.adapters + self.adapters,
+            draft=self.draft,
+            notes=(*model.notes, *self.notes),
+        )
+
+
+def read_companions(line: CommandLine) -> Companions:
+    """Measure the files on this machine that a command line names. The engine reports a bad path."""
+    projector = _size(line.value(_PROJECTOR)) if line.has(_PROJECTOR) or line.has(_NO_PROJECTOR) else None
     swapped = (_json_field(each, "path") or each.rpartition("=")[2] for each in line.values(_NAMED_ADAPTERS))
     adapters = sum(map(_size, _adapter_paths(line))) + max(map(_size, swapped), default=0)
-    model = replace(model, adapters=model.adapters + adapters)
+    found = Companions(projector=projector, adapters=adapters)
     names = (*map(line.value, _DRAFTS), _json_field(line.value(_DRAFT_SETTINGS), "model"))
     if not (name := next(filter(None, names), "")):
-        return model
+        return found
     try:
-        return replace(model, draft=describe(list_path(Path(name))))
+        return replace(found, draft=describe(list_path(Path(name))))
     except (OSError, ValueError, ModelUnavailable):
         note = f"its size leaves out the draft model {name}, which can't be read on this machine"
-        return replace(model, notes=(*model.notes, note))
+        return replace(found, notes=(note,))
 
 
 def _adapter_paths(line: CommandLine) -> Iterator[str]:

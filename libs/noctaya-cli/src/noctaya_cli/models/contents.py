@@ -3,9 +3,10 @@
 import os
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 from noctaya_api._shared.weights.gguf_names import is_gguf, is_projector
 from noctaya_api._shared.weights.listing import ListedFile, ModelListing
@@ -47,6 +48,8 @@ class Contents:
     """Patterns of the files that the download adds to those that the URI names."""
     ollama: OllamaModel | None = None
     """Set for a model in Ollama's store."""
+    ollama_settings: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
+    """The `params` and the `config` of such a model."""
     former_revision: str = ""
     """The version that the cache had when the source was listed, which is no news."""
 
@@ -98,10 +101,21 @@ def read_contents(
 
 def read_newest(model: ModelSource | Path | OllamaModel, neighbours: Neighbours) -> Contents:
     """List the version that a model's source has now. Without its answer, list the version in the cache."""
-    if isinstance(model, ModelSource) and not find_hub_cache(os.environ).offline:
+    contents = read_contents(model, neighbours)
+    is_cached = contents.source is not None and marked_files(contents.directory) is not None
+    if contents.source and is_cached and not find_hub_cache(os.environ).offline:
         with suppress(ModelUnavailable):
-            return _read_source(model, uses_hub_cache=False)  # that cache would answer with its own commit
-    return read_contents(model, neighbours)
+            newest = _read_source(
+                contents.source, uses_hub_cache=False
+            )  # that would answer with its own commit
+            # An update stays in the folder that a run finds, even if the source has gained a projector.
+            return replace(
+                newest,
+                directory=contents.directory,
+                include=contents.include,
+                former_revision=marked_revision(contents.directory),
+            )
+    return contents
 
 
 def _read_stored(model: OllamaModel) -> Contents:
@@ -113,7 +127,15 @@ def _read_stored(model: OllamaModel) -> Contents:
     listing = list_files(
         weights.parent, files, source=model.uri, model_file=weights.name, projector=projector
     )
-    return Contents(label=model.uri, source=None, directory=weights.parent, listing=listing, ollama=model)
+    settings = {kind: model.settings(kind) for kind in ("params", "config")}
+    return Contents(
+        label=model.uri,
+        source=None,
+        directory=weights.parent,
+        listing=listing,
+        ollama=model,
+        ollama_settings=settings,
+    )
 
 
 def _read_source(model: ModelSource, *, uses_hub_cache: bool = True) -> Contents:

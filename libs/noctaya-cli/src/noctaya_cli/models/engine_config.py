@@ -11,20 +11,20 @@ _FLAG: Final = "--config"
 _MAX_SIZE: Final = 1 << 20
 
 
-def split_config(arguments: Sequence[str]) -> tuple[list[str], list[str]]:
-    """The options of the `--config` file as arguments, and the other arguments.
+def config_arguments(arguments: Sequence[str]) -> tuple[str, ...] | None:
+    """Read the options of the `--config` file as arguments.
 
-    A file that can't be read stays among the others, and the engine reports it.
+    Returns None if there is none, or if it can't be read, which the engine then reports.
     """
-    others = list(arguments)
-    if _FLAG not in others[:-1]:
-        return [], others
-    at = others.index(_FLAG)
-    options = _read(Path(others[at + 1]))
-    if options is None:
-        return [], others
-    words = [word for name, value in options.items() for word in _words(name, value)]
-    return words, others[:at] + others[at + 2 :]
+    if _FLAG not in arguments[:-1] or (options := _read(Path(arguments[arguments.index(_FLAG) + 1]))) is None:
+        return None
+    return tuple(word for name, value in options.items() for word in _words(name, value))
+
+
+def without_config(arguments: Sequence[str]) -> tuple[str, ...]:
+    """Take the `--config` file out of arguments that have one."""
+    at = arguments.index(_FLAG)
+    return (*arguments[:at], *arguments[at + 2 :])
 
 
 def _read(file: Path) -> dict[str, Any] | None:

@@ -1,7 +1,7 @@
 """Which devices a model takes and how long its context is, or why it can't run. Pure; sizes are bytes."""
 
 import math
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 from typing import Final
@@ -32,12 +32,11 @@ _UNSIZED_SEQUENCES: Final = 32
 
 
 @dataclass(frozen=True, kw_only=True)
-class Wishes:
+class Constraints:
     """What the user or the platform has decided. Zero leaves the choice to `fit`."""
 
-    args: Sequence[str] = ()
-    """The runtime's arguments, then the user's."""
-    env: Mapping[str, str] = field(default_factory=dict)
+    line: CommandLine = field(default_factory=CommandLine)
+    """The runtime's arguments and variables, then the user's."""
     context: int = 0
     """Wins over the arguments."""
     accelerators: int = 0
@@ -49,8 +48,8 @@ class Wishes:
     """Of the engine."""
     is_installed: bool = False
     """Whether the engine is on this machine, where no Pod limits its RAM."""
-    host_is_budget: bool = False
-    """Whether the host's memory is a budget that the user has stated."""
+    host_budget: str = ""
+    """The option or field by which the user has stated the host's memory; empty if it is all there is."""
     has_neighbours: bool = False
     """Whether other models may run on its devices at the same time."""
 
@@ -85,21 +84,27 @@ class Fit:
 
 
 def fit(
-    model: Model, family: Family, devices: Sequence[Device], host_memory: int, wishes: Wishes | None = None
+    model: Model,
+    family: Family,
+    devices: Sequence[Device],
+    host_memory: int,
+    constraints: Constraints | None = None,
 ) -> Fit | Refusal:
     """The fewest of `devices` that give the model an ample context; without devices it runs on CPUs.
 
     Memory that is unknown (0) is taken on trust.
     """
-    traits, wishes = FAMILIES[family], wishes or Wishes()
-    line = CommandLine(wishes.args, wishes.env)
-    obstacles = [traits.obstacle(model, each, wishes.build, line) for each in devices or (None,)]
+    traits, constraints = FAMILIES[family], constraints or Constraints()
+    line = constraints.line
+    obstacles = [traits.obstacle(model, each, constraints.build, line) for each in devices or (None,)]
     if all(obstacles):
         return Refusal(cause=Cause.DEVICE, reason=obstacles[0])
     usable = [each for each, obstacle in zip(devices, obstacles, strict=False) if not obstacle]
     settings = traits.settings(line)
     ranks = (
-        wishes.accelerators if usable and traits.sizing.tensor_parallel.flags and not settings.devices else 0
+        constraints.accelerators
+        if usable and traits.sizing.tensor_parallel.flags and not settings.devices
+        else 0
     )
     if ranks and not splits_into(model, ranks):
         return uneven_heads(model, ranks)
@@ -108,24 +113,26 @@ def fit(
         first = group[0] if group else None
         return Layout(
             model=model,
-            use=traits.memory_use(model, first, wishes.build, line),
+            use=traits.memory_use(model, first, constraints.build, line),
             settings=settings,
             devices=group,
             host_memory=host_memory,
-            host_is_budget=wishes.host_is_budget,
+            host_is_budget=bool(constraints.host_budget),
             weights_scale=max(traits.weights_scale(model, each, line) for each in group or (None,)),
-            stated_share=settings.memory_fraction or wishes.share,
+            stated_share=settings.memory_fraction or constraints.share,
             splits_layers=traits.splits_layers,
         )
 
     layouts = [
-        layout_on(group) for group in _groups(model, traits, usable, settings.devices or wishes.accelerators)
+        layout_on(group)
+        for group in _groups(model, traits, usable, settings.devices or constraints.accelerators)
     ]
-    fits = [_fit(each, traits, wishes) for each in layouts if each.holds_weights]
+    fits = [_fit(each, traits, constraints) for each in layouts if each.holds_weights]
     if not fits:
-        return too_large(max(layouts, key=lambda each: each.device_capacity), traits, cards=len(usable))
+        roomiest = max(layouts, key=lambda each: each.device_capacity)
+        return too_large(roomiest, traits, line, cards=len(usable), budget=constraints.host_budget)
     best = min(fits, key=shortcomings)
-    doubts = (traits.doubts(model, each, wishes.build, line) for each in best.choice.devices or (None,))
+    doubts = (traits.doubts(model, each, constraints.build, line) for each in best.choice.devices or (None,))
     warnings = (*(doubt for each in doubts for doubt in each), *fit_warnings(best))
     return replace(best, warnings=tuple(dict.fromkeys(warnings)))
 
@@ -170,10 +177,10 @@ def _groups(
     return [*smaller, *(tuple(cards[:each]) for each in counts)]
 
 
-def _fit(layout: Layout, traits: EngineTraits, wishes: Wishes) -> Fit:
+def _fit(layout: Layout, traits: EngineTraits, constraints: Constraints) -> Fit:
     model, use = layout.model, layout.use
-    asked = wishes.context or layout.settings.context or model.stored_context
-    tokens, source = (asked, ContextSource.USER) if asked else _context(layout, wishes)
+    asked = constraints.context or layout.settings.context or model.stored_context
+    tokens, source = (asked, ContextSource.USER) if asked else _context(layout, constraints)
     own_memory = bool(layout.devices) and not layout.shares_host_memory
     # Only ggml reserves memory for a context that the model doesn't need or state.
     is_open = not model.max_context and (own_memory or not use.uses_ggml)
@@ -181,24 +188,24 @@ def _fit(layout: Layout, traits: EngineTraits, wishes: Wishes) -> Fit:
     if not traits.sizing.context.flags or (is_open and not asked):
         source = ContextSource.ENGINE
     measures = use.measures_context and own_memory and not asked and not has_no_cache(model)
-    measures &= not wishes.fixed_context and bool(use.batch)
+    measures &= not constraints.fixed_context and bool(use.batch)
     stated = 0 if source is ContextSource.ENGINE else tokens
-    cpu_cache = _cpu_cache(layout, tokens, wishes)
+    cpu_cache = _cpu_cache(layout, tokens, constraints)
     if cpu_cache:
         layout = replace(layout, settings=replace(layout.settings, cache=cpu_cache))
     estimate = layout.estimate(tokens)
-    cap = _cap(layout, estimate, wishes) if traits.sizing.memory_fraction.flags else 0
+    cap = _cap(layout, estimate, constraints) if traits.sizing.memory_fraction.flags else 0
     choice = Choice(
         devices=layout.devices,
         context=min(stated, AGENT_CONTEXT) if measures and use.uses_ggml else stated,
         context_is_minimum=measures,
         memory_fraction=cap,
         cache=cpu_cache,
-        cache_tokens=_cache_tokens(layout, estimate, tokens) if wishes.share else 0,
+        cache_tokens=_cache_tokens(layout, estimate, tokens) if constraints.share else 0,
         spilled=estimate.spilled,
         max_sequences=max_sequences(layout, estimate, cap),
-        spare_host_memory=_spare(layout, estimate, wishes),
-        build=wishes.build,
+        spare_host_memory=_spare(layout, estimate, constraints),
+        build=constraints.build,
     )
     return Fit(
         choice=choice,
@@ -210,13 +217,13 @@ def _fit(layout: Layout, traits: EngineTraits, wishes: Wishes) -> Fit:
     )
 
 
-def _context(layout: Layout, wishes: Wishes) -> tuple[int, ContextSource]:
+def _context(layout: Layout, constraints: Constraints) -> tuple[int, ContextSource]:
     """A device's own memory is used up; on the host's, the context stops at the aim."""
     model = layout.model
     limit = model.max_context or AGENT_CONTEXT
     aim = min(limit, AGENT_CONTEXT)
     fills = bool(layout.devices and layout.is_known and model.layers and layout.use.batch)
-    fills &= not (wishes.has_neighbours and layout.use.uses_ggml)
+    fills &= not (constraints.has_neighbours and layout.use.uses_ggml)
     most = limit if fills and not layout.shares_host_memory else aim
     tokens = layout.longest_context(most)
     # Experts on the host cost little speed, and whole layers a lot.
@@ -234,13 +241,13 @@ def has_no_cache(model: Model) -> bool:
     return not model.layers and (model.is_encoder or model.task not in {None, Task.GENERATE})
 
 
-def _spare(layout: Layout, estimate: Estimate, wishes: Wishes) -> int:
+def _spare(layout: Layout, estimate: Estimate, constraints: Constraints) -> int:
     """Half of the RAM that the model leaves; none in a Pod, whose limit is the estimate."""
     used = estimate.host.total + estimate.main.total * layout.shares_host_memory
-    return max(0, int(layout.host_memory * HOST_SHARE) - used) // 2 if wishes.is_installed else 0
+    return max(0, int(layout.host_memory * HOST_SHARE) - used) // 2 if constraints.is_installed else 0
 
 
-def _cpu_cache(layout: Layout, tokens: int, wishes: Wishes) -> int:
+def _cpu_cache(layout: Layout, tokens: int, constraints: Constraints) -> int:
     """Whole GiB for the context and the engine's rounding to blocks; 0 where no size must be stated."""
     settings = layout.settings
     if layout.devices or not layout.use.sizes_cpu_cache or settings.cache or settings.memory_fraction:
@@ -248,7 +255,7 @@ def _cpu_cache(layout: Layout, tokens: int, wishes: Wishes) -> int:
     if not layout.model.layers and not has_no_cache(layout.model):
         return max(1, layout.host_memory // GIB // 8) * GIB
     one = layout.cache(tokens)
-    more = min((_SHARED_SEQUENCES - 1) * one, _spare(layout, layout.estimate(tokens), wishes))
+    more = min((_SHARED_SEQUENCES - 1) * one, _spare(layout, layout.estimate(tokens), constraints))
     return max(1, math.ceil(1.05 * one / GIB), min(one + more, layout.host_memory // 8) // GIB) * GIB
 
 
@@ -261,12 +268,12 @@ def _cache_tokens(layout: Layout, estimate: Estimate, context: int) -> int:
     return 0 if layout.settings.memory_fraction else max(context, room // layout.token_size)
 
 
-def _cap(layout: Layout, estimate: Estimate, wishes: Wishes) -> float:
+def _cap(layout: Layout, estimate: Estimate, constraints: Constraints) -> float:
     """The part of each device to which the engine must be limited; 0 to leave its default."""
     if not layout.devices or layout.settings.memory_fraction:
         return 0
-    if wishes.share:
-        return wishes.share
+    if constraints.share:
+        return constraints.share
     if not layout.is_known:
         return SHARED_SHARE if layout.shares_host_memory else 0
     need, memory, room = estimate.devices[0], min(layout.memories), min(layout.rooms)

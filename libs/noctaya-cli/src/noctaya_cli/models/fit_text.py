@@ -7,7 +7,7 @@ from noctaya_cli.text.sizes import size_text
 
 def fit_rows(fit: Fit) -> dict[str, str]:
     """The memory and the context, each under its label."""
-    return {"Needs": _needs(fit), "Context": _context(fit)}
+    return {"needs": _needs(fit), "context": _context(fit)}
 
 
 def refusal_text(label: str, refusal: Refusal) -> str:

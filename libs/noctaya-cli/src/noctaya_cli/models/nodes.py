@@ -13,6 +13,7 @@ from noctaya_api.v1alpha1.vendor import Vendor
 
 from noctaya_cli.models.devices.labels import GKE_PARTITION, product_label, read_device
 
+HOSTNAME: Final = "kubernetes.io/hostname"
 VOLCANO_GPU: Final = "volcano.sh/vgpu-number"
 _VENDORS: Final = {
     Vendor.NVIDIA: re.compile(
@@ -79,8 +80,11 @@ class Accelerator:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Node:
-    """A node that takes Pods. `cpu` and `memory` are allocatable cores and bytes; 0 if unknown."""
+class Pool:
+    """Where one replica can run: a node that takes Pods, nodes that may come, or this machine.
+
+    `cpu` and `memory` are allocatable cores and bytes; 0 if unknown.
+    """
 
     name: str
     cpu: float = 0
@@ -91,6 +95,8 @@ class Node:
     """Those that keep Pods away."""
     accelerators: Mapping[str, Accelerator] = field(default_factory=dict)
     """By resource name; every extended resource, since a runtime may name any."""
+    cards: tuple[Device, ...] = ()
+    """The accelerators of this machine, which may differ from each other. A node's are only counted."""
     distribution: str = ""
     needs_nvidia_class: bool = False
     """Whether its Pods may need a runtime class to see NVIDIA's GPUs."""
@@ -106,12 +112,12 @@ def vendor_of(resource: str) -> Vendor | None:
     return next((vendor for vendor, names in _VENDORS.items() if names.fullmatch(resource)), None)
 
 
-def read_nodes(objects: Iterable[Mapping[str, Any]]) -> tuple[Node, ...]:
+def read_nodes(objects: Iterable[Mapping[str, Any]]) -> tuple[Pool, ...]:
     """The nodes among raw Node objects, without cordoned ones."""
     return tuple(_node(each) for each in objects if not (each.get("spec") or {}).get("unschedulable"))
 
 
-def _node(raw: Mapping[str, Any]) -> Node:
+def _node(raw: Mapping[str, Any]) -> Pool:
     metadata = raw.get("metadata") or {}
     labels = metadata.get("labels") or {}
     status = raw.get("status") or {}
@@ -121,7 +127,7 @@ def _node(raw: Mapping[str, Any]) -> Node:
     ram = int(_amount(allocatable.get("memory")))
     taints = (raw.get("spec") or {}).get("taints") or ()
     counts = {name: int(_amount(amount)) for name, amount in allocatable.items() if "/" in name}
-    return Node(
+    return Pool(
         name=str(metadata.get("name")),
         cpu=_amount(allocatable.get("cpu")),
         memory=ram,

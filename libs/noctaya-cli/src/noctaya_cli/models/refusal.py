@@ -7,6 +7,7 @@ from enum import Enum, auto
 from typing import Final
 
 from noctaya_api._shared.engine.description import Format, Model
+from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api._shared.weights.gguf_names import is_model, quantization, stem
 from noctaya_api._shared.weights.listing import ModelListing
 from noctaya_api.engine.families import EngineTraits
@@ -61,14 +62,17 @@ def uneven_heads(model: Model, parts: int) -> Refusal:
     )
 
 
-def too_large(layout: Layout, traits: EngineTraits, *, cards: int) -> Refusal:
-    """The refusal of weights that exceed the memory. `cards` counts all devices that the engine can use."""
+def too_large(layout: Layout, traits: EngineTraits, line: CommandLine, *, cards: int, budget: str) -> Refusal:
+    """Refuse weights that exceed the memory.
+
+    `cards` counts all devices that the engine can use. `budget` is the option that limits the host's memory.
+    """
     count, capacity, spare = len(layout.devices), layout.device_capacity, layout.spare_host_memory
     weights = f"its weights take {size_text(layout.weights)}"
     if layout.weights_scale > 1:
         weights += f" as {traits.title} loads them on this device"
     if not count and layout.host_is_budget:
-        room = f"--host-memory allows {size_text(spare)}"
+        room = f"{budget} allows {size_text(spare)}"
     elif not count:
         room = f"the host has {size_text(spare)} of RAM"
     elif layout.spills or layout.shares_host_memory:
@@ -82,7 +86,7 @@ def too_large(layout: Layout, traits: EngineTraits, *, cards: int) -> Refusal:
     return Refusal(
         cause=Cause.TOO_LARGE,
         reason=f"it does not fit: {weights}, and {room}",
-        remedies=tuple(_remedies(layout, traits, cards)),
+        remedies=tuple(_remedies(layout, traits, line, cards, budget)),
         layout=layout,
     )
 
@@ -111,7 +115,9 @@ def smaller_quantisation(layout: Layout, uri: str, listing: ModelListing) -> str
     )
 
 
-def _remedies(layout: Layout, traits: EngineTraits, cards: int) -> Iterator[str]:
+def _remedies(
+    layout: Layout, traits: EngineTraits, line: CommandLine, cards: int, budget: str
+) -> Iterator[str]:
     model, count, room = layout.model, len(layout.devices), weights_room(layout)
     if model.format is not Format.GGUF:
         parts = () if model.quantization or layout.weights_scale > 1 else _QUANTISED_PART.items()
@@ -127,7 +133,7 @@ def _remedies(layout: Layout, traits: EngineTraits, cards: int) -> Iterator[str]
         yield f"a model with up to {size_text(room)} of weights"
     needed = layout.weights + layout.available - int(room * layout.weights_scale)
     if not count and layout.host_is_budget:
-        yield f"this model with --host-memory {math.ceil(needed / GIB)}Gi"
+        yield f"this model with {budget} {math.ceil(needed / GIB)}Gi"
     elif not count or layout.shares_host_memory:
         yield f"this model on a machine with {math.ceil(needed / HOST_SHARE / GIB)} GiB of RAM"
     if not count or layout.shares_host_memory or layout.stated_share:
@@ -135,7 +141,7 @@ def _remedies(layout: Layout, traits: EngineTraits, cards: int) -> Iterator[str]
     each = layout.available // count
     stages, tensor = traits.sizing.pipeline_parallel.flags, traits.sizing.tensor_parallel.flags
     if stages and (times := cards // count) > 1 and needed <= layout.available * times:
-        yield f"its layers in {times} stages: -- {tensor[0]} {count} {stages[0]} {times}"
+        yield f"its layers in {times} stages: {line.how_to_add(f'{tensor[0]} {count} {stages[0]} {times}')}"
     larger = math.ceil(needed / count / layout.use.share / GIB)
     yield f"this model on {count} x {larger} GiB of accelerator memory"
     counts = (n for n in _USUAL_COUNTS if traits.splits_layers or (tensor and splits_into(model, n)))

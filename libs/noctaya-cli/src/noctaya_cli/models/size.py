@@ -1,6 +1,11 @@
-"""The memory that a replica takes, and the memory that a machine has for replicas. Sizes are bytes."""
+"""The memory that replicas take, the memory that a machine has, and whether they fit. Sizes are bytes."""
 
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from typing import Final
+
+_MOST_MISSES: Final = 8
+"""Candidates that don't fit beside a model, after which no further candidate is tried."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -43,3 +48,72 @@ class Capacity:
     host: Memory = Memory()
     shares_host_memory: bool = False
     """Whether what a replica takes on an accelerator is taken from the host too."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Demand:
+    """What one running model takes."""
+
+    size: Size | None
+    """None for whole devices, or for all of the host's memory on CPUs."""
+    count: int = 0
+    """Of devices; 0 on CPUs."""
+    cards: Sequence[int] = ()
+    """The indices of the devices that suit it; empty for all."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Packing:
+    """A place for each demand, and the memory that is left."""
+
+    places: tuple[tuple[int, ...], ...]
+    spare: tuple[int, ...]
+    """On each device."""
+    spare_host: int
+
+
+def pack(demands: Sequence[Demand], capacity: Capacity) -> Packing | None:
+    """The demands spread over the devices, or else packed tightly; None if neither way holds them."""
+    return _pack(demands, capacity, spread=True) or _pack(demands, capacity, spread=False)
+
+
+def fill(first: str, candidates: Sequence[str], fits: Callable[[Sequence[str]], bool]) -> list[str]:
+    """List a model and the candidates that fit beside it, in order. The step doubles while they fit."""
+    group, start, step, misses = [first], 0, 1, 0
+    while start < len(candidates) and misses < _MOST_MISSES:
+        if fits(larger := [*group, *(each for each in candidates[start : start + step] if each != first)]):
+            group, start, step = larger, start + step, 2 * step
+        elif step > 1:
+            step = 1
+        else:
+            start, misses = start + 1, misses + 1
+    return group
+
+
+def _pack(demands: Sequence[Demand], capacity: Capacity, *, spread: bool) -> Packing | None:
+    # A device of unknown memory holds one model.
+    whole = [each.usable if each.total else 1 for each in capacity.devices]
+    spare, host = list(whole), capacity.host.usable
+    places: dict[int, tuple[int, ...]] = {}
+
+    def order(number: int) -> tuple[bool, int, int]:
+        each = demands[number]
+        return each.size is not None, -each.count, -(each.size.device if each.size else 0)
+
+    for number in sorted(range(len(demands)), key=order):
+        demand = demands[number]
+        size = demand.size
+        needs = {
+            card: size.device if size and capacity.devices[card].total else max(1, whole[card])
+            for card in demand.cards or range(len(whole))
+        }
+        roomy = [card for card, need in needs.items() if need <= spare[card]]
+        chosen = sorted(roomy, key=lambda card: -spare[card] if spread else spare[card])[: demand.count]
+        for card in chosen:
+            spare[card] -= needs[card]
+            host -= min(needs[card], capacity.host.usable) * capacity.shares_host_memory
+        host -= size.host if size else 0 if demand.count else capacity.host.usable
+        if len(chosen) < demand.count or host < 0:
+            return None
+        places[number] = tuple(chosen)
+    return Packing(places=tuple(places[each] for each in sorted(places)), spare=tuple(spare), spare_host=host)

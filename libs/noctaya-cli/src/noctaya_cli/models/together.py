@@ -9,8 +9,7 @@ from noctaya_api.v1alpha1.task import Task
 
 from noctaya_cli.models.bounds import bounded, longest_context, size_of, spilling, usual_context
 from noctaya_cli.models.fit import AMPLE_CONTEXT, MIN_CONTEXT, Fit
-from noctaya_cli.models.packing import Demand, Packing, pack
-from noctaya_cli.models.size import Capacity, Size
+from noctaya_cli.models.size import Capacity, Demand, Packing, Size, pack
 from noctaya_cli.text.sizes import GIB
 
 _HEADROOM: Final = 0.05

@@ -31,6 +31,12 @@ class CommandLine:
 
     words: Sequence[str] = ()
     env: Mapping[str, str] = field(default_factory=dict)
+    from_file: bool = False
+    """Whether the user writes the arguments in a models file, and not after `--`."""
+
+    def how_to_add(self, arguments: str) -> str:
+        """Tell the user how to give the engine these arguments, as a clause."""
+        return f"add {arguments} to its args" if self.from_file else f"pass -- {arguments}"
 
     def values(self, option: Option) -> list[str]:
         """Each value of an option, the variable's first."""

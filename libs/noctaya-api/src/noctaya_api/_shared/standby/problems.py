@@ -66,7 +66,9 @@ def standby_problems(service: LLMService, runtime: InferenceRuntime, *, local: b
     return problems
 
 
-def pod_security_problem(namespace: str, labels: Mapping[str, str]) -> Problem | None:
+def pod_security_problem(
+    namespace: str, labels: Mapping[str, str], *, remedy: str = "remove scaling.standby"
+) -> Problem | None:
     """The problem of a namespace whose Pod Security level forbids the volume of the locks."""
     level = labels.get(ENFORCE_LABEL, "privileged")
     if level == "privileged":
@@ -74,7 +76,7 @@ def pod_security_problem(namespace: str, labels: Mapping[str, str]) -> Problem |
     return Problem(
         _STANDBY,
         f"needs a directory of the node for its locks, which the Pod Security level {level} of the namespace "
-        f"{namespace} forbids; label the namespace {ENFORCE_LABEL}=privileged, or remove scaling.standby",
+        f"{namespace} forbids; label the namespace {ENFORCE_LABEL}=privileged, or {remedy}",
     )
 
 

@@ -7,6 +7,7 @@ from enum import Enum, auto
 from typing import Final, NamedTuple
 
 from noctaya_api._shared.engine.description import Format, Model
+from noctaya_api._shared.engine.settings import CommandLine
 
 
 class Parsers(NamedTuple):
@@ -207,13 +208,15 @@ def has_parser(since: Mapping[tuple[int, ...], str], name: str, version: tuple[i
     return any(version >= first and name in names.split() for first, names in since.items())
 
 
-def unknown_tools_note(model: Model, *, has_own_template: bool) -> str:
+def unknown_tools_note(model: Model, line: CommandLine, *, has_own_template: bool) -> str:
     """What becomes of requests with tools if the engine has no parser for the model."""
     if not (model.chat_template or has_own_template):
-        return "no chat template was found, so chat may fail; use /v1/completions or pass -- --chat-template"
+        remedy = line.how_to_add("--chat-template")
+        return f"no chat template was found, so chat may fail; use /v1/completions or {remedy}"
     if not has_own_template and "tool" not in model.chat_template.lower():
         return "its chat template has no tools, so it answers requests with tools in plain text"
-    return "its format of tool calls is unknown, so they may come as text; pass -- --tool-call-parser NAME"
+    remedy = line.how_to_add("--tool-call-parser NAME")
+    return f"its format of tool calls is unknown, so they may come as text; {remedy}"
 
 
 def _answer_prompt(model: Model) -> str:

@@ -81,7 +81,7 @@ def common_doubts(
     if model.needs_remote_code and not line.is_on(REMOTE_CODE):
         yield (
             f"it brings Python code of its own (remote code), without which {title} may not load it; "
-            "if you trust its publisher, pass -- --trust-remote-code"
+            f"if you trust its publisher, {line.how_to_add('--trust-remote-code')}"
         )
     if model.quantization in _FOREIGN_QUANTIZATIONS:
         yield f"{title} has no support for {model.quantization} weights; take a copy in AWQ, GPTQ or FP8"

@@ -146,7 +146,8 @@ def _pooling(model: Model, line: CommandLine) -> Launch:
     """What an embedder or a reranker needs."""
     if model.task is Task.RERANK and _pytorch.scores_by_token(model):
         # It is served as a language model, and SGLang takes a template only as a file.
-        note = "it needs its prompt for reranking; pass -- --chat-template FILE as SGLang's examples show"
+        remedy = line.how_to_add("--chat-template FILE")
+        note = f"it needs its prompt for reranking; {remedy} as SGLang's examples show"
         return Launch(notes=() if line.has(CHAT_TEMPLATE) else (note,))
     args = line.default(_EMBEDDING)
     if model.model_type in {"bert", "roberta", "xlm-roberta"}:
@@ -174,7 +175,7 @@ def _chat(model: Model, version: tuple[int, ...], line: CommandLine) -> Launch:
         elif name:
             parts.append(Launch(notes=(f"this SGLang lacks the parser {name}; update SGLang for {feature}",)))
         elif option is TOOL_PARSER:
-            note = _chat_formats.unknown_tools_note(model, has_own_template=line.has(CHAT_TEMPLATE))
+            note = _chat_formats.unknown_tools_note(model, line, has_own_template=line.has(CHAT_TEMPLATE))
             parts.append(Launch(notes=(note,)))
     return _pytorch.joined(*parts)
 

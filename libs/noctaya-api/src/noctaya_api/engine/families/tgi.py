@@ -46,7 +46,8 @@ def _doubts(
     model: Model, _device: Device | None, _version: tuple[int, ...], line: CommandLine
 ) -> tuple[str, ...]:
     if model.needs_remote_code and not line.is_on(_REMOTE_CODE):
-        return ("it may need the code in its repository; if you trust that, add -- --trust-remote-code",)
+        remedy = line.how_to_add("--trust-remote-code")
+        return (f"it may need the code in its repository; if you trust that, {remedy}",)
     return ()
 
 

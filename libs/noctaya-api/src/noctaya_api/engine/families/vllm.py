@@ -213,7 +213,7 @@ def _pooling(model: Model, version: tuple[int, ...], line: CommandLine) -> Launc
     elif model.task is Task.RERANK and is_decoder and not line.has(_OVERRIDES):
         notes = (
             "its scores are wrong until vLLM knows its prompt and the tokens that it answers with; "
-            "pass -- --hf-overrides and --chat-template as vLLM's examples for scoring show",
+            f"{line.how_to_add('--hf-overrides and --chat-template')} as vLLM's examples for scoring show",
         )
     if overrides:
         args += line.default(_OVERRIDES, json.dumps(overrides))
@@ -244,7 +244,9 @@ def _chat(model: Model, version: tuple[int, ...], line: CommandLine) -> Launch:
         if tools:
             features.append(f"tools ({tools})")
         elif not wanted.tools:
-            notes.append(_chat_formats.unknown_tools_note(model, has_own_template=line.has(CHAT_TEMPLATE)))
+            notes.append(
+                _chat_formats.unknown_tools_note(model, line, has_own_template=line.has(CHAT_TEMPLATE))
+            )
         # Without any parser vLLM refuses requests with tools. `hermes` leaves other text as it is.
         if name := tools or ("" if reasoning in _TEMPLATE_PARSERS else "hermes"):
             args += line.default(Option("--enable-auto-tool-choice")) + line.default(TOOL_PARSER, name)

@@ -7,7 +7,6 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -21,20 +20,19 @@ from rich.text import Text
 
 from noctaya_cli.control.file.following import command_for, runs_of, wait_for_runs
 from noctaya_cli.local.display.sentences import describe_progress
-from noctaya_cli.local.given.lookups import PENDING
-from noctaya_cli.local.given.preparation import plan_entry
 from noctaya_cli.local.plan.download import Download
 from noctaya_cli.local.plan.loading import hold_weights
 from noctaya_cli.local.plan.service_plan import ServicePlan
+from noctaya_cli.local.preparation import plan_entry
 from noctaya_cli.local.replicas.child import base_environment
 from noctaya_cli.local.runs import Run
 from noctaya_cli.local.weights import DownloadProgress, describe_location, fetch_weights, is_complete
 from noctaya_cli.models.errors import ModelUnavailable, OptionError
 from noctaya_cli.models.file.arguments import arguments_in, variables_in, with_home
-from noctaya_cli.models.file.editing import edit_file, preview_edit, with_model
+from noctaya_cli.models.file.editing import Editor, with_model
 from noctaya_cli.models.file.fields import Settings
-from noctaya_cli.models.file.reading import Entry, ModelsFile, parse_models_file, path_in, too_like
-from noctaya_cli.models.file.splicing import readable
+from noctaya_cli.models.file.reading import Entry, ModelsFile, path_in, too_like
+from noctaya_cli.models.lookups import PENDING
 from noctaya_cli.models.naming import distinct_label, full_name
 from noctaya_cli.models.on_disk.sources import resolve_source
 from noctaya_cli.models.weights_cache import marked_revision
@@ -59,7 +57,8 @@ def add_model(addition: Addition, *, say: Callable[[str], None]) -> None:
     """Raises OptionError; the file is then unchanged, unless the message is about a run."""
     _check_options(addition)
     path = addition.path
-    before = preview_edit(path, lambda text: text)
+    editor = Editor(path)
+    before = editor.preview(lambda text: text)
     addition = _with_source_of_name(addition, before)
     located = resolve_source(addition.source)
     source = _absolute(addition.source) if isinstance(located[0].model, Path) else located[0].label
@@ -71,7 +70,7 @@ def add_model(addition: Addition, *, say: Callable[[str], None]) -> None:
 
     def change(text: str) -> str:
         # Another command may have taken the name during the download.
-        entry = parse_models_file(readable(text), path).entry(name)
+        entry = editor.parse(text).entry(name)
         if entry is not None and _has_source(path, entry, source):
             return with_model(text, entry.name, settings)
         if entry is not None and name not in {entry.name, distinct_label(entry.name)}:
@@ -82,22 +81,16 @@ def add_model(addition: Addition, *, say: Callable[[str], None]) -> None:
             )
         return with_model(text, entry.name if entry else name, {"source": source, **settings})
 
-    after = preview_edit(path, change)
+    after = editor.preview(change)
     entry = after.entry(name)
     assert entry is not None
-    plan = partial(plan_entry, after, entry, os.environ | base_environment(Path(sys.executable).parent))
-    plans = plan()
+    # The newest version is planned before its download deletes weights that work.
+    plans = plan_entry(after, entry, os.environ | base_environment(Path(sys.executable).parent))
     hold_weights(plans)
-    if any(each.weights is not None and is_complete(each.weights) for each in plans):
-        _check_newest(plan)
     updates = [_fetch(each, entry, say=say) for each in plans]
-    if is_updated := any(updates):
-        known = {note for each in plans for note in each.notes}
-        plans = plan()  # the new files may need other settings
-        for note in (note for each in plans for note in each.notes if note not in known):
-            say(f"  with the new weights: {note}")
+    is_updated = any(updates)
     earlier = runs_of(path)
-    edit_file(path, change)
+    editor.save(change)
     outcome = "was added to" if old is None else "is already in" if old == entry else "was changed in"
     if old == entry:
         outcome = "has new weights, and stays in" if is_updated else outcome
@@ -122,16 +115,6 @@ def _with_source_of_name(addition: Addition, file: ModelsFile) -> Addition:
     local = path_in(file.path, entry.source)
     source = str(local) if os.path.lexists(local) else entry.source
     return replace(addition, source=source, name=addition.name or entry.name)
-
-
-def _check_newest(plan: Callable[..., object]) -> None:
-    """Plan the source's newest version, before an update deletes weights that work. Raises OptionError."""
-    try:
-        plan(newest=True)
-    except OptionError as error:
-        raise OptionError(
-            f"{error}\nthe newest version can't be used, so the earlier weights stay"
-        ) from error
 
 
 def _fetch(plan: ServicePlan, entry: Entry, *, say: Callable[[str], None]) -> bool:

@@ -20,28 +20,31 @@ from noctaya_cli.deploy.file import gateway
 from noctaya_cli.deploy.file.planning import FilePlan, plan_file
 from noctaya_cli.deploy.file.requests import FileRequest
 from noctaya_cli.deploy.following import WaitTimeout, open_warning
-from noctaya_cli.deploy.inventory import Inventory, read_inventory
-from noctaya_cli.deploy.manifests import yaml_text
-from noctaya_cli.deploy.ownership import value_at
 from noctaya_cli.deploy.removal import free_name, remove_service, weights_on_deletion
-from noctaya_cli.deploy.request import DeployError
+from noctaya_cli.deploy.target import read_target
+from noctaya_cli.models.errors import OptionError
+from noctaya_cli.planner.manifests import yaml_text
+from noctaya_cli.planner.target import Target, value_at
 from noctaya_cli.views.objects import Object
 
 
-def print_manifests(asked: FileRequest, inventory: Inventory, cluster: Cluster | None, *, keep: bool) -> None:
-    """The dry run: manifests on stdout, and the reasons on stderr. Raises DeployError after them."""
+def print_manifests(asked: FileRequest, target: Target, cluster: Cluster | None, *, keep: bool) -> None:
+    """The dry run: manifests on stdout, and the reasons on stderr. Raises OptionError after them."""
     namespace = asked.options.namespace or (cluster.namespace if cluster else "default")
     live, services = gateway.read_gateway(cluster, namespace, asked), dict[str, Object]()
     with suppress(NotAllowed):
         services = _services(cluster, namespace) if cluster else {}
-    plan = plan_file(asked, inventory, cluster, namespace, services, keep=keep, dry_run=True)
+    target = replace(target, labels=gateway.member_labels(asked, live))
+    plan = plan_file(asked, target, cluster, namespace, services, keep=keep, dry_run=True)
     aliases = gateway.wanted_aliases(asked, plan, live, services)
     objects, lines = [gateway.gateway_object(asked, live, aliases)], list[str]()
-    for request, each in plan.changes:
-        lines += [f"{request.name}:", *command.explanation(each), *command.token_notes(request, each), ""]
-        objects += [obj for obj in (*each.earlier_objects, *each.new_objects) if obj not in objects]
+    runtimes: dict[str, Object] = {}
+    for name, model in plan.changes.items():
+        lines += [f"{name}:", *command.explanation(model), *command.token_notes(model.spec), ""]
+        for runtime in [model.new_runtime] if model.new_runtime else command.earlier_runtime(model):
+            runtimes[model.runtime.name] = runtime
     lines += plan.sharing
-    lines += [f"note: {note}" for note in inventory.missing]
+    lines += [f"note: {note}" for note in target.missing]
     lines += [*gateway.gateway_notes(asked, live, aliases), *_leftover_notes(plan, services)]
     lines += [f"note: {name} has a new source; --prune replaces it" for name in plan.replaced]
     if asked.file.keys:
@@ -53,7 +56,9 @@ def print_manifests(asked: FileRequest, inventory: Inventory, cluster: Cluster |
         lines.append(open_warning(namespace, asked.gateway))
     for line in lines:
         print(printable(line), file=sys.stderr)
-    print(yaml_text([*objects, *(each.service for _, each in plan.changes)]), end="")
+    print(
+        yaml_text([*objects, *runtimes.values(), *(each.manifest for each in plan.changes.values())]), end=""
+    )
     _raise_failures(asked, plan.failed)
 
 
@@ -68,7 +73,7 @@ def deploy(
 ) -> None:
     """Deploy the models and follow them for `timeout` seconds; None for not at all.
 
-    Raises DeployError or WaitTimeout at the end, if a model was left out or is not ready.
+    Raises OptionError or WaitTimeout at the end, if a model was left out or is not ready.
     """
     namespace, say = asked.options.namespace or cluster.namespace, partial(command.tell, cluster)
     plan, unmoved, errors = _apply_in_steps(asked, cluster, approve, timeout=timeout, keep=keep, prune=prune)
@@ -148,12 +153,13 @@ def _plan_and_apply(
     live, services = gateway.read_gateway(cluster, namespace, asked), _services(cluster, namespace)
     gateway.require_consent(asked, live)
     if asked.gateway in services:
-        raise DeployError(f"an LLMService has the name {asked.gateway}; give another --gateway")
-    plan = plan_file(asked, read_inventory(cluster), cluster, namespace, services, keep=keep, prune=prune)
+        raise OptionError(f"an LLMService has the name {asked.gateway}; give another --gateway")
+    target = replace(read_target(cluster), labels=gateway.member_labels(asked, live))
+    plan = plan_file(asked, target, cluster, namespace, services, keep=keep, prune=prune)
     if not (asked.models or plan.leftovers):
-        raise DeployError(f"{asked.file.path} has no models; `noctaya add` adds one")
-    for request, each in plan.changes:
-        say(f"{request.name}:", *command.explanation(each), "")
+        raise OptionError(f"{asked.file.path} has no models; `noctaya add` adds one")
+    for name, model in plan.changes.items():
+        say(f"{name}:", *command.explanation(model), "")
     if not (live or plan.changes or plan.unchanged):
         return plan, {}
     say(*(f"{name} is left out: {reason.splitlines()[0]}" for name, reason in plan.failed.items()))
@@ -165,13 +171,13 @@ def _plan_and_apply(
     # The gateway comes first: a service without one would get its own, which asks for no key.
     for line in gateway.write_gateway(cluster, namespace, asked, live, aliases):
         say(line)
-    created: list[Object] = []
-    for request, each in plan.changes:
-        rest = replace(each, new_objects=tuple(obj for obj in each.new_objects if obj not in created))
-        if request.name in plan.replaced:
-            free_name(cluster, namespace, services.pop(request.name), say=say)
-        apply_plan(cluster, request, rest, services.get(request.name), report=say)
-        created += rest.new_objects
+    created: set[str] = set()
+    for name, model in plan.changes.items():
+        if name in plan.replaced:
+            free_name(cluster, namespace, services.pop(name), say=say)
+        runtimes = [model.new_runtime] if model.new_runtime and model.runtime.name not in created else []
+        apply_plan(cluster, model, runtimes, services.get(name), report=say)
+        created.add(model.runtime.name)
     if plan.unchanged:
         say(f"unchanged: {', '.join(plan.unchanged)}")
     say(*gateway.gateway_notes(asked, live, aliases))
@@ -209,4 +215,4 @@ def _leftover_notes(plan: FilePlan, services: Mapping[str, Object]) -> Iterator[
 def _raise_failures(asked: FileRequest, failed: Mapping[str, str]) -> None:
     entries = [each for each in asked.file.entries if each.service in failed]
     if entries:
-        raise DeployError("\n".join(f"{each.place}: {each.name}: {failed[each.service]}" for each in entries))
+        raise OptionError("\n".join(f"{each.place}: {each.name}: {failed[each.service]}" for each in entries))

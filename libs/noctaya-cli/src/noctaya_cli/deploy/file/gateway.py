@@ -1,54 +1,47 @@
 """The LLMGateway of a models file, with its aliases and keys."""
 
 from collections.abc import Iterator, Mapping
-from dataclasses import replace
 
 from noctaya_api._shared.gateway.aliases import Targets
-from noctaya_api.v1alpha1 import LLMGateway
-from pydantic import ValidationError
 
 from noctaya_cli.cluster.access import Cluster, gateways_path
 from noctaya_cli.cluster.keys import deploy_keys, secret_of
-from noctaya_cli.deploy.aliases import (
-    alias_patch,
-    hub_aliases,
-    merge_aliases,
-    recorded_aliases,
-    without_services,
-)
+from noctaya_cli.deploy.aliases import alias_patch, merge_aliases, recorded_aliases, without_services
 from noctaya_cli.deploy.file.planning import FilePlan
 from noctaya_cli.deploy.file.requests import FileRequest
-from noctaya_cli.deploy.gateways import final_gateway, update_gateway
-from noctaya_cli.deploy.manifests import gateway_labels, gateway_manifest
-from noctaya_cli.deploy.ownership import CREATOR, LABEL, is_ours, value_at
-from noctaya_cli.deploy.planning import essentials, find
-from noctaya_cli.deploy.request import DeployError
+from noctaya_cli.deploy.gateways import final_gateway, gateway_labels, gateway_manifest, update_gateway
+from noctaya_cli.deploy.lookup import find
+from noctaya_cli.deploy.ownership import CREATOR, LABEL, essentials, is_ours
+from noctaya_cli.models.errors import OptionError
+from noctaya_cli.planner.manifests import hub_aliases
+from noctaya_cli.planner.target import value_at
 from noctaya_cli.views.objects import Object
 
 
 def read_gateway(cluster: Cluster | None, namespace: str, asked: FileRequest) -> Object | None:
-    """The file's LLMGateway, if it exists. Raises DeployError if the models can't be put behind it."""
+    """The file's LLMGateway, if it exists. Raises OptionError if the models can't be put behind it."""
     name = asked.gateway
     live = find(cluster, f"{gateways_path(namespace)}/{name}") if cluster else None
     if live and live["metadata"].get("deletionTimestamp"):
-        raise DeployError(f"the LLMGateway {name} is being deleted; deploy again when it is gone")
-    try:
-        labels = gateway_labels(LLMGateway.model_validate(_base(asked, live)))
-    except ValidationError as error:
-        raise DeployError(f"the LLMGateway {name}: {error.errors()[0]['msg']}") from None
-    member = {"metadata": {"namespace": namespace, "labels": labels | {LABEL: CREATOR}}}
+        raise OptionError(f"the LLMGateway {name} is being deleted; deploy again when it is gone")
+    member = {"metadata": {"namespace": namespace, "labels": member_labels(asked, live) | {LABEL: CREATOR}}}
     if cluster and (older := final_gateway(cluster, member, name)[0]) not in {"", name}:
-        raise DeployError(
+        raise OptionError(
             f"the older LLMGateway {older} would serve these models, without the file's aliases and keys; "
             f"give --gateway {older}, or narrow its spec.serviceSelector"
         )
     return live
 
 
+def member_labels(asked: FileRequest, live: Object | None) -> dict[str, str]:
+    """Find the labels that put a service behind the file's LLMGateway. Raises OptionError."""
+    return gateway_labels(_base(asked, live))
+
+
 def require_consent(asked: FileRequest, live: Object | None) -> None:
-    """Raises DeployError for somebody else's gateway that merely has the default name."""
+    """Raises OptionError for somebody else's gateway that merely has the default name."""
     if live and not (is_ours(live) or asked.options.gateway or recorded_aliases(live)):
-        raise DeployError(
+        raise OptionError(
             f"the LLMGateway {asked.gateway} was not made by `noctaya deploy`; to give it the file's models, "
             f"aliases and keys add --gateway {asked.gateway}, or name another"
         )
@@ -137,7 +130,7 @@ def key_secret(gateway: Object | None) -> str:
 
 
 def _base(asked: FileRequest, live: Object | None) -> Object:
-    return essentials(live) if live else gateway_manifest(replace(asked.options, gateway=asked.gateway))
+    return essentials(live) if live else gateway_manifest(asked.gateway, asked.options.namespace)
 
 
 def _authentication(asked: FileRequest, live: Object | None) -> Object:

@@ -1,1 +1,1 @@
-"""Models that `noctaya run` is given by URI or path, turned into ordinary objects."""
+"""The models that `noctaya run` is given by URI, by path or in a models file, on their way to the planner."""

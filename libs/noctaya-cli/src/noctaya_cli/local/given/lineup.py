@@ -1,80 +1,61 @@
-"""The given models of a run, from what is wanted to objects: at its start, and after each edit."""
+"""The given models of a run, from their sources to the planner: at its start, and after each edit."""
 
-from collections.abc import Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import partial
 from pathlib import Path
 from typing import Final
 
+from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api._shared.gateway.aliases import Targets
-from noctaya_api._shared.standby.plan import memory_flag
 from noctaya_api.manifests import Manifests, load_manifests
-from noctaya_api.v1alpha1.inference_runtime import Family
-from pydantic import ValidationError
 
-from noctaya_cli.local.given.fitting import Circumstances, Fitted, fit_best
-from noctaya_cli.local.given.lookups import Lookups
-from noctaya_cli.local.given.objects import hub_names, make_objects
-from noctaya_cli.local.given.resizing import resized
-from noctaya_cli.local.given.standby import on_standby
-from noctaya_cli.local.given.wanted import Wanted, entry_wanted, without
+from noctaya_cli.local.given.target import MachineReader
 from noctaya_cli.local.open_files import check_open_files
-from noctaya_cli.local.options import RunOptions
-from noctaya_cli.local.plan.given_model import GivenModel
-from noctaya_cli.local.plan.planning import Surroundings, plan_service
-from noctaya_cli.local.plan.protection import with_edited_keys
-from noctaya_cli.manifests.rendering import PlanError
-from noctaya_cli.models.builds import installed_families
+from noctaya_cli.local.options import RunOptions, with_edited_keys
+from noctaya_cli.models.companions import read_companions
 from noctaya_cli.models.contents import Contents
-from noctaya_cli.models.engines import find_candidates
+from noctaya_cli.models.engine_config import config_arguments
 from noctaya_cli.models.errors import ModelUnavailable, OptionError
-from noctaya_cli.models.file.fields import Settings
-from noctaya_cli.models.file.reading import Entry, ModelsFile, read_models_file
-from noctaya_cli.models.on_disk.sources import EntryModels
+from noctaya_cli.models.file.reading import Entry, ModelsFile, read_models_file, settings_here
+from noctaya_cli.models.lookups import Lookups
+from noctaya_cli.models.on_disk.sources import EntryModels, Located
+from noctaya_cli.planner.manifests import hub_names
+from noctaya_cli.planner.planning import Plan
+from noctaya_cli.planner.spec import ModelSpec, entry_spec
 
 EDIT_WAIT: Final = 1.5
 """Seconds for which an edit, which may also add keys, waits for new sources."""
-_SCALING: Final = {"sleep_after", "preload", "priority", "standby"}
-"""The settings that don't change a model's fit."""
-
-
-@dataclass(frozen=True, slots=True)
-class Chosen:
-    """A model that can be served."""
-
-    wanted: Wanted
-    contents: Contents
-    alone: Fitted
-    sized: Fitted | None = None
-    """With its part of the machine; None until it has one."""
+Sources = Mapping[str, tuple[Entry, Located]]
+"""The entry and the model behind each service of a models file."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Lineup:
     """The given models. An edit makes a new lineup, so one that is refused leaves no trace."""
 
-    run: Circumstances
-    """As at the start, when no engine of the run held any memory."""
+    machine: MachineReader
     asked: RunOptions
     """Without the file's models and aliases."""
-    defaults: Settings
+    defaults: ModelSpec
     """The command line's options for models."""
-    chosen: Mapping[str, Chosen] = field(default_factory=dict)
+    given: tuple[ModelSpec, ...] = ()
+    """The command line's models."""
+    sources: Sources = field(default_factory=dict)
+    plan: Plan = field(default_factory=Plan)
     left_out: Mapping[str, str] = field(default_factory=dict)
     aliases: Targets = field(default_factory=dict)
     lookups: Lookups = field(default_factory=Lookups)
     origins: Mapping[str, tuple[str, Path]] = field(default_factory=dict)
     """The entry and the weights of each name so far. A folder renames models as its files come and go."""
-    may_sleep: int = 0
-    """The most models that could have standby so far. If it fell, the others would restart."""
 
     def after_edit(self, options: RunOptions) -> RunOptions:
-        """The options with the models file as it is now. Raises OptionError or ManifestError."""
+        """Return the options with the models file as it is now. Raises OptionError or ManifestError."""
         if options.models_file is None:
             return options
         file, written = read_models_file(options.models_file), load_manifests(options.files)
         options = replace(with_edited_keys(options, file), file_warnings=file.warnings)
-        return self.with_file(file, written, wait=EDIT_WAIT).applied_to(options, written)
+        return self.planned(file, written, wait=EDIT_WAIT).applied_to(options)
 
     def has_news(self) -> bool:
         """Whether a source has answered since the last `after_edit`."""
@@ -84,32 +65,98 @@ class Lineup:
         """Have the next `after_edit` ask the sources that failed again."""
         self.lookups.retry()
 
-    def with_file(
-        self, file: ModelsFile, written: Manifests, *, wait: float | None, entries: Sequence[Entry] = ()
+    def planned(
+        self,
+        file: ModelsFile | None,
+        written: Manifests,
+        *,
+        wait: float | None,
+        entries: Sequence[Entry] = (),
     ) -> "Lineup":
-        """With the file's models in place of its former ones. Raises OptionError for a name that is taken.
+        """Plan the command line's models and the file's. Raises OptionError for a name that is taken.
 
         `wait` is the seconds after which a source that has not answered is left out for now.
-        `entries` limits it to some of the file's.
+        `entries` limits the plan to some of the file's.
         """
-        chosen = {name: each for name, each in self.chosen.items() if each.wanted.entry is None}
-        others = {*chosen, *self.asked.left_out, *(each.name for each in written.services)}
-        wanted, failures = self._wanted(file, entries or file.entries, others)
-        check_open_files(len(wanted) + len(others))  # before seconds of planning
-        listings = self.lookups.read([each.located for each in wanted.values()], wait=wait)
-        installed = installed_families(self.run.environment["PATH"])
-        for (name, each), found in zip(wanted.items(), listings, strict=True):
+        others = {*self.asked.left_out, *(each.name for each in (*self.given, *written.services))}
+        sources, problems = self._sources(file, entries or file.entries, others) if file else ({}, {})
+        check_open_files(len(sources) + len(others))  # before seconds of planning
+        listings = self.lookups.read([model for _, model in sources.values()], wait=wait)
+        specs = list(self.given)
+        for (entry, model), found in zip(sources.values(), listings, strict=True):
+            assert file is not None
+            spec = entry_spec(self.defaults, settings_here(file, entry), uri=model.label, name=model.name)
+            if model.name in problems:
+                specs.append(replace(spec, problem=problems[model.name][1]))
+            else:
+                specs.append(self._with_contents(spec, model, found))
+        result = self.machine.plan(specs, written, self.plan)
+        left_out = {
+            **self.asked.left_out,
+            **{name: f"{place}: {text}" for name, (place, text) in problems.items()},
+        }
+        for name, reason in result.failures.items():
+            left_out[name] = f"{sources[name][0].place}: {reason}" if name in sources else reason
+        lineup = replace(self, sources=sources, plan=result, left_out=left_out)
+        if file is None:
+            return replace(lineup, aliases=without(self.asked.aliases, left_out))
+        return lineup._with_aliases(file, {*others, *result.models, *left_out})
+
+    def applied_to(self, options: RunOptions) -> RunOptions:
+        """Return the options with these models."""
+        models = tuple(self.plan.models.values())
+        return replace(options, models=models, left_out=self.left_out, aliases=self.aliases, lineup=self)
+
+    def _sources(
+        self, file: ModelsFile, entries: Sequence[Entry], taken: Collection[str]
+    ) -> tuple[Sources, dict[str, tuple[str, str]]]:
+        """Find the file's models, and each failure's place and reason. A failed source keeps its models."""
+        sources, problems, finder = (
+            dict[str, tuple[Entry, Located]](),
+            dict[str, tuple[str, str]](),
+            EntryModels(file),
+        )
+        served = defaultdict[str, list[Located]](list)
+        for name in filter(self.plan.models.__contains__, self.sources):
+            served[self.sources[name][0].service].append(self.sources[name][1])
+        for entry in entries:
             try:
-                if name not in failures:
-                    chosen[name] = self._choose(each, found, installed)
-            except OptionError as error:
-                failures[name] = each.worded(f"{each.entry and each.entry.place}: {error}")
-            if name in failures and name in self.chosen:
-                chosen[name] = self.chosen[name]
-        left_out = {**self.asked.left_out, **failures}
-        known = {*others, *chosen, *left_out}
-        origins = {**self.origins, **_origins(chosen)}
-        names = {origin: name for name, origin in _origins(chosen).items()}
+                models = finder.of(entry)
+            except (OptionError, OSError) as error:
+                reason = (
+                    f"{entry.source}: {error.strerror or error}" if isinstance(error, OSError) else str(error)
+                )
+                models = served[entry.service]
+                problems |= dict.fromkeys(
+                    [each.name for each in models] or [entry.service], (entry.place, reason)
+                )
+            for model in models:
+                if model.name in taken or model.name in sources:
+                    raise OptionError(
+                        f"{entry.place}: another model of this run is named {model.name} already"
+                    )
+                sources[model.name] = entry, model
+        return sources, problems
+
+    def _with_contents(
+        self, spec: ModelSpec, model: Located, found: Contents | ModelUnavailable
+    ) -> ModelSpec:
+        before = self.plan.models[spec.name].spec.files if spec.name in self.plan.models else None
+        if before and before.source == model.model and not before.is_outdated:
+            found = before  # after an edit that was taken back, the cache would list it differently
+        if isinstance(found, ModelUnavailable):
+            return replace(spec, problem=f"{spec.uri}: {found.message}")
+        return with_named_files(replace(spec, contents=found))
+
+    def _with_aliases(self, file: ModelsFile, known: Collection[str]) -> "Lineup":
+        """Add the file's aliases, and those that keep former names. `known` are the names of all models."""
+        models, left_out = self.plan.models, dict(self.left_out)
+        present = {
+            name: (entry.service, models[name].spec.files.directory / models[name].alone.model.model_file)
+            for name, (entry, _) in self.sources.items()
+            if name in models
+        }
+        origins, names = {**self.origins, **present}, {origin: name for name, origin in present.items()}
         renamed = {old: names[each] for old, each in origins.items() if old not in known and each in names}
         # The name of a folder of models leads to none of them.
         folders = {
@@ -135,102 +182,41 @@ class Lineup:
                 if name not in known
             }
         # The names of an absent model stay its own, or a pattern would lead them to another.
-        file_names = {each.located.alias: (name,) for name, each in wanted.items() if each.located.alias}
-        aliases = _unused_hub_names(wanted, chosen) | file_names | aliases
-        aliases |= without(aliases, left_out.keys() - chosen.keys())
-        return replace(self, chosen=chosen, left_out=left_out, aliases=aliases, origins=origins)
+        file_names = {model.alias: (name,) for name, (_, model) in self.sources.items() if model.alias}
+        aliases = self._unused_hub_names() | file_names | aliases
+        aliases |= without(aliases, left_out.keys() - models.keys())
+        return replace(self, left_out=left_out, aliases=aliases, origins=origins)
 
-    def applied_to(self, options: RunOptions, written: Manifests) -> RunOptions:
-        """The options with these models, each with its size."""
-        alone = {name: each.alone for name, each in self.chosen.items()}
-        before = {name: each.sized for name, each in self.chosen.items() if each.sized}
-        sized = resized(alone, before, written, self.run, options)
-        may_sleep = len(written.services) + sum(bool(memory_flag(each.family)) for each in alone.values())
-        chosen = {name: replace(each, sized=sized[name]) for name, each in self.chosen.items()}
-        lineup = replace(self, chosen=chosen, may_sleep=max(may_sleep, self.may_sleep))
-        models = tuple(map(lineup.objects, chosen.values()))
-        return replace(options, models=models, left_out=self.left_out, aliases=self.aliases, lineup=lineup)
-
-    def objects(self, chosen: Chosen) -> GivenModel:
-        """The service and the runtime of one model."""
-        wanted, run = chosen.wanted, self.run
-        fitted = replace(chosen.sized or chosen.alone, settings=wanted.settings)
-        make = partial(make_objects, chosen.contents, run=run, name=wanted.located.name)
-        if wanted.settings.standby:
-            model = on_standby(fitted, run, self.asked, make_objects=make, others=max(0, self.may_sleep - 1))
-        else:
-            model = make(fitted)
-        return replace(model, summary=tuple(map(wanted.worded, model.summary)))
-
-    def _wanted(
-        self, file: ModelsFile, entries: Sequence[Entry], taken: set[str]
-    ) -> tuple[dict[str, Wanted], dict[str, str]]:
-        """The file's models by name, and why sources failed. Such a source keeps the models that it had."""
-        wanted, failures = dict[str, Wanted](), dict[str, str]()
-        sources = EntryModels(file)
-        for entry in entries:
-            try:
-                models = entry_wanted(file, entry, self.defaults, sources)
-            except OptionError as error:
-                served = (each.wanted for each in self.chosen.values())
-                models = [each for each in served if each.entry and each.entry.service == entry.service]
-                names = [each.located.name for each in models] or [entry.service]
-                reason = str(error).removeprefix(f"{entry.place}: ")
-                failures |= dict.fromkeys(names, f"{entry.place}: {reason}")
-            for model in models:
-                if (name := model.located.name) in taken or name in wanted:
-                    raise OptionError(f"{entry.place}: another model of this run is named {name} already")
-                wanted[name] = model
-        return wanted, failures
-
-    def _choose(
-        self, wanted: Wanted, found: Contents | ModelUnavailable, installed: Sequence[Family]
-    ) -> Chosen:
-        """An entry's engine and fit: the former ones, if nothing has changed them. Raises OptionError."""
-        settings, before = wanted.settings, self.chosen.get(wanted.located.name)
-        if before and before.contents.source == wanted.located.model and not before.contents.is_outdated:
-            found = before.contents  # after an edit that was taken back, the cache would list it differently
-        if isinstance(found, ModelUnavailable):
-            raise OptionError(f"{wanted.located.label}: {found.message}")
-        if before and before.contents == found and _for_fit(before.wanted.settings) == _for_fit(settings):
-            return replace(before, wanted=wanted)
-        path = self.run.environment["PATH"]
-        candidates = find_candidates(
-            found, installed=installed, wanted=settings.engine, task=settings.task, cards=self.run.cards
-        )
-        run = replace(self.run, tasks={candidates[0].model.task})
-        chosen = Chosen(wanted, found, fit_best(found, candidates, run, settings))
-        try:  # what the planning refuses would otherwise stop all models
-            model = self.objects(chosen)
-            plan_service(model.service, model.runtime, Surroundings(volumes=model.volumes, path=path))
-        except PlanError as error:
-            raise OptionError(error.message) from error
-        except ValidationError as error:
-            raise OptionError(f"its source, args or env can't be used: {error.errors()[0]['msg']}") from error
-        return chosen
+    def _unused_hub_names(self) -> dict[str, tuple[str, ...]]:
+        """Make aliases of the hub's names of absent models, unless a served model has them too."""
+        models = self.plan.models
+        used = {
+            *models,
+            *self.sources,
+            *(alias for each in models.values() for alias in hub_names(each.spec.uri)),
+        }
+        return {
+            alias: (name,)
+            for name, (_, model) in self.sources.items()
+            if name not in models
+            for alias in hub_names(model.label)
+            if alias not in used
+        }
 
 
-def _origins(chosen: Mapping[str, Chosen]) -> dict[str, tuple[str, Path]]:
+def with_named_files(spec: ModelSpec) -> ModelSpec:
+    """Look up the files that a model's arguments and variables name."""
+    if not (spec.engine_args or spec.env):
+        return spec
+    config = config_arguments(spec.engine_args)
+    companions = read_companions(CommandLine((*(config or ()), *spec.engine_args), spec.env))
+    return replace(spec, config_args=config, companions=companions)
+
+
+def without(aliases: Targets, absent: Collection[str]) -> Targets:
+    """Return the aliases without these services, and without those that lead to no other."""
     return {
-        name: (each.wanted.entry.service, each.contents.directory / each.alone.model.model_file)
-        for name, each in chosen.items()
-        if each.wanted.entry
-    }
-
-
-def _for_fit(settings: Settings) -> tuple[object, ...]:
-    return settings.model_dump(exclude=_SCALING), bool(settings.standby)
-
-
-def _unused_hub_names(
-    wanted: Mapping[str, Wanted], chosen: Mapping[str, Chosen]
-) -> dict[str, tuple[str, ...]]:
-    """Aliases for the hub's names of the models that are left out, unless a served one has them too."""
-    used = {alias for each in chosen.values() for alias in hub_names(each.wanted.located.model)}
-    return {
-        alias: (name,)
-        for name, each in wanted.items()
-        if name not in chosen
-        for alias in hub_names(each.located.model)
-        if alias not in used and alias not in wanted and alias not in chosen
+        alias: rest
+        for alias, targets in aliases.items()
+        if (rest := tuple(target for target in targets if target not in absent))
     }

@@ -41,7 +41,7 @@ class Engine:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Surroundings:
+class RunParts:
     """What the gauges of a run share."""
 
     rotation: Rotation
@@ -56,7 +56,7 @@ class Surroundings:
 class Gauge:
     """`plan` returns the service's present plan."""
 
-    def __init__(self, claim: Claim, plan: Callable[[], ServicePlan], run: Surroundings) -> None:
+    def __init__(self, claim: Claim, plan: Callable[[], ServicePlan], run: RunParts) -> None:
         self.claim = claim
         self._plan = plan
         self._run = run

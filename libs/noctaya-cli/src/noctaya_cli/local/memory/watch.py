@@ -16,16 +16,16 @@ from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_cli.local.events import EventLog
 from noctaya_cli.local.machine import state_directory
 from noctaya_cli.local.memory.experience import foreign_use
-from noctaya_cli.local.memory.gauge import Engine, Gauge, Surroundings
+from noctaya_cli.local.memory.gauge import Engine, Gauge, RunParts
 from noctaya_cli.local.memory.reading import Reader, Reading, Usage
 from noctaya_cli.local.memory.store import Store
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.service_plan import ServicePlan
-from noctaya_cli.local.residents import HOST_SHARE
 from noctaya_cli.local.scaling.claim import Claim
 from noctaya_cli.local.scaling.rotation import Rotation
 from noctaya_cli.models.devices.host import HOST_MEMORY_VARIABLE
 from noctaya_cli.models.size import Capacity, Memory, Size
+from noctaya_cli.planner.standby import HOST_SHARE
 
 READING_TIMEOUT: Final = 3.0
 """Seconds that a decision waits for a reading. After that it is made with the last one."""
@@ -65,7 +65,7 @@ class MemoryWatch:
         self._stale_since = -math.inf
         self._askers: set[str] = set()
         rotation.before_decision = self.before_decision
-        self._surroundings = Surroundings(
+        self._parts = RunParts(
             rotation=rotation,
             events=events,
             store=store,
@@ -81,7 +81,7 @@ class MemoryWatch:
                 g for g in self._gauges if g.claim.name != claim.name or g.claim.replicas.replicas
             ]
         self._names.add(claim.name)
-        self._gauges.append(gauge := Gauge(claim, plan, self._surroundings))
+        self._gauges.append(gauge := Gauge(claim, plan, self._parts))
         return gauge
 
     async def before_decision(self, activity: Mapping[str, Activity] | None) -> bool:

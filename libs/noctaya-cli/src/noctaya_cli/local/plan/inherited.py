@@ -13,11 +13,7 @@ from noctaya_api.engine.families import EngineTraits
 
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.service_plan import ServicePlan
-
-
-def contradicting(traits: EngineTraits) -> tuple[str, ...]:
-    """List the variables with which an engine of this family would contradict the run."""
-    return (*traits.key_variables, *traits.overriding_variables)
+from noctaya_cli.text.notes import Note, warning
 
 
 def without_inherited(
@@ -54,18 +50,19 @@ def _unexpected(
     expected = {name for name, _ in plan.container.environment}
     if plan.endpoint.engine_key_file or names.ENV_ENGINE_API_KEY_FILE in options.gateway_settings:
         expected.update(traits.key_variables)
-    return [name for name in contradicting(traits) if name in shell and name not in expected]
+    contradicting = (*traits.key_variables, *traits.overriding_variables)
+    return [name for name in contradicting if name in shell and name not in expected]
 
 
-def _passed_on(name: str, traits: EngineTraits) -> str:
+def _passed_on(name: str, traits: EngineTraits) -> Note:
     effect = "refuses requests without that key" if name in traits.key_variables else "may fail with it"
-    return f"warning: {traits.title} gets {name} from your environment, and {effect}"
+    return warning("inherited", f"{traits.title} gets {name} from your environment, and {effect}")
 
 
-def _ignored(name: str, traits: EngineTraits) -> str:
+def _ignored(name: str, traits: EngineTraits) -> Note:
     advice = (
         "only the run's own keys decide who gets in"
         if name in traits.key_variables
         else "a model that needs the variable can have it in its `env`"
     )
-    return f"warning: {name} in your environment is not passed to {traits.title}; {advice}"
+    return warning("inherited", f"{name} in your environment is not passed to {traits.title}; {advice}")

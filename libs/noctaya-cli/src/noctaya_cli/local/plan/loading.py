@@ -4,6 +4,7 @@ import os
 from collections import Counter, defaultdict
 from collections.abc import Sequence
 from dataclasses import replace
+from pathlib import Path
 
 from noctaya_api._shared.gateway.aliases import Targets
 from noctaya_api.engine.families import FAMILIES
@@ -14,20 +15,24 @@ from noctaya_api.v1alpha1.vendor import Vendor
 
 from noctaya_cli.local.open_files import check_open_files
 from noctaya_cli.local.options import RunOptions
-from noctaya_cli.local.plan.engine_key import with_engine_key
+from noctaya_cli.local.plan.engine_key import has_own_key, with_engine_key
 from noctaya_cli.local.plan.inherited import inherits_key, naming_inherited, without_inherited
-from noctaya_cli.local.plan.planning import Surroundings, plan_service
+from noctaya_cli.local.plan.planning import Provisions, plan_service
 from noctaya_cli.local.plan.protection import check_keys, key_warnings
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.plan.standby import obstacle, with_standby
 from noctaya_cli.manifests.rendering import PlanError, resolve_runtime
 from noctaya_cli.manifests.shared_gateway import aliases_of, behind_gateways, ignored_aliases
+from noctaya_cli.models.builds import device_names
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.hardware import describe_shortage
-from noctaya_cli.models.visibility import VARIABLES
+from noctaya_cli.models.visibility import VARIABLES, interchangeable
 from noctaya_cli.models.weights_cache import OLLAMA_COPY, hold
+from noctaya_cli.planner.manifests import hub_aliases
+from noctaya_cli.planner.notes import NO_STANDBY, no_standby
+from noctaya_cli.planner.planning import PlannedModel
+from noctaya_cli.text.notes import Level, note
 
-NO_STANDBY = "warning: runs without standby: "
 _UNTIL_RESTART = "is not served until you start the run again"
 
 
@@ -51,7 +56,7 @@ def plan_run(written: Manifests, options: RunOptions, *, path: str) -> list[Serv
         raise OptionError("no LLMService in " + ", ".join(map(str, options.files)))
     _check_names(written, options)
     aliases = {
-        **_hub_aliases(options),
+        **hub_aliases({model.spec.name: model.spec.uri for model in options.models}),
         **aliases_of(manifests.services, manifests.gateways),
         **options.aliases,
     }
@@ -62,7 +67,8 @@ def plan_run(written: Manifests, options: RunOptions, *, path: str) -> list[Serv
     apart = any(gateway.spec.operations_port for gateway in manifests.gateways)
     leading_to = aliases_by_target(aliases)
     plans = [replace(plan, aliases=leading_to[plan.name], operations_apart=apart) for plan in plans]
-    plans[0] = replace(plans[0], notes=(*plans[0].notes, *ignored_aliases(manifests.gateways)))
+    ignored = (note("alias", text) for text in ignored_aliases(manifests.gateways))
+    plans[0] = replace(plans[0], notes=(*plans[0].notes, *ignored))
     return check_keys(plans, manifests, options)
 
 
@@ -81,10 +87,7 @@ def check_standby_applies(plans: Sequence[ServicePlan], options: RunOptions) -> 
         return
     if options.standby is not None:
         reasons = [
-            f"  {plan.name}: {note.removeprefix(NO_STANDBY)}"
-            for plan in plans
-            for note in plan.notes
-            if note.startswith(NO_STANDBY)
+            f"  {plan.name} {each.text}" for plan in plans for each in plan.notes if each.code == NO_STANDBY
         ]
         raise OptionError("\n".join(["--standby: no model of this run can have standby", *reasons]))
     if options.residents is not None:
@@ -120,7 +123,7 @@ def _check_names(written: Manifests, options: RunOptions) -> None:
             raise OptionError(f"LLMService {name} exists in two namespaces; run one of them at a time")
     for model in options.models:
         if model.service.name in names:
-            raise OptionError(f"LLMService {model.service.name}: {model.label} has this name already")
+            raise OptionError(f"LLMService {model.service.name}: {model.spec.uri} has this name already")
         names[model.service.name] = 1
     for alias, targets in options.aliases.items():
         if alias in names and alias not in targets:
@@ -134,21 +137,9 @@ def _check_names(written: Manifests, options: RunOptions) -> None:
             )
 
 
-def _hub_aliases(options: RunOptions) -> Targets:
-    """The hub's names of the given models. A full name wins over a repository's, then the first model."""
-    names = {model.service.name for model in options.models}
-    aliases: dict[str, tuple[str, ...]] = {}
-    for rank in (slice(1), slice(1, None)):
-        for model in options.models:
-            for alias in model.aliases[rank]:
-                if alias not in names:
-                    aliases.setdefault(alias, (model.service.name,))
-    return aliases
-
-
 def _plan_all(written: Manifests, options: RunOptions, *, path: str) -> list[ServicePlan]:
     """Raises PlanError for the first service that can't be run."""
-    here = Surroundings(
+    here = Provisions(
         volumes=options.volumes,
         secrets=options.secrets,
         path=path,
@@ -166,27 +157,45 @@ def _plan_all(written: Manifests, options: RunOptions, *, path: str) -> list[Ser
     ]
     for model in options.models:
         (service,) = behind_gateways([model.service], written.gateways)
-        plan = plan_service(service, model.runtime, replace(here, volumes=model.volumes))
-        traits = FAMILIES[model.runtime.spec.family]
-        plan = without_inherited(_with_fixed_model(plan), traits, options, shell=model.inherited)
-        has_key = model.has_own_key or inherits_key(plan, traits, shell=model.inherited)
-        if options.engine_key and not has_key and traits.allows_any_origin:
-            plan = with_engine_key(plan, options.engine_key)
-        # The other notes are about differences between manifests and this machine.
-        warnings = (note for note in plan.notes if note.startswith("warning: "))
-        notes = [*model.summary, *warnings, *([NO_STANDBY + model.no_standby] if model.no_standby else [])]
+        plan = _plan_given(model, service, here, options)
         takes_cpus = options.counted is Vendor.CPU and plan.turns.size is None
         if takes_cpus and len(options.models) > 1 and model is options.models[-1]:
             limited = "in memory" if options.standby is None else "awake"
-            notes.append(f"one model is {limited} at a time; --accelerators N allows N")
-        container = replace(plan.container, probes=replace(plan.container.probes, spares_busy=True))
-        turns = replace(
-            plan.turns, cards=model.cards, device_names=model.device_names, memory=model.host_memory
-        )
-        weights = plan.weights and replace(plan.weights, revision=model.revision)
-        plan = replace(plan, preload=model.preload, weights=weights)
-        plans.append(replace(plan, model=model.label, container=container, turns=turns, notes=tuple(notes)))
+            said = note("turns", f"one model is {limited} at a time; --accelerators N allows N")
+            plan = replace(plan, notes=(*plan.notes, said))
+        plans.append(plan)
     return plans
+
+
+def volumes_of(model: PlannedModel) -> dict[str, Path]:
+    """Return the claim that stands for the folder of a given model's weights, if they need no download."""
+    contents = model.spec.files
+    return {} if contents.source else {model.spec.name: contents.directory}
+
+
+def _plan_given(
+    model: PlannedModel, service: LLMService, here: Provisions, options: RunOptions
+) -> ServicePlan:
+    """Plan the processes of a model that the planner has written the objects for. Raises PlanError."""
+    placement, traits, fit = model.placement, model.placement.traits, model.placement.fit
+    plan = plan_service(service, model.runtime, replace(here, volumes=volumes_of(model)))
+    plan = without_inherited(_with_fixed_model(plan), traits, options, shell=options.shell)
+    has_key = has_own_key(placement.line.words, placement.line.env, placement.family)
+    has_key = has_key or inherits_key(plan, traits, shell=options.shell)
+    if options.engine_key and not has_key and traits.allows_any_origin:
+        plan = with_engine_key(plan, options.engine_key)
+    cards = placement.cards or interchangeable(fit.choice.devices, placement.pool.cards)
+    names = device_names(placement.family, placement.engine.build, placement.pool.cards, placement.line)
+    return replace(
+        plan,
+        model=model.spec.uri,
+        container=replace(plan.container, probes=replace(plan.container.probes, spares_busy=True)),
+        turns=replace(plan.turns, cards=cards, device_names=names, memory=fit.estimate.host.total),
+        weights=plan.weights and replace(plan.weights, revision=model.spec.files.listing.revision),
+        preload=model.spec.preload,
+        # The other notes are about differences between manifests and this machine.
+        notes=(*model.notes, *(each for each in plan.notes if each.level is Level.WARNING)),
+    )
 
 
 def _with_fixed_model(plan: ServicePlan) -> ServicePlan:
@@ -198,7 +207,7 @@ def _with_fixed_model(plan: ServicePlan) -> ServicePlan:
 def _plan_written(
     service: LLMService,
     runtime: InferenceRuntime,
-    here: Surroundings,
+    here: Provisions,
     options: RunOptions,
     *,
     only_cpus: bool,
@@ -207,7 +216,7 @@ def _plan_written(
     warnings = []
     if options.standby is not None and service.spec.scaling.standby is None:
         if reason := obstacle(wanted := with_standby(service, options.standby), runtime):
-            warnings.append(NO_STANDBY + reason)
+            warnings.append(no_standby(reason))
         else:
             service = wanted
     # Without standby or a size, manifests take turns unasked only on accelerators that were found.

@@ -59,6 +59,7 @@ from noctaya_cli.manifests.rendering import (
     subject_of,
 )
 from noctaya_cli.models.size import Capacity
+from noctaya_cli.text.notes import Note, note, warning
 
 DEFAULT_GRACE = 30.0
 UNUSED_SIZE = (
@@ -68,7 +69,7 @@ UNUSED_SIZE = (
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Surroundings:
+class Provisions:
     """What this machine offers in place of a cluster.
 
     `volumes`: directory of each PersistentVolumeClaim. `secrets`: directory of each Secret, one file a key.
@@ -86,65 +87,67 @@ class Surroundings:
 
 
 def plan_services(
-    services: list[LLMService], runtimes: list[InferenceRuntime], surroundings: Surroundings
+    services: list[LLMService], runtimes: list[InferenceRuntime], provisions: Provisions
 ) -> list[ServicePlan]:
     """Plan every service, in order. Raises PlanError for the first that can't be run."""
     pairs = [(service, resolve_runtime(service, runtimes)) for service in services]
     only_cpus = all(runtime.spec.vendor == "cpu" for _, runtime in pairs)
-    return [plan_service(service, runtime, surroundings, only_cpus=only_cpus) for service, runtime in pairs]
+    return [plan_service(service, runtime, provisions, only_cpus=only_cpus) for service, runtime in pairs]
 
 
 def plan_service(
-    service: LLMService, runtime: InferenceRuntime, surroundings: Surroundings, *, only_cpus: bool = True
+    service: LLMService, runtime: InferenceRuntime, provisions: Provisions, *, only_cpus: bool = True
 ) -> ServicePlan:
     """Plan one service on its runtime; raises PlanError. `only_cpus`: the run names no accelerator."""
     source = resolve_source(service)
     check_standby(service, runtime)
-    notes: list[str] = []
-    volumes, secrets = surroundings.volumes, surroundings.secrets
-    if (weights := plan_download(service, source, secrets, note=notes.append)) is not None:
+    notes: list[Note] = []
+
+    def differs(text: str) -> None:
+        notes.append(note("local", text))
+
+    volumes, secrets = provisions.volumes, provisions.secrets
+    if (weights := plan_download(service, source, secrets, note=differs)) is not None:
         storage = storage_at(weights.directory)
     else:
-        storage = locate_model(service, source, volumes=volumes, secrets=secrets, note=notes.append)
-    engine = with_entrypoint(
-        resolve_engine(service, runtime, storage, local=True), runtime, surroundings.path
-    )
-    engine = apply_templates(service, runtime, engine, secrets=secrets, note=notes.append)
+        storage = locate_model(service, source, volumes=volumes, secrets=secrets, note=differs)
+    engine = with_entrypoint(resolve_engine(service, runtime, storage, local=True), runtime, provisions.path)
+    engine = apply_templates(service, runtime, engine, secrets=secrets, note=differs)
     mistakes = likely_mistakes(service, runtime, engine, local=True)
     store = ollama_store(runtime, engine, storage, name=service.metadata.name)
     engine = with_offline_mode(with_local_folders(engine, runtime, store), runtime)
     standby = plan_standby(service, runtime, engine, weights=storage.directory)
-    if standby is not None and surroundings.expose_engines:
-        notes.append("warning: --expose-engines does not apply with standby, which opens development routes")
-    if standby is not None or not surroundings.expose_engines:
-        engine = on_loopback(engine, runtime, note=notes.append)
-    notes += filter(None, (*engine.notes, engine.models_warning))
-    notes += (f"warning: {mistake}" for mistake in mistakes)
-    container = plan_container(service, runtime, engine, note=notes.append)
-    check_program(runtime, container, surroundings)
+    if standby is not None and provisions.expose_engines:
+        text = "--expose-engines does not apply with standby, which opens development routes"
+        notes.append(warning("standby", text))
+    if standby is not None or not provisions.expose_engines:
+        engine = on_loopback(engine, runtime, note=differs)
+    notes += (note("engine", text) for text in (*engine.notes, engine.models_warning) if text)
+    notes += (warning("mistake", mistake) for mistake in mistakes)
+    container = plan_container(service, runtime, engine, note=differs)
+    check_program(runtime, container, provisions)
     if container.fixed_port:
-        notes.append(f"argument {container.fixed_port} becomes each replica's own port")
+        differs(f"argument {container.fixed_port} becomes each replica's own port")
     elif not container.refers_to_port:
-        notes.append(f"no argument names the port: the program has to read the variable {PORT_VARIABLE}")
-    turns = plan_turns(service, runtime, surroundings, only_cpus=only_cpus)
+        differs(f"no argument names the port: the program has to read the variable {PORT_VARIABLE}")
+    turns = plan_turns(service, runtime, provisions, only_cpus=only_cpus)
     if standby is not None and standby.share and turns.size is None:
         turns = replace(turns, share=standby.share + beyond_share(standby.family))
     if (fraction := service.spec.resources.fraction) is not None and (turns.size is None or fraction.cores):
-        notes.append(UNUSED_SIZE if turns.size is None else "resources.fraction.cores is not limited here")
-    if runtime.spec.vendor != "cpu" and surroundings.accelerators is None:
+        differs(UNUSED_SIZE if turns.size is None else "resources.fraction.cores is not limited here")
+    if runtime.spec.vendor != "cpu" and provisions.accelerators is None:
         device = runtime.spec.accelerator.resource_name or runtime.spec.accelerator.device_class_name
-        notes.append(f"accelerators ({device}) are not reserved or limited here")
+        differs(f"accelerators ({device}) are not reserved or limited here")
         if standby is not None:
-            notes.append("warning: without --accelerators, models without standby can start beside this one")
+            text = "without --accelerators, models without standby can start beside this one"
+            notes.append(warning("standby", text))
     if (
         service.spec.scaling.external_scaler is not None
         and service.spec.scaling.external_scaler.tls is not None
     ):
-        notes.append("the ExternalScaler is on loopback without TLS here")
+        differs("the ExternalScaler is on loopback without TLS here")
     if service.spec.endpoint.isolate_engine:
-        notes.append(
-            "endpoint.isolateEngine does nothing here: programs on this machine can reach the engine"
-        )
+        differs("endpoint.isolateEngine does nothing here: programs on this machine can reach the engine")
     scaling = service.spec.scaling
     line = CommandLine((*container.command, *container.arguments), dict(container.environment))
     return ServicePlan(
@@ -153,7 +156,7 @@ def plan_service(
         runtime=runtime.name,
         model=source.uri,
         container=container,
-        endpoint=plan_endpoint(service, runtime, surroundings, engine=engine),
+        endpoint=plan_endpoint(service, runtime, provisions, engine=engine),
         scaling=ScalingPolicy(
             minimum=scaling.min,
             maximum=scaling.max,
@@ -175,7 +178,7 @@ def plan_service(
 
 
 def plan_turns(
-    service: LLMService, runtime: InferenceRuntime, surroundings: Surroundings, *, only_cpus: bool
+    service: LLMService, runtime: InferenceRuntime, provisions: Provisions, *, only_cpus: bool
 ) -> TurnPolicy:
     """How the service shares accelerators; raises PlanError when there are fewer than it takes.
 
@@ -184,17 +187,17 @@ def plan_turns(
     """
     amount, scaling = max(1, service.spec.resources.accelerators), service.spec.scaling
     yield_timeout = YIELD_TIMEOUT if scaling.yield_timeout is None else scaling.yield_timeout.seconds
-    if surroundings.accelerators is None:
+    if provisions.accelerators is None:
         return TurnPolicy(vendor=runtime.spec.vendor, yield_timeout=yield_timeout)  # `noctaya stop` needs it
-    size = plan_size(service, runtime, surroundings.capacity)
+    size = plan_size(service, runtime, provisions.capacity)
     if runtime.spec.vendor == "cpu":
         amount = 1 if only_cpus and size is None else 0
-    if amount > surroundings.accelerators:
-        counted = "--accelerators is" if surroundings.capacity is None else "this machine has"
+    if amount > provisions.accelerators:
+        counted = "--accelerators is" if provisions.capacity is None else "this machine has"
         raise PlanError(
             subject_of(service),
             "spec.resources.accelerators",
-            f"a replica takes {amount}, and {counted} {surroundings.accelerators}",
+            f"a replica takes {amount}, and {counted} {provisions.accelerators}",
         )
     return TurnPolicy(
         accelerators=amount,
@@ -210,7 +213,7 @@ def plan_turns(
         resident=scaling.standby is not None,
         size=size,
         memory=int(host.amount) if (host := service.spec.resources.memory) else 0,
-        share=share_of(size, surroundings.capacity),
+        share=share_of(size, provisions.capacity),
     )
 
 
@@ -312,7 +315,7 @@ def local_port(runtime: InferenceRuntime, port: int | str) -> int | None:
 def plan_endpoint(
     service: LLMService,
     runtime: InferenceRuntime,
-    surroundings: Surroundings,
+    provisions: Provisions,
     *,
     engine: EnginePlan,
 ) -> EndpointPlan:
@@ -332,21 +335,21 @@ def plan_endpoint(
         health_path=health_path(runtime),
         public=bool(endpoint.public),
         api_key_file=locate_key(
-            service, client_keys, surroundings, place="spec.endpoint.authentication.secretRef"
+            service, client_keys, provisions, place="spec.endpoint.authentication.secretRef"
         ),
         engine_key_file=locate_key(
-            service, endpoint.engine_key_ref, surroundings, place="spec.endpoint.engineKeyRef"
+            service, endpoint.engine_key_ref, provisions, place="spec.endpoint.engineKeyRef"
         ),
     )
 
 
 def locate_key(
-    service: LLMService, ref: SecretKeyRef | EngineKeyRef | None, surroundings: Surroundings, *, place: str
+    service: LLMService, ref: SecretKeyRef | EngineKeyRef | None, provisions: Provisions, *, place: str
 ) -> Path | None:
     """The file that stands for a key of a Secret, None without one; raises PlanError."""
     if ref is None:
         return None
-    directory = surroundings.secrets.get(ref.name)
+    directory = provisions.secrets.get(ref.name)
     if directory is None:
         raise PlanError(
             subject_of(service),
@@ -361,7 +364,7 @@ def locate_key(
     return file
 
 
-def check_program(runtime: InferenceRuntime, container: ContainerPlan, surroundings: Surroundings) -> None:
+def check_program(runtime: InferenceRuntime, container: ContainerPlan, provisions: Provisions) -> None:
     """Raise PlanError when the command isn't a program of this machine."""
     program = container.command_line(port=container.container_port)[0]
     family = runtime.spec.family
@@ -371,7 +374,7 @@ def check_program(runtime: InferenceRuntime, container: ContainerPlan, surroundi
         f"exec {name} " in word for name in own for word in container.command
     )
     for needed in (program, *(own if in_script else ())):
-        if shutil.which(needed, path=surroundings.path) is None:
+        if shutil.which(needed, path=provisions.path) is None:
             hint = f"; install it: {FAMILIES[family].install_hint}" if needed in own else ""
             message = f"{needed} is not a program on this machine (PATH){hint}"
             raise PlanError(subject_of(runtime), "spec.container.command", message)

@@ -14,7 +14,7 @@ from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.manifests.shared_gateway import missed_keys
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.key_file import content_of, keys_in
-from noctaya_cli.models.file.reading import DEFAULT_KEY_FILE, NO_KEYS, ModelsFile, path_in
+from noctaya_cli.models.file.reading import DEFAULT_KEY_FILE, path_in
 
 
 def check_keys(plans: Sequence[ServicePlan], manifests: Manifests, options: RunOptions) -> list[ServicePlan]:
@@ -49,34 +49,6 @@ def check_keys(plans: Sequence[ServicePlan], manifests: Manifests, options: RunO
             "--operations-port moves them to loopback"
         )
     return [replace(plan, warning=warnings.get(plan.name, "")) for plan in plans]
-
-
-def check_key_file(options: RunOptions, file: ModelsFile | None) -> None:
-    """Raise OptionError if the key file for all models is missing."""
-    if options.api_key_file is not None:
-        if not os.path.isfile(options.api_key_file):  # noqa: PTH113 - never raises
-            raise OptionError(f"--api-key-file {options.api_key_file}: there is no such file")
-    elif file and file.keys and not os.path.isfile(file.keys):  # noqa: PTH113
-        raise OptionError(
-            f"{file.path}: keys: there is no file {file.keys}; `noctaya keys add NAME` makes it, "
-            "and `keys: none` asks for no key"
-        )
-
-
-def with_edited_keys(options: RunOptions, file: ModelsFile) -> RunOptions:
-    """Return the options with the keys of an edited models file. Only `keys: none` takes the keys away.
-
-    A first key file is taken even if it is missing: all requests are refused until it is there.
-    Raises OptionError if a later key file is missing.
-    """
-    former = options.file_keys
-    # A key file that is called `none` is missing for a moment while an editor saves it.
-    is_open = file.is_open and not (former and former.name.lower() == NO_KEYS)
-    if former is not None and file.keys is None and not is_open:
-        return replace(options, keeps_file_keys=True)
-    if former not in {None, file.keys}:
-        check_key_file(options, file)
-    return replace(options, file_keys=file.keys, keeps_file_keys=False, file_is_open=is_open)
 
 
 class KeyHistory:

@@ -20,6 +20,7 @@ from noctaya_cli.local.plan.download import Download
 from noctaya_cli.local.plan.probes import Probes
 from noctaya_cli.local.plan.scaling_policy import ScalingPolicy
 from noctaya_cli.models.size import Size
+from noctaya_cli.text.notes import Note
 
 PORT_VARIABLE = "PORT"
 NO_PROBES = Probes()
@@ -178,7 +179,7 @@ class ServicePlan:
     container: ContainerPlan
     endpoint: EndpointPlan
     scaling: ScalingPolicy
-    notes: tuple[str, ...] = ()
+    notes: tuple[Note, ...] = ()
     warning: str = ""
     """What can be reached without a key, perhaps by mistake."""
     aliases: Targets = field(default_factory=dict)

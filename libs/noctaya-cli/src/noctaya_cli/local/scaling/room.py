@@ -21,8 +21,9 @@ from typing import Final
 from noctaya_api._shared.standby.plan import SLEEPER_BYTES
 from noctaya_api.turns import Option, Place
 
-from noctaya_cli.local.residents import ASSUMED_BYTES, DRIVER_BYTES
 from noctaya_cli.models.size import Capacity, Memory, Size
+from noctaya_cli.planner.standby import ASSUMED_BYTES
+from noctaya_cli.planner.target import MACHINE
 from noctaya_cli.text.sizes import size_text
 from noctaya_cli.views.memory import RAM
 
@@ -269,7 +270,7 @@ class Room:
         if not need.resident:
             return usable
         # One sleeper always has room beside it, as standby was asked for.
-        stated = int(need.share * self._limits.device(device).total) + DRIVER_BYTES
+        stated = int(need.share * self._limits.device(device).total) + MACHINE.driver_bytes
         return max(1, min(stated, usable - SLEEPER_BYTES))
 
     def _remains(self, need: Need, device: int) -> int:

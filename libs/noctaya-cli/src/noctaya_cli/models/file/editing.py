@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.fields import SLEEP_AFTER_NAMES
-from noctaya_cli.models.file.reading import ModelsFile, parse_models_file, read_models_file
+from noctaya_cli.models.file.reading import ModelsFile, parse_models_file, read_file_text
 from noctaya_cli.models.file.rewriting import locked, replace_file
 from noctaya_cli.models.file.splicing import NotEditable, readable, value_of, with_value
 from noctaya_cli.models.naming import services_meant
@@ -57,39 +57,58 @@ def with_keys(text: str, key_file: str) -> str:
     return with_value(text, ("keys",), key_file)
 
 
-def preview_edit(path: Path, change: Callable[[str], str]) -> ModelsFile:
-    """What `edit_file` would return. Writes nothing; raises OptionError."""
-    with _naming_errors(path):
-        return _edited(path, change)[0]
+class Editor:
+    """Changes one models file. It parses each text once, however often a change is tried."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self._parsed: dict[str, ModelsFile] = {}
+
+    def parse(self, text: str) -> ModelsFile:
+        """Read the file as if it held this text. Raises OptionError."""
+        if text not in self._parsed:
+            self._parsed[text] = parse_models_file(readable(text), self._path)
+        return self._parsed[text]
+
+    def preview(self, change: Callable[[str], str]) -> ModelsFile:
+        """Return what `save` would. Writes nothing; raises OptionError."""
+        with _naming_errors(self._path):
+            return self._edited(change)[0]
+
+    def save(self, change: Callable[[str], str]) -> ModelsFile:
+        """Apply `change` to the file's text, atomically and one process at a time. Creates a missing file.
+
+        Raises OptionError, and changes nothing, if the file has a mistake before or after.
+        """
+        target = Path(os.path.realpath(self._path))
+        with _naming_errors(self._path), locked(target.parent):
+            file, content = self._edited(change)
+            if content is not None:
+                replace_file(target, content)
+        return file
+
+    def _edited(self, change: Callable[[str], str]) -> tuple[ModelsFile, bytes | None]:
+        """Return the changed file and its bytes; None if they are the same."""
+        path, old = self._path, f"# yaml-language-server: $schema={_SCHEMA.as_uri()}\n".encode()
+        if exists := path.exists():
+            if not path.is_file():
+                raise OptionError(f"{path} is not a regular file; name one such as models.yaml")
+            checked = read_file_text(path)  # refuses a file that is too large or no text
+            old = path.read_bytes()
+        mark = next(filter(old.startswith, _ENCODINGS))
+        before = old.removeprefix(mark).decode(*_ENCODINGS[mark])
+        if exists and before not in self._parsed:
+            self._parsed[before] = parse_models_file(checked, path)
+        text = change(before)
+        file, new = self.parse(text), mark + text.encode(*_ENCODINGS[mark])
+        if exists and new != old and not os.access(path, os.W_OK):  # a rename would ignore that
+            raise PermissionError(errno.EACCES, "it is read-only")
+        return file, None if exists and new == old else new
 
 
 def edit_file(path: Path, change: Callable[[str], str]) -> ModelsFile:
-    """Apply `change` to the file's text, atomically and one process at a time. Creates a missing file.
-
-    Raises OptionError, and changes nothing, if the file has a mistake before or after.
-    """
-    target = Path(os.path.realpath(path))
-    with _naming_errors(path), locked(target.parent):
-        file, content = _edited(path, change)
-        if content is not None:
-            replace_file(target, content)
-    return file
-
-
-def _edited(path: Path, change: Callable[[str], str]) -> tuple[ModelsFile, bytes | None]:
-    """The changed file and its bytes; None if they are the same."""
-    old = f"# yaml-language-server: $schema={_SCHEMA.as_uri()}\n".encode()
-    if exists := path.exists():
-        if not path.is_file():
-            raise OptionError(f"{path} is not a regular file; name one such as models.yaml")
-        read_models_file(path)
-        old = path.read_bytes()
-    mark = next(filter(old.startswith, _ENCODINGS))
-    text = change(old.removeprefix(mark).decode(*_ENCODINGS[mark]))
-    file, new = parse_models_file(readable(text), path), mark + text.encode(*_ENCODINGS[mark])
-    if exists and new != old and not os.access(path, os.W_OK):  # a rename would ignore that
-        raise PermissionError(errno.EACCES, "it is read-only")
-    return file, None if exists and new == old else new
+    """Make one change to a models file, as `Editor.save` does."""
+    return Editor(path).save(change)
 
 
 @contextmanager

@@ -127,8 +127,13 @@ def is_models_file(path: Path) -> bool:
 
 def read_models_file(path: Path) -> ModelsFile:
     """Raises OptionError with a line for each mistake."""
+    return parse_models_file(read_file_text(path), path)
+
+
+def read_file_text(path: Path) -> str:
+    """Read a models file's text in any of its encodings. Raises OptionError."""
     try:
-        return parse_models_file(read_text(path)[0], path)
+        return read_text(path)[0]
     except OSError as error:
         raise OptionError(f"{path}: can't be read: {error.strerror or error}") from error
     except UnusableFile as error:

@@ -1,13 +1,13 @@
 """What each engine makes of a model in Ollama's store."""
 
 import sys
-from contextlib import suppress
 from dataclasses import replace
 from typing import Any, Final
 
 from noctaya_api._shared.engine.description import Model
 from noctaya_api.engine.families import EngineTraits
 
+from noctaya_cli.models.contents import Contents
 from noctaya_cli.models.on_disk import ollama_links
 from noctaya_cli.models.on_disk.ollama_store import OllamaModel
 from noctaya_cli.models.templates import literal
@@ -20,18 +20,18 @@ _ONLY_FOR_OLLAMA: Final = {
 }
 
 
-def as_loaded(stored: OllamaModel, model: Model, traits: EngineTraits) -> Model:
-    """The model with its stored context, and notes on what this engine leaves out. Raises OptionError."""
-    parameters = stored.settings("params")
+def as_loaded(contents: Contents, model: Model, traits: EngineTraits) -> Model:
+    """Give a stored model its context, and notes on what this engine leaves out. Pure."""
+    stored, parameters = contents.ollama, dict(contents.ollama_settings["params"])
+    assert stored is not None
     if isinstance(context := parameters.pop("num_ctx", 0), int) and context > 0:
         model = replace(model, stored_context=min(context, model.max_context or context))
-    with suppress(OSError):  # the engine reports a missing file
-        model = replace(model, adapters=sum(file.stat().st_size for file in stored.files("adapter")))
+    model = replace(model, adapters=sum(each.size for each in stored.layers if each.kind == "adapter"))
     if traits.imports_gguf:
         notes = (each for each in model.notes if not (model.sees_images and "no images" in each))
         return replace(model, is_imported=True, notes=tuple(notes))
     unused = [title for kind, title in _ONLY_FOR_OLLAMA.items() if stored.files(kind)]
-    unused += [each for each in ("renderer", "parser") if stored.settings("config").get(each)]
+    unused += [each for each in ("renderer", "parser") if contents.ollama_settings["config"].get(each)]
     unused += [f"parameters ({', '.join(parameters)})"] * bool(parameters)
     losses = [f"only Ollama uses its {', '.join(unused)}"] * bool(unused)
     if not model.chat_template and not model.pooling and not model.is_encoder:

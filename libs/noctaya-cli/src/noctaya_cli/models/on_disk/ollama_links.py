@@ -26,11 +26,17 @@ _SCALAR: Final = re.compile(r"-?(0|[1-9][0-9]{0,18})(\.[0-9]+)?(e-?[0-9]{1,2})?|
 
 def changed_layers(model: OllamaModel, lines: Iterable[str]) -> dict[str, str]:
     """The new content of each kind of layer that lines of a Modelfile change. Raises OptionError."""
+    texts, parameters = parse_lines(model.uri, lines)
+    return texts | {"params": json.dumps(model.settings("params") | parameters)}
+
+
+def parse_lines(uri: str, lines: Iterable[str]) -> tuple[dict[str, str], dict[str, Any]]:
+    """Read the texts and the parameters in lines of a Modelfile. Pure; raises OptionError."""
     texts, parameters = dict[str, str](), dict[str, Any]()
     for line in lines:
         if not (found := _LINE.fullmatch(line.strip())):
             raise OptionError(
-                f"{line}: {model.uri} takes PARAMETER, SYSTEM and TEMPLATE lines with a value; "
+                f"{line}: {uri} takes PARAMETER, SYSTEM and TEMPLATE lines with a value; "
                 "for others, make a model with `ollama create`"
             )
         if found["kind"]:
@@ -41,7 +47,7 @@ def changed_layers(model: OllamaModel, lines: Iterable[str]) -> dict[str, str]:
             parameters[found["name"]] = json.loads(found["value"].lower())
         else:
             raise OptionError(f"{line}: expected a number such as 0.7, true or false")
-    return texts | {"params": json.dumps(model.settings("params") | parameters)}
+    return texts, parameters
 
 
 def link_model(model: OllamaModel, store: Path, name: str, lines: Iterable[str]) -> None:

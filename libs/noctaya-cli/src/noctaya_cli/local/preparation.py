@@ -2,47 +2,39 @@
 
 import os
 import re
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
-from functools import cache
 from itertools import pairwise
 from pathlib import Path
 from typing import Final
 
 from noctaya_api._shared.engine.settings import CommandLine
-from noctaya_api.engine.families import FAMILIES
 from noctaya_api.manifests import ManifestError, Manifests, load_manifests
 from noctaya_api.v1alpha1.vendor import Vendor
 
 from noctaya_cli.local.given.arguments import locate_arguments
-from noctaya_cli.local.given.fitting import Circumstances, Fitted, fit_best
-from noctaya_cli.local.given.lineup import Chosen, Lineup
-from noctaya_cli.local.given.lookups import Lookups
-from noctaya_cli.local.given.sizes import capacity_of
-from noctaya_cli.local.given.wanted import Wanted, without
-from noctaya_cli.local.options import PER_MODEL, RunOptions
+from noctaya_cli.local.given.lineup import Lineup, with_named_files
+from noctaya_cli.local.given.target import MachineReader, capacity_of
+from noctaya_cli.local.options import RunOptions, check_key_file
 from noctaya_cli.local.plan.engine_key import new_engine_key
 from noctaya_cli.local.plan.loading import plan_run
-from noctaya_cli.local.plan.protection import check_key_file
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.runs import read_runs
 from noctaya_cli.local.snapshot import take_snapshot
-from noctaya_cli.models.builds import installed_build, installed_families
 from noctaya_cli.models.contents import Contents
 from noctaya_cli.models.devices.host import host_memory
-from noctaya_cli.models.engines import (
-    PROGRAMS,
-    find_candidates,
-    parse_engine,
-)
-from noctaya_cli.models.errors import OptionError
-from noctaya_cli.models.file.fields import Settings
+from noctaya_cli.models.engines import GGUF_FAMILIES, parse_engine
+from noctaya_cli.models.errors import PER_MODEL, OptionError
 from noctaya_cli.models.file.reading import Entry, ModelsFile, default_path, is_models_file, read_models_file
-from noctaya_cli.models.formats import gguf_models
 from noctaya_cli.models.hardware import Hardware, detect_hardware
+from noctaya_cli.models.lookups import Lookups
 from noctaya_cli.models.naming import unique_name
 from noctaya_cli.models.on_disk.sources import Located
+from noctaya_cli.planner.families import may_load
+from noctaya_cli.planner.placement import Placement
+from noctaya_cli.planner.spec import ModelSpec, duration_text
+from noctaya_cli.text.notes import warning
 
 START_WAIT: Final = 15.0
 """Seconds for which a start waits for the sources in a models file. A model that is later joins then."""
@@ -86,15 +78,17 @@ def with_arguments(
             options, file_keys=file.keys, file_is_open=file.is_open, file_warnings=file.warnings
         )
     check_key_file(options, file)
-    settings = Settings.model_construct(
+    defaults = ModelSpec(
+        uri="",
+        name="",
         engine=None if engine is None else parse_engine(engine),
-        args=tuple(engine_arguments),
-        sleep_after=options.sleep_after,
-        standby=options.standby,
+        engine_args=tuple(engine_arguments),
+        sleep_after=duration_text(options.sleep_after),
+        standby=duration_text(options.standby),
         preload=options.preload,
     )
     if models or file:
-        return _with_models(options, models, file, settings, environment=environment, wait=wait)
+        return _with_models(options, models, file, defaults, environment=environment, wait=wait)
     if engine is not None:
         raise OptionError(f"--engine does not apply to manifests, which have spec.runtime. {PER_MODEL}")
     if options.sleep_after is not None:
@@ -105,25 +99,25 @@ def with_arguments(
     return _counted_for_manifests(options, environment)
 
 
-def plan_entry(
-    file: ModelsFile, entry: Entry, environment: Mapping[str, str], *, newest: bool = False
-) -> list[ServicePlan]:
-    """The plans of an entry's models, without the file's others. Raises OptionError if none can be served.
-
-    With `newest`, they are for the version that the source has now, even if the cache has another.
-    """
+def plan_entry(file: ModelsFile, entry: Entry, environment: Mapping[str, str]) -> list[ServicePlan]:
+    """Plan the newest version of an entry's models, without the file's others. Raises OptionError."""
     hardware, written = detect_hardware(environment), load_manifests([])
     if any(run.live for run in read_runs()):  # its engines would pass for other programs
         hardware = replace(hardware, cards=tuple(replace(card, free_memory=0) for card in hardware.cards))
     options = RunOptions(files=[], models_file=file.path)
-    lineup = Lineup(run=_circumstances(options, hardware, environment), asked=options, defaults=Settings())
-    lineup = replace(lineup, lookups=Lookups(newest=newest))
-    lineup = lineup.with_file(replace(file, aliases={}), written, wait=None, entries=[entry])
-    reasons = [reason.removeprefix(f"{entry.place}: ") for reason in lineup.left_out.values()]
-    if not lineup.chosen:
-        raise OptionError("\n".join(reasons))
+    lineup = Lineup(
+        machine=MachineReader(options, hardware, environment),
+        asked=options,
+        defaults=ModelSpec(uri="", name=""),
+        lookups=Lookups(newest=True),
+    ).planned(replace(file, aliases={}), written, wait=None, entries=[entry])
+    reasons = list(lineup.plan.failures.values() or lineup.left_out.values())
+    if not lineup.plan.models:
+        stay = ["the newest version can't be used, so the earlier weights stay"] * lineup.lookups.has_updates
+        raise OptionError("\n".join((*reasons, *stay)))
     *plans, last = plan_run(written, _on_machine(options, lineup, written), path=environment["PATH"])
-    return [*plans, replace(last, notes=(*last.notes, *(f"warning: left out: {each}" for each in reasons)))]
+    warnings = (warning("left-out", f"left out: {each}") for each in reasons)
+    return [*plans, replace(last, notes=(*last.notes, *warnings))]
 
 
 def _stray_model(arguments: Sequence[str]) -> str:
@@ -155,93 +149,71 @@ def _with_models(
     options: RunOptions,
     models: Sequence[Located],
     file: ModelsFile | None,
-    settings: Settings,
+    defaults: ModelSpec,
     *,
     environment: Mapping[str, str],
     wait: float | None,
 ) -> RunOptions:
     written, entries = _readable(options.files), file.entries if file else ()
-    taken = {*options.aliases, *(each.name for each in written.services)}
-    found, left_out = _read(
-        models, taken.union((each.service for each in entries), file.aliases if file else ())
-    )
+    taken = {*options.aliases, *(each.name for each in written.services), *(each.service for each in entries)}
+    specs, optional, left_out = _look_up(models, defaults, taken.union(file.aliases if file else ()))
     standby = bool(options.standby) or _has_standby(written) or any(each.settings.standby for each in entries)
-    may_be_gguf = file is not None or any(
-        gguf_models(each.path for each in contents.listing.files) or contents.listing.model_file
-        for _, contents in found
-    )
+    may_be_gguf = file is not None or any(may_load(each, spec) for spec in specs for each in GGUF_FAMILIES)
     hardware = detect_hardware(environment, standby=standby, asks_engine=may_be_gguf)
-    run = _circumstances(options, hardware, environment)
-    installed, candidates, chosen = installed_families(environment["PATH"]), {}, {}
-    for model, contents in found:
-        with _leaving_out(model, left_out):
-            candidates[model.name] = find_candidates(
-                contents, installed=installed, wanted=settings.engine, cards=run.cards
-            )
-    programs = sorted({PROGRAMS[each[0].family] for each in candidates.values()})
-    if settings.args and len(programs) > 1:
-        raise OptionError(f"the arguments after -- would go to {' and '.join(programs)}. {PER_MODEL}")
-    has_neighbours = file is not None or len(found) + len(written.services) > 1
-    run = replace(
-        run,
-        tasks={each[0].model.task for each in candidates.values()},
-        shares_cards=(options.accelerators or 0) > run.hardware.count and has_neighbours,
-    )
-    for model, contents in found:
-        with _leaving_out(model, left_out):
-            if engines := candidates.get(model.name):
-                fitted = fit_best(contents, engines, run, settings)
-                chosen[model.name] = Chosen(Wanted(model, settings), contents, fitted)
-    if not (chosen or written.services or file):
-        raise OptionError("\n".join(left_out.values()))
     lineup = Lineup(
-        run=run,
+        machine=MachineReader(options, hardware, environment),
         asked=replace(options, left_out=left_out),
-        defaults=settings,
-        chosen=chosen,
-        left_out=left_out,
-        aliases=without(options.aliases, left_out),
-    )
-    if file is not None:
-        lineup = lineup.with_file(file, written, wait=wait)
+        defaults=defaults,
+        given=tuple(specs),
+    ).planned(file, written, wait=wait)
+    failures = {
+        spec.name: lineup.plan.failures[spec.name] for spec in specs if spec.name in lineup.plan.failures
+    }
+    if reason := next((reason for name, reason in failures.items() if name not in optional), None):
+        raise OptionError(reason)
+    if not (lineup.plan.models or written.services or file):
+        raise OptionError("\n".join(lineup.left_out.values()))
+    # Only a models file is read again, so the command line's models that fail now stay out.
+    served = tuple(spec for spec in specs if spec.name not in failures)
+    lineup = replace(lineup, given=served, asked=replace(options, left_out=left_out | failures))
     return _on_machine(options, lineup, written, standby=standby)
 
 
-@contextmanager
-def _leaving_out(model: Located, left_out: dict[str, str]) -> Iterator[None]:
-    """Note the failure of a model that merely lies in a given folder; raise that of any other."""
-    try:
-        yield
-    except OptionError as error:
-        if not model.is_one_of_many:
-            raise
-        left_out[model.name] = str(error)
+def _look_up(
+    models: Sequence[Located], defaults: ModelSpec, taken: set[str]
+) -> tuple[list[ModelSpec], set[str], dict[str, str]]:
+    """Make specs of the command line's models, under free names. Raises OptionError.
 
-
-def _circumstances(options: RunOptions, hardware: Hardware, environment: Mapping[str, str]) -> Circumstances:
-    return Circumstances(
-        hardware=hardware,
-        cards=hardware.cards[: options.accelerators],
-        environment=environment,
-        build_of=cache(lambda family: installed_build(family, environment, hardware.cards)),
-    )
+    Also returns the names of those that merely lie in a given folder, and why others are out of reach.
+    """
+    specs, optional, left_out = list[ModelSpec](), set[str](), dict[str, str]()
+    defaults = with_named_files(defaults)
+    for model, result in zip(models, Lookups().read(models, wait=None), strict=True):
+        # A model's name must not depend on whether the others can be reached.
+        taken.add(name := unique_name(model.name, taken))
+        if isinstance(result, Contents):
+            specs.append(replace(defaults, uri=model.label, name=name, contents=result))
+            optional.update([name] * model.is_one_of_many)
+        elif result.reason in _OUT_OF_REACH or model.is_one_of_many:
+            left_out[name] = f"{model.label}: {result.message}"
+        else:
+            raise OptionError(f"{model.label}: {result.message}") from result
+    return specs, optional, left_out
 
 
 def _on_machine(
     options: RunOptions, lineup: Lineup, written: Manifests, *, standby: bool = False
 ) -> RunOptions:
-    """The options with the lineup, and with the accelerators and the memory that its models share."""
-    hardware, environment = lineup.run.hardware, lineup.run.environment
-    fitted = [each.alone for each in lineup.chosen.values()]
-    count = _usable(options, hardware, shares=not (standby or any(map(_claims_memory, fitted))))
-    if options.accelerators is None:
-        options = replace(options, capacity=capacity_of(hardware, host_memory(environment)))
+    """Return the options with the lineup, and with the accelerators and the memory that its models share."""
+    hardware, placements = lineup.machine.hardware, [each.alone for each in lineup.plan.models.values()]
+    count = _usable(options, hardware, shares=not (standby or any(map(_claims_memory, placements))))
     # A display card that no model uses does not limit the residents of the others.
-    memories = [device.memory for each in fitted for device in each.fit.choice.devices]
+    memories = [device.memory for each in placements for device in each.fit.choice.devices]
     if memories and not written.services:
         hardware = replace(hardware, memory=min(memories))
-    options = replace(_with_hardware(options, hardware, count), engine_key=new_engine_key(options))
-    return lineup.applied_to(options, written)
+    counted = _with_hardware(options, hardware, count)
+    counted = replace(counted, capacity=lineup.machine.capacity, shell=frozenset(lineup.machine.environment))
+    return lineup.applied_to(replace(counted, engine_key=new_engine_key(options)))
 
 
 def _counted_for_manifests(options: RunOptions, environment: Mapping[str, str]) -> RunOptions:
@@ -267,10 +239,10 @@ def _has_standby(written: Manifests) -> bool:
     return any(each.spec.scaling.standby is not None for each in written.services)
 
 
-def _claims_memory(fitted: Fitted) -> bool:
+def _claims_memory(placement: Placement) -> bool:
     """Whether the engine takes most of an accelerator's memory, however small its model is."""
-    share = FAMILIES[fitted.family].sizing.memory_fraction
-    return bool(share.flags) and not CommandLine(fitted.arguments).has(share)
+    share = placement.traits.sizing.memory_fraction
+    return bool(share.flags) and not CommandLine(placement.arguments).has(share)
 
 
 def _usable(options: RunOptions, hardware: Hardware, *, shares: bool) -> int:
@@ -289,23 +261,6 @@ def _with_hardware(options: RunOptions, hardware: Hardware, count: int) -> RunOp
         counted=None if options.accelerators else hardware.vendor,
         accelerator_memory=0 if hardware.vendor is Vendor.CPU else hardware.memory,
     )
-
-
-def _read(
-    models: Sequence[Located], taken: set[str]
-) -> tuple[list[tuple[Located, Contents]], dict[str, str]]:
-    """The command line's models under free names, and why some are out of reach. Raises OptionError."""
-    found, left_out = [], {}
-    for model, result in zip(models, Lookups().read(models, wait=None), strict=True):
-        # A model's name must not depend on whether the others can be reached.
-        taken.add(name := unique_name(model.name, taken))
-        if isinstance(result, Contents):
-            found.append((replace(model, name=name), result))
-        elif result.reason in _OUT_OF_REACH or model.is_one_of_many:
-            left_out[name] = f"{model.label}: {result.message}"
-        else:
-            raise OptionError(f"{model.label}: {result.message}") from result
-    return found, left_out
 
 
 def _readable(files: Sequence[Path]) -> Manifests:

@@ -1,4 +1,4 @@
-"""An engine's arguments as flags with their values: merged across runs, and without secrets. Pure."""
+"""An engine's arguments as flags with their values: checked, divided among models, merged and masked."""
 
 import re
 from collections import defaultdict, deque
@@ -6,7 +6,14 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from noctaya_api.engine.families import FAMILIES
+from noctaya_api._shared.engine.description import Model
+from noctaya_api._shared.engine.options import options
+from noctaya_api._shared.engine.settings import CommandLine
+from noctaya_api.engine.families import FAMILIES, EngineTraits
+from noctaya_api.v1alpha1.task import Task
+
+from noctaya_cli.models.errors import OptionError
+from noctaya_cli.planner.spec import ModelSpec
 
 MASK: Final = "***"
 _FLAG: Final = re.compile(r"--?[A-Za-z][^=\s]*(?==|\Z)|PARAMETER \S+|(TEMPLATE|SYSTEM|ADAPTER|MESSAGE)(?= )")
@@ -76,6 +83,49 @@ def unmasked(words: Sequence[str], source: Sequence[str]) -> list[str]:
         originals[flag.masked()].append(flag)
     flags = (originals[flag].popleft() if originals[flag] else flag for flag in flags_of(words))
     return [word for flag in flags for word in flag.words]
+
+
+def check_arguments(spec: ModelSpec, traits: EngineTraits | None = None) -> None:
+    """Raise OptionError if an installed engine can't take a model's arguments. None stands for any engine."""
+    first = next((word for word in spec.engine_args if word[:1] == "-"), None)
+    if first and traits and traits.imports_gguf:
+        example, other = "-- 'PARAMETER num_ctx 8192'", "--engine llamacpp chooses"
+        if spec.from_file:
+            example = "args: ['PARAMETER num_ctx 8192']"
+            other = "`engine: llamacpp` chooses, and the args of `defaults` count too"
+        raise OptionError(
+            f"{first}: Ollama takes lines of a Modelfile, as in {example}; "
+            f"flags are for llama-server, which {other}"
+        )
+    port_flags = traits.port_flags if traits else ("--port",)
+    if port := next((flag for flag, _ in options(spec.engine_args) if flag in port_flags), None):
+        remedy = "use `noctaya run --port`" if spec.from_file else "put --port before --"
+        raise OptionError(f"{port}: noctaya chooses the engine's port; for your own, {remedy}")
+
+
+def divide_arguments(
+    words: Sequence[str], model: Model, traits: EngineTraits, *, tasks: Collection[Task | None]
+) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Split the arguments that a model gets from those that set another task.
+
+    `tasks` are those of all models that were given the same arguments.
+    """
+    kept, withheld = list[str](), list[str]()
+    for flag in flags_of(words):
+        selected = traits.settings(CommandLine(flag.words)).tasks
+        (withheld if _spoils(selected, model, tasks) else kept).extend(flag.words)
+    return tuple(kept), tuple(withheld)
+
+
+def _spoils(selected: frozenset[Task], model: Model, tasks: Collection[Task | None]) -> bool:
+    if not selected or model.task is None or model.task in selected:
+        return False
+    if not selected.isdisjoint(tasks):
+        return True  # it is meant for that other model
+    if model.task is Task.GENERATE:
+        # A language model can embed too, if that is what the whole run is for.
+        return set(tasks) != {Task.GENERATE}
+    return model.task_is_certain
 
 
 def _name(spelling: str) -> str:

@@ -48,6 +48,12 @@ class Lookups:
         """Whether a source has answered since the last `read`."""
         return any(each.done.is_set() and not each.is_reported for each in self._lookups.values())
 
+    @property
+    def has_updates(self) -> bool:
+        """Whether a source has another version of a model than the cache."""
+        found = (each.result for each in self._lookups.values() if isinstance(each.result, Contents))
+        return any(each.former_revision not in {"", each.listing.revision} for each in found)
+
     def retry(self) -> None:
         """Have the next `read` ask the sources that failed again."""
         for each in self._lookups.values():

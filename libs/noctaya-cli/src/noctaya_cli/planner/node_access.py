@@ -1,4 +1,4 @@
-"""What a Pod needs to use a node's accelerators: tolerations, and on some clusters a runtime class. Pure."""
+"""What a Pod needs to use a node's accelerators: tolerations, and on some clusters a runtime class."""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
@@ -7,10 +7,9 @@ from typing import Any, Final
 from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.vendor import Vendor
 
-from noctaya_cli.deploy.inventory import Inventory
-from noctaya_cli.deploy.request import NO_RUNTIME_CLASS, Request, parse_toleration
-from noctaya_cli.deploy.shared_devices import HOSTNAME
-from noctaya_cli.models.nodes import Node, tolerates, vendor_of
+from noctaya_cli.models.nodes import HOSTNAME, Pool, tolerates, vendor_of
+from noctaya_cli.planner.spec import NO_RUNTIME_CLASS, ModelSpec, parse_toleration
+from noctaya_cli.planner.target import Engine, Target, value_at
 
 NVIDIA_CLASS: Final = "nvidia"
 _GPU_TAINT: Final = re.compile(r"(nvidia|amd)\.com/.*|sku=gpu")
@@ -22,55 +21,48 @@ _STATE_TAINT: Final = re.compile(r"node\.(cloudprovider\.)?kubernetes\.io/.*|ToB
 """Taints of a node that is starting, failing or leaving, which no Pod should tolerate."""
 
 
-def resource_of(runtime: InferenceRuntime) -> str:
-    """The name of a runtime's DeviceClass or extended resource; empty on CPUs."""
-    own = runtime.spec.accelerator
-    return "" if runtime.spec.vendor is Vendor.CPU else own.device_class_name or own.resource_name or ""
-
-
 def tolerations(
-    request: Request, inventory: Inventory, resource: str, nodes: Sequence[Node]
+    spec: ModelSpec, target: Target, resource: str, nodes: Sequence[Pool]
 ) -> list[dict[str, str]]:
     """Those of a new runtime: for the GPU taints of its nodes, or the usual ones of an empty pool."""
     taints = [taint for node in nodes for taint in node.taints]
-    if resource and inventory.nodes and not nodes:
+    if resource and target.pools and not nodes:
         taints = [{"key": resource.removesuffix(".shared")}]
-        taints += [_AKS_TAINT] if any(_AKS_LABEL in node.labels for node in inventory.nodes) else []
+        taints += [_AKS_TAINT] if any(_AKS_LABEL in node.labels for node in target.pools) else []
     keys = {str(taint.get("key")) for taint in taints if _GPU_TAINT.fullmatch(_taint_text(taint))}
     usual = [{"key": key, "operator": "Exists"} for key in sorted(keys)]
-    return usual + [each for each in _asked_tolerations(request) if each not in usual]
+    return usual + [each for each in _asked_tolerations(spec) if each not in usual]
 
 
-def runtime_class(request: Request, inventory: Inventory, resource: str, nodes: Sequence[Node]) -> str:
+def runtime_class(spec: ModelSpec, target: Target, resource: str, nodes: Sequence[Pool]) -> str:
     """That of a new runtime; empty for the nodes' default."""
-    if request.runtime_class:
-        return "" if request.runtime_class == NO_RUNTIME_CLASS else request.runtime_class
-    if not _needs_class(resource, nodes or inventory.nodes):
+    if spec.runtime_class:
+        return "" if spec.runtime_class == NO_RUNTIME_CLASS else spec.runtime_class
+    if not _needs_class(resource, nodes or target.pools):
         return ""
-    if inventory.runtime_classes is None:  # k3s makes this class itself
-        return NVIDIA_CLASS if any(node.distribution == "k3s" for node in nodes or inventory.nodes) else ""
-    return NVIDIA_CLASS if NVIDIA_CLASS in inventory.runtime_classes else ""
+    if target.runtime_classes is None:  # k3s makes this class itself
+        return NVIDIA_CLASS if any(node.distribution == "k3s" for node in nodes or target.pools) else ""
+    return NVIDIA_CLASS if NVIDIA_CLASS in target.runtime_classes else ""
 
 
-def meets_options(runtime: InferenceRuntime, request: Request) -> bool:
+def meets_options(runtime: InferenceRuntime, spec: ModelSpec) -> bool:
     """Whether a runtime has what --toleration and --runtime-class ask for."""
     own = [each.manifest() for each in runtime.spec.accelerator.tolerations]
-    return request.runtime_class in {"", _class_of(runtime) or NO_RUNTIME_CLASS} and all(
-        any(tolerates(each, asked) for each in own) for asked in _asked_tolerations(request)
+    return spec.runtime_class in {"", _class_of(runtime) or NO_RUNTIME_CLASS} and all(
+        any(tolerates(each, asked) for each in own) for asked in _asked_tolerations(spec)
     )
 
 
-def access_notes(
-    runtime: InferenceRuntime, request: Request, inventory: Inventory, nodes: Sequence[Node], *, new: bool
-) -> Iterator[str]:
-    """What may keep the runtime's Pods from their accelerators. `nodes` is empty for an empty pool."""
-    resource = resource_of(runtime)
+def access_notes(engine: Engine, spec: ModelSpec, target: Target) -> Iterator[str]:
+    """Say what may keep an engine's Pods from their accelerators."""
+    runtime, resource, new = engine.runtime, engine.resource, engine.manifest is not None
+    nodes = () if engine.assumed else engine.pools
     if not resource:
-        yield from taint_advice(request, inventory) if request.accelerators != 0 else ()
+        yield from taint_advice(spec, target) if spec.accelerators != 0 else ()
         return
 
     def remedy(option: str, field: str) -> str:
-        return f"set the runtime's spec.{field}" if request.runtime else f"give {option}"
+        return f"set the runtime's spec.{field}" if spec.runtime else f"give {option}"
 
     own = runtime.spec.accelerator
     if new and (host := own.node_selector.get(HOSTNAME)):
@@ -78,23 +70,23 @@ def access_notes(
             f"no label marks the nodes with {resource}, so the new runtime keeps downloads and engines on "
             f"{host}; to use others, change its spec.accelerator.nodeSelector"
         )
-    if own.device_class_name and not own.node_selector and len(nodes) < len(inventory.nodes):
+    if own.device_class_name and not own.node_selector and len(nodes) < len(target.pools):
         yield (
             f"the weights may be downloaded to a node without {resource}; if the model doesn't start, set "
             f"spec.accelerator.nodeSelector of the runtime {runtime.name}"
         )
     if not nodes:
-        yield from (advice := list(taint_advice(request, inventory)))
-        if not (advice or request.toleration):
+        yield from (advice := list(taint_advice(spec, target)))
+        if not (advice or spec.toleration):
             keys = " and ".join(each.key or "any" for each in runtime.spec.accelerator.tolerations)
             yield (
                 f"the runtime {runtime.name} tolerates {f'the taint {keys}' if keys else 'no taint'}; if the "
                 f"GPU nodes have another, {remedy('--toleration KEY=VALUE', 'accelerator.tolerations')}"
             )
-    if request.runtime_class or not (needy := _needs_class(resource, nodes or inventory.nodes)):
+    if spec.runtime_class or not (needy := _needs_class(resource, nodes or target.pools)):
         return
     if not _class_of(runtime):
-        missing = inventory.runtime_classes is not None and NVIDIA_CLASS not in inventory.runtime_classes
+        missing = target.runtime_classes is not None and NVIDIA_CLASS not in target.runtime_classes
         yield (
             f"the runtime {runtime.name} names no runtime class, and on {needy} an engine then sees no GPU "
             "unless NVIDIA's container runtime is the default; if it isn't, "
@@ -106,26 +98,26 @@ def access_notes(
             f"on {needy} the new runtime gets the runtime class {NVIDIA_CLASS}; if the operator has "
             f"podTemplates.allow=none, give --runtime-class {NO_RUNTIME_CLASS}"
         )
-        if not runtime.spec.accelerator.node_selector and len(nodes) < len(inventory.nodes):
+        if not runtime.spec.accelerator.node_selector and len(nodes) < len(target.pools):
             yield (
                 "the download has that class too, and no label keeps it on a GPU node; if it doesn't start, "
                 "set the runtime's spec.accelerator.nodeSelector"
             )
 
 
-def taint_advice(request: Request, inventory: Inventory) -> Iterator[str]:
+def taint_advice(spec: ModelSpec, target: Target) -> Iterator[str]:
     """The options that would open the first node whose accelerators are reserved by a taint."""
-    for node in inventory.nodes:
+    for node in target.pools:
         resource = next(filter(vendor_of, node.accelerators), "")
-        keys = node.untolerated(tolerations(request, inventory, resource, [node]))
-        if resource and keys and not request.runtime and not any(map(_STATE_TAINT.fullmatch, keys)):
+        keys = node.untolerated(tolerations(spec, target, resource, [node]))
+        if resource and keys and not spec.runtime and not any(map(_STATE_TAINT.fullmatch, keys)):
             taints = dict.fromkeys(_taint_text(taint) for taint in node.taints if taint.get("key") in keys)
             options = " ".join(f"--toleration {taint}" for taint in taints)
             yield f"a taint reserves the {resource} of node {node.name}; to use it, give {options}"
             return
 
 
-def _needs_class(resource: str, nodes: Sequence[Node]) -> str:
+def _needs_class(resource: str, nodes: Sequence[Pool]) -> str:
     """The distribution of nodes whose default container runtime gives no access to NVIDIA's GPUs."""
     # The devices of a DeviceClass, whose name has no slash, reach any container runtime through CDI.
     if vendor_of(resource) is not Vendor.NVIDIA or "/" not in resource:
@@ -135,12 +127,11 @@ def _needs_class(resource: str, nodes: Sequence[Node]) -> str:
 
 def _class_of(runtime: InferenceRuntime) -> str:
     template = runtime.spec.model_dump(mode="json", by_alias=True).get("podTemplate") or {}
-    spec = template.get("spec")
-    return str(spec.get("runtimeClassName") or "") if isinstance(spec, Mapping) else ""
+    return value_at(template, "spec.runtimeClassName", "")
 
 
-def _asked_tolerations(request: Request) -> list[dict[str, str]]:
-    return [parse_toleration(text) for text in request.toleration.split(",") if text]
+def _asked_tolerations(spec: ModelSpec) -> list[dict[str, str]]:
+    return [parse_toleration(text) for text in spec.toleration.split(",") if text]
 
 
 def _taint_text(taint: Mapping[str, Any]) -> str:

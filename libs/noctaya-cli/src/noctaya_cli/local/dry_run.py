@@ -5,17 +5,17 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-import yaml
 from noctaya_api.manifests import ManifestError, Manifests, load_manifests
 from noctaya_api.v1alpha1.base import KubeModel
 
-from noctaya_cli.local.given.wanted import without
+from noctaya_cli.local.given.lineup import without
 from noctaya_cli.local.options import RunOptions
-from noctaya_cli.local.plan.given_model import GivenModel
-from noctaya_cli.local.plan.loading import check_standby_applies, plan_run, start_warnings
+from noctaya_cli.local.plan.loading import check_standby_applies, plan_run, start_warnings, volumes_of
 from noctaya_cli.local.sharing import describe_sharing, sleep_warning
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.naming import unique_name
+from noctaya_cli.planner.manifests import yaml_text
+from noctaya_cli.planner.planning import PlannedModel
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -41,7 +41,7 @@ def dry_run(options: RunOptions, *, path: str) -> DryRun:
         summary += (f"  {note}" for note in plan.notes)
         summary += [f"  warning: {plan.warning}"] if plan.warning else []
     summary += describe_sharing(plans, options)
-    claims = [f"{name}={folder}" for model in options.models for name, folder in model.volumes.items()]
+    claims = [f"{name}={folder}" for model in options.models for name, folder in volumes_of(model).items()]
     words = [f"--volume {shlex.quote(claim)}" for claim in claims]
     if options.models_file is not None:
         aliases = without(options.aliases, options.left_out).items()
@@ -51,10 +51,10 @@ def dry_run(options: RunOptions, *, path: str) -> DryRun:
         summary.append(f"To run these manifests, add {' '.join(words)}")
     objects = [_as_written(each) for each in (*written.gateways, *written.runtimes, *written.services)]
     objects += _given_objects(options.models, written)
-    return DryRun(summary=tuple(summary), manifests=yaml.safe_dump_all(objects, sort_keys=False, width=1000))
+    return DryRun(summary=tuple(summary), manifests=yaml_text(objects))
 
 
-def _given_objects(models: Sequence[GivenModel], written: Manifests) -> Iterator[dict[str, Any]]:
+def _given_objects(models: Sequence[PlannedModel], written: Manifests) -> Iterator[dict[str, Any]]:
     """Equal runtimes are printed once, and different ones get different names."""
     specs = {runtime.name: runtime.spec for runtime in written.runtimes}
     for model in models:

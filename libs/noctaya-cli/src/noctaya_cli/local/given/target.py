@@ -1,0 +1,132 @@
+"""Reads this machine as the planner's target: one pool, and the engines that are installed."""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from typing import Final
+
+from noctaya_api._shared.engine.description import Build
+from noctaya_api.manifests import Manifests
+from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_api.v1alpha1.vendor import Vendor
+
+from noctaya_cli.local.options import RunOptions
+from noctaya_cli.models.builds import installed_build, installed_families
+from noctaya_cli.models.devices.host import HostMemory, host_memory
+from noctaya_cli.models.errors import OptionError
+from noctaya_cli.models.estimate import SHARED_SHARE
+from noctaya_cli.models.hardware import Hardware
+from noctaya_cli.models.nodes import Accelerator, Pool
+from noctaya_cli.models.size import Capacity, Demand, Memory, Size
+from noctaya_cli.planner.engines import installed_engine
+from noctaya_cli.planner.families import choose_families
+from noctaya_cli.planner.planning import Plan, plan
+from noctaya_cli.planner.spec import ModelSpec
+from noctaya_cli.planner.target import Target
+
+_SYSTEM_SHARE: Final = 0.1
+"""Of the host's memory: the least that is left to other programs, unless the user states a budget."""
+
+
+class MachineReader:
+    """Makes the target for each plan of a run. It asks each engine once, when a model first may need it.
+
+    `options` are the command line's, and `hardware` is without the memory of the run's own engines.
+    """
+
+    def __init__(self, options: RunOptions, hardware: Hardware, environment: Mapping[str, str]) -> None:
+        self.hardware, self.environment, self._options = hardware, environment, options
+        self.capacity = None if options.accelerators else capacity_of(hardware, host_memory(environment))
+        """The memory that models share by their sizes; None if they take whole accelerators."""
+        self._builds: dict[Family, Build] = {}
+
+    def ask(self, families: Iterable[Family]) -> bool:
+        """Ask these engines what they can do; returns whether any had not been asked before."""
+        new = [family for family in dict.fromkeys(families) if family not in self._builds]
+        for family in new:
+            self._builds[family] = installed_build(family, self.environment, self.hardware.cards)
+        return bool(new)
+
+    def plan(self, specs: Sequence[ModelSpec], written: Manifests, previous: Plan) -> Plan:
+        """Plan models here. `written` are the manifests that run beside them. Raises OptionError.
+
+        Only each model's first engine is asked before. A model that falls back to another is planned again.
+        """
+        target = self._read(specs, written)
+        for spec in (each for each in specs if each.name not in previous.models):
+            with suppress(OptionError):  # the plan reports it
+                self.ask(list(choose_families(spec, target))[:1])
+        while True:
+            result = plan(specs, self._read(specs, written), previous)
+            if not self.ask(each.alone.family for each in result.models.values()):
+                return result
+
+    def _read(self, specs: Sequence[ModelSpec], written: Manifests) -> Target:
+        """Describe the machine. An engine that has not been asked counts as the newest build."""
+        options, hardware, resource = self._options, self.hardware, f"local/{self.hardware.vendor}"
+        pool = Pool(
+            name=hardware.description,
+            memory=hardware.host_memory,
+            accelerators={resource: Accelerator(resource=resource, count=hardware.count)},
+            cards=hardware.cards[: options.accelerators],
+        )
+        installed = installed_families(self.environment["PATH"])
+        builds = {family: self._builds.get(family, Build()) for family in installed}
+        has_neighbours = options.models_file is not None or len(specs) + len(written.services) > 1
+        return Target(
+            is_machine=True,
+            pools=(pool,),
+            engines=tuple(installed_engine(*each, pool, self.environment) for each in builds.items()),
+            environment=self.environment,
+            capacity=self.capacity and _steady(self.capacity, hardware),
+            may_grow=options.models_file is not None,
+            shares_cards=(options.accelerators or 0) > hardware.count and has_neighbours,
+            residents=options.residents,
+            other_services=len(written.services),
+            other_residents=sum(
+                bool(options.standby or each.spec.scaling.standby) for each in written.services
+            ),
+            other_demands=tuple(_written_demands(written, hardware)),
+        )
+
+
+def capacity_of(hardware: Hardware, host: HostMemory) -> Capacity:
+    """The memory that models can share, less what other programs use now."""
+    others = 0 if host.is_stated else max(host.total - host.free, int(_SYSTEM_SHARE * host.total))
+    if hardware.vendor is Vendor.CPU:
+        # Apple silicon lets its GPU use only a part.
+        beyond = host.total - hardware.cards[0].memory if hardware.cards else 0
+        return Capacity(host=Memory(total=host.total, foreign=max(others, beyond)))
+    # Memory that the firmware sets aside for an integrated GPU is not the host's.
+    shared = all(card.shares_host_memory and card.memory <= host.total for card in hardware.cards)
+    devices = []
+    for card in hardware.cards:
+        total = card.memory or host.total * card.shares_host_memory
+        free = min(card.free_memory or total, int(SHARED_SHARE * host.total) if shared else total)
+        devices.append(Memory(total=total, foreign=total - free))
+    return Capacity(
+        devices=tuple(devices), host=Memory(total=host.total, foreign=others), shares_host_memory=shared
+    )
+
+
+def _steady(capacity: Capacity, hardware: Hardware) -> Capacity:
+    """The capacity for sizes. Other programs' RAM changes by the minute, and must not change settings."""
+    if hardware.cards and not capacity.devices:
+        return capacity
+    reserve = min(capacity.host.foreign, int(_SYSTEM_SHARE * capacity.host.total))
+    return replace(capacity, host=replace(capacity.host, foreign=reserve))
+
+
+def _written_demands(written: Manifests, hardware: Hardware) -> Iterator[Demand]:
+    """What the services of manifests take. On CPUs, those without a size are not counted."""
+    vendors = {runtime.name: runtime.spec.vendor for runtime in written.runtimes}
+    for service in written.services:
+        resources = service.spec.resources
+        host = int(resources.memory.amount) if resources.memory else 0
+        part = (
+            int(resources.fraction.memory.amount) if resources.fraction and resources.fraction.memory else 0
+        )
+        if Vendor.CPU in {vendors.get(service.spec.runtime.name or ""), hardware.vendor}:
+            yield from [Demand(size=Size(host=max(part, host)))] * bool(part)
+        elif resources.accelerators:
+            yield Demand(size=Size(device=part, host=host) if part else None, count=resources.accelerators)

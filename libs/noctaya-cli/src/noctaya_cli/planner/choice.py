@@ -1,0 +1,260 @@
+"""The choice among a model's placements, or why there is none and what would fit."""
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from typing import Final
+
+from noctaya_api._shared.engine.description import Model
+from noctaya_api._shared.engine.settings import CommandLine
+from noctaya_api._shared.standby.plan import MAX_MEMORY_SHARE, memory_flag
+from noctaya_api.engine.families import FAMILIES
+from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_api.v1alpha1.task import Task
+
+from noctaya_cli.models.errors import OptionError
+from noctaya_cli.models.fit import MIN_CONTEXT, Fit, shortcomings
+from noctaya_cli.models.fit_text import refusal_text
+from noctaya_cli.models.nodes import Pool, vendor_of
+from noctaya_cli.models.on_disk.ollama_links import parse_lines
+from noctaya_cli.models.refusal import Cause, Refusal, smaller_quantisation
+from noctaya_cli.planner.arguments import check_arguments, divide_arguments
+from noctaya_cli.planner.engines import find_engines, nodes_left
+from noctaya_cli.planner.families import either
+from noctaya_cli.planner.node_access import taint_advice
+from noctaya_cli.planner.notes import hardware_text
+from noctaya_cli.planner.placement import Placement, placements, room_order
+from noctaya_cli.planner.spec import ModelSpec
+from noctaya_cli.planner.standby import awake_share
+from noctaya_cli.planner.target import DRA_DEVICES, Engine, Target
+from noctaya_cli.shipped import shipped
+from noctaya_cli.text.notes import note
+from noctaya_cli.text.sizes import size_text
+
+_MEMORY_OPTION: Final = "give each accelerator's memory, as in --accelerator-memory 24G"
+_SHOWN_NODES: Final = 3
+_MOST_SLEEPERS: Final = 100
+
+
+def choose_placement(
+    spec: ModelSpec,
+    models: Mapping[Family, Model],
+    target: Target,
+    *,
+    tasks: Collection[Task | None],
+    former: str = "",
+) -> Placement:
+    """Find the best way to run a model alone. Raises OptionError.
+
+    `tasks` are those of all models with the same arguments. The model stays on the nodes of its `former`
+    runtime if it can.
+    """
+    (family, model), withheld = next(iter(models.items())), tuple[str, ...]()
+    if target.is_machine:
+        check_arguments(spec, FAMILIES[family])
+        own, withheld = divide_arguments(spec.engine_args, model, FAMILIES[family], tasks=tasks)
+        spec = replace(spec, engine_args=own)
+        best = _first_that_fits(spec, models, target)
+    else:
+        best = _best_on_cluster(spec, models, target, former)
+    text = f"it does not get {' '.join(withheld)}, as its task is to {model.task}"
+    return replace(best, notes=(*best.notes, note("withheld", text))) if withheld else best
+
+
+def _first_that_fits(spec: ModelSpec, models: Mapping[Family, Model], target: Target) -> Placement:
+    """A machine has one pool, so the order of its engines decides. A refusal is that of the first engine."""
+    refused: dict[str, Refusal] = {}
+    for each in placements(spec, models, find_engines(spec, target, list(models)), target):
+        if isinstance(each.result, Refusal):
+            refused[target.name_of(each.family)] = each.result
+            continue
+        if each.count > (present := len(each.pool.cards)):
+            raise OptionError(
+                f"{spec.uri}: the engine takes {each.count} accelerators, and this run has {present}"
+            )
+        if each.model.is_imported:
+            parse_lines(spec.uri, each.arguments)  # refuses bad lines before a start
+        passed = (note("passed-over", f"not with {name}: {why.reason}") for name, why in refused.items())
+        return replace(each, notes=(*passed, *each.notes))
+    first = next(iter(refused.values()))
+    remedies = (*_smaller_quantisation(spec, first), *first.remedies)
+    if (layout := first.layout) and layout.use.uses_ggml and (layout.spills or not layout.devices):
+        remedies += ("slowly, with weights read from disk as needed: --host-memory set above their size",)
+    raise OptionError(refusal_text(spec.uri, replace(first, remedies=remedies)))
+
+
+def _best_on_cluster(
+    spec: ModelSpec, models: Mapping[Family, Model], target: Target, former: str
+) -> Placement:
+    if 0 < (limit := next(iter(models.values())).max_context) < spec.context_length:
+        raise OptionError(
+            f"{spec.option('context')} is above the model's limit of {limit} tokens; to extend it, "
+            f"give the engine its own flags {'in `args`' if spec.from_file else 'after --'}"
+        )
+    engines = find_engines(spec, target, list(models))
+    for used in _devices_in_arguments(spec, engines):
+        if used and spec.accelerators and used != spec.accelerators:
+            raise OptionError(
+                f"--accelerators is {spec.accelerators}, but the engine's arguments use {used}; omit it"
+            )
+    candidates = list(placements(spec, models, engines, target))
+    staying = [
+        each
+        for each in candidates
+        if not 0 < each.device_memory < spec.memory and not nodes_left(each.engine, former, target)
+    ]
+    if (best := _best(staying, list(models)) or _best(candidates, list(models))) is None:
+        raise OptionError(_refusal(spec, models, target, engines, candidates))
+    if 0 < (room := best.device_memory if best.count else best.pool.memory) < spec.memory:
+        where = "an accelerator" if best.count else "the largest node"
+        raise OptionError(f"`memory` is {size_text(spec.memory)}, but {where} has {size_text(room)}")
+    better = () if best.is_roomy else _with_room(best, models, engines, target)
+    warnings = (*best.fit.warnings, *(f"with more room: {each}" for each in better))
+    return replace(best, result=replace(best.fit, warnings=warnings))
+
+
+def _best(candidates: Iterable[Placement], families: Sequence[Family]) -> Placement | None:
+    """Prefer a placement with room, that shares by memory, whose runtime exists, on few and small devices."""
+
+    def rank(each: Placement) -> tuple[object, ...]:
+        stated = each.accelerator.memory if each.accelerator else 0
+        return (
+            each.fit.is_tight,
+            not each.is_roomy,
+            0 < stated < each.device_memory,  # --accelerator-memory overrules a label only if it must
+            not each.engine.shares_memory,
+            each.engine.manifest is not None,
+            families.index(each.family) if each.family in families else 0,
+            shortcomings(each.fit),
+            -each.engine.runtime.spec.priority,
+            each.device_memory,
+            each.engine.runtime.name,
+        )
+
+    return min((each for each in candidates if each.is_usable), key=rank, default=None)
+
+
+def _devices_in_arguments(spec: ModelSpec, engines: Sequence[Engine]) -> list[int]:
+    return [each.traits.settings(CommandLine(spec.engine_args)).devices for each in engines]
+
+
+def _refusal(
+    spec: ModelSpec,
+    models: Mapping[Family, Model],
+    target: Target,
+    engines: Sequence[Engine],
+    candidates: Sequence[Placement],
+) -> str:
+    """Say why none of a cluster's `candidates` can be used, and what would work."""
+    cpus = placements(replace(spec, accelerators=0), models, engines, target)
+    on_cpus, standby = any(each.is_roomy for each in cpus), spec.option("standby")
+    if unknown := next((each for each in candidates if each.memory_is_unknown and each.result.layout), None):
+        cause = f"node {unknown.pool.name} doesn't say how much memory its {unknown.engine.resource} has"
+        if reason := target.unreadable.get("nodes"):
+            cause = f"the cluster's accelerators are unknown: {reason}"
+        return f"{cause}\n{_MEMORY_OPTION}{', or use CPUs with --accelerators 0' * on_cpus}"
+    if not candidates and spec.standby and spec.accelerators != 0:
+        asked = max([spec.accelerators or 0, *_devices_in_arguments(spec, engines)])
+        if asked > 1 and any(each.resource for each in engines):
+            return (
+                f"no suitable node has {asked} time-sliced cards, by its labels; nothing was created\n"
+                f"use fewer accelerators, or leave {standby} out"
+            )
+        return "\n".join(_no_time_slicing(spec, target.pools))
+    if not candidates:
+        return "\n".join(_nowhere(spec, models, target, engines))
+    closest = max(candidates, key=room_order)
+    if not isinstance(refusal := closest.result, Refusal):
+        return (
+            f"{spec.uri} needs {size_text(closest.standby_memory)} of RAM on standby, and node "
+            f"{closest.pool.name} has {size_text(closest.pool.memory)} in all; nothing was created\n"
+            f"take a smaller or quantised model, or leave {standby} out"
+        )
+    reason, remedies = f"{refusal.reason}; nothing was downloaded or created", refusal.remedies
+    if refusal.cause is Cause.TOO_LARGE:
+        reason += f"\n  checked on {hardware_text(closest)}"
+        remedies = (*_with_room(closest, models, engines, target), *remedies)
+        remedies += ("a larger `memory`, or none",) * bool(spec.memory and closest.count)
+    remedies += ("this model on CPUs, slowly: --accelerators 0",) * on_cpus
+    return refusal_text(spec.uri, replace(refusal, reason=reason, remedies=remedies))
+
+
+def _with_room(
+    closest: Placement, models: Mapping[Family, Model], engines: Sequence[Engine], target: Target
+) -> Iterator[str]:
+    """List the changes to the command with which the estimate would fit."""
+    spec, device, layout = closest.spec, closest.accelerator, closest.result.layout
+
+    def roomy(changed: ModelSpec) -> Placement | None:
+        best = _best(placements(changed, models, engines, target), list(models))
+        return best if best and best.is_roomy else None
+
+    if spec.accelerators and (free := roomy(replace(spec, accelerators=None))):
+        yield f"more accelerators: --accelerators {free.count}"
+    if closest.sleepers and layout:
+        for others in range(min(closest.sleepers, _MOST_SLEEPERS), 0, -1):
+            share = awake_share(closest.family, layout.memories[0], others, target.defaults)
+            if share and replace(layout, stated_share=(share := min(MAX_MEMORY_SHARE, share))).fits(
+                MIN_CONTEXT
+            ):
+                remedy = closest.line.how_to_add(f"{memory_flag(closest.family)} {share:g}")
+                yield f"room for only {others} other model{'s' * (others > 1)} on standby: {remedy}"
+                break
+    elif device and device.shares > 1 and roomy(replace(spec, accelerator_memory=device.memory)):
+        whole = f"--accelerator-memory {device.memory >> 20}Mi"
+        yield f"a whole device, if no other Pod uses its memory: {whole}"
+    yield from _smaller_quantisation(spec, closest.result)
+
+
+def _smaller_quantisation(spec: ModelSpec, result: Fit | Refusal) -> Iterator[str]:
+    layout, contents = result.layout, spec.files
+    if contents.source and layout and (smaller := smaller_quantisation(layout, spec.uri, contents.listing)):
+        yield smaller
+
+
+def _no_time_slicing(spec: ModelSpec, nodes: Sequence[Pool]) -> Iterator[str]:
+    """Say why a cluster has no accelerator for standby."""
+    runtime = f" that the runtime {spec.runtime} uses" if spec.runtime else ""
+    standby = spec.option("standby")
+    yield f"{standby} needs a time-sliced accelerator{runtime}, and there is none; nothing was created"
+    devices = [
+        (node, each) for node in nodes for each in node.accelerators.values() if vendor_of(each.resource)
+    ]
+    for node, device in devices[:_SHOWN_NODES]:
+        how = "time-sliced" if device.time_sliced else "split by MPS" if device.mps else "not shared"
+        yield f"  node {node.name} has {device.resource}, {how}"
+    yield "what would work:"
+    yield "  time-slicing in the device plugin, with one replica a model and renameByDefault: true"
+    yield "  for such a node, a runtime that tolerates it, with accelerator.sharing.timeSliced: true"
+    yield f"  the same command without {standby}"
+
+
+def _nowhere(
+    spec: ModelSpec, models: Mapping[Family, Model], target: Target, engines: Sequence[Engine]
+) -> Iterator[str]:
+    """Say why no runtime and node can even be tried."""
+    names = either(list(models), target)
+    counts = [
+        node.accelerators[each.resource].count for each in engines if each.resource for node in each.pools
+    ]
+    if counts and spec.accelerators != 0:
+        yield f"no suitable node has that many accelerators for one Pod; the most is {max(counts)}"
+        return
+    if spec.accelerators == 0:
+        yield f"no runtime runs {names} on CPUs; give --runtime or --image, or take a GGUF model"
+        return
+    subject = f"the runtime {spec.runtime} selects and tolerates" if spec.runtime else f"{names} can use"
+    yield f"the cluster has no accelerator that {subject}; nothing was downloaded or created"
+    if reason := target.unreadable.get(DRA_DEVICES):
+        yield f"  its {DRA_DEVICES} were not checked, which the role noctaya-planner allows: {reason}"
+    unused = [(node, name) for node in target.pools for name in node.accelerators if vendor_of(name)]
+    for node, resource in unused[:_SHOWN_NODES]:
+        taints = f", with the taints {', '.join(node.untolerated(()))}" if node.taints else ""
+        yield f"  node {node.name} has {resource}{taints}"
+    if unused:
+        yield from taint_advice(spec, target)
+        yield f"a runtime for these nodes would work: adapt one of {shipped('examples')} and apply it"
+        return
+    yield f"  needs      {size_text(next(iter(models.values())).weights)} for its weights alone"
+    yield "what would work:"
+    yield "  on CPUs, this model as GGUF: hf://ORG/NAME-GGUF:Q4_K_M"
+    yield f"  if an autoscaler adds nodes with accelerators: {_MEMORY_OPTION}"

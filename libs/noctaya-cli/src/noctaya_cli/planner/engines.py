@@ -1,0 +1,319 @@
+"""The engines that could serve a model, each with its pools: those that a target has, and new runtimes."""
+
+import re
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import replace
+from typing import Final
+
+from noctaya_api import names
+from noctaya_api._shared.engine.description import Build
+from noctaya_api._shared.engine.settings import CommandLine
+from noctaya_api._shared.standby.plan import memory_flag
+from noctaya_api.conditions import ConditionStatus
+from noctaya_api.engine.families import FAMILIES
+from noctaya_api.v1alpha1 import InferenceRuntime
+from noctaya_api.v1alpha1.inference_runtime import Family, SharingMethod
+from noctaya_api.v1alpha1.vendor import Vendor
+
+from noctaya_cli.manifests.runtimes import health_of, installed_runtime, runtime_manifest
+from noctaya_cli.models.builds import build_problems, usable_cards
+from noctaya_cli.models.devices.labels import INSTANCE_TYPE, NVIDIA_GPU
+from noctaya_cli.models.errors import OptionError
+from noctaya_cli.models.nodes import VOLCANO_GPU, Accelerator, Pool, vendor_of
+from noctaya_cli.planner.arguments import without
+from noctaya_cli.planner.families import either
+from noctaya_cli.planner.node_access import access_notes, meets_options, runtime_class, tolerations
+from noctaya_cli.planner.spec import ModelSpec, short_digest
+from noctaya_cli.planner.target import START_SECONDS, Engine, Object, Target, image_engine
+from noctaya_cli.shipped import shipped
+from noctaya_cli.text.notes import note, warning
+
+ENV_LABEL: Final = f"{names.GROUP}/deployed-env"
+"""On a runtime with a model's own variables: their digest, so that no other model gets them."""
+MAX_ASSUMED_DEVICES: Final = 8
+
+
+def installed_engine(family: Family, build: Build, pool: Pool, environment: Collection[str]) -> Engine:
+    """Describe a program of this machine as the family's example runtime, in the machine's one pool."""
+    manifest = installed_runtime(family, build)
+    vendor = next((each.vendor for each in usable_cards(family, build, pool.cards)), Vendor.CPU)
+    fields = manifest["spec"]
+    fields["vendor"] = vendor
+    fields["accelerator"] = {"resourceName": f"local/{vendor}"}
+    fields["health"] = health_of(family, start_seconds=START_SECONDS, example_image=False)
+    # The user's variables win over the example's settings, but not over what its script needs to know.
+    variables = fields["container"].get("env", [])
+    fields["container"]["env"] = [
+        each for each in variables if each["name"] not in environment or "{{" in each["value"]
+    ]
+    return Engine(
+        runtime=InferenceRuntime.model_validate(manifest),
+        build=build,
+        manifest=manifest,
+        pools=(pool,),
+        notes=tuple(warning(each.code, str(each)) for each in build_problems(family, build, pool.cards)),
+    )
+
+
+def find_engines(spec: ModelSpec, target: Target, families: Sequence[Family]) -> list[Engine]:
+    """List the target's engines of these families, and those that could be made. Raises OptionError."""
+    if target.is_machine:
+        return [engine for family in families for engine in target.engines if engine.family is family]
+    if spec.runtime:
+        engines = [_with_pools(_named_engine(spec, target, families), target, lenient=True)]
+    else:
+        existing = (each for each in target.engines if each.family in families and _is_reusable(each, spec))
+        manifests = _new_runtimes(spec, target, families)
+        new = (image_engine(InferenceRuntime.model_validate(each), each) for each in manifests)
+        engines = [_with_pools(each, target) for each in (*existing, *new)]
+    if spec.standby:
+        engines = [_for_standby(each) for each in engines if _allows_standby(each, spec)]
+    # A pool that its autoscaler has emptied looks like nodes that may not be listed.
+    hidden = "nodes" in target.unreadable
+    if hidden or (spec.accelerator_memory and not any(each.resource and each.pools for each in engines)):
+        engines = [_with_assumed_node(each, spec) if hidden or each.resource else each for each in engines]
+    return [
+        replace(_with_notes(each, spec, target), shares_memory=_shares_memory(each, spec, target))
+        for each in engines
+        if each.pools
+    ]
+
+
+def may_share_memory(spec: ModelSpec, target: Target) -> bool:
+    """Tell before a model is looked up whether it may get a part of a cluster's accelerator by its size."""
+    devices = (each for pool in target.pools for each in pool.accelerators.values())
+    return bool(spec.standby) or any(each.method for each in (*target.engines, *devices))
+
+
+def nodes_left(engine: Engine, former: str, target: Target) -> list[str]:
+    """List the nodes that the runtime `former` reaches and the engine doesn't. One may have the weights."""
+    before = target.engine(former)
+    if before is None or engine.runtime.name == former:
+        return []
+    reached = {pool.name for pool in _with_pools(before, target, lenient=True).pools}
+    return sorted(reached - {pool.name for pool in engine.pools})
+
+
+def require_runtimes(target: Target) -> None:
+    """Raise OptionError, with the role to ask for, if the user may not list the runtimes."""
+    if reason := target.unreadable.get("runtimes"):
+        raise OptionError(
+            f"the cluster's runtimes can't be read: {reason}\n"
+            "no role in a namespace grants that; ask an administrator for the read-only ClusterRole "
+            f"noctaya-planner ({shipped('examples/security/roles')}):\n"
+            "  kubectl create clusterrolebinding USER-planner --clusterrole=noctaya-planner --user=USER\n"
+            "and for an InferenceRuntime, if the cluster has none for your model"
+        )
+
+
+def named_engine(name: str, target: Target) -> Engine:
+    """Find the engine of --runtime. Raises OptionError."""
+    if not target.has_cluster:
+        raise OptionError(f"the runtime {name} can't be read: {target.unreadable['runtimes']}")
+    require_runtimes(target)
+    if (engine := target.engine(name)) is None:
+        known = ", ".join(sorted(each.runtime.name for each in target.engines))
+        raise OptionError(f"there is no InferenceRuntime {name}" + f"; there is {known}" * bool(known))
+    return engine
+
+
+def _named_engine(spec: ModelSpec, target: Target, families: Sequence[Family]) -> Engine:
+    engine, name = named_engine(spec.runtime, target), spec.runtime
+    if lacking := _lacking_variables(engine.runtime, spec):
+        raise OptionError(
+            f"the runtime {name} doesn't set {', '.join(lacking)} as `env` does; "
+            "set that in its spec.container.env, or leave --runtime out"
+        )
+    if spec.standby and not memory_flag(engine.family):
+        raise OptionError(f"{spec.option('standby')} needs vLLM or SGLang, but {name} runs {engine.family}")
+    if engine.family not in {*families, Family.CUSTOM}:
+        raise OptionError(f"{name} runs {engine.family}, but this model needs {either(families, target)}")
+    return engine
+
+
+def _is_reusable(engine: Engine, spec: ModelSpec) -> bool:
+    """Tell whether a runtime suits the options, and starts its family's program on any service's model."""
+    runtime, container = engine.runtime, engine.runtime.spec.container
+    conditions = runtime.status.conditions if runtime.status else ()
+    is_suitable = (
+        spec.image in {"", container.image}
+        and engine.takes_flags
+        and not any(each.status is ConditionStatus.FALSE for each in conditions)
+        and meets_options(runtime, spec)
+        and not _lacking_variables(runtime, spec)
+        and (runtime.metadata.labels or {}).get(ENV_LABEL) in {None, short_digest(spec.env, 16)}
+    )
+    if (model_option := engine.traits.model_option).flags:
+        return is_suitable and not CommandLine(engine.words).has(model_option)
+    texts = (*engine.words, *(entry.value or "" for entry in container.env))
+    return is_suitable and any(".Model." in text for text in texts)
+
+
+def _with_pools(engine: Engine, target: Target, *, lenient: bool = False) -> Engine:
+    """Give an engine the pools in which its Pods may land."""
+    accelerator, resource = engine.runtime.spec.accelerator, engine.resource
+    tolerated = [each.manifest() for each in accelerator.tolerations]
+    if lenient and resource:
+        # Many clusters add this one to every Pod that asks for the resource.
+        tolerated.append({"key": resource, "operator": "Exists"})
+    suitable = (
+        pool
+        for pool in target.pools
+        if (not resource or resource in pool.accelerators)
+        and accelerator.node_selector.items() <= pool.labels.items()
+        and not pool.untolerated(tolerated)
+    )
+    return replace(engine, pools=tuple(suitable))
+
+
+def _with_notes(engine: Engine, spec: ModelSpec, target: Target) -> Engine:
+    notes = [note("access", text) for text in access_notes(engine, spec, target)]
+    if spec.keep_image and (target.has_old_crds or not engine.runtime.spec.keep_image):
+        text = "--keep-image has no effect until Noctaya's CRDs and operator are upgraded"
+        if not target.has_old_crds:
+            text = (
+                "--keep-image changes no existing runtime: `kubectl patch inferenceruntime "
+                f"""{engine.runtime.name} --type=merge -p '{{"spec":{{"keepImage":true}}}}'`"""
+            )
+        notes.append(note("keep-image", text))
+    return replace(engine, notes=tuple(notes))
+
+
+def _allows_standby(engine: Engine, spec: ModelSpec) -> bool:
+    """CPUs count only if they are asked for, since standby frees nothing there."""
+    if spec.runtime:
+        return True  # the check of the service says what is wrong with it
+    if engine.runtime.spec.restricted or engine.traits.settings(CommandLine(engine.words)).devices > 1:
+        return False
+    return engine.runtime.spec.accelerator.time_sliced if engine.resource else spec.accelerators == 0
+
+
+def _shares_memory(engine: Engine, spec: ModelSpec, target: Target) -> bool:
+    if target.has_old_crds or not (spec.from_file and engine.resource):
+        return False
+    if engine.manifest and not target.may_add_sharing:
+        return False
+    if spec.standby:
+        return engine.runtime.spec.accelerator.time_sliced
+    # HAMi also divides devices of other vendors, whose annotations are not read.
+    is_trusted = engine.assumed or engine.method is SharingMethod.HAMI
+    methods = {node.accelerators[engine.resource].method for node in engine.pools}
+    return engine.method is not None and (is_trusted or methods == {engine.method})
+
+
+def _for_standby(engine: Engine) -> Engine:
+    """The engine without nodes that give each Pod only a part of the memory."""
+    nodes = (
+        node for node in engine.pools if not (engine.resource and node.accelerators[engine.resource].mps)
+    )
+    return replace(engine, pools=tuple(nodes))
+
+
+def _lacking_variables(runtime: InferenceRuntime, spec: ModelSpec) -> list[str]:
+    own = {each.name: each.value or "" for each in runtime.spec.container.env}
+    return [name for name, value in spec.env.items() if own.get(name) != value]
+
+
+def with_variables(fields: Object, variables: Mapping[str, str]) -> Object:
+    """Give a runtime's spec these variables for its engine; a service can't set any."""
+    if not variables:
+        return fields
+    env = [each for each in fields["container"].get("env", ()) if each["name"] not in variables]
+    env += [{"name": name, "value": value} for name, value in sorted(variables.items())]
+    return fields | {"container": fields["container"] | {"env": env}}
+
+
+def _with_assumed_node(engine: Engine, spec: ModelSpec) -> Engine:
+    count = min(spec.accelerators or 1, MAX_ASSUMED_DEVICES)
+    devices = {engine.resource: Accelerator(resource=engine.resource, count=count)} if engine.resource else {}
+    return replace(engine, pools=(Pool(name="", accelerators=devices),), assumed=True)
+
+
+def _new_runtimes(spec: ModelSpec, target: Target, families: Sequence[Family]) -> Iterator[Object]:
+    """A runtime of each family for CPUs and for each kind of accelerator, where there is an image."""
+    taken = {each.runtime.name for each in target.engines}
+    assumed = f"{NVIDIA_GPU}.shared" if spec.standby else NVIDIA_GPU
+    hardware = _kinds(target.pools) or [(Accelerator(resource=assumed, count=1), [])]
+    labels = {"labels": {ENV_LABEL: short_digest(spec.env, 16)}} if spec.env else {}
+    for family in families:
+        for accelerator, nodes in (*hardware, (None, [])):
+            if (fields := _new_spec(family, accelerator, spec.image)) is None:
+                continue
+            fields = with_variables(fields, spec.env)
+            fields |= {"keepImage": True} if spec.keep_image and not target.has_old_crds else {}
+            resource = accelerator.resource if accelerator else ""
+            if tolerated := tolerations(spec, target, resource, nodes):
+                fields.setdefault("accelerator", {})["tolerations"] = tolerated
+            if class_name := runtime_class(spec, target, resource, nodes):
+                template = fields.setdefault("podTemplate", {})
+                template.setdefault("spec", {})["runtimeClassName"] = class_name
+            if spec.standby and spec.image:
+                # The supervisor takes the place of an entrypoint that only the image knows.
+                fields["container"].setdefault("command", list(FAMILIES[family].command))
+            kind = (accelerator.product or accelerator.resource) if accelerator else "cpu"
+            kind += f" {accelerator.selector.get(INSTANCE_TYPE, '')}" if accelerator else ""
+            name = "-".join(re.findall("[a-z0-9]+", f"{family} {kind.lower().replace('.com/', ' ')}"))
+            name = name[:54].rstrip("-")
+            if name in taken or spec.image or spec.toleration or spec.runtime_class or spec.env:
+                name += f"-{short_digest(fields, 6)}"
+            if name not in taken:
+                yield {
+                    "apiVersion": names.API_VERSION,
+                    "kind": "InferenceRuntime",
+                    "metadata": {"name": name, **labels},
+                    "spec": fields,
+                }
+
+
+def _kinds(nodes: Sequence[Pool]) -> list[tuple[Accelerator, list[Pool]]]:
+    """Each kind of accelerator with its nodes. Instance types tell those apart that no product label does."""
+    found = [
+        (each, node) for node in nodes for each in node.accelerators.values() if vendor_of(each.resource)
+    ]
+    # A device plugin and a DRA driver on one node would hand out the same devices twice.
+    with_plugin = {node.name for each, node in found if not each.claimed}
+    found = [(each, node) for each, node in found if not (each.claimed and node.name in with_plugin)]
+    products = Counter(resource for resource, _ in {(each.resource, each.product) for each, _ in found})
+    kinds: dict[tuple[str, ...], tuple[Accelerator, list[Pool]]] = {}
+    for each, node in found:
+        selector = each.selector
+        if each.product and not selector and products[each.resource] > 1 and INSTANCE_TYPE in node.labels:
+            selector = {INSTANCE_TYPE: node.labels[INSTANCE_TYPE]}
+        key = (each.resource, each.product, *selector.values())
+        kinds.setdefault(key, (replace(each, selector=selector), []))[1].append(node)
+    return [*kinds.values()]
+
+
+def _new_spec(family: Family, accelerator: Accelerator | None, image: str) -> Object | None:
+    """The family's example, adapted to the hardware; None if no image is known to run there."""
+    fields: Object = runtime_manifest(family)["spec"]
+    container, vendor = fields["container"], vendor_of(accelerator.resource) if accelerator else Vendor.CPU
+    if vendor is Vendor.ASCEND:
+        return None  # its images start differently
+    if image:
+        container["image"] = image
+    elif vendor is Vendor.NVIDIA and (tag := FAMILIES[family].nvidia_tag) is not None:
+        container["image"] = FAMILIES[family].image_variant(container["image"], tag)
+    elif vendor != fields["vendor"]:
+        return None
+    # Each service sets its own context, and another image may not know the example's word for the longest.
+    if FAMILIES[family].settings(CommandLine(args := container.get("args", []))).auto_context:
+        container["args"] = list(without(args, FAMILIES[family].sizing.context.flags))
+    fields["vendor"] = str(vendor)
+    fields.pop("accelerator", None)
+    if accelerator is not None:
+        fields["accelerator"] = _accelerator_spec(accelerator)
+    fields["health"] = health_of(family, start_seconds=START_SECONDS, example_image=not image)
+    return fields
+
+
+def _accelerator_spec(accelerator: Accelerator) -> Object:
+    method = {"method": str(accelerator.method)} if accelerator.method else {}
+    fields = {
+        "deviceClassName" if accelerator.claimed else "resourceName": accelerator.resource,
+        "nodeSelector": dict(accelerator.selector),
+        "sharing": {"timeSliced": True} if accelerator.shares > 1 else method,
+        "scheduler": {"name": "volcano"} if accelerator.resource == VOLCANO_GPU else {},
+    }
+    return {name: value for name, value in fields.items() if value}

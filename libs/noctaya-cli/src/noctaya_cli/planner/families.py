@@ -1,0 +1,167 @@
+"""Which kinds of engine can serve a model, the best first, and what to do if none can."""
+
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
+
+from noctaya_api._shared.engine.description import Format, Model
+from noctaya_api._shared.standby.plan import memory_flag
+from noctaya_api.engine.families import FAMILIES
+from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_api.v1alpha1.task import Task
+
+from noctaya_cli.models.companions import Companions
+from noctaya_cli.models.contents import Contents
+from noctaya_cli.models.describe import describe
+from noctaya_cli.models.describe.checkpoint import checkpoint_format
+from noctaya_cli.models.engines import GGUF_FAMILIES, PROGRAMS, install_command
+from noctaya_cli.models.errors import ModelUnavailable, OptionError
+from noctaya_cli.models.formats import gguf_models, is_shard, some_files
+from noctaya_cli.models.on_disk.ollama_engines import as_loaded
+from noctaya_cli.models.projector import with_projector_note
+from noctaya_cli.planner.spec import ModelSpec
+from noctaya_cli.planner.target import Target
+
+
+def choose_families(spec: ModelSpec, target: Target) -> dict[Family, Model]:
+    """Describe the model as each family that may serve it would load it. Raises OptionError."""
+    contents = spec.files
+    # A cluster ranks its runtimes before their families, and must not choose other weights for that.
+    models = _models_in(contents, spec.engine)[: None if target.is_machine else 1]
+    if spec.task is not None:
+        models = [replace(model, task=spec.task, task_is_certain=True) for model in models]
+    found: dict[Family, Model] = {}
+    for model in models:
+        is_guessed = model.task is None and not target.is_machine
+        for family in _ranked(replace(model, task=Task.GENERATE) if is_guessed else model):
+            found.setdefault(family, model)
+    if spec.engine is not None:
+        found = {spec.engine: _model_for(spec, spec.engine, models, list(found), target)}
+    if not found:
+        remedy = f"; {spec.option('engine')} tries one all the same" * target.is_machine
+        raise OptionError(
+            f"{spec.uri}: no engine serves {models[0].format} weights for the task {models[0].task}{remedy}"
+        )
+    if contents.ollama:
+        # Only Ollama reads its templates, and some of its GGUF files.
+        families = sorted(found, key=lambda family: not FAMILIES[family].imports_gguf)
+        found = {family: as_loaded(contents, found[family], FAMILIES[family]) for family in families}
+    usable = _installed(spec, found, target) if target.is_machine else _with_standby(spec, found, target)
+    # Arguments are written for one engine, so they rule out falling back to another.
+    has_one = spec.engine_args and not spec.runtime
+    added = (spec.companions or Companions()).added_to
+    return {family: added(found[family]) for family in (usable[:1] if has_one else usable)}
+
+
+def may_load(family: Family, spec: ModelSpec) -> bool:
+    """Tell by the names of a model's files whether a family might load it."""
+    if spec.engine or spec.contents is None:
+        return family is spec.engine
+    listing = spec.contents.listing
+    paths = [file.path for file in listing.files]
+    if family in GGUF_FAMILIES:
+        return bool(listing.model_file or gguf_models(paths))
+    return checkpoint_format(paths) is not None
+
+
+def either(families: Sequence[Family], target: Target) -> str:
+    """Name families as alternatives, such as `vllm, sglang or tgi`."""
+    *others, last = map(target.name_of, families)
+    return f"{', '.join(others)} or {last}" if others else last
+
+
+def _model_for(
+    spec: ModelSpec, family: Family, models: Sequence[Model], able: Sequence[Family], target: Target
+) -> Model:
+    """Pick the model for the engine that the user wants. Raises OptionError.
+
+    A user may know better than we do what a new version of an engine serves, but not across formats. A
+    cluster would download the weights first, so there the user may only overrule a guess.
+    """
+    traits = FAMILIES[family]
+    for model in models:
+        has_format = (model.format is Format.GGUF) == (family in GGUF_FAMILIES)
+        guessed = model if model.task_is_certain else replace(model, task=None)
+        may_serve = target.is_machine or family in able or traits.rank(guessed) is not None
+        if has_format and may_serve and (traits.loads_shards or not is_shard(model.model_file)):
+            return model
+    option = f"engine {family}" if spec.from_file else f"--engine {family}"
+    others = f"; {either(able, target)} can" if able else ""
+    raise OptionError(f"{option}: {target.name_of(family)} can't load {spec.uri}{others}")
+
+
+def _with_standby(spec: ModelSpec, found: dict[Family, Model], target: Target) -> list[Family]:
+    """Keep the families that can go on standby, if the model asks for that. Raises OptionError."""
+    if able := [family for family in found if memory_flag(family) or not spec.standby]:
+        return able
+    standby = spec.option("standby")
+    raise OptionError(
+        f"{standby} needs vLLM or SGLang, but {spec.uri} would run on {either(list(found), target)}\n"
+        f"take a Transformers checkpoint, choose with {spec.option('engine')}, or leave {standby} out"
+    )
+
+
+def _installed(spec: ModelSpec, found: dict[Family, Model], target: Target) -> list[Family]:
+    """Keep the families that this machine has. Raises OptionError, which says what to install."""
+    installed = [each.family for each in target.engines]
+    if usable := [family for family in found if family in installed]:
+        return usable
+    contents, families, model = spec.files, list(found), next(iter(found.values()))
+    missing = "none of them is" if len(families) > 1 else "it is not"
+    purpose = "" if model.task in {None, Task.GENERATE} else f" to {model.task}"
+    lines = [
+        f"{contents.label} needs {either(families, target)}{purpose}, and {missing} on PATH.",
+        f"To install {FAMILIES[families[0]].title}: {install_command(families[0], target.pools[0].cards)}",
+    ]
+    as_gguf = Model(format=Format.GGUF, task=model.task)
+    if usable := [family for family in _ranked(as_gguf) if family in installed and not spec.engine]:
+        what = "an unsplit GGUF file" if model.format is Format.GGUF else "a GGUF version of the model"
+        splits = any(FAMILIES[family].loads_shards for family in usable)
+        others = gguf_models(file.path for file in contents.listing.left_out)
+        whole = [file for file in others if splits or not is_shard(file)]
+        example = _file_of(contents, whole[0]) if whole else "hf://ORG/NAME-GGUF:Q4_K_M"
+        lines.append(f"Or give {either(usable, target)} {what}, as in {example}")
+    raise OptionError("\n".join(lines))
+
+
+def _models_in(contents: Contents, wanted: Family | None) -> list[Model]:
+    """The checkpoint and the GGUF model among the files, as far as there are such. Raises OptionError."""
+    listing = contents.listing
+    paths = [file.path for file in listing.files]
+    has_checkpoint = checkpoint_format(paths) is not None
+    ggufs = [listing.model_file] if listing.model_file else gguf_models(paths)
+    if len(ggufs) > 1 and (wanted in GGUF_FAMILIES or not has_checkpoint):
+        raise OptionError(
+            f"{contents.label} has several GGUF files: {some_files(ggufs)}\n"
+            f"Name one, as in {_file_of(contents, ggufs[0])}"
+        )
+    if not (has_checkpoint or ggufs or wanted in {None, *GGUF_FAMILIES}):
+        return [Model(format=Format.TRANSFORMERS, notes=("its format is unknown, so nothing was checked",))]
+    try:
+        models = [describe(listing, prefer_gguf=wanted in GGUF_FAMILIES)]
+    except ModelUnavailable as error:
+        raise OptionError(f"{contents.label}: {error.message}") from error
+    if ggufs and models[0].format is not Format.GGUF:
+        with suppress(ModelUnavailable):
+            models.append(describe(listing, prefer_gguf=True))
+    return [with_projector_note(model, listing) for model in models]
+
+
+def _ranked(model: Model) -> list[Family]:
+    """The families for a model, the best first. For an unknown task, all that load its format."""
+    likely = Task.RERANK if model.is_encoder else Task.GENERATE
+    families: list[Family] = []
+    for task in [model.task] if model.task else [likely, *Task]:
+        ranks = {family: FAMILIES[family].rank(replace(model, task=task)) for family in PROGRAMS}
+        known = {family: rank for family, rank in ranks.items() if rank is not None}
+        families += sorted(known, key=known.__getitem__)
+    return list(dict.fromkeys(families))
+
+
+def _file_of(contents: Contents, file: str) -> str:
+    """The argument that names one file of a repository, bucket or folder."""
+    source = contents.source
+    if source is None or not source.is_hub:
+        return f"{contents.label.rstrip('/')}/{file}"
+    revision = f"@{source.revision}" if source.revision else ""
+    return f"{source.scheme}://{source.repository}/{file}{revision}"

@@ -1,0 +1,303 @@
+"""The LLMService and the InferenceRuntime of a placed model, and the names that lead to it."""
+
+import math
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import replace
+from typing import Any, Final
+
+import yaml
+from noctaya_api import names
+from noctaya_api._shared.engine.description import Launch, Model
+from noctaya_api._shared.gateway.aliases import is_model_name
+from noctaya_api.duration import parse_duration
+from noctaya_api.engine.families import NAME_FLAG
+from noctaya_api.model_source import ModelSourceError, parse_model_source
+from noctaya_api.quantity import canonical_quantity
+
+from noctaya_cli.manifests.runtimes import STALL_TIMEOUT
+from noctaya_cli.models.errors import OptionError
+from noctaya_cli.models.estimate import HOST_SHARE
+from noctaya_cli.models.on_disk.ollama_engines import linking_container
+from noctaya_cli.models.on_disk.ollama_store import SCHEME
+from noctaya_cli.models.templates import in_weights, literal
+from noctaya_cli.planner.arguments import flags_of
+from noctaya_cli.planner.engines import with_variables
+from noctaya_cli.planner.placement import Placement
+from noctaya_cli.planner.spec import ModelSpec
+from noctaya_cli.planner.standby import resident_memory
+from noctaya_cli.planner.target import START_SECONDS, Object, StoredModel, Target, engine_args_of, value_at
+from noctaya_cli.text.sizes import GIB, MIB
+
+DRAIN: Final = "5m"
+_LONGEST_STABILIZATION: Final = "1h"
+_LOAD_BYTES_PER_MINUTE: Final = 6 * GIB
+"""About 100 MB/s: a slow network volume."""
+_LARGEST_POD: Final = 0.95
+"""Of a node's allocatable memory."""
+_SHARED_CPU: Final = 0.6
+"""Of a node's cores: what the Pods that fill its shared accelerators request together."""
+_OFFLOAD_SLACK: Final = 4 * GIB
+"""Engines move whole layers, and so more than the estimate."""
+
+
+def runtime_manifest_for(placement: Placement, launch: Launch) -> Object | None:
+    """Give a new runtime the model's variables, since a service can't set any; None if it exists."""
+    if (manifest := placement.engine.manifest) is None:
+        return None
+    spec, fields, stored = placement.spec, manifest["spec"], placement.spec.files.ollama
+    if placement.engine.build.command and placement.traits.imports_gguf:
+        # An installed engine is given the folder of the weights, which may hold other models too.
+        weights = {"name": "WEIGHTS", "value": in_weights(placement.model.model_file)}
+        env = [weights if each["name"] == weights["name"] else each for each in fields["container"]["env"]]
+        fields = fields | {"container": fields["container"] | {"env": env}}
+    own = {name: _escaped(spec, value) for name, value in spec.env.items()}
+    fields = with_variables(fields, {**launch.env, **own})
+    if stored and placement.model.is_imported:
+        fields = fields | {"container": linking_container(stored, fields["container"])}
+    return manifest | {"spec": fields}
+
+
+def service_manifest(
+    spec: ModelSpec,
+    placement: Placement,
+    launch: Launch,
+    target: Target,
+    *,
+    runtime: str,
+    stored: StoredModel | None,
+) -> Object:
+    """Make the LLMService. `stored` is the service that it will update. Raises OptionError."""
+    model, arguments = placement.model, [_escaped(spec, word) for word in placement.arguments]
+    # The model's files, the engine's flags or a wrapper may leave room for another task.
+    tasks = placement.traits.settings(placement.line).tasks
+    is_certain = model.task_is_certain and placement.engine.takes_flags and tasks <= {model.task}
+    task = model.task if is_certain or (spec.task and not target.is_machine) else None
+    name_args = [] if target.is_machine else _name_args(spec, placement, stored)
+    scaling: Object = {"activationTimeout": f"{START_SECONDS}s", **idle_times(spec, target)}
+    cache: Object = {"prewarm": spec.files.source is not None}
+    if target.is_machine:
+        resources = _machine_resources(spec, placement)
+    else:
+        # Pulling the image of an engine for accelerators takes most of a first start.
+        minutes = (20 if placement.count else 10) + load_minutes(model)
+        scaling = {"min": 0, "max": 1, **scaling, "activationTimeout": f"{minutes}m", "drainTimeout": DRAIN}
+        resources = _pod_resources(placement)
+        cache = _given(size=_cache_size(placement), storageClassName=storage_class(spec, target), **cache)
+    fields = _given(
+        model=_given(source=_source(spec), task=str(task or "")),
+        runtime=_given(name=runtime, argsOverride=[*launch.args, *name_args, *arguments]),
+        resources=resources,
+        scaling=scaling | _given(standby=spec.standby, priority=spec.priority),
+        cache=cache,
+        endpoint=_endpoint(target, stored),
+    )
+    return object_manifest("LLMService", spec.name, spec.namespace, fields, labels=dict(target.labels))
+
+
+def idle_times(spec: ModelSpec, target: Target) -> dict[str, str]:
+    """Return the fields of `scaling` that say how long an idle model stays."""
+    defaults, can_keep_warm = target.defaults, not target.has_old_crds
+    is_warm = can_keep_warm and not spec.standby
+    is_pinned = spec.preload and is_warm and bool(defaults.preloaded_idle_time)
+    if not (idle := spec.sleep_after or (defaults.preloaded_idle_time if is_pinned else defaults.idle_time)):
+        return {}
+    # With standby, the stabilization is the time until the model leaves the device.
+    window = min(idle, defaults.yield_time if is_warm else _LONGEST_STABILIZATION, key=parse_duration)
+    if is_pinned and window == idle:
+        # Only a model that is kept warm beyond its stabilization outlasts the pin of its preload.
+        window = f"{int(parse_duration(idle)) // 2}s"
+    return _given(scaleDownStabilization=window, keepWarm=idle if can_keep_warm and window != idle else "")
+
+
+def storage_class(spec: ModelSpec, target: Target) -> str:
+    """Choose the class that the service has to name; empty for the default. Raises OptionError."""
+    classes, wanted = target.storage_classes, spec.storage_class
+    if "storage classes" in target.unreadable or wanted in classes or (not wanted and any(classes.values())):
+        return wanted
+    if not wanted and len(classes) == 1:
+        return next(iter(classes))
+    if not classes:
+        raise OptionError("the cluster has no StorageClass, so the weights can't be cached; install one")
+    problem = f"there is no StorageClass {wanted}" if wanted else "the cluster has no default StorageClass"
+    raise OptionError(f"{problem}; give --storage-class one of {', '.join(sorted(classes))}")
+
+
+def hub_names(uri: str) -> tuple[str, ...]:
+    """List a model's URI without its scheme, and its repository alone; or its name in Ollama's store."""
+    scheme, separator, whole = uri.partition("://")
+    found = [whole] if scheme + separator == SCHEME else []
+    with suppress(ModelSourceError):
+        if separator and not found and (source := parse_model_source(uri, allow_tags=True)).is_hub:
+            found = [whole, source.repository]
+    return tuple(filter(is_model_name, dict.fromkeys(found)))
+
+
+def hub_aliases(uris: Mapping[str, str]) -> dict[str, tuple[str, ...]]:
+    """Make aliases of the hubs' names, given each service's URI. A full name wins, then the first model."""
+    found, aliases = {service: hub_names(uri) for service, uri in uris.items()}, dict[str, tuple[str, ...]]()
+    for rank in (slice(1), slice(1, None)):
+        for service, own in found.items():
+            aliases |= {
+                alias: (service,) for alias in own[rank] if alias not in uris and alias not in aliases
+            }
+    return aliases
+
+
+def token_secret_name(service: str) -> str:
+    """Name the Secret in which `deploy` stores the user's token."""
+    return f"{service}-hub-token"
+
+
+def load_minutes(model: Model) -> int:
+    """Estimate how long the weights take to read from a slow volume."""
+    return model.weights // _LOAD_BYTES_PER_MINUTE
+
+
+def object_manifest(kind: str, name: str, namespace: str, fields: Object, **metadata: Any) -> Object:
+    """Make an object of Noctaya's API with these fields as its spec."""
+    return {
+        "apiVersion": names.API_VERSION,
+        "kind": kind,
+        "metadata": _given(name=name, namespace=namespace, **metadata),
+        "spec": fields,
+    }
+
+
+def yaml_text(objects: list[Object]) -> str:
+    """Write YAML documents in ASCII, in which no model's file name can reach a terminal unescaped."""
+    return yaml.safe_dump_all(objects, sort_keys=False, width=1000)
+
+
+def _source(spec: ModelSpec) -> Object:
+    """A claim stands for the folder of weights that are on this machine already."""
+    if (source := spec.files.source) is None:
+        return {"uri": f"pvc://{spec.name}"}
+    return _given(
+        uri=spec.uri,
+        endpoint=spec.endpoint or source.endpoint,
+        secretRef=_given(name=spec.secret or (token_secret_name(spec.name) if spec.token else "")),
+        files=_given(include=list(spec.files.include)),
+    )
+
+
+def _endpoint(target: Target, stored: StoredModel | None) -> Object:
+    """Choose a stall timeout and a long queue, except where the stored service has a value of its own."""
+    limits = {"stallTimeout": STALL_TIMEOUT, "maxQueue": target.defaults.max_queue}
+    if stored is None:
+        return limits
+    written, present = (
+        value_at(each, "spec.endpoint", Object()) for each in (stored.written, stored.service)
+    )
+    return {name: value for name, value in limits.items() if name in written or name not in present}
+
+
+def _name_args(spec: ModelSpec, placement: Placement, stored: StoredModel | None) -> list[str]:
+    """Make the flag that adds the hub's names, for an engine that would answer only to the service's."""
+    own = hub_aliases({spec.name: spec.uri})
+    # A file's models get them as aliases, and further names are no reason to restart an engine.
+    if spec.from_file or (stored and own.keys().isdisjoint(engine_args_of(stored.service))):
+        return []
+    if not (own and placement.traits.naming.refuses_others and placement.engine.takes_flags):
+        return []
+    flags = flags_of((*placement.engine.words, *spec.engine_args))
+    stated = [
+        "".join(each.words).replace(" ", "").replace("=", "") for each in flags if each.name == NAME_FLAG
+    ]
+    is_usual = stated == [NAME_FLAG + "{{.Service.Name}}"]
+    return [NAME_FLAG, spec.name, *map(literal, own)] if is_usual else []
+
+
+def _machine_resources(spec: ModelSpec, placement: Placement) -> Object:
+    """State what a run counts the model with. Without accelerators, the machine itself counts as one."""
+    resources: Object = {"accelerators": placement.count or 1}
+    if (size := placement.size) is not None:
+        device, host = (canonical_quantity(f"{each // MIB}Mi") for each in (size.device, size.host))
+        resources |= (
+            {"fraction": {"memory": device}, "memory": host}
+            if size.device
+            else {"fraction": {"memory": host}}
+        )
+    elif spec.standby and placement.accelerator:
+        resources["memory"] = str(resident_memory(placement.sleeping_weights, on_cpu=False))
+    elif spec.standby:
+        resources["memory"] = str(
+            resident_memory(placement.model.weights, on_cpu=True) + placement.fit.choice.cache
+        )
+    return resources
+
+
+def _pod_resources(placement: Placement) -> Object:
+    size, device, count = placement.size, placement.accelerator, placement.count
+    if size is None or device is None:
+        return {"accelerators": count, "cpu": _cpu(placement), "memory": _memory(placement)}
+    # Pods on standby keep their cores while they hold none of the device.
+    part = 1 if placement.sleepers else size.device / max(placement.fit.layout.memories)
+    cores = min(4 * count, _SHARED_CPU * placement.pool.cpu * part * count / device.pods or 1)
+    host = size.host + size.device * count * device.shares_host_memory
+    return {
+        "accelerators": count,
+        "cpu": canonical_quantity(f"{max(1, int(100 * cores)) * 10}m"),
+        "memory": _mebibytes(host),
+        "fraction": {"memory": _mebibytes(size.device)},
+    }
+
+
+def _mebibytes(size: int) -> str:
+    return canonical_quantity(f"{math.ceil(size / MIB)}Mi")
+
+
+def _cpu(placement: Placement) -> str:
+    """A request, not a limit: at most a quarter of the node, so that the Pod finds room."""
+    cores = min(4 * max(1, placement.count), placement.pool.cpu / 4 or 1)
+    return canonical_quantity(max(1, math.floor(4 * cores)) / 4)
+
+
+def _memory(placement: Placement) -> str:
+    node, device, count = placement.pool.memory, placement.accelerator, placement.count
+    fit, stated = placement.fit, placement.spec.memory
+    # A Pod that asks for all of a node's memory would never be scheduled.
+    most = node * _LARGEST_POD if node else math.inf
+    if device is None and stated:
+        return _mebibytes(stated)
+    if device is None:
+        steps = math.ceil(min(fit.estimate.host.total, most) / (256 * MIB))
+        return canonical_quantity(f"{steps * 256}Mi")
+    # Weights pass through the page cache on their way to the device; with less room they only load slower.
+    wanted = 4 * GIB + 4 * GIB * count + min(fit.layout.weights, 16 * GIB * count)
+    # The node's other accelerators need their share of its RAM too.
+    least, share = 12 * GIB * count, node * HOST_SHARE * count / device.pods
+    limit = min(max(share, least), node * HOST_SHARE) if node else least
+    held = min(_held_on_host(placement), most)
+    return (
+        f"{max(1, int(min(wanted, limit) // GIB), math.ceil(held / GIB), placement.standby_memory // GIB)}Gi"
+    )
+
+
+def _held_on_host(placement: Placement) -> int:
+    """Bytes of RAM for a model on accelerators that keeps a part there; 0 for any other."""
+    fit, device = placement.fit, placement.accelerator
+    layout, estimate = fit.layout, fit.estimate
+    if layout.shares_host_memory:
+        capped = int(fit.choice.memory_fraction * sum(layout.memories))
+        return estimate.host.total + max(capped, estimate.main.total)
+    if device and 0 < device.memory < placement.device_memory:
+        # The engine spills by the memory that the device has, whatever --accelerator-memory says.
+        real = tuple(replace(each, memory=device.memory) for each in layout.devices)
+        estimate = replace(layout, devices=real).estimate(fit.context)
+    return estimate.host.total + _OFFLOAD_SLACK if estimate.offloaded > layout.model.input_weights else 0
+
+
+def _cache_size(placement: Placement) -> str:
+    """The weights, a tenth for the file system, and room for compiled code."""
+    traits, size = placement.traits, placement.spec.files.listing.size
+    extra = 4 * GIB if traits.sizing.tensor_parallel.flags else GIB // 2
+    return f"{math.ceil((size * traits.cache_copies * 1.1 + extra) / GIB)}Gi"
+
+
+def _escaped(spec: ModelSpec, text: str) -> str:
+    return text if spec.has_templates else literal(text)
+
+
+def _given(**fields: Any) -> Object:
+    return {name: value for name, value in fields.items() if value}

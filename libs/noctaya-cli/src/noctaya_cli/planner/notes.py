@@ -1,0 +1,201 @@
+"""What was chosen for a model and why, and what may go wrong, for people."""
+
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+from noctaya_api._shared.engine.description import Format, Launch
+from noctaya_api.engine.probes import startup_budget
+from noctaya_api.v1alpha1 import InferenceRuntime
+from noctaya_api.v1alpha1.task import Task
+
+from noctaya_cli.models.estimate import HOST_SHARE
+from noctaya_cli.models.fit_text import fit_rows
+from noctaya_cli.planner.engines import nodes_left
+from noctaya_cli.planner.manifests import load_minutes
+from noctaya_cli.planner.placement import Placement
+from noctaya_cli.planner.target import Object, Target
+from noctaya_cli.text.notes import Level, Note, note, warning
+from noctaya_cli.text.sizes import size_text
+
+NO_STANDBY: Final = "no-standby"
+"""The code of the warning that a model runs without the standby that it asks for."""
+_PURPOSES: Final[Mapping[Task | None, str]] = {
+    Task.GENERATE: "chat",
+    Task.EMBED: "embeddings",
+    Task.RERANK: "reranking",
+    Task.TRANSCRIBE: "transcription",
+}
+
+
+def model_notes(placement: Placement, launch: Launch, service: Object, target: Target) -> Iterator[Note]:
+    """Say what was chosen for a model, and what its files, its engine and its fit leave in doubt."""
+    if target.is_machine:
+        yield note("engine", _machine_text(placement, launch, target))
+        choices = fit_rows(placement.fit)
+    else:
+        choices = _cluster_choices(placement, launch, service["spec"])
+    yield from (Note(Level.CHOICE, code, text) for code, text in choices.items())
+    # On a machine, the download reports what the listing has noted.
+    yield from (note("model", text) for text in placement.spec.files.listing.notes if not target.is_machine)
+    yield from placement.notes
+    yield from (note("model", text) for text in launch.notes)
+    yield from placement.engine.notes
+    yield from (warning("fit", text) for text in placement.fit.warnings)
+
+
+def cluster_notes(placement: Placement, launch: Launch, target: Target, former: str) -> Iterator[Note]:
+    """Say what was assumed or not checked on a cluster. `former` names the service's runtime until now."""
+    engine, runtime, pool = placement.engine, placement.engine.runtime, placement.pool
+    for name, value in () if engine.manifest else launch.env.items():
+        yield note("variable", f"the runtime {runtime.name} lacks {name}={value}, which the model may need")
+    for reason in dict.fromkeys(target.unreadable.values()):
+        parts = ", ".join(what for what, each in target.unreadable.items() if each == reason)
+        yield note("unchecked", f"the cluster's {parts} were not checked: {reason}")
+    if engine.assumed and "nodes" not in target.unreadable:
+        yield note(
+            "no-node", f"no suitable node has {engine.resource} now; the model starts only when one does"
+        )
+    if (budget := startup_budget(runtime)) <= 60 * (minutes := load_minutes(placement.model)):
+        yield note(
+            "slow-start",
+            f"the runtime {runtime.name} restarts an engine that loads for over {budget} s, and from a slow "
+            f"volume these weights take {minutes} minutes; if they do, raise its health.startup",
+        )
+    pods = placement.accelerator.pods if placement.accelerator else 0
+    if 0 < pool.memory < pods // max(1, placement.count) * placement.standby_memory:
+        room = pool.memory // placement.standby_memory
+        yield note(
+            "standby", f"node {pool.name} has {pods} shares, but RAM for only {room} of this size on standby"
+        )
+    if engine.manifest and placement.spec.env:
+        yield note("variable", "`env` is stored in the runtime, which users of other namespaces may read")
+    if left := nodes_left(engine, former, target):
+        where = f"node {left[0]}" + f" and {len(left) - 1} more" * (len(left) > 1)
+        remedy = "if its weights are on a disk there, it won't start until you remove it and deploy again"
+        yield warning("moved", f"the model can no longer run on {where}; {remedy}")
+
+
+def no_standby(reason: str) -> Note:
+    """Warn that a model of this machine runs without the standby that it asks for."""
+    return warning(NO_STANDBY, f"runs without standby: {reason}")
+
+
+def not_resized(name: str, reason: str) -> Note:
+    """Warn that a stored model can't make room."""
+    text = f"{name} can't be resized, so others may not fit beside it: {reason.splitlines()[0]}"
+    return warning("not-resized", text)
+
+
+def unshared_notes(placements: Mapping[str, Placement]) -> Iterator[Note]:
+    """Name the models that can't share their accelerator on a cluster, and say what would let them."""
+    if whole := [name for name, each in placements.items() if each.count and not each.unshared]:
+        yield note(
+            "unshared",
+            f"{', '.join(whole)} can't share by memory here, so each takes a whole device or slice",
+        )
+        yield note(
+            "together",
+            "  to share one by memory, a runtime needs accelerator.sharing.method (HAMi, Volcano's vGPU with "
+            "a memory factor of 1, or DRA with consumable capacity), or time-slicing with `standby`",
+        )
+
+
+def recovery_notes(service: Object, runtime: InferenceRuntime) -> Iterator[Note]:
+    """Say so if nothing would replace the service's engine when it freezes.
+
+    `deploy` adds no probe: in the runtime it would restart the engines of other services, and by default the
+    operator refuses a service's own `podTemplate`. With standby, the supervisor checks the engine.
+    """
+    spec, health = service["spec"], runtime.spec.health
+    containers = ((spec.get("podTemplate") or {}).get("spec") or {}).get("containers") or ()
+    has_probe = (health and health.liveness) or any("livenessProbe" in each for each in containers)
+    if not has_probe and "standby" not in (spec.get("scaling") or {}):
+        yield note(
+            "no-liveness",
+            f"the runtime {runtime.name} has no health.liveness, so a frozen engine is not replaced; "
+            "adding one restarts its engines",
+        )
+
+
+def hardware_text(placement: Placement) -> str:
+    """Name a cluster's accelerators or node, and say how much of their memory counts."""
+    device, node, layout = placement.accelerator, placement.pool, placement.result.layout
+    if device is None:
+        return (
+            f"the CPUs of {node.name} ({HOST_SHARE:.0%} of {size_text(node.memory)})"
+            if node.memory and not (layout and layout.host_is_budget)
+            else "CPUs"
+        )
+    whole = max(device.memory, placement.device_memory)
+    source = device.memory_source if device.memory == whole else "--accelerator-memory"
+    shared = f", shared by {device.shares} Pods" if device.shares > 1 else ""
+    part = layout.available / placement.count / whole if layout else 1
+    counted = f"{part:.0%} of {size_text(whole)}, by {source}{shared}"
+    return f"{placement.count} x {device.product or device.resource} ({counted})"
+
+
+def _machine_text(placement: Placement, launch: Launch, target: Target) -> str:
+    products, accelerator = [device.product for device in placement.fit.choice.devices], placement.accelerator
+    if not products:
+        place = "the CPU"
+    elif not all(products):
+        place = f"{len(products)} of " * bool(accelerator and accelerator.count > 1) + placement.pool.name
+    elif len(products) > 1 and len(set(products)) == 1:
+        place = f"{len(products)} x {products[0]}"
+    else:
+        place = " and ".join(products)
+    purposes = ", ".join(dict.fromkeys(filter(None, (_PURPOSES.get(placement.model.task), *launch.features))))
+    return f"runs with {target.name_of(placement.family)} on {place}" + f", for {purposes}" * bool(purposes)
+
+
+def _cluster_choices(placement: Placement, launch: Launch, fields: Object) -> dict[str, str]:
+    """Describe each choice under its code. `fields` are the service's spec."""
+    spec, engine, fit, model = placement.spec, placement.engine, placement.fit, placement.model
+    listing, resources, scaling = spec.files.listing, fields["resources"], fields["scaling"]
+    kind = "a Transformers checkpoint" if model.task in {None, Task.GENERATE} else _PURPOSES[model.task]
+    reason = (
+        "as asked"
+        if spec.engine or spec.runtime
+        else f"for {'GGUF' if model.format is Format.GGUF else kind}"
+    )
+    if launch.features:
+        reason += f"; with {', '.join(launch.features)}"
+    origin = "new" if engine.manifest else "already in the cluster"
+    files = f"{len(listing.files)} file{'s' * (len(listing.files) != 1)}"
+    hardware = hardware_text(placement)
+    if fit.layout.available:
+        hardware = f"{size_text(fit.layout.available)} on {hardware}"
+    if not placement.count and spec.accelerators is None and not spec.runtime:
+        hardware += "; no accelerator is usable"
+    window, warm = scaling["scaleDownStabilization"], "" if spec.standby else scaling.get("keepWarm")
+    rows = {
+        "model": f"{spec.uri}: {size_text(listing.size)} in {files}",
+        "engine": f"{placement.family}, {reason}",
+        "runtime": f"{fields['runtime']['name']}, {origin}: {engine.runtime.spec.container.image}",
+        "available": hardware,
+        **fit_rows(fit),
+        "pod": f"{resources['cpu']} CPU, {resources['memory']} of RAM; a cache of {fields['cache']['size']}",
+        "timeouts": f"{scaling['activationTimeout']} to start; {scaling['drainTimeout']} to drain; "
+        f"{'on standby' if spec.standby else 'asleep'} after {warm or window} idle",
+    }
+    if warm:
+        rows["timeouts"] += f", or after {window} if any Pod needs its room"
+    if placement.size:
+        keeper = engine.method or "time-slicing with standby"
+        rows["share"] = f"{size_text(placement.size.device)} of each accelerator, through {keeper}"
+    if not engine.takes_flags:
+        rows["context"] = "as the runtime and the engine set it"
+    if spec.standby:
+        rows["standby"] = f"experimental; {_standby_text(placement)}"
+    return rows
+
+
+def _standby_text(placement: Placement) -> str:
+    text = f"in RAM until {placement.spec.standby} after the last request"
+    if placement.size or not placement.sleepers:
+        return text
+    whole = max(placement.device_memory, placement.accelerator.memory if placement.accelerator else 0)
+    others = f"{placement.sleepers} other model{'s' * (placement.sleepers > 1)}"
+    which = "each" if placement.count > 1 else "the"
+    left = whole - placement.fit.layout.available // max(1, placement.count)
+    return f"{text}; {size_text(left)} of {which} device are left for {others}"

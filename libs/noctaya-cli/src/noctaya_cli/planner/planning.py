@@ -1,0 +1,298 @@
+"""The one way from specs to manifests: choose an engine, fit, size beside the others, write, and check."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+
+from noctaya_api._shared.engine.description import Model
+from noctaya_api._shared.standby.plan import memory_flag, standby_notes, standby_problems
+from noctaya_api.engine.storage import cluster_storage
+from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
+from noctaya_api.v1alpha1.inference_runtime import Family
+from pydantic import ValidationError
+
+from noctaya_cli.manifests.mistakes import likely_mistakes
+from noctaya_cli.manifests.rendering import PlanError, resolve_engine, resolve_source
+from noctaya_cli.models.errors import PER_MODEL, OptionError
+from noctaya_cli.planner.choice import choose_placement
+from noctaya_cli.planner.families import choose_families
+from noctaya_cli.planner.manifests import runtime_manifest_for, service_manifest
+from noctaya_cli.planner.notes import (
+    cluster_notes,
+    model_notes,
+    no_standby,
+    not_resized,
+    recovery_notes,
+    unshared_notes,
+)
+from noctaya_cli.planner.placement import Placement, beside_sleepers
+from noctaya_cli.planner.sizing import as_stored, size_models, stand_in, with_stated_size
+from noctaya_cli.planner.spec import ModelSpec, short_digest
+from noctaya_cli.planner.standby import NoStandby
+from noctaya_cli.planner.target import Object, StoredModel, Target, value_at
+from noctaya_cli.text.notes import Level, Note, note
+
+
+@dataclass(frozen=True, kw_only=True)
+class PlannedModel:
+    """The objects that serve one model, and what to tell its user."""
+
+    spec: ModelSpec
+    alone: Placement
+    """As it would run by itself. A later plan starts from this."""
+    sized: Placement
+    """With its part of the memory."""
+    placement: Placement
+    """As the objects have it, with room for other models on standby."""
+    service: LLMService
+    runtime: InferenceRuntime
+    manifest: Object
+    """The service as it is to be written."""
+    new_runtime: Object | None
+    """The runtime as it is to be written; None if it exists."""
+    notes: tuple[Note, ...]
+
+
+@dataclass(frozen=True, kw_only=True)
+class Plan:
+    """What becomes of each model, by the name of its service."""
+
+    models: Mapping[str, PlannedModel] = field(default_factory=dict)
+    """Those to serve or write. A model of the previous plan that fails now is here as it was."""
+    failures: Mapping[str, str] = field(default_factory=dict)
+    """Why each spec can't be served as it is."""
+    stored: Mapping[str, StoredModel] = field(default_factory=dict)
+    """The services that a cluster has. Those that stay as they are have no entry in `models`."""
+    notes: tuple[Note, ...] = ()
+    """On several models."""
+    may_sleep: int = 0
+    """The most models that could have standby so far. If it fell, the others would restart."""
+
+
+def plan(specs: Sequence[ModelSpec], target: Target, previous: Plan | None = None) -> Plan:
+    """Plan models that were looked up. What `previous` has is fitted again only if its spec has changed.
+
+    One model's failure stops no other. Raises OptionError only for a mistake that concerns all.
+    """
+    previous, wanted = previous or Plan(), {spec.name: spec for spec in specs}
+    alone, failures = _place_all(specs, target, previous)
+    while True:
+        # A model that fails keeps what it had.
+        kept = {name: previous.models[name] for name in failures if name in previous.models}
+        alone |= {name: model.alone for name, model in kept.items()}
+        current = {name: kept[name].spec if name in kept else spec for name, spec in wanted.items()}
+        result = _size_and_write(current, alone, target, previous)
+        if not (new := {name: reason for name, reason in result.failures.items() if name not in failures}):
+            break
+        # The others are sized again, without the room that these would have taken.
+        failures |= new
+        alone = {name: each for name, each in alone.items() if name not in new}
+    # A stored model that could not be placed matters only if it may be in the way.
+    current_services = _current(previous)
+    stay = {name: failures.pop(name) for name in current_services if name in failures}
+    is_shared = any(alone[name].unshared for name in alone.keys() - current_services.keys())
+    warnings = (not_resized(name, reason) for name, reason in stay.items() if is_shared)
+    failures = {name: failures[name] for name in wanted if name in failures}
+    return replace(result, failures=failures, notes=(*warnings, *result.notes))
+
+
+def _current(previous: Plan) -> dict[str, Object]:
+    return {name: each.service for name, each in previous.stored.items() if each.is_current}
+
+
+def _place_all(
+    specs: Sequence[ModelSpec], target: Target, previous: Plan
+) -> tuple[dict[str, Placement], dict[str, str]]:
+    """Place each model as if it were alone, and return the reasons of those that can't be placed."""
+    placed, failures, choices = dict[str, Placement](), dict[str, str](), dict[str, dict[Family, Model]]()
+    for spec in specs:
+        if (before := previous.models.get(spec.name)) and _for_fit(before.spec) == _for_fit(spec):
+            placed[spec.name] = before.alone
+            continue
+        try:
+            choices[spec.name] = choose_families(spec, target)
+        except OptionError as error:
+            failures[spec.name] = str(error)
+    # The models of a command line all get its arguments.
+    firsts = {name: next(iter(each.items())) for name, each in choices.items()}
+    firsts |= {name: (each.family, each.model) for name, each in placed.items()}
+    together = [
+        firsts[spec.name] for spec in specs if spec.engine_args and not spec.from_file and spec.name in firsts
+    ]
+    if len(programs := sorted({target.name_of(family) for family, _ in together})) > 1:
+        raise OptionError(f"the arguments after -- would go to {' and '.join(programs)}. {PER_MODEL}")
+    shared_tasks = {model.task for _, model in together}
+    for spec in (each for each in specs if each.name in choices):
+        stored, tasks = (
+            previous.stored.get(spec.name),
+            {firsts[spec.name][1].task} if spec.from_file else shared_tasks,
+        )
+        former = _runtime_of(stored) if spec.from_file else ""
+        try:
+            best = choose_placement(spec, choices[spec.name], target, tasks=tasks, former=former)
+            best = with_stated_size(best, target)
+        except OptionError as error:
+            failures[spec.name] = str(error)
+            continue
+        # Another runtime may select other nodes than the one that has the model's weights.
+        if stored and stored.is_current and best.engine.runtime.name != former:
+            failures[spec.name] = f"it stays on the runtime {former}; to move it, remove it and deploy again"
+        else:
+            placed[spec.name] = best
+    return placed, failures
+
+
+def _for_fit(spec: ModelSpec) -> tuple[ModelSpec, bool]:
+    """Leave out the settings that don't change a model's fit."""
+    return replace(spec, sleep_after="", standby="", preload=False, priority=0), bool(spec.standby)
+
+
+def _runtime_of(stored: StoredModel | None) -> str:
+    return value_at(stored.service, "spec.runtime.name", "") if stored else ""
+
+
+def _size_and_write(
+    specs: Mapping[str, ModelSpec], placed: Mapping[str, Placement], target: Target, previous: Plan
+) -> Plan:
+    """Size the placed models together, and write the objects of each that is new or has changed."""
+    current, alone, before = _current(previous), dict[str, Placement](), dict[str, Placement]()
+    for name in specs:
+        each = placed.get(name) or (
+            stand_in(current[name], placed.values(), target) if name in current else None
+        )
+        if each is None:
+            continue
+        alone[name] = each
+        if name in current:
+            before[name] = as_stored(each, current[name])
+        elif (model := previous.models.get(name)) and model.alone is each:
+            before[name] = model.sized
+    sized, notes = size_models(alone, before, target)
+    if len(specs) > 1 and not target.is_machine:
+        notes[:0] = unshared_notes({name: each for name, each in alone.items() if name not in current})
+    may_sleep = target.other_services + sum(bool(memory_flag(each.family)) for each in alone.values())
+    result = Plan(stored=previous.stored, notes=tuple(notes), may_sleep=max(may_sleep, previous.may_sleep))
+    resized = [
+        name for name in sized if name in current and name in placed and sized[name].size != before[name].size
+    ]
+    models, failures, runtimes = dict[str, PlannedModel](), dict[str, str](), dict[str, Object]()
+    # Models that make room are written first.
+    for name in (*resized, *(name for name in sized if name not in current)):
+        spec, model = specs[name], previous.models.get(name)
+        has_same_room = not spec.standby or result.may_sleep == previous.may_sleep
+        try:
+            if not (model and model.sized is sized[name] and model.spec == spec and has_same_room):
+                model = replace(_with_standby(spec, sized[name], target, result, runtimes), alone=alone[name])
+            models[name] = model
+        except OptionError as error:
+            failures[name] = str(error)
+    return replace(result, models=models, failures=failures)
+
+
+def _with_standby(
+    spec: ModelSpec,
+    sized: Placement,
+    target: Target,
+    whole: Plan,
+    runtimes: dict[str, Object],
+) -> PlannedModel:
+    """Write a model's objects. On a machine, a model that can't have its standby runs without."""
+    stored = whole.stored.get(spec.name)
+    if not (spec.standby and target.is_machine):
+        return _write(spec, sized, target, stored, runtimes)
+    try:
+        placement, said = beside_sleepers(sized, target, max(0, whole.may_sleep - 1))
+        model = _write(spec, placement, target, stored, runtimes)
+    except NoStandby as reason:
+        model = _write(replace(spec, standby=""), sized, target, stored, runtimes)
+        said = no_standby(str(reason))
+    return replace(model, spec=spec, sized=sized, notes=(*model.notes, said))
+
+
+def _write(
+    spec: ModelSpec,
+    placement: Placement,
+    target: Target,
+    stored: StoredModel | None,
+    runtimes: dict[str, Object],
+) -> PlannedModel:
+    """Write and check the objects of a placement. Raises OptionError and NoStandby.
+
+    `runtimes` collects the plan's new runtimes by name, since on a cluster two that differ need two names.
+    """
+    launch, runtime = placement.launch(), placement.engine.runtime
+    new, name = runtime_manifest_for(placement, launch), runtime.name
+    if new and not target.is_machine and runtimes.setdefault(name, new) != new:
+        name = f"{name[:54]}-{short_digest(new, 6)}"
+        new = new | {"metadata": new["metadata"] | {"name": name}}
+    manifest = service_manifest(spec, placement, launch, target, runtime=name, stored=stored)
+    notes = list(model_notes(placement, launch, manifest, target))
+    try:
+        service = LLMService.model_validate(manifest)
+        runtime = (
+            runtime
+            if new is None or new == placement.engine.manifest
+            else InferenceRuntime.model_validate(new)
+        )
+    except ValidationError as error:
+        raise OptionError(f"its settings can't be used: {error.errors()[0]['msg']}") from None
+    checked = list(_check(spec, service, runtime, placement, target))
+    if not target.is_machine:
+        notes += cluster_notes(placement, launch, target, _runtime_of(stored))
+        notes += (*recovery_notes(manifest, runtime), *checked, *spec.notes)
+        if not target.has_old_crds and _keeps_kernels(service, placement, stored):
+            manifest["spec"]["cache"]["kernels"] = True
+    return PlannedModel(
+        spec=spec,
+        alone=placement,
+        sized=placement,
+        placement=placement,
+        service=service,
+        runtime=runtime,
+        manifest=manifest,
+        new_runtime=new,
+        notes=tuple(sorted(dict.fromkeys(notes), key=lambda each: each.level is Level.WARNING)),
+    )
+
+
+def _check(
+    spec: ModelSpec, service: LLMService, runtime: InferenceRuntime, placement: Placement, target: Target
+) -> Iterator[Note]:
+    """Refuse what `noctaya validate` would, and note its warnings. A run gives those itself."""
+    local = target.is_machine
+    problems = standby_problems(service, runtime, local=local)
+    if problems and local:
+        raise NoStandby("; ".join(f"{each.field}: {each.message}" for each in problems))
+    try:
+        storage = cluster_storage(service, runtime, resolve_source(service))
+        engine = resolve_engine(service, runtime, storage, local=local)
+    except PlanError as error:
+        raise OptionError(error.message if local else str(error)) from error
+    if problems:
+        owners = {True: f"the runtime {runtime.name}", False: "the service"}
+        lines = (f"  {each.field} of {owners[each.of_runtime]}: {each.message}" for each in problems)
+        raise OptionError(
+            "\n".join((f"{spec.option('standby')} can't work like this; nothing was created", *lines))
+        )
+    if local:
+        return
+    yield from (note("mistake", text) for text in likely_mistakes(service, runtime, engine))
+    yield from (note("standby", text) for text in standby_notes(service, runtime, local=False))
+    if (drain := engine.drain) is None:
+        yield note(
+            "drain",
+            f"the runtime {runtime.name} has no lifecycle.preStopDrain, so a stop cuts running answers",
+        )
+    elif placement.count and not (drain.watch or drain.finish):
+        yield note(
+            "drain",
+            f"each stop holds the accelerator for {drain.wait} s, even when idle, while other models wait; "
+            "if the image has a shell, set the runtime's spec.lifecycle.shell: true",
+        )
+
+
+def _keeps_kernels(service: LLMService, placement: Placement, stored: StoredModel | None) -> bool:
+    """Tell whether the engine compiles for an accelerator and can write to a new cache."""
+    if stored:
+        return value_at(stored.service, "spec.cache.kernels", default=False)
+    storage = cluster_storage(service, placement.engine.runtime, resolve_source(service))
+    return bool(placement.count and placement.traits.compile_cache_variable and storage.permitted)

@@ -1,0 +1,224 @@
+"""Where models are to run, as data: pools of devices, engines, and what differs on purpose."""
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import Any, Final, TypeVar
+
+from noctaya_api._shared.engine.description import Build
+from noctaya_api._shared.standby.plan import SLEEPER_BYTES
+from noctaya_api.engine.families import FAMILIES, EngineTraits
+from noctaya_api.v1alpha1 import InferenceRuntime
+from noctaya_api.v1alpha1.inference_runtime import Family, SharingMethod
+from noctaya_api.v1alpha1.vendor import Vendor
+
+from noctaya_cli.manifests.runtimes import runtime_manifest
+from noctaya_cli.models.engines import PROGRAMS
+from noctaya_cli.models.nodes import Pool
+from noctaya_cli.models.size import Capacity, Demand
+from noctaya_cli.text.notes import Note
+from noctaya_cli.text.sizes import GIB
+
+Object = dict[str, Any]
+T = TypeVar("T")
+DRA_DEVICES: Final = "DRA devices"
+START_SECONDS: Final = 1800
+"""For an engine to load. Large weights from a slow disk, and vLLM's first compilation, take that long."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Defaults:
+    """The values in which a machine and a cluster differ on purpose. Times are durations, sizes bytes."""
+
+    idle_time: str
+    """For a model of the command line; empty for the API's 5 minutes. A models file has 1h everywhere."""
+    preloaded_idle_time: str
+    """The same after a preload that pins the model for a while; empty if a preload needs no pin."""
+    yield_time: str
+    """After so much idle time, a model that stays longer is only kept warm."""
+    max_queue: int
+    """Requests that wait or run. Chat programs send a document's parts at once, and don't retry a 429."""
+    sleeper_bytes: int
+    """What an engine on standby leaves on its accelerator."""
+    driver_bytes: int
+    """What the engine that is awake leaves to the driver and to a desktop."""
+    largest_share: float
+    """The most of an accelerator that an engine with standby gets."""
+    host_slack: int
+    """The most RAM that a model with a size gets beyond its estimate."""
+
+
+MACHINE: Final = Defaults(
+    idle_time="",
+    preloaded_idle_time="",
+    yield_time="1h",
+    max_queue=4096,  # the gateway's budget for bodies bounds their bytes
+    sleeper_bytes=SLEEPER_BYTES,
+    driver_bytes=GIB,
+    largest_share=0.9,
+    host_slack=0,
+)
+CLUSTER: Final = Defaults(
+    idle_time="10m",
+    preloaded_idle_time="1h",
+    yield_time="10m",
+    max_queue=1024,  # llama-server needs a thread for each request, and one for the Pod's liveness probe
+    sleeper_bytes=2 * 10**9,
+    driver_bytes=0,
+    largest_share=1,
+    host_slack=8 * GIB,  # for loading and compiling, as a Pod that exceeds its limit is killed
+)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Engine:
+    """An installed program or an image, as a runtime, with the pools in which it can run."""
+
+    runtime: InferenceRuntime
+    build: Build
+    manifest: Object | None = None
+    """Of a runtime that does not exist yet."""
+    pools: tuple[Pool, ...] = ()
+    assumed: bool = False
+    """Whether the only pool is one that the user's options describe."""
+    shares_memory: bool = False
+    """Whether the model can get a part of a device by its size."""
+    notes: tuple[Note, ...] = ()
+    """On what may keep the engine from its accelerators."""
+
+    @property
+    def family(self) -> Family:
+        """The kind of engine."""
+        return self.runtime.spec.family
+
+    @property
+    def traits(self) -> EngineTraits:
+        """The family's facts."""
+        return FAMILIES[self.family]
+
+    @property
+    def resource(self) -> str:
+        """The name of its DeviceClass or extended resource; empty on CPUs."""
+        spec = self.runtime.spec
+        name = spec.accelerator.device_class_name or spec.accelerator.resource_name
+        return name if name and spec.vendor is not Vendor.CPU else ""
+
+    @property
+    def method(self) -> SharingMethod | None:
+        """What divides its devices by memory."""
+        sharing = self.runtime.spec.accelerator.sharing
+        return sharing.method if sharing else None
+
+    @property
+    def is_virtual(self) -> bool:
+        """Whether it sees only its part of a device, as if that were the whole."""
+        return self.method in {SharingMethod.HAMI, SharingMethod.VOLCANO}
+
+    @property
+    def words(self) -> tuple[str, ...]:
+        """The runtime's command line."""
+        return (*self.runtime.spec.container.command, *self.runtime.spec.container.args)
+
+    @cached_property
+    def takes_flags(self) -> bool:
+        """Whether a service's arguments reach the family's own program, and not a script or a wrapper."""
+        command, program = list(self.runtime.spec.container.command), self.traits.program
+        if self.family is Family.CUSTOM:
+            return False
+        if self.manifest or command in (
+            [],
+            runtime_manifest(self.family)["spec"]["container"].get("command"),
+        ):
+            return True
+        is_script = any(re.fullmatch("-[elux]*c", word) for word in command)
+        return not is_script and program is not None and program.search(" ".join(self.words)) is not None
+
+
+def image_engine(runtime: InferenceRuntime, manifest: Object | None = None) -> Engine:
+    """Describe a cluster's runtime, whose image's tag says what it can do."""
+    build = FAMILIES[runtime.spec.family].image_build(runtime.spec.container.image)
+    return Engine(runtime=runtime, build=build, manifest=manifest)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Target:
+    """A cluster as far as the user may read it, or this machine, which is one pool."""
+
+    pools: tuple[Pool, ...] = ()
+    engines: tuple[Engine, ...] = ()
+    """The installed programs, or the cluster's runtimes. Only a cluster can get further ones."""
+    is_machine: bool = False
+
+    # What only a machine has.
+    environment: Mapping[str, str] = field(default_factory=dict)
+    """The variables that its engines inherit."""
+    capacity: Capacity | None = None
+    """The memory that models share by their sizes; None if they take whole accelerators."""
+    may_grow: bool = False
+    """Whether an edit may add models, so that even a lone model leaves the memory that it has no use for."""
+    shares_cards: bool = False
+    """Whether more models may run at once than there are cards."""
+    residents: int | None = None
+    """How many models with standby an accelerator may have; None for as many as fit."""
+    other_services: int = 0
+    """How many services of manifests run beside the models."""
+    other_residents: int = 0
+    """How many of those have standby."""
+    other_demands: tuple[Demand, ...] = ()
+    """What those take."""
+
+    # What only a cluster has.
+    labels: Mapping[str, str] = field(default_factory=dict)
+    """By which the command's LLMGateway selects its services."""
+    storage_classes: Mapping[str, bool] = field(default_factory=dict)
+    """Whether each is a default."""
+    runtime_classes: frozenset[str] | None = None
+    """None if they were not listed."""
+    unreadable: Mapping[str, str] = field(default_factory=dict)
+    """Why `nodes`, `runtimes`, `DRA devices` or `storage classes` could not be listed."""
+    missing: tuple[str, ...] = ()
+    """What is not installed, each with its remedy."""
+    has_cluster: bool = True
+    """False for a dry run on a machine that is set up for no cluster."""
+    has_old_crds: bool = False
+    """Whether the CRDs lack keepWarm, keepImage, deviceClassName and sharing.method."""
+    may_add_sharing: bool = True
+    """Whether the user may create a runtime that shares by memory, where the existing ones don't."""
+
+    @property
+    def defaults(self) -> Defaults:
+        """The values for this kind of target."""
+        return MACHINE if self.is_machine else CLUSTER
+
+    def engine(self, name: str) -> Engine | None:
+        """Find the engine whose runtime has this name."""
+        return next((each for each in self.engines if each.runtime.name == name), None)
+
+    def name_of(self, family: Family) -> str:
+        """Name a family as its user knows it: by its program, or as in a runtime."""
+        return PROGRAMS[family] if self.is_machine else str(family)
+
+
+@dataclass(frozen=True, kw_only=True)
+class StoredModel:
+    """A service that a cluster has already, and that the plan may update."""
+
+    service: Object
+    written: Object
+    """Its fields as `deploy` last wrote them."""
+    is_current: bool = False
+    """Whether it was made from the same spec. It then stays as it is, unless it must make room."""
+
+
+def value_at(obj: Mapping[str, Any], path: str, default: T) -> T:
+    """Return the value at a dotted path; `default` if there is none of its type."""
+    value: Any = obj
+    for name in path.split("."):
+        value = value.get(name) if isinstance(value, Mapping) else None
+    return value if isinstance(value, type(default)) else default
+
+
+def engine_args_of(service: Object) -> list[str]:
+    """List the arguments that a service appends to its runtime's."""
+    return [str(word) for word in value_at(service, "spec.runtime.argsOverride", list[object]())]
