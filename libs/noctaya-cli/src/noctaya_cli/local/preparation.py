@@ -2,9 +2,10 @@
 
 import os
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from itertools import pairwise
 from pathlib import Path
 from typing import Final
@@ -101,12 +102,13 @@ def with_arguments(
 
 def plan_entry(file: ModelsFile, entry: Entry, environment: Mapping[str, str]) -> list[ServicePlan]:
     """Plan the newest version of an entry's models, without the file's others. Raises OptionError."""
-    hardware, written = detect_hardware(environment), load_manifests([])
+    detect = partial(detect_hardware, environment)
+    hardware, written = detect(), load_manifests([])
     if any(run.live for run in read_runs()):  # its engines would pass for other programs
         hardware = replace(hardware, cards=tuple(replace(card, free_memory=0) for card in hardware.cards))
     options = RunOptions(files=[], models_file=file.path)
     lineup = Lineup(
-        machine=MachineReader(options, hardware, environment),
+        machine=MachineReader(options, hardware, environment, detect=detect),
         asked=options,
         defaults=ModelSpec(uri="", name=""),
         lookups=Lookups(newest=True),
@@ -115,9 +117,21 @@ def plan_entry(file: ModelsFile, entry: Entry, environment: Mapping[str, str]) -
     if not lineup.plan.models:
         stay = ["the newest version can't be used, so the earlier weights stay"] * lineup.lookups.has_updates
         raise OptionError("\n".join((*reasons, *stay)))
-    *plans, last = plan_run(written, _on_machine(options, lineup, written), path=environment["PATH"])
+    *plans, last = plan_run(written, _on_machine(options, lineup), path=environment["PATH"])
     warnings = (warning("left-out", f"left out: {each}") for each in reasons)
     return [*plans, replace(last, notes=(*last.notes, *warnings))]
+
+
+def on_hardware(options: RunOptions, hardware: Hardware, running: Collection[str]) -> RunOptions:
+    """Plan a run's given models anew for other devices, except the `running`. Raises OptionError."""
+    lineup = options.lineup
+    assert isinstance(lineup, Lineup)
+    old = lineup.machine
+    machine = MachineReader(
+        lineup.asked, hardware, old.environment, detect=old.detect, standby=old.has_standby
+    )
+    asked = replace(options, accelerators=options.asked_accelerators)
+    return _on_machine(asked, lineup.on_machine(machine, running))
 
 
 def _stray_model(arguments: Sequence[str]) -> str:
@@ -159,9 +173,9 @@ def _with_models(
     specs, optional, left_out = _look_up(models, defaults, taken.union(file.aliases if file else ()))
     standby = bool(options.standby) or _has_standby(written) or any(each.settings.standby for each in entries)
     may_be_gguf = file is not None or any(may_load(each, spec) for spec in specs for each in GGUF_FAMILIES)
-    hardware = detect_hardware(environment, standby=standby, asks_engine=may_be_gguf)
+    detect = partial(detect_hardware, environment, standby=standby, asks_engine=may_be_gguf)
     lineup = Lineup(
-        machine=MachineReader(options, hardware, environment),
+        machine=MachineReader(options, detect(), environment, detect=detect, standby=standby),
         asked=replace(options, left_out=left_out),
         defaults=defaults,
         given=tuple(specs),
@@ -176,7 +190,7 @@ def _with_models(
     # Only a models file is read again, so the command line's models that fail now stay out.
     served = tuple(spec for spec in specs if spec.name not in failures)
     lineup = replace(lineup, given=served, asked=replace(options, left_out=left_out | failures))
-    return _on_machine(options, lineup, written, standby=standby)
+    return _on_machine(options, lineup)
 
 
 def _look_up(
@@ -201,11 +215,10 @@ def _look_up(
     return specs, optional, left_out
 
 
-def _on_machine(
-    options: RunOptions, lineup: Lineup, written: Manifests, *, standby: bool = False
-) -> RunOptions:
+def _on_machine(options: RunOptions, lineup: Lineup) -> RunOptions:
     """Return the options with the lineup, and with the accelerators and the memory that its models share."""
     hardware, placements = lineup.machine.hardware, [each.alone for each in lineup.plan.models.values()]
+    written, standby = lineup.written, lineup.machine.has_standby
     count = _usable(options, hardware, shares=not (standby or any(map(_claims_memory, placements))))
     # A display card that no model uses does not limit the residents of the others.
     memories = [device.memory for each in placements for device in each.fit.choice.devices]
@@ -213,7 +226,7 @@ def _on_machine(
         hardware = replace(hardware, memory=min(memories))
     counted = _with_hardware(options, hardware, count)
     counted = replace(counted, capacity=lineup.machine.capacity, shell=frozenset(lineup.machine.environment))
-    return lineup.applied_to(replace(counted, engine_key=new_engine_key(options)))
+    return lineup.applied_to(replace(counted, engine_key=options.engine_key or new_engine_key(options)))
 
 
 def _counted_for_manifests(options: RunOptions, environment: Mapping[str, str]) -> RunOptions:

@@ -12,13 +12,14 @@ from pathlib import Path
 from noctaya_api.manifests import ManifestError
 from rich.console import Console
 
+from noctaya_cli.local.device_watch import DeviceWatch
 from noctaya_cli.local.display.view import LiveView, PlainLines
 from noctaya_cli.local.embedded import Embedded, Job
 from noctaya_cli.local.events import RUN, EventFile, EventKind, EventLog
 from noctaya_cli.local.gateway.process import Gateway, GatewayFailed, make_gateway
 from noctaya_cli.local.lookout import Lookout
 from noctaya_cli.local.machine import Machine, make_run_directory, state_directory
-from noctaya_cli.local.memory.watch import make_watch
+from noctaya_cli.local.memory.watch import MemoryWatch, make_reader, make_watch
 from noctaya_cli.local.open_files import allow_open_files
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.engine_key import write_engine_key
@@ -133,15 +134,20 @@ async def run_plans(
         lookout = Lookout(fleet.resting, gateway=gateway, directory=directory)
         beside: list[Job] = [job.run for job in (rotation, watch, lookout) if job is not None]
         beside.append(partial(preload, fleet, rotation, events, follows=options.models_file is not None))
-        plan = partial(make_plans, path=environment["PATH"])
         reloader = Reloader(
-            options, fleet, snapshot=snapshot, plan=plan, take_up=gateway.take_up, events=events
+            options,
+            fleet,
+            snapshot=snapshot,
+            plan=partial(make_plans, path=environment["PATH"]),
+            take_up=gateway.take_up,
+            events=events,
         )
         if not can_be_read_again(options.files):
             text = "manifests come from a pipe, so edits take effect only when you start the run again"
             events.emit(EventKind.NOTE, {"text": text}, service=RUN)
         elif options.watched:
             beside.append(reloader.run)
+        beside += watch_devices(rotation, watch, reloader, environment)
 
         def stopping() -> None:
             if rotation is not None:
@@ -168,6 +174,20 @@ async def run_plans(
         for job in background:
             stack.push_async_callback(cancel, asyncio.create_task(job()))
         await Embedded(fleet, gateway=gateway, stopping=stopping, beside=beside).run()
+
+
+def watch_devices(
+    rotation: Rotation | None, memory: MemoryWatch | None, reloader: Reloader, environment: dict[str, str]
+) -> list[Job]:
+    """Make the job that reads the accelerators again, if the run has given models and can plan them anew."""
+    if rotation is None or reloader.options.lineup is None or not can_be_read_again(reloader.options.files):
+        return []
+
+    def recounted(options: RunOptions) -> None:
+        if memory is not None:
+            memory.read = make_reader(options, rotation, environment)
+
+    return [DeviceWatch(rotation, reloader, recounted=recounted).run]
 
 
 def announce(

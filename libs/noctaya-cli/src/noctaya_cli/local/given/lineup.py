@@ -41,7 +41,14 @@ class Lineup:
     """The command line's options for models."""
     given: tuple[ModelSpec, ...] = ()
     """The command line's models."""
+    file: ModelsFile | None = None
+    written: Manifests = field(default_factory=lambda: load_manifests([]))
+    """The manifests that run beside the models."""
+    specs: tuple[ModelSpec, ...] = ()
+    """Of the file's models, as they were last planned."""
     sources: Sources = field(default_factory=dict)
+    problems: Mapping[str, tuple[str, str]] = field(default_factory=dict)
+    """The place and the reason of each source that names no model."""
     plan: Plan = field(default_factory=Plan)
     left_out: Mapping[str, str] = field(default_factory=dict)
     aliases: Targets = field(default_factory=dict)
@@ -82,7 +89,7 @@ class Lineup:
         sources, problems = self._sources(file, entries or file.entries, others) if file else ({}, {})
         check_open_files(len(sources) + len(others))  # before seconds of planning
         listings = self.lookups.read([model for _, model in sources.values()], wait=wait)
-        specs = list(self.given)
+        specs: list[ModelSpec] = []
         for (entry, model), found in zip(sources.values(), listings, strict=True):
             assert file is not None
             spec = entry_spec(self.defaults, settings_here(file, entry), uri=model.label, name=model.name)
@@ -90,22 +97,41 @@ class Lineup:
                 specs.append(replace(spec, problem=problems[model.name][1]))
             else:
                 specs.append(self._with_contents(spec, model, found))
-        result = self.machine.plan(specs, written, self.plan)
-        left_out = {
-            **self.asked.left_out,
-            **{name: f"{place}: {text}" for name, (place, text) in problems.items()},
+        lineup = replace(
+            self, file=file, written=written, specs=tuple(specs), sources=sources, problems=problems
+        )
+        return lineup._with_plan(lineup._make_plan(self.plan))
+
+    def on_machine(self, machine: MachineReader, running: Collection[str]) -> "Lineup":
+        """Fit all models anew. Those that are `running`, and those that no longer fit, keep their plans."""
+        lineup = replace(self, machine=machine)
+        fresh = lineup._make_plan(Plan(may_sleep=self.plan.may_sleep))
+        kept = {
+            name: each for name, each in self.plan.models.items() if name in running or name in fresh.failures
         }
-        for name, reason in result.failures.items():
-            left_out[name] = f"{sources[name][0].place}: {reason}" if name in sources else reason
-        lineup = replace(self, sources=sources, plan=result, left_out=left_out)
-        if file is None:
-            return replace(lineup, aliases=without(self.asked.aliases, left_out))
-        return lineup._with_aliases(file, {*others, *result.models, *left_out})
+        return lineup._with_plan(replace(fresh, models={**self.plan.models, **fresh.models, **kept}))
 
     def applied_to(self, options: RunOptions) -> RunOptions:
         """Return the options with these models."""
         models = tuple(self.plan.models.values())
         return replace(options, models=models, left_out=self.left_out, aliases=self.aliases, lineup=self)
+
+    def _make_plan(self, previous: Plan) -> Plan:
+        return self.machine.plan((*self.given, *self.specs), self.written, previous)
+
+    def _with_plan(self, result: Plan) -> "Lineup":
+        """Take a plan, with the names that it leaves out and the aliases that follow. Raises OptionError."""
+        problems = {name: f"{place}: {text}" for name, (place, text) in self.problems.items()}
+        left_out = {**self.asked.left_out, **problems}
+        for name, reason in result.failures.items():
+            left_out[name] = f"{self.sources[name][0].place}: {reason}" if name in self.sources else reason
+        lineup = replace(self, plan=result, left_out=left_out)
+        if self.file is None:
+            return replace(
+                lineup, aliases=without(self.asked.aliases, left_out.keys() - result.models.keys())
+            )
+        known = {*result.models, *left_out, *(each.name for each in self.written.services)}
+        return lineup._with_aliases(self.file, known)
 
     def _sources(
         self, file: ModelsFile, entries: Sequence[Entry], taken: Collection[str]

@@ -1,6 +1,6 @@
 """Reads this machine as the planner's target: one pool, and the engines that are installed."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import Final
@@ -32,9 +32,19 @@ class MachineReader:
     """Makes the target for each plan of a run. It asks each engine once, when a model first may need it.
 
     `options` are the command line's, and `hardware` is without the memory of the run's own engines.
+    `detect` reads the hardware again.
     """
 
-    def __init__(self, options: RunOptions, hardware: Hardware, environment: Mapping[str, str]) -> None:
+    def __init__(
+        self,
+        options: RunOptions,
+        hardware: Hardware,
+        environment: Mapping[str, str],
+        *,
+        detect: Callable[[], Hardware],
+        standby: bool = False,
+    ) -> None:
+        self.detect, self.has_standby = detect, standby
         self.hardware, self.environment, self._options = hardware, environment, options
         self.capacity = None if options.accelerators else capacity_of(hardware, host_memory(environment))
         """The memory that models share by their sizes; None if they take whole accelerators."""

@@ -55,7 +55,7 @@ class MemoryWatch:
         path: str = "",
     ) -> None:
         self._rotation = rotation
-        self._read = read
+        self.read = read
         self._host_reserve = host_reserve
         self._gauges: list[Gauge] = []
         self._names: set[str] = set()
@@ -106,7 +106,7 @@ class MemoryWatch:
             await self._wanted.wait()
             self._wanted.clear()
             before = {gauge: (gauge.engines, gauge.awaits_reading) for gauge in self._gauges}
-            reading = await self._read([each.pid for engines, _ in before.values() for each in engines])
+            reading = await self.read([each.pid for engines, _ in before.values() for each in engines])
             steady = {gauge: {*engines} & {*gauge.engines} for gauge, (engines, _) in before.items()}
             for gauge, engines in steady.items():
                 gauge.take(reading, engines, after_failure=before[gauge][1])
@@ -180,11 +180,28 @@ def make_watch(
     """None where models take whole accelerators."""
     if rotation is None or (capacity := options.capacity) is None:
         return None
+    # On Apple silicon the first value includes what its GPU may not use.
+    host = capacity.host
+    reserve = host.foreign if sys.platform == "darwin" else int((1 - HOST_SHARE) * host.total)
+    return MemoryWatch(
+        rotation,
+        events=events,
+        read=make_reader(options, rotation, environment),
+        store=Store(state_directory()),
+        host_reserve=reserve,
+        path=environment.get("PATH", ""),
+    )
+
+
+def make_reader(
+    options: RunOptions, rotation: Rotation, environment: Mapping[str, str]
+) -> Callable[[Collection[int]], Awaitable[Reading]]:
+    """Make the function that reads the memory of the accelerators that `rotation` has now."""
     vendor = next((vendor for vendor, cards in options.devices.items() if cards), Vendor.CPU)
     name = partial(rotation.accelerators.name, vendor=vendor)
     # The engines' environment lacks Noctaya's own variables.
     budget = {HOST_MEMORY_VARIABLE: os.environ.get(HOST_MEMORY_VARIABLE, "")}
-    reader = Reader({**environment, **budget}, vendor, count=len(capacity.devices), name=name)
+    reader = Reader({**environment, **budget}, vendor, count=len(rotation.limits.capacity.devices), name=name)
 
     async def read(pids: Collection[int]) -> Reading:
         try:
@@ -193,14 +210,4 @@ def make_watch(
             reader.close()
             raise
 
-    # On Apple silicon the first value includes what its GPU may not use.
-    host = capacity.host
-    reserve = host.foreign if sys.platform == "darwin" else int((1 - HOST_SHARE) * host.total)
-    return MemoryWatch(
-        rotation,
-        events=events,
-        read=read,
-        store=Store(state_directory()),
-        host_reserve=reserve,
-        path=environment.get("PATH", ""),
-    )
+    return read

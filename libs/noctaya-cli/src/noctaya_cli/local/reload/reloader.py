@@ -4,6 +4,7 @@ import asyncio
 import math
 import time
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from typing import NamedTuple, Protocol
 
@@ -71,6 +72,7 @@ class Reloader:
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         self._options = options
+        self._planning = asyncio.Lock()
         self._watched = options.watched
         self._services = services
         self._plan = plan
@@ -85,6 +87,11 @@ class Reloader:
         self._due = math.inf
         self._refusal = ""
         self._retry_at, self._retry_interval = math.inf, RETRY_INTERVAL
+
+    @property
+    def options(self) -> RunOptions:
+        """The options that were applied last."""
+        return self._options
 
     def state(self) -> dict[str, object]:
         """The fields of `RunState` that edits change."""
@@ -102,7 +109,42 @@ class Reloader:
         """Look until cancelled."""
         while True:
             await asyncio.sleep(POLL_INTERVAL)
-            await self.look()
+            async with self._planning:
+                await self.look()
+
+    async def replan(
+        self,
+        change: Callable[[RunOptions], RunOptions],
+        accepts: Callable[[RunOptions, Sequence[ServicePlan], Sequence[ServicePlan]], bool],
+        *,
+        note: str,
+    ) -> None:
+        """Apply a change that is no edit, if `accepts` agrees to its options and the plans before and after.
+
+        `change` may block. If it can't be planned, the run goes on as it is.
+        """
+
+        def plan_change(options: RunOptions) -> _Edit | None:
+            # The planning reads the manifests, and must not take an edit that has not been checked.
+            if options.files and take_snapshot(self._watched) != self._applied:
+                return None
+            return _Edit(changed := change(options), self._plan(changed))
+
+        async with self._planning:
+            try:
+                edit = await asyncio.to_thread(plan_change, self._options)
+            except (OptionError, ManifestError, OSError):
+                return
+            before = self._services.plans
+            if edit is None or self._keys.refusal(edit.plans, edit.options):
+                return
+            if accepts(edit.options, before, edit.plans):
+                self._emit(EventKind.NOTE, text=note)
+                self._options = edit.options
+                with suppress(PortUnavailable):  # for a model that was left out, and stays so until an edit
+                    self._services.apply(edit.plans, edit.options)
+                await self._take_up()
+                self._services.open()
 
     async def look(self) -> None:
         """Notice an edit, and apply or refuse one that has settled."""

@@ -75,6 +75,12 @@ class Accelerators:
         """Count the accelerators that no replica has."""
         return len(self._free)
 
+    def grow_to(self, found: Accelerators) -> None:
+        """Take the number and the names of a later reading. What replicas have stays theirs."""
+        self._free |= set(range(self.count, found.count))
+        self.count = max(self.count, found.count)
+        self._names, self._uuids, self._in_bus_order = found._names, found._uuids, found._in_bus_order
+
     def take(
         self, amount: int, *, devices: frozenset[int] = frozenset(), shared: bool = False
     ) -> frozenset[int]:

@@ -127,6 +127,29 @@ class Rotation:
             self.limits = replace(self.limits, capacity=capacity)
             self.changed()
 
+    def recount(self, found: Accelerators, capacity: Capacity | None) -> None:
+        """Take accelerators that were found after the run began. No replica may be on any of them."""
+        self.accelerators.grow_to(found)
+        self.limits = replace(
+            self.limits, count=self.accelerators.count, capacity=capacity or self.limits.capacity
+        )
+        for claim in self._claims.values():
+            claim.keep_to_its_cards(self.accelerators)
+        self.changed()
+
+    def asking(self, activity: Mapping[str, Activity]) -> set[str]:
+        """Name the services that have no replica, and need one."""
+        wanted = {name for name, each in activity.items() if each.wanted}
+        return {
+            name
+            for name, claim in self._claims.items()
+            if (claim.wanted or name in wanted) and not claim.live
+        }
+
+    def running(self) -> dict[str, str]:
+        """Return the vendor of each service that has a replica which is not gone."""
+        return {name: claim.vendor for name, claim in self._claims.items() if claim.replicas.replicas}
+
     def resize(self, service_name: str, size: Size) -> None:
         """Count a service's replicas with another size. Does nothing for one that has none, or is gone."""
         if (claim := self._claims.get(service_name)) is not None:

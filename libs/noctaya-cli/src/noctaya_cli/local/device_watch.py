@@ -1,0 +1,169 @@
+"""Reads the accelerators again before a start, so that a late driver or a finished game changes the plan."""
+
+import asyncio
+import contextlib
+import math
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import replace
+from typing import Final
+
+from noctaya_api._shared.engine.description import Device
+from noctaya_api._shared.turns.gateways import Activity
+from noctaya_api.v1alpha1.vendor import Vendor
+
+from noctaya_cli.local.given.lineup import Lineup
+from noctaya_cli.local.options import RunOptions
+from noctaya_cli.local.plan.service_plan import ServicePlan
+from noctaya_cli.local.preparation import on_hardware
+from noctaya_cli.local.reload.reloader import Reloader
+from noctaya_cli.local.replicas.accelerators import Accelerators
+from noctaya_cli.local.scaling.rotation import Rotation
+from noctaya_cli.models.errors import OptionError
+from noctaya_cli.text.sizes import GIB
+
+TIMEOUT: Final = 5.0
+"""Seconds that a start waits for a reading and a new plan. After that it uses the plan that it has."""
+FRESH: Final = 5.0
+"""Seconds for which a reading counts for further starts."""
+LEFT_OUT_INTERVAL: Final = 60.0
+"""Seconds between readings while models are left out, since those never ask for a start."""
+STEP: Final = GIB
+"""A smaller change of a card's free memory is not worth other settings."""
+
+
+class DeviceWatch:
+    """Plans the given models anew when the accelerators have changed. A model that runs keeps its plan.
+
+    `recounted` is called with the run's options after `rotation` has got further accelerators.
+    """
+
+    def __init__(
+        self, rotation: Rotation, reloader: Reloader, *, recounted: Callable[[RunOptions], None]
+    ) -> None:
+        self._rotation, self._reloader, self._recounted = rotation, reloader, recounted
+        self._read_memory, rotation.before_decision = rotation.before_decision, self.before_decision
+        self._askers, self._starting = set[str](), set[str]()
+        self._wanted, self._done = asyncio.Event(), asyncio.Event()
+        self._hardware, self._read_at = self._lineup.machine.hardware, -math.inf
+
+    @property
+    def _lineup(self) -> Lineup:
+        lineup = self._reloader.options.lineup
+        assert isinstance(lineup, Lineup)
+        return lineup
+
+    async def before_decision(self, activity: Mapping[str, Activity] | None) -> bool:
+        """Have the devices read if a model is about to start; returns whether it waited for anything."""
+        waited = self._read_memory is not None and await self._read_memory(activity)
+        before, self._askers = self._askers, self._rotation.asking(activity or {})
+        if not (starting := self._askers - before):
+            return waited
+        self._starting |= starting
+        self._done.clear()
+        self._wanted.set()
+        # A model that was planned for empty cards can't get more, so its start doesn't wait for their tool.
+        if not any(map(is_hindered, self._planned_cards(starting))):
+            return waited
+        with contextlib.suppress(TimeoutError):
+            await asyncio.wait_for(self._done.wait(), TIMEOUT)
+        return True
+
+    async def run(self) -> None:
+        """Look whenever a model starts, until cancelled."""
+        while True:
+            with contextlib.suppress(TimeoutError):
+                await asyncio.wait_for(self._wanted.wait(), LEFT_OUT_INTERVAL)
+            self._wanted.clear()
+            starting, self._starting = self._starting, set()
+            if starting or (self._lineup.plan.failures and is_hindered(self._hardware.cards)):
+                await self._look(starting)
+            if not self._wanted.is_set():
+                self._done.set()
+
+    def _planned_cards(self, names: Collection[str]) -> list[tuple[Device, ...]]:
+        models = self._lineup.plan.models
+        return [models[name].alone.pool.cards for name in names if name in models]
+
+    async def _look(self, starting: Collection[str]) -> None:
+        clock = asyncio.get_running_loop().time
+        if clock() >= self._read_at + FRESH:
+            await self._read()
+            self._read_at = clock()
+        hardware, former = self._hardware, self._reloader.options
+        planned = self._planned_cards(starting) if starting else [self._lineup.machine.hardware.cards]
+        cards = hardware.cards[: former.asked_accelerators if starting else None]
+        if not any(differ(each, cards) for each in planned):
+            return
+        running, counted = set(self._rotation.running()), list[Accelerators]()
+        has_new_cards = _ids(hardware.cards) != _ids(self._lineup.machine.hardware.cards)
+
+        def change(options: RunOptions) -> RunOptions:
+            options = on_hardware(options, hardware, running)
+            if has_new_cards:  # this asks the vendor's tool, and so belongs in the thread too
+                environment, count = self._lineup.machine.environment, options.accelerators or 1
+                counted.append(Accelerators(count, environment=environment, devices=options.devices))
+            return options
+
+        def accepts(options: RunOptions, before: Sequence[ServicePlan], after: Sequence[ServicePlan]) -> bool:
+            # A model may have started during the planning. Its next start will bring the new plan.
+            engines, now = {plan.name: plan.engine for plan in before}, self._rotation.running()
+            if any(plan.name in now and plan.engine != engines.get(plan.name) for plan in after):
+                return False
+            if counted and self._uses_accelerators():
+                return False
+            if counted:
+                self._rotation.recount(counted[0], options.capacity)
+                self._recounted(options)
+            return True
+
+        news = (
+            f"found {hardware.description}"
+            if has_new_cards
+            else "the free memory of an accelerator has changed"
+        )
+        await self._reloader.replan(
+            change, accepts, note=f"{news}; each model's next start takes that into account"
+        )
+
+    async def _read(self) -> None:
+        was_used = self._uses_accelerators()
+        try:
+            found = await asyncio.to_thread(self._lineup.machine.detect)
+        except OptionError:
+            return
+        known, measured = self._hardware, self._rotation.limits.capacity.devices
+        if was_used or self._uses_accelerators():
+            # The run's engines would pass for other programs. Only the watch of the memory tells them apart.
+            if self._reloader.options.capacity is not None and len(measured) == len(known.cards):
+                pairs = zip(known.cards, measured, strict=True)
+                cards = (
+                    replace(card, free_memory=card.free_memory and max(1, each.usable))
+                    for card, each in pairs
+                )
+                self._hardware = replace(known, cards=tuple(cards))
+        elif len(found.cards) >= len(known.cards):  # a tool that fails once takes no card away
+            self._hardware = found
+
+    def _uses_accelerators(self) -> bool:
+        return any(vendor != Vendor.CPU for vendor in self._rotation.running().values())
+
+
+def is_hindered(cards: Sequence[Device]) -> bool:
+    """Tell whether a later reading may offer more than these cards: there are none, or others use them."""
+    return not cards or any(0 < _free(card) < card.memory - STEP for card in cards)
+
+
+def differ(planned: Sequence[Device], cards: Sequence[Device]) -> bool:
+    """Tell whether a plan for the `planned` cards is out of date."""
+    if _ids(planned) != _ids(cards):
+        return True
+    return any(abs(_free(old) - _free(new)) >= STEP for old, new in zip(planned, cards, strict=True))
+
+
+def _ids(cards: Sequence[Device]) -> list[tuple[Vendor, str]]:
+    return [(card.vendor, card.id) for card in cards]
+
+
+def _free(card: Device) -> int:
+    """Memory that is the host's too changes by the minute, and must not change settings."""
+    return 0 if card.shares_host_memory else card.free_memory
