@@ -352,3 +352,29 @@ def test_a_runtime_whose_image_was_not_pinned_yet_is_kept() -> None:
     older["spec"]["container"]["image"] = "ghcr.io/ggml-org/llama.cpp:server"
     again = plan(gguf(), node(), older)
     assert (again.service, list(again.new_objects)) == (plan(gguf(), node()).service, [])
+
+
+def amd_node(**labels: str) -> Object:
+    return node("amd", ram="256Gi", labels=labels, resources={"amd.com/gpu": "1"})
+
+
+@pytest.mark.parametrize(
+    ("listing", "engine", "image"),
+    [
+        (checkpoint(), None, r"vllm/vllm-openai-rocm:v\d[\d.]+"),
+        (gguf(), None, r"ghcr.io/ggml-org/llama.cpp:server-rocm-\S*b\d+\S*"),
+        (gguf(), Family.OLLAMA, r"ollama/ollama:\d[\d.]+-rocm"),
+    ],
+)
+def test_amd_nodes_get_a_pinned_rocm_image(listing: ModelListing, engine: Family | None, image: str) -> None:
+    made = plan(listing, amd_node(**{"amd.com/gpu.vram": "192G"}), engine=engine)
+    spec = made.new_objects[0]["spec"]
+    assert re.fullmatch(image, spec["container"]["image"])
+    assert (spec["vendor"], spec["accelerator"]["resourceName"]) == ("amd", "amd.com/gpu")
+    assert made.service["spec"]["resources"]["accelerators"] == 1
+
+
+def test_an_amd_node_of_unknown_memory_needs_the_option_or_leaves_gguf_on_cpus() -> None:
+    assert "--accelerator-memory" in refusal(checkpoint(), amd_node())
+    assert runtime_name(plan(gguf(), amd_node())) == "llamacpp-cpu"
+    assert runtime_name(plan(gguf(), amd_node(), accelerator_memory=24 * GIB)) == "llamacpp-amd-gpu"

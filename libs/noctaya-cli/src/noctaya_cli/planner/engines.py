@@ -240,6 +240,10 @@ def _new_runtimes(spec: ModelSpec, target: Target, families: Sequence[Family]) -
         for accelerator, nodes in (*hardware, (None, [])):
             if (fields := _new_spec(family, accelerator, spec.image)) is None:
                 continue
+            # A model that can run on CPUs stays there if AMD's labeller has not told the cards' memory.
+            is_unsized = accelerator and not (accelerator.memory or spec.accelerator_memory or spec.image)
+            if is_unsized and fields["vendor"] == Vendor.AMD and FAMILIES[family].splits_layers:
+                continue
             fields = with_variables(fields, spec.env)
             fields |= {"keepImage": True} if spec.keep_image and not target.has_old_crds else {}
             resource = accelerator.resource if accelerator else ""
@@ -295,6 +299,8 @@ def _new_spec(family: Family, accelerator: Accelerator | None, image: str) -> Ob
         container["image"] = image
     elif vendor is Vendor.NVIDIA and (tag := FAMILIES[family].nvidia_tag) is not None:
         container["image"] = FAMILIES[family].image_variant(container["image"], tag)
+    elif vendor is Vendor.AMD and (rocm := FAMILIES[family].amd_image) is not None:
+        container["image"] = rocm(container["image"])
     elif vendor != fields["vendor"]:
         return None
     # Each service sets its own context, and another image may not know the example's word for the longest.

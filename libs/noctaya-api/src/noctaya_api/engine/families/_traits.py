@@ -113,6 +113,8 @@ class EngineTraits:
     """Whether an image is known to take `--shutdown-timeout`."""
     nvidia_tag: str | None = None
     """With this variant, `image_variant` turns the example's image for CPUs into one for NVIDIA's GPUs."""
+    amd_image: Callable[[str], str] | None = None
+    """Names its makers' ROCm image of the same version as the example's image."""
     default_args: tuple[str, ...] = ()
     """Its image's arguments for a container without any."""
     port_flags: tuple[str, ...] = ("--port",)

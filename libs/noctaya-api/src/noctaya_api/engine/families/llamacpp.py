@@ -401,6 +401,7 @@ TRAITS: Final = EngineTraits(
     launch=_launch,
     shell_images=re.compile(r"(?:.*/)?(?:ggml-org|ggerganov)/llama\.cpp(?:[:@].*)?"),
     nvidia_tag="-cuda",
+    amd_image=lambda image: image.replace(":server-", ":server-rocm-"),
     offline_variables=("LLAMA_OFFLINE", "LLAMA_ARG_OFFLINE"),
     key_variables=("LLAMA_API_KEY", "LLAMA_ARG_API_KEY_FILE"),
     overriding_variables=(

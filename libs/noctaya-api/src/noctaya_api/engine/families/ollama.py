@@ -146,6 +146,7 @@ TRAITS: Final = EngineTraits(
     launch=_launch,
     shell_images=re.compile(r"(?:.*/)?ollama/ollama(?:[:@].*)?"),
     nvidia_tag="",
+    amd_image=lambda image: f"{image}-rocm",
     default_args=("serve",),
     naming=Naming(refuses_others=True, from_script=_created_names),
     downloads_gguf=lambda _source, text: "pull" in text,

@@ -396,7 +396,7 @@ TRAITS: Final = EngineTraits(
     ),
     at_sigterm=AtSigterm.FINISHES_WITH_FLAG,
     has_shell=True,
-    root_images=re.compile(r"(?!.*nonroot)(.*/)?(vllm/vllm-openai|ascend/vllm-ascend)([:@].*)?"),
+    root_images=re.compile(r"(?!.*nonroot)(.*/)?(vllm/vllm-openai(-rocm)?|ascend/vllm-ascend)([:@].*)?"),
     image_version=re.compile(r"(?:.*/)?vllm-openai[^/:@]*:v?(\d{1,9})\.(\d{1,9})"),
     install_hint="https://docs.vllm.ai/en/latest/getting_started/installation/",
     install_hints={
@@ -417,6 +417,7 @@ TRAITS: Final = EngineTraits(
     weights_scale=_weights_scale,
     launch=_launch,
     entrypoint_images=re.compile(r"(.*/)?vllm-openai[^/]*"),
+    amd_image=lambda image: image.replace("/vllm-openai:", "/vllm-openai-rocm:"),
     takes_drain_flag=_takes_drain_flag,
     recent_routes=("/health_generate",),
     offline_variables=("VLLM_NO_USAGE_STATS",),
