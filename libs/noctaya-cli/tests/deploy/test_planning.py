@@ -378,3 +378,13 @@ def test_an_amd_node_of_unknown_memory_needs_the_option_or_leaves_gguf_on_cpus()
     assert "--accelerator-memory" in refusal(checkpoint(), amd_node())
     assert runtime_name(plan(gguf(), amd_node())) == "llamacpp-cpu"
     assert runtime_name(plan(gguf(), amd_node(), accelerator_memory=24 * GIB)) == "llamacpp-amd-gpu"
+
+
+def test_a_file_means_the_same_on_a_cluster_as_on_one_machine() -> None:
+    ranks = gguf(gguf={"general.architecture": "bert", "bert.pooling_type": 4, "bert.context_length": 512})
+    made = plan(ranks, gpu_node(), from_file=True, engine_args=("--embeddings",))
+    assert "--embeddings" not in args(made)
+    assert "it does not get --embeddings, as its task is to rerank" in made.notes
+    made = plan(gguf(), gpu_node(), from_file=True, context_length=8192, env={"LLAMA_ARG_CTX_SIZE": "2048"})
+    assert "--ctx-size" not in args(made)
+    assert made.warnings == ("context: 8192 is not used, as its args or env set one",)

@@ -49,10 +49,12 @@ def choose_placement(
     runtime if it can.
     """
     (family, model), withheld = next(iter(models.items())), tuple[str, ...]()
-    if target.is_machine:
-        check_arguments(spec, FAMILIES[family])
+    # A single service's record holds its arguments as they were given, and no other model gets them.
+    if target.is_machine or spec.from_file:
         own, withheld = divide_arguments(spec.engine_args, model, FAMILIES[family], tasks=tasks)
         spec = replace(spec, engine_args=own)
+    if target.is_machine:
+        check_arguments(spec, FAMILIES[family])
         best = _first_that_fits(spec, models, target)
     else:
         best = _best_on_cluster(spec, models, target, former)

@@ -32,8 +32,7 @@ def choose_families(spec: ModelSpec, target: Target) -> dict[Family, Model]:
         models = [replace(model, task=spec.task, task_is_certain=True) for model in models]
     found: dict[Family, Model] = {}
     for model in models:
-        is_guessed = model.task is None and not target.is_machine
-        for family in _ranked(replace(model, task=Task.GENERATE) if is_guessed else model):
+        for family in _ranked(model):
             found.setdefault(family, model)
     if spec.engine is not None:
         found = {spec.engine: _model_for(spec, spec.engine, models, list(found), target)}

@@ -72,7 +72,7 @@ def service_manifest(
     # The model's files, the engine's flags or a wrapper may leave room for another task.
     tasks = placement.traits.settings(placement.line).tasks
     is_certain = model.task_is_certain and placement.engine.takes_flags and tasks <= {model.task}
-    task = model.task if is_certain or (spec.task and not target.is_machine) else None
+    task = model.task if is_certain or (spec.task and model.task_is_certain) else None
     name_args = [] if target.is_machine else _name_args(spec, placement, stored)
     scaling: Object = {"activationTimeout": f"{START_SECONDS}s", **idle_times(spec, target)}
     cache: Object = {"prewarm": spec.files.source is not None}

@@ -94,7 +94,7 @@ class Placement:
     def sleeping_weights(self) -> int:
         """Bytes of its weights in host memory, while it sleeps off an accelerator."""
         layout = self.result.layout
-        weights = layout.weights if layout and self.sleepers else self.model.weights
+        weights = layout.weights if layout else self.model.weights
         return sleeping_bytes(weights, self.family, self.engine.build.version)
 
     @property
@@ -173,7 +173,7 @@ def place(
     that go before the user's.
     """
     constraints, arguments, notes = _constraints(spec, model, engine, target, first=first, unshared=unshared)
-    if target.is_machine:
+    if engine.takes_flags:
         model = _with_selected_task(model, engine, constraints.line, target, notes)
     devices, memory, sleepers, host = usable_cards(engine.family, engine.build, pool.cards), 0, 0, pool.memory
     if count:
@@ -300,23 +300,24 @@ def _constraints(
         first = (*first, *CommandLine(flags).default(option, length))
     env = {each.name: each.value for each in engine.runtime.spec.container.env if each.value is not None}
     preset, tokens = traits.settings(CommandLine(words, env)).context, spec.context_length
-    if not target.is_machine:
-        tokens = traits.settings(CommandLine(flags)).context or tokens
-        tokens = tokens or min(preset, model.max_context or preset)
-    elif tokens and (not option.flags or CommandLine((*configured, *flags), spec.env).has(option)):
+    is_stated = CommandLine((*configured, *flags), spec.env).has(option)
+    if tokens and (is_stated or not option.flags):
         lack = f"{target.name_of(engine.family)} has no such setting"
         cause = "its args or env set one" if option.flags else lack
         notes.append(warning("unused-context", f"context: {tokens} is not used, as {cause}"))
         tokens = 0
+    if not is_stated:
+        tokens = tokens or min(preset, model.max_context or preset)
     withheld = {*traits.key_variables, *traits.overriding_variables}
     env |= {name: value for name, value in target.environment.items() if name not in withheld}
-    if tokens != preset and engine.takes_flags:  # the engine then gets a flag, which wins over both
+    if tokens not in {0, preset} and engine.takes_flags:  # the engine then gets a flag, which wins over both
+        # An installed build keeps the example's word for the longest context, which an image may not know.
         words = words if target.is_machine else without(words, option.flags)
         env.pop(option.variable, None)
     if unshared or (spec.standby and engine.resource):
         # A runtime's own share was not chosen with other models in mind.
         words = without(words, traits.sizing.memory_fraction.flags)
-    env |= spec.env if target.is_machine else {}
+    env |= spec.env
     constraints = Constraints(
         line=CommandLine((*words, *configured, *first, *flags), env, from_file=spec.from_file),
         context=tokens,
