@@ -180,7 +180,9 @@ def test_llamacpp_reads_the_blobs_and_the_run_says_what_is_unused(host: Host) ->
     assert {*map(str, model.files("model") + model.files("projector")), "5000"} <= set(command)
     assert "5000" not in host.command("ollama://llama3:8b", "--", "-c", "6000")
     (plan,) = host.plans("ollama://llama3:8b")
-    assert "only Ollama uses its system prompt, parameters (top_k)" in map(str, plan.notes)
+    said = "\n".join(map(str, plan.notes))
+    assert "Its system prompt and parameters (top_k) are ignored on llama-server. " in said
+    assert " tokens, from its Modelfile" in said
     assert command[command.index("--lora") + 1] == str(model.files("adapter")[0])
 
 

@@ -156,9 +156,10 @@ def usage_lines(cluster: Cluster, service: Object, asked: str, models: Sequence[
 
 def explanation(model: PlannedModel) -> Iterator[str]:
     """Show a model's choices as a table, and then its notes and warnings."""
+    width = max(10, *(len(each.code) for each in model.notes if each.level is Level.CHOICE))
     for each in model.notes:
         is_choice = each.level is Level.CHOICE
-        yield f"{each.code.capitalize():<10} {each.text}" if is_choice else f"{each.level}: {each.text}"
+        yield f"{each.code.capitalize():<{width}} {each.text}" if is_choice else f"{each.level}: {each.text}"
 
 
 def token_notes(spec: ModelSpec) -> Iterator[str]:

@@ -7,7 +7,10 @@ from noctaya_cli.text.sizes import size_text
 
 def fit_rows(fit: Fit) -> dict[str, str]:
     """The memory and the context, each under its label."""
-    return {"needs": _needs(fit), "context": _context(fit)}
+    rows, choice = {"needs": _needs(fit), "context": _context(fit)}, fit.choice
+    if choice.is_bounded and choice.spare_host_memory:
+        rows["prompt cache"] = f"up to {size_text(choice.spare_host_memory)} of RAM"
+    return rows
 
 
 def refusal_text(label: str, refusal: Refusal) -> str:
@@ -29,8 +32,6 @@ def _needs(fit: Fit) -> str:
         text += f"; {size_text(estimate.offloaded)} more in host memory"
     if choice.memory_fraction and not choice.is_bounded and fit.layout.shares_host_memory:
         text += f"; limited to {choice.memory_fraction:.0%} of the memory, which the host uses too"
-    if choice.is_bounded and choice.spare_host_memory:
-        text += f"; {size_text(choice.spare_host_memory)} of spare RAM for earlier prompts"
     if choice.max_sequences:
         text += f"; up to {choice.max_sequences} requests at once, as each keeps a state"
     return text
@@ -42,7 +43,9 @@ def _context(fit: Fit) -> str:
     with_limit = f"; the model's limit is {limit:,} tokens" if limit else ""
     match fit.context_source:
         case ContextSource.USER:
-            return f"{tokens:,} tokens, as asked{with_limit if tokens > limit else ''}"
+            is_stored = tokens == fit.layout.model.stored_context and not fit.layout.settings.context
+            origin = "from its Modelfile" if is_stored else "as asked"
+            return f"{tokens:,} tokens, {origin}{with_limit if tokens > limit else ''}"
         case ContextSource.ENGINE:
             return (
                 "the longest that fits"

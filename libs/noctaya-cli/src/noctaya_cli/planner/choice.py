@@ -75,7 +75,9 @@ def _first_that_fits(spec: ModelSpec, models: Mapping[Family, Model], target: Ta
             )
         if each.model.is_imported:
             parse_lines(spec.uri, each.arguments)  # refuses bad lines before a start
-        passed = (note("passed-over", f"not with {name}: {why.reason}") for name, why in refused.items())
+        passed = (
+            note("passed-over", f"{name} was passed over: {why.reason}") for name, why in refused.items()
+        )
         return replace(each, notes=(*passed, *each.notes))
     first = next(iter(refused.values()))
     remedies = (*_smaller_quantisation(spec, first), *first.remedies)

@@ -44,7 +44,11 @@ def choose_families(spec: ModelSpec, target: Target) -> dict[Family, Model]:
     if contents.ollama:
         # Only Ollama reads its templates, and some of its GGUF files.
         families = sorted(found, key=lambda family: not FAMILIES[family].imports_gguf)
-        found = {family: as_loaded(contents, found[family], FAMILIES[family]) for family in families}
+        has_ollama = any(each.traits.imports_gguf for each in target.engines)
+        found = {
+            family: as_loaded(contents, found[family], FAMILIES[family], has_ollama=has_ollama)
+            for family in families
+        }
     usable = _installed(spec, found, target) if target.is_machine else _with_standby(spec, found, target)
     # Arguments are written for one engine, so they rule out falling back to another.
     has_one = spec.engine_args and not spec.runtime

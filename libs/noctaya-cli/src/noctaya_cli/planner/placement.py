@@ -219,7 +219,7 @@ def beside_sleepers(placement: Placement, target: Target, others: int) -> tuple[
         raise standby.NoStandby(reason)
     before, flag = placement.fit, memory_flag(placement.family)
     if placement.accelerator is None or not placement.count:
-        text = "with standby (there a sleep frees no memory, but saves the next start)"
+        text = "with standby, which on the CPU frees no memory but saves the next start"
         return placement, note("standby", text)
     if placement.size or CommandLine(placement.arguments).has(Option(flag)):
         return placement, note("standby", "with standby")

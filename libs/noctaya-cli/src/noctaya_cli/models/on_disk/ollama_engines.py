@@ -20,7 +20,7 @@ _ONLY_FOR_OLLAMA: Final = {
 }
 
 
-def as_loaded(contents: Contents, model: Model, traits: EngineTraits) -> Model:
+def as_loaded(contents: Contents, model: Model, traits: EngineTraits, *, has_ollama: bool) -> Model:
     """Give a stored model its context, and notes on what this engine leaves out. Pure."""
     stored, parameters = contents.ollama, dict(contents.ollama_settings["params"])
     assert stored is not None
@@ -33,10 +33,16 @@ def as_loaded(contents: Contents, model: Model, traits: EngineTraits) -> Model:
     unused = [title for kind, title in _ONLY_FOR_OLLAMA.items() if stored.files(kind)]
     unused += [each for each in ("renderer", "parser") if contents.ollama_settings["config"].get(each)]
     unused += [f"parameters ({', '.join(parameters)})"] * bool(parameters)
-    losses = [f"only Ollama uses its {', '.join(unused)}"] * bool(unused)
+    remedy, losses = "Choose the engine ollama" if has_ollama else "Install Ollama", []
+    if unused:
+        parts = " and ".join(filter(None, (", ".join(unused[:-1]), unused[-1])))
+        verb, them = (
+            ("are", "them") if len(unused) > 1 or parameters or "messages" in unused else ("is", "it")
+        )
+        losses.append(f"Its {parts} {verb} ignored on {traits.command[0]}. {remedy} to keep {them}.")
     if not model.chat_template and not model.pooling and not model.is_encoder:
-        losses.append("its GGUF file has no chat template, so answers may be poor")
-    losses.append("some of Ollama's models load only in Ollama; choose that engine if this one fails")
+        losses.append("Its GGUF file has no chat template, so answers may be poor.")
+    losses.append(f"Some of Ollama's models load only in Ollama. {remedy} if this model fails.")
     adapters = tuple(file.name for file in stored.files("adapter"))
     return replace(model, adapter_files=adapters, notes=(*model.notes, *losses))
 
