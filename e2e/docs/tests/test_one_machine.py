@@ -46,10 +46,12 @@ def test_the_guide_for_users_of_ollama_and_llama_swap(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("page", WITH_THEIR_OWN_FILE)
-def test_a_guide_with_its_own_models_file(tmp_path: Path, page: str) -> None:
+def test_the_guides_with_their_own_models_file(tmp_path: Path) -> None:
     with new_machine(tmp_path, "llama-server") as machine:
-        machine.follow(page)
+        machine.download_models_of(WITH_THEIR_OWN_FILE[0])  # the first has the models of all
+        for page in WITH_THEIR_OWN_FILE:
+            machine.follow(page)
+            machine.stop_run()
     if differences := machine.differences():
         pytest.fail(differences, pytrace=False)
 

@@ -123,6 +123,12 @@ class Machine:
         finally:
             server.stop()
 
+    def download_models_of(self, page: str) -> None:
+        """Download the models of a page's files. If a busy hub is slow, a run would begin without them."""
+        files = [block.content for block in fences(page) if block.content.startswith("# ~/")]
+        for source in re.findall(r"hf://\S+", "".join(files)):
+            self._execute(Example(f"noctaya add {source}"))
+
     def stop_run(self) -> None:
         """End `noctaya run`, and record what it has printed."""
         if self._run is not None:
