@@ -14,7 +14,7 @@ import psutil
 import pytest
 from noctaya_cli.control.local import LocalControl
 from noctaya_cli.local.runs import read_run
-from noctaya_cli.views.next_sleep import Cause
+from noctaya_cli.views.next_sleep import Cause, next_sleep
 from noctaya_kit import eventually
 
 from .running import Run, ask, pid_of, stream
@@ -150,7 +150,7 @@ async def test_a_killed_gateway_comes_back(run: Run, client: httpx.AsyncClient) 
     control = LocalControl(found)
 
     def sleep_cause() -> Cause | None:
-        sleep = control.explain("one").sleep
+        sleep = next_sleep(control.explain("one").service, control.now())
         return sleep.cause if sleep else None
 
     await eventually(lambda: sleep_cause() is Cause.IDLE)
