@@ -133,7 +133,7 @@ class Reloader:
         async with self._planning:
             try:
                 edit = await asyncio.to_thread(plan_change, self._options)
-            except (OptionError, ManifestError, OSError):
+            except Exception:  # noqa: BLE001 - no change may end the models that run
                 return
             before = self._services.plans
             if edit is None or self._keys.refusal(edit.plans, edit.options):
