@@ -1,5 +1,6 @@
 """A new engine family is one file, a value of the enum and an example."""
 
+import json
 import os
 import shutil
 import subprocess
@@ -9,6 +10,8 @@ from pathlib import Path
 import noctaya_api
 import pytest
 import yaml
+from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_cli.manifests.runtimes import runtime_manifest
 
 from .conftest import Host
 
@@ -58,6 +61,7 @@ def test_a_made_up_family_is_chosen_and_gets_its_flags(host: Host) -> None:
     enum.write_text(enum.read_text().replace('    CUSTOM = "', '    OWL = "owl"\n    CUSTOM = "', 1))
     host.write("noctaya_api/engine/families/owl.py", FACTS.encode())
     host.write("files/examples/engines/owl/runtime.yaml", EXAMPLE.encode())
+    host.write("files/examples/engines/vllm/runtime.yaml", json.dumps(runtime_manifest(Family.VLLM)).encode())
     host.install("owl-server", "vllm")
 
     def noctaya(*words: str) -> str:

@@ -17,16 +17,20 @@ from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.preparation import on_hardware
 from noctaya_cli.local.reload.reloader import Reloader
 from noctaya_cli.local.replicas.accelerators import Accelerators
+from noctaya_cli.local.scaling.claim import Claim
 from noctaya_cli.local.scaling.rotation import Rotation
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.text.sizes import GIB
 
 TIMEOUT: Final = 5.0
-"""Seconds that a start waits for a reading and a new plan. After that it uses the plan that it has."""
+"""Seconds that a start waits for a reading. After that it uses the plan that it has."""
+PLANNING_TIMEOUT: Final = 60.0
+"""The same for the new plan that a reading asks for."""
 FRESH: Final = 5.0
 """Seconds for which a reading counts for further starts."""
 LEFT_OUT_INTERVAL: Final = 60.0
 """Seconds between readings while models are left out, since those never ask for a start."""
+_POLL: Final = 0.01
 STEP: Final = GIB
 """A smaller change of a card's free memory is not worth other settings."""
 
@@ -43,7 +47,7 @@ class DeviceWatch:
         self._rotation, self._reloader, self._recounted = rotation, reloader, recounted
         self._read_memory, rotation.before_decision = rotation.before_decision, self.before_decision
         self._askers, self._starting = set[str](), set[str]()
-        self._wanted, self._done = asyncio.Event(), asyncio.Event()
+        self._wanted, self._was_read, self._done = asyncio.Event(), asyncio.Event(), asyncio.Event()
         self._hardware, self._read_at = self._lineup.machine.hardware, -math.inf
 
     @property
@@ -59,13 +63,15 @@ class DeviceWatch:
         if not (starting := self._askers - before):
             return waited
         self._starting |= starting
+        self._was_read.clear()
         self._done.clear()
         self._wanted.set()
         # A model that was planned for empty cards can't get more, so its start doesn't wait for their tool.
         if not any(map(is_hindered, self._planned_cards(starting))):
             return waited
         with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(self._done.wait(), TIMEOUT)
+            await asyncio.wait_for(self._was_read.wait(), TIMEOUT)
+            await asyncio.wait_for(self._done.wait(), PLANNING_TIMEOUT)
         return True
 
     async def run(self) -> None:
@@ -89,12 +95,14 @@ class DeviceWatch:
         if clock() >= self._read_at + FRESH:
             await self._read()
             self._read_at = clock()
+        self._was_read.set()
         hardware, former = self._hardware, self._reloader.options
         planned = self._planned_cards(starting) if starting else [self._lineup.machine.hardware.cards]
         cards = hardware.cards[: former.asked_accelerators if starting else None]
         if not any(differ(each, cards) for each in planned):
             return
         running, counted = set(self._rotation.running()), list[Accelerators]()
+        outdated: dict[str, Claim] = {}
         has_new_cards = _ids(hardware.cards) != _ids(self._lineup.machine.hardware.cards)
 
         def change(options: RunOptions) -> RunOptions:
@@ -114,6 +122,10 @@ class DeviceWatch:
             if counted:
                 self._rotation.recount(counted[0], options.capacity)
                 self._recounted(options)
+            for plan in after:
+                claim = self._rotation.claim_of(plan.name) if plan.name in starting else None
+                if claim is not None and plan.engine != engines.get(plan.name):
+                    outdated[plan.name] = claim
             return True
 
         news = (
@@ -124,6 +136,12 @@ class DeviceWatch:
         await self._reloader.replan(
             change, accepts, note=f"{news}; each model's next start takes that into account"
         )
+        # Until a service has been replaced, the next decision would still start its former engine.
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(PLANNING_TIMEOUT):
+                for name, claim in outdated.items():
+                    while self._rotation.claim_of(name) is claim:  # noqa: ASYNC110
+                        await asyncio.sleep(_POLL)
 
     async def _read(self) -> None:
         was_used = self._uses_accelerators()

@@ -146,6 +146,10 @@ class Rotation:
             if (claim.wanted or name in wanted) and not claim.live
         }
 
+    def claim_of(self, service_name: str) -> Claim | None:
+        """Find a service's claim. A service with another engine has another claim."""
+        return self._claims.get(service_name)
+
     def running(self) -> dict[str, str]:
         """Return the vendor of each service that has a replica which is not gone."""
         return {name: claim.vendor for name, claim in self._claims.items() if claim.replicas.replicas}
