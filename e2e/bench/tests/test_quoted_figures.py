@@ -1,13 +1,15 @@
-"""The figures that docs/performance.md quotes are those that the benchmark wrote."""
+"""The figures that the README and docs/performance.md quote are those that the benchmark wrote."""
 
 import re
 from pathlib import Path
 
+import pytest
 from noctaya_bench.page import SUMMARY, find_section
 
 DOCS = Path(__file__).parents[3] / "docs"
+PAGES = [DOCS.parent / "README.md", DOCS / "performance.md"]
 FIGURE = r"\d[\d.,]* (?:s|ms|µs|KB|MB|GB|x|%|requests/s)"
-QUOTE = re.compile(rf"\[({FIGURE})\]\(reference/benchmark\.md#([\w-]+)\)")
+QUOTE = re.compile(rf"\[({FIGURE})\]\((?:docs/)?reference/benchmark\.md#([\w-]+)\)")
 
 
 def results_by_anchor() -> dict[str, str]:
@@ -24,13 +26,15 @@ def results_by_anchor() -> dict[str, str]:
     return results
 
 
-def test_each_quoted_figure_is_a_result_of_the_section_that_it_links_to() -> None:
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
+def test_each_quoted_figure_is_a_result_of_the_section_that_it_links_to(page: Path) -> None:
     results = {anchor: re.findall(rf"{FIGURE}(?!\w)", text) for anchor, text in results_by_anchor().items()}
-    quotes = QUOTE.findall((DOCS / "performance.md").read_text(encoding="utf-8"))
+    quotes = QUOTE.findall(page.read_text(encoding="utf-8"))
     assert quotes
     assert [(figure, anchor) for figure, anchor in quotes if figure not in results[anchor]] == []
 
 
-def test_no_figure_is_quoted_without_a_link() -> None:
-    unlinked = QUOTE.sub("", (DOCS / "performance.md").read_text(encoding="utf-8"))
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
+def test_no_figure_is_quoted_without_a_link(page: Path) -> None:
+    unlinked = QUOTE.sub("", page.read_text(encoding="utf-8"))
     assert re.findall(rf"{FIGURE}(?!\w)", unlinked) == []
