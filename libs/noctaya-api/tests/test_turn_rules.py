@@ -10,7 +10,7 @@ import pytest
 from noctaya_api._shared.turns.gateways import TurnNotice
 from noctaya_api._shared.turns.history import History
 from noctaya_api._shared.turns.messages import describe_wait, waiting_notice, yielding_notice
-from noctaya_api.turns import Contender, Decision, Obstacle, Option, Replica, _cover, _victims, decide
+from noctaya_api.turns import Contender, Decision, Obstacle, Option, Replica, _victims, decide
 
 GPU = "nvidia.com/gpu"
 NOW = 10_000.0
@@ -138,14 +138,14 @@ def test_the_search_finds_the_fewest_for_several_pools():
         uses = [{place: chance.randint(0, 4) for place in places} for _ in range(chance.randint(1, 7))]
         lacking = {place: chance.randint(1, 8) for place in places}
         every = (some for size in range(8) for some in combinations(range(len(uses)), size))
-        best = next((list(some) for some in every if _cover.covers([uses[i] for i in some], lacking)), None)
-        assert _cover.smallest_cover(uses, lacking) == best
+        best = next((list(some) for some in every if _victims.covers([uses[i] for i in some], lacking)), None)
+        assert _victims.smallest_cover(uses, lacking) == best
 
 
 def test_a_search_that_is_too_long_stops_nobody_needlessly():
     cpu, memory = ("cpu", "one"), ("memory", "one")
     uses, lacking = [{cpu: 1}] * 30 + [{memory: 1}] * 30, {cpu: 10, memory: 10}
-    assert _cover.smallest_cover(uses, lacking) == [*range(10), *range(30, 40)]
+    assert _victims.smallest_cover(uses, lacking) == [*range(10), *range(30, 40)]
 
 
 def test_a_priority_does_not_take_another_tenants_minimum():

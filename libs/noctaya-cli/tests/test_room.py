@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 from noctaya_api.turns import Obstacle
-from noctaya_api.turns._cover import smallest_cover
+from noctaya_api.turns._victims import smallest_cover
 from noctaya_cli.control.crowding import crowding
 from noctaya_cli.local.replicas.child import Exit
 from noctaya_cli.local.scaling.room import Holding, Limits, Need, Room

@@ -11,7 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from noctaya_api._shared.standby import SUPERVISOR_FILE, messages
 from noctaya_api._shared.turns import limits
-from noctaya_api.turns import _order
+from noctaya_api.turns import _victims
 from noctaya_api.turns._victims import Holder
 from noctaya_api.turns.facts import Contender
 
@@ -95,7 +95,7 @@ def test_the_queue_is_that_of_turns(waiters: list[tuple[str, int, float, bool]])
         )
         for each in notes
     ]
-    expected = _order.queue(contenders, promoted={note.name for note in notes if note.promoted})
+    expected = _victims.queue(contenders, promoted={note.name for note in notes if note.promoted})
     assert [note.name for note in program.queue(notes, "")] == [each.name for each in expected]
 
 

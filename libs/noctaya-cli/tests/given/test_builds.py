@@ -12,8 +12,7 @@ from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_cli.local.plan.loading import make_plans
 from noctaya_cli.local.replicas.accelerators import Accelerators, Share
 from noctaya_cli.models import answers
-from noctaya_cli.models.builds import check_engines, installed_build, installed_families
-from noctaya_cli.models.devices.listed import listed_devices
+from noctaya_cli.models.builds import check_engines, installed_build, installed_families, listed_devices
 from noctaya_cli.models.hardware import detect_hardware
 from noctaya_kit import until
 

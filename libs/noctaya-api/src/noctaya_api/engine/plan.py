@@ -11,8 +11,7 @@ from noctaya_api._shared.standby.messages import EngineSettings
 from noctaya_api._shared.standby.plan import plan_standby, standby_notes
 from noctaya_api.engine._command_line import container_commands
 from noctaya_api.engine._downloads import download_args
-from noctaya_api.engine._environment import compile_directory, family_env, generic_env
-from noctaya_api.engine._kernels import kernel_env
+from noctaya_api.engine._environment import compile_directory, family_env, generic_env, kernel_env
 from noctaya_api.engine._model_files import Container, model_file
 from noctaya_api.engine._served_names import ServedNames, read_names
 from noctaya_api.engine.drain import Drain, plan_drain

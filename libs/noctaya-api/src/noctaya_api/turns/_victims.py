@@ -1,19 +1,24 @@
-"""Which replicas may stop for a waiting service, from when on, and the fewest that will do."""
+"""Which replicas may stop for a waiting service, in which order and from when on, or why none does."""
 
 from __future__ import annotations
 
+import heapq
 import math
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from itertools import groupby
+from typing import Final
 
 from noctaya_api._shared.turns import limits
-from noctaya_api.turns._cover import covers, smallest_cover
-from noctaya_api.turns._order import victims_in_order, waiting_since
-from noctaya_api.turns.facts import Contender, Option, Place, Replica, Turn
+from noctaya_api.turns.facts import Contender, Obstacle, Option, Place, Replica, Turn, Wait
 
 Lack = tuple[Option, Mapping[Place, int]]
 """An option, and what it needs beyond the room there is."""
+MAX_STEPS: Final = 2000
+"""Bounds the search. With one lacking pool it never backtracks; with several it can be exponential."""
+
+Amounts = Mapping[Place, int]
 
 
 @dataclass(frozen=True)
@@ -204,3 +209,165 @@ def _choose(preemptor: Contender, lack: Lack, holders: Sequence[Holder]) -> Choi
     chosen = [offered[index] for index in indexes]
     victims = [(holder, [replica for owner, replica in chosen if owner is holder]) for holder in holders]
     return Choice(lack[0], [(holder, holder.stopped_with(some)) for holder, some in victims if some])
+
+
+def waiting_since(contender: Contender) -> float:
+    """Since when a waiting service has waited."""
+    assert contender.waiting_since is not None, f"{contender.name} does not wait"
+    return contender.waiting_since
+
+
+def queue(waiting: Iterable[Contender], *, promoted: Collection[str]) -> list[Contender]:
+    """First come, first served; but a service stands behind all of its tenant with a higher priority,
+    unless it is `promoted`."""
+    groups: defaultdict[tuple[str, str], list[Contender]] = defaultdict(list)
+    for contender in waiting:
+        groups[contender.tenant, contender.resource].append(contender)
+    positions = []
+    for group in groups.values():
+        behind = -math.inf
+        by_priority = groupby(sorted(group, key=lambda each: -each.priority), lambda each: each.priority)
+        for level, (_, equals) in enumerate(by_priority):
+            latest = behind
+            for contender in equals:
+                since = waiting_since(contender)
+                latest = max(latest, since)
+                position = (since, 0) if contender.name in promoted else (max(since, behind), level)
+                positions.append(((*position, since, contender.name), contender))
+            behind = latest
+    return [contender for _, contender in sorted(positions, key=lambda entry: entry[0])]
+
+
+def victims_in_order(holders: Sequence[tuple[Contender, bool, bool]]) -> list[Contender]:
+    """The order in which services yield, each given with whether it is in use and has several replicas.
+
+    Idle ones come first; then those that already drain, those only kept warm, those with several replicas,
+    and those idle or serving for longest. Within a tenant's positions, its lowest priority comes first.
+    """
+
+    def kind(entry: tuple[Contender, bool, bool]) -> tuple[bool, bool, bool]:
+        holder, busy, _ = entry
+        return busy, holder.turn is None or not holder.turn.drain, not holder.warm
+
+    def position(entry: tuple[Contender, bool, bool]) -> tuple[object, ...]:
+        holder, busy, several = entry
+        since = holder.held_since if busy or holder.idle_since is None else holder.idle_since
+        return kind(entry), not several, since, holder.name
+
+    ordered = sorted(holders, key=position)
+    groups: defaultdict[tuple[object, ...], list[Contender]] = defaultdict(list)
+    for entry in ordered:
+        groups[entry[0].tenant, kind(entry)].append(entry[0])
+    lowest_first = {key: iter(sorted(group, key=lambda each: each.priority)) for key, group in groups.items()}
+    return [next(lowest_first[entry[0].tenant, kind(entry)]) for entry in ordered]
+
+
+def covers(uses: Sequence[Amounts], lacking: Amounts) -> bool:
+    """Whether these uses together are at least what is lacking."""
+    return all(sum(each.get(place, 0) for each in uses) >= amount for place, amount in lacking.items())
+
+
+def smallest_cover(uses: Sequence[Amounts], lacking: Amounts) -> list[int] | None:
+    """The indexes of the fewest `uses` that cover `lacking`, the earliest among equals; None if all don't.
+
+    After `MAX_STEPS`, a set from which none can be left out.
+    """
+    if not covers(uses, lacking):
+        return None
+    steps = 0
+
+    def search(first: int, size: int, left: Amounts) -> list[int] | None:
+        nonlocal steps
+        if not left:
+            return []
+        for index in range(first, len(uses)):
+            steps += 1
+            if steps > MAX_STEPS or not _could_cover(uses[index:], size, left):
+                break
+            rest = search(index + 1, size - 1, _minus(left, uses[index]))
+            if rest is not None:
+                return [index, *rest]
+        return None
+
+    for size in range(len(uses) + 1):
+        if (found := search(0, size, lacking)) is not None:
+            return found
+    return _without_spare(uses, lacking)
+
+
+def _could_cover(uses: Sequence[Amounts], size: int, lacking: Amounts) -> bool:
+    return all(
+        sum(heapq.nlargest(size, (each.get(place, 0) for each in uses))) >= amount
+        for place, amount in lacking.items()
+    )
+
+
+def _minus(lacking: Amounts, freed: Amounts) -> Amounts:
+    left = {place: amount - freed.get(place, 0) for place, amount in lacking.items()}
+    return {place: amount for place, amount in left.items() if amount > 0}
+
+
+def _without_spare(uses: Sequence[Amounts], lacking: Amounts) -> list[int]:
+    chosen = list(range(len(uses)))
+    for spared in reversed(range(len(uses))):
+        if covers([uses[index] for index in chosen if index != spared], lacking):
+            chosen.remove(spared)
+    return chosen
+
+
+@dataclass(frozen=True)
+class Finding:
+    """An obstacle, the services behind it, and when it is expected to end."""
+
+    obstacle: Obstacle
+    blockers: tuple[str, ...] = ()
+    until: float | None = None
+
+
+def lasting_obstacle(preemptor: Contender, lacks: Sequence[Lack], holders: Holders) -> Finding | None:
+    """What would keep a service out even if it waited alone and for ever. `lacks` ignore reservations."""
+    kept: Finding | None = None
+    for lack in lacks:
+        others = [each for name, each in holders.of(lack[1]).items() if name != preemptor.name]
+        if covers([replica.uses for each in others for replica in each.candidates(lack, preemptor)], lack[1]):
+            return None
+        if kept is None and covers([replica.uses for each in others for replica in each.replicas], lack[1]):
+            names = (each.service.name for each in others if each.spare(preemptor) < len(each.replicas))
+            kept = Finding(Obstacle.KEPT, tuple(sorted(names)))
+    return kept or Finding(Obstacle.TOO_FEW)
+
+
+def protection(preemptor: Contender, blockers: Collection[Holder], now: float) -> Finding:
+    """The obstacle of holders whose time is not up."""
+    until = max(_expected_yield(holder, preemptor, now) for holder in blockers)
+    names = tuple(sorted(holder.service.name for holder in blockers))
+    return Finding(Obstacle.PROTECTED, names, until if until < math.inf else None)
+
+
+def with_stalls(waits: Iterable[Wait], contenders: Mapping[str, Contender]) -> tuple[Wait, ...]:
+    """The waits, in the order of the queue, each with the stalled services that delay it."""
+    found: dict[str, Wait] = {}
+    for wait in waits:
+        others = () if wait.obstacle is Obstacle.KEPT else wait.givers or wait.blockers
+        stalled = {name for name in others if name in contenders and contenders[name].stalled}
+        stalled.update(name for ahead in others if ahead in found for name in found[ahead].stalled)
+        found[wait.name] = replace(wait, stalled=tuple(sorted(stalled))) if stalled else wait
+    return tuple(found.values())
+
+
+def has_failed(contender: Contender, now: float) -> bool:
+    """Whether a service's record of failures still counts: it has not been placed since, nor is it old."""
+    placed = contender.waiting_since is None and any(
+        each.gone_by is None for each in contender.replicas or ()
+    )
+    return (
+        contender.backoff is not None and not placed and now < contender.backoff.until + limits.BACKOFF_MEMORY
+    )
+
+
+def _expected_yield(holder: Holder, preemptor: Contender, now: float) -> float:
+    """A holder that starts is protected up to its start limit, but is expected to be ready long before."""
+    service, latest = holder.service, holder.yields_at(preemptor)
+    if service.serving_since is not None:
+        return latest
+    return min(latest, max(now + service.min_run, waiting_since(preemptor) + preemptor.max_wait))

@@ -12,11 +12,22 @@ from itertools import takewhile
 from typing import Final
 
 from noctaya_api._shared.turns import limits
-from noctaya_api.turns._obstacles import Finding, has_failed, lasting_obstacle, protection, with_stalls
-from noctaya_api.turns._order import queue, waiting_since
-from noctaya_api.turns._pools import Availability, Pools
-from noctaya_api.turns._shorthand import spelled_out
-from noctaya_api.turns._victims import Choice, Holder, Holders, Prospect, max_wait, turn_for
+from noctaya_api.turns._pools import Availability, Pools, spelled_out
+from noctaya_api.turns._victims import (
+    Choice,
+    Finding,
+    Holder,
+    Holders,
+    Prospect,
+    has_failed,
+    lasting_obstacle,
+    max_wait,
+    protection,
+    queue,
+    turn_for,
+    waiting_since,
+    with_stalls,
+)
 from noctaya_api.turns.facts import Backoff, Contender, Decision, Obstacle, Option, Place, Turn, Wait
 
 SETTLE: Final = 0.3

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Final
 
 from noctaya_api._shared.cluster import dra
-from noctaya_api._shared.cluster.vgpu import registered_gpus
+from noctaya_api._shared.cluster.sharing import registered_gpus
 from noctaya_api.v1alpha1.inference_runtime import SharingMethod
 from noctaya_api.v1alpha1.vendor import Vendor
 

@@ -12,8 +12,8 @@ from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
 
 from noctaya_cli.models.builds import usable_cards
+from noctaya_cli.models.companions import without_config
 from noctaya_cli.models.devices.host import stated_host_memory
-from noctaya_cli.models.engine_config import without_config
 from noctaya_cli.models.estimate import HOST_SHARE
 from noctaya_cli.models.fit import Constraints, Fit, device_counts, fit
 from noctaya_cli.models.nodes import Accelerator, Pool

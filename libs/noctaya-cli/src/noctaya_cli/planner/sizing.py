@@ -15,9 +15,12 @@ from noctaya_api.quantity import parse_quantity
 from noctaya_api.v1alpha1.task import Task
 
 from noctaya_cli.models.bounds import (
+    MOST_HELPERS,
+    Member,
     bounded,
     on_virtual_device,
     size_of,
+    size_together,
     usual_context,
     why_unbounded,
     within,
@@ -25,7 +28,6 @@ from noctaya_cli.models.bounds import (
 from noctaya_cli.models.estimate import HOST_SHARE
 from noctaya_cli.models.fit import SMALL_CARD, ContextSource, Fit, has_no_cache
 from noctaya_cli.models.size import Capacity, Demand, Memory, Size, fill, pack
-from noctaya_cli.models.together import MOST_HELPERS, Member, size_together
 from noctaya_cli.models.visibility import interchangeable
 from noctaya_cli.planner.placement import Placement, has_standby
 from noctaya_cli.planner.standby import most_sleepers

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from itertools import combinations
 from typing import Final, NamedTuple
 
-from noctaya_api._shared.cluster.vgpu import registered_gpus
+from noctaya_api._shared.cluster.sharing import registered_gpus
 from noctaya_api.turns import Place
 
 from noctaya_operator.decide.room_pods import Amounts

@@ -1,5 +1,6 @@
-"""What `resources.fraction` means on a cluster, by the way that a runtime shares its accelerator. Pure."""
+"""How a runtime shares its accelerator on a cluster, and what `resources.fraction` then means. Pure."""
 
+import json
 import math
 from collections.abc import Iterator
 from typing import Final
@@ -106,3 +107,18 @@ def sharing_warnings(service: LLMService, runtime: InferenceRuntime) -> Iterator
             f"the scheduler may take all {resources.accelerators} fractions from one device if they fit; "
             "remove the fraction to get whole devices"
         )
+
+
+def registered_gpus(text: str, *, volcano: bool) -> list[dict[str, str]]:
+    """Each GPU's fields, from JSON or from the comma-separated records of Volcano and of older HAMi.
+
+    Raises ValueError and TypeError.
+    """
+    if text.startswith("["):
+        return [dict(entry) for entry in json.loads(text)]
+    fields = (
+        ("id", "count", "devmem", "type", "health", "mode")
+        if volcano
+        else ("id", "count", "devmem", "devcore", "type", "numa", "health", "index", "mode")
+    )
+    return [dict(zip(fields, record.split(","), strict=False)) for record in text.split(":") if record]

@@ -9,6 +9,8 @@ from typing import Final, NamedTuple
 from noctaya_api._shared.engine.description import Format, Model
 from noctaya_api._shared.engine.settings import CommandLine
 
+_THOUGHTS: Final = re.compile(r"<(?:seed:)?think>|\[THINK\]|<\|channel\|?>|enable_thinking|reasoning_content")
+
 
 class Parsers(NamedTuple):
     """An engine's names for the parsers of a format; empty where it has none."""
@@ -223,3 +225,17 @@ def _answer_prompt(model: Model) -> str:
     """The end of the chat template, which opens the answer."""
     _, found, end = model.chat_template.rpartition("add_generation_prompt")
     return end if found else ""
+
+
+def template_features(model: Model) -> tuple[str, ...]:
+    """Those of "tools" and "reasoning" that the template has."""
+    found = {"tools": "tools" in model.chat_template, "reasoning": _THOUGHTS.search(model.chat_template)}
+    return tuple(name for name, has in found.items() if has)
+
+
+def template_notes(model: Model, remedy: str) -> tuple[str, ...]:
+    """Why the model makes no tool calls; empty if it does."""
+    if "tools" in template_features(model):
+        return ()
+    cause = "its chat template has no tools" if model.chat_template else "no chat template was found"
+    return (f"{cause}, so it makes no tool calls; {remedy}",)

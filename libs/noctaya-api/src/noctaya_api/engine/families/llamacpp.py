@@ -12,7 +12,7 @@ from noctaya_api._shared.engine.options import listed, options
 from noctaya_api._shared.engine.settings import ALL_LAYERS, CommandLine, Option, Settings, Sizing
 from noctaya_api._shared.weights.gguf_names import LINKS_DIR
 from noctaya_api.engine._model_files import Container, ModelArguments, literal, model_file
-from noctaya_api.engine.families._jinja import template_features, template_notes
+from noctaya_api.engine.families._chat_formats import template_features, template_notes
 from noctaya_api.engine.families._traits import EngineTraits, FilePath, Naming
 from noctaya_api.model_source import ModelSource, Scheme
 from noctaya_api.v1alpha1.task import Task

@@ -12,7 +12,7 @@ from noctaya_api._shared.engine.settings import CommandLine, Option, Settings, S
 from noctaya_api._shared.gateway.aliases import is_model_name
 from noctaya_api.engine._shell import Command
 from noctaya_api.engine.families import llamacpp
-from noctaya_api.engine.families._jinja import template_features, template_notes
+from noctaya_api.engine.families._chat_formats import template_features, template_notes
 from noctaya_api.engine.families._traits import RUN_TIME, EngineTraits, FilePath, Naming
 from noctaya_api.v1alpha1.task import Task
 

@@ -8,7 +8,7 @@ from noctaya_api._shared.engine.description import Choice, Device, Format, Launc
 from noctaya_api._shared.engine.memory import torch_memory
 from noctaya_api._shared.engine.options import listed
 from noctaya_api._shared.engine.settings import CommandLine, Option, Settings, Sizing
-from noctaya_api.engine.families._jinja import template_features
+from noctaya_api.engine.families._chat_formats import template_features
 from noctaya_api.engine.families._traits import REVISION_FLAG, AtSigterm, EngineTraits, FilePath, Naming
 from noctaya_api.v1alpha1.task import Task
 

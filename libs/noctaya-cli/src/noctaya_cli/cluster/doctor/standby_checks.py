@@ -15,7 +15,7 @@ from noctaya_api.v1alpha1.llmservice_status import StandbyState
 
 from noctaya_cli.cluster.access import Reader, core_path
 from noctaya_cli.cluster.doctor.finding import Finding, good, look, problem, warning
-from noctaya_cli.cluster.doctor.network_policies import admits_others, ingress_policies, read_policies
+from noctaya_cli.cluster.doctor.key_checks import admits_others, ingress_policies, read_policies
 from noctaya_cli.cluster.doctor.objects import path_of, read_engines
 from noctaya_cli.models.nodes import read_nodes
 from noctaya_cli.text.status_text import failures_text

@@ -13,9 +13,8 @@ from noctaya_api.manifests import Manifests, load_manifests
 from noctaya_cli.local.given.target import MachineReader
 from noctaya_cli.local.open_files import check_open_files
 from noctaya_cli.local.options import RunOptions, with_edited_keys
-from noctaya_cli.models.companions import read_companions
+from noctaya_cli.models.companions import config_arguments, read_companions
 from noctaya_cli.models.contents import Contents
-from noctaya_cli.models.engine_config import config_arguments
 from noctaya_cli.models.errors import ModelUnavailable, OptionError
 from noctaya_cli.models.file.reading import Entry, ModelsFile, read_models_file, settings_here
 from noctaya_cli.models.lookups import Lookups

@@ -11,8 +11,14 @@ from noctaya_api.v1alpha1.task import Task
 
 from noctaya_cli.models.describe.architectures import MODEL_TYPES, Architecture
 from noctaya_cli.models.describe.caches import HEAD_KEYS, WIDTH_KEYS, config_layers, unknown_kinds_note
-from noctaya_cli.models.describe.settings import MAX_COUNT, MAX_LAYERS, Settings, short_text
-from noctaya_cli.models.describe.shape import estimated_experts, gaps
+from noctaya_cli.models.describe.settings import (
+    MAX_COUNT,
+    MAX_LAYERS,
+    Settings,
+    estimated_experts,
+    gaps,
+    short_text,
+)
 from noctaya_cli.models.describe.tasks import checkpoint_task
 
 _TORCH_COPIES: Final = (

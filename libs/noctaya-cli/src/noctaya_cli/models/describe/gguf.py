@@ -8,8 +8,7 @@ from noctaya_api._shared.weights.listing import ModelListing
 
 from noctaya_cli.models.describe.architectures import GGUF_ARCHITECTURES, Architecture
 from noctaya_cli.models.describe.caches import gguf_layers
-from noctaya_cli.models.describe.settings import MAX_LAYERS, Settings
-from noctaya_cli.models.describe.shape import estimated_experts, gaps
+from noctaya_cli.models.describe.settings import MAX_LAYERS, Settings, estimated_experts, gaps
 from noctaya_cli.models.describe.tasks import gguf_task
 
 _POOLING: Final = {1: "mean", 2: "cls", 3: "last", 4: "rank"}

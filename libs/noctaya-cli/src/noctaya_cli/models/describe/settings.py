@@ -1,11 +1,15 @@
-"""Checked access to a model's settings, which come from its publisher and may hold anything."""
+"""Checked access to a model's settings, which come from its publisher and may hold or lack anything."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
+
+from noctaya_api._shared.engine.description import CacheKind, Layers
 
 MAX_LAYERS: Final = 4096
 MAX_COUNT: Final = 1 << 31
 _MAX_TEXT: Final = 200
+_EXPERT_SHARE: Final = 0.9
+"""Of a mixture whose tensors are unknown."""
 
 
 class Settings(dict[str, Any]):
@@ -53,3 +57,21 @@ def short_text(value: object) -> str:
 def _count(value: object, limit: int) -> int:
     value = int(value) if isinstance(value, float) and value.is_integer() else value
     return value if type(value) is int and 0 < value <= limit else 0
+
+
+def estimated_experts(weights: int, experts: int) -> int:
+    """The part of the weights that lies in so many experts."""
+    return int(weights * _EXPERT_SHARE) if experts > 1 else 0
+
+
+def gaps(layers: Sequence[Layers], context: int, *, is_encoder: bool) -> str:
+    """A sentence on the figures that are unknown; empty if all are known."""
+    unknown = {
+        "its context": not context,
+        "the size of its cache": not layers and not is_encoder,
+        "the size of its recurrent state": any(
+            each.kind is CacheKind.RECURRENT and not each.state for each in layers
+        ),
+    }
+    missing = [what for what, is_unknown in unknown.items() if is_unknown]
+    return f"its files don't state {' or '.join(missing)}" if missing else ""

@@ -2,9 +2,13 @@
 
 import codecs
 import errno
+import fcntl
 import os
+import stat
+import tempfile
+import time
 from collections.abc import Callable, Collection, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from itertools import chain
 from pathlib import Path
 from typing import Any, Final
@@ -12,7 +16,6 @@ from typing import Any, Final
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.fields import SLEEP_AFTER_NAMES
 from noctaya_cli.models.file.reading import ModelsFile, parse_models_file, read_file_text
-from noctaya_cli.models.file.rewriting import locked, replace_file
 from noctaya_cli.models.file.splicing import NotEditable, readable, value_of, with_value
 from noctaya_cli.models.naming import services_meant
 
@@ -23,6 +26,8 @@ _ENCODINGS: Final = {
     codecs.BOM_UTF16_BE: ("utf-16-be", "surrogatepass"),
     b"": ("utf-8", "surrogateescape"),
 }
+LOCK_TIMEOUT: Final = 30.0
+"""Seconds that an edit waits for others."""
 
 
 def with_model(text: str, name: str, fields: Mapping[str, Any]) -> str:
@@ -119,3 +124,38 @@ def _naming_errors(path: Path) -> Iterator[None]:
         raise OptionError(f"{path}: {error}") from error
     except (OSError, UnicodeError) as error:
         raise OptionError(f"{path}: can't be changed: {getattr(error, 'strerror', '') or error}") from error
+
+
+@contextmanager
+def locked(folder: Path) -> Iterator[None]:
+    """The lock is on the folder, since the file is replaced, and a lock file would stay behind."""
+    folder.mkdir(parents=True, exist_ok=True)
+    descriptor, deadline = os.open(folder, os.O_RDONLY), time.monotonic() + LOCK_TIMEOUT
+    try:
+        while True:
+            with suppress(BlockingIOError):
+                fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                break
+            if time.monotonic() > deadline:
+                raise TimeoutError("another command is still editing it")
+            time.sleep(0.02)
+        yield
+    finally:
+        os.close(descriptor)
+
+
+def replace_file(target: Path, content: bytes, *, private: bool = False) -> None:
+    """Write the file with its owner, and with its mode, or 0600 if it is `private`."""
+    with tempfile.TemporaryDirectory(dir=target.parent, prefix=".noctaya-") as scratch:
+        new = Path(scratch, "new")
+        new.touch(0o600 if private else 0o666)
+        with new.open("wb") as file:
+            file.write(content)
+            file.flush()
+            os.fsync(file.fileno())
+        with suppress(FileNotFoundError, PermissionError):  # only root may give a file away
+            old = target.stat()
+            new.chmod(0o600 if private else stat.S_IMODE(old.st_mode))
+            os.chown(new, -1, old.st_gid)
+            os.chown(new, old.st_uid, -1)
+        new.replace(target)

@@ -5,19 +5,28 @@ import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
+from itertools import pairwise
 from pathlib import Path
 from typing import Any, Final
 
+import yaml
 from noctaya_api._shared.gateway.aliases import Targets, is_model_name, parse_aliases
-from noctaya_api._shared.manifests.files import UnusableFile, read_text
+from noctaya_api._shared.manifests.files import UNDECODABLE, UnusableFile, read_text
 from noctaya_api.manifests import printable
 from noctaya_api.structural import Path as FieldPath
-from noctaya_api.yaml_documents import Document, YamlError
+from noctaya_api.yaml_documents import Document, YamlError, read_documents
 from pydantic import ValidationError
 
 from noctaya_cli.models.errors import OptionError
-from noctaya_cli.models.file.arguments import arguments_in, variables_in, with_home
-from noctaya_cli.models.file.document import MAX_EXPANDED, TOO_LARGE, read_parts, typed_value
+from noctaya_cli.models.file.arguments import (
+    SPLIT_FLAGS,
+    arguments_in,
+    has_comment,
+    is_instruction,
+    takes_many_values,
+    variables_in,
+    with_home,
+)
 from noctaya_cli.models.file.fields import (
     MAX_MODELS,
     SLEEP_AFTER_NAMES,
@@ -67,6 +76,25 @@ _EXPECTED: Final = {
     "int_parsing": "expected a whole number",
     "too_long": f"expected at most {MAX_MODELS} models",
 }
+MAX_EXPANDED: Final = 2 << 20
+"""Characters of all values, with each YAML alias and each model's share of the defaults written out."""
+TOO_LARGE: Final = (
+    f"the settings come to more than {MAX_EXPANDED >> 20} MiB once defaults and anchors are written out for "
+    "each model; move long texts into files of their own"
+)
+_ADVICE: Final = {
+    "mapping values are not allowed": "check the indentation and the colon of this line and the one above, "
+    "or put a value with a colon in quotes",
+    "could not find expected ':'": "write NAME: VALUE, with a space after the colon",
+    "expected <block end>": "indent this line like its neighbours, or put its whole value in quotes; "
+    "a value of several lines needs | after its colon",
+    "while parsing a flow": "close the bracket, and put values with brackets, colons or commas in quotes",
+    "double-quoted scalar": "put a value with backslashes in single quotes",
+    "while scanning a quoted": "close the quote",
+    "has no place in a manifest": "put a value that begins with ! in quotes",
+    "is given twice": "remove or rename one of them",
+}
+_TYPOGRAPHIC_QUOTES: Final = "\u201c\u201e\u2018"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -358,3 +386,95 @@ def _with_lines(path: Path, document: Document, problems: list[tuple[FieldPath, 
         printable(f"{path}:{document.line_of(place)}: {'.'.join(map(str, place)) or 'the file'}: {message}")
         for place, message in problems[:_MAX_PROBLEMS]
     )
+
+
+def read_parts(text: str) -> list[Document]:
+    """Read the parts between `---` lines. Raises YamlError, whose message says what to do."""
+    try:
+        return list(read_documents(text, as_text=True))
+    except YamlError as error:
+        advice = next((f"; {fix}" for words, fix in _ADVICE.items() if words in error.message), "")
+        message = error.message.replace("in a manifest", "here") + ("" if ";" in error.message else advice)
+        raise YamlError(message, line=error.line) from None
+
+
+def typed_value(document: Document) -> Any:
+    """Return the document's value, with the values that YAML has cut at a comma whole. Raises YamlError."""
+    return _Reader().value(document.node, document.value, field="")
+
+
+class _Reader:
+    """Counts what it reads, since YAML aliases repeat a long text at no cost."""
+
+    def __init__(self) -> None:
+        self._left = MAX_EXPANDED
+
+    def value(self, node: yaml.Node, value: Any, *, field: str) -> Any:
+        if isinstance(node, yaml.MappingNode):
+            return self._mapping(node, value, field=field)
+        if isinstance(node, yaml.SequenceNode):
+            items = [self.value(*each, field=f"{field}[]") for each in zip(node.value, value, strict=True)]
+            return _rejoined(node, items) if field in {"args", "env"} and node.flow_style else items
+        text = self._text(node)
+        if field == "args" and node.style == ">" and has_comment(text):  # type: ignore[attr-defined]
+            raise _at(node, "args: > joins the lines, so a comment would hide the rest; write args: |")
+        is_engines = field in {"args[]", "env[]"} and text
+        return None if value is None and not is_engines else text
+
+    def _mapping(self, node: yaml.MappingNode, value: Any, *, field: str) -> dict[str, Any]:
+        fields: dict[str, Any] = {}
+        name, before = "", None
+        for key, item in node.value:
+            is_rest = value[key.value] is None and key.value[:1].isdigit()
+            if before and is_rest and _touch(before, key):  # as in {CUDA_VISIBLE_DEVICES: 0,1}
+                fields[name], before = f"{fields[name]},{self._text(key)}", key
+            else:
+                name, before = self._text(key), item
+                fields[name] = self.value(item, value[name], field="env[]" if field == "env" else name)
+        return fields
+
+    def _text(self, node: yaml.Node) -> str:
+        text: str = node.value
+        self._left -= len(text)
+        if self._left < 0:
+            raise _at(node, TOO_LARGE)
+        if UNDECODABLE in text or "\0" in text:
+            raise _at(node, "is not UTF-8 text; save the file as UTF-8")
+        if text and text[0] in _TYPOGRAPHIC_QUOTES and _is_plain(node):
+            raise _at(node, f'{text[:40]} begins with a typographic quote; type " in its place')
+        return text
+
+
+def _rejoined(node: yaml.SequenceNode, items: list[Any]) -> list[Any]:
+    """Join the parts of a value such as `CUDA0,CUDA1`, if the list's other commas are followed by a space."""
+    if not all(isinstance(each, str) for each in items):
+        return items
+    touching = [False, *(_touch(*pair) for pair in pairwise(node.value))]
+    is_spaced, groups, flag = not all(touching[1:]), list[list[str]](), ""
+    for item, touches in zip(items, touching, strict=False):
+        first = groups[-1][0] if touches else "-"
+        has_value = bool(re.search("[= ]", first))
+        is_next = item.startswith("-") or (not first.startswith("-") and has_value and "=" in item)
+        is_first_value = first.startswith("-") and not has_value
+        if is_next or is_first_value or is_instruction(item) or takes_many_values(flag):
+            groups.append([item])
+            flag = item.split(maxsplit=1)[0] if item.startswith("-") else flag
+        elif is_spaced or has_value or flag in SPLIT_FLAGS:
+            groups[-1].append(item)
+        else:
+            both = f"{first},{item}"[:60]
+            raise _at(node, f'{both} may be one value or two; write "{both}", or a space after the comma')
+    return [",".join(group) for group in groups]
+
+
+def _touch(left: yaml.Node, right: yaml.Node) -> bool:
+    """Tell whether only a comma stands between two unquoted values."""
+    return _is_plain(left) and _is_plain(right) and left.end_mark.index + 1 == right.start_mark.index
+
+
+def _is_plain(node: yaml.Node) -> bool:
+    return isinstance(node, yaml.ScalarNode) and not node.style
+
+
+def _at(node: yaml.Node, message: str) -> YamlError:
+    return YamlError(message, line=node.start_mark.line + 1)

@@ -13,7 +13,7 @@ from noctaya_cli.models.describe.checkpoint import checkpoint_format, weight_fil
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.formats import gguf_models
 from noctaya_cli.models.hub_cache import find_hub_cache
-from noctaya_cli.models.incomplete import incomplete_weights
+from noctaya_cli.models.local_listing import incomplete_weights
 from noctaya_cli.models.on_disk.folders import files_below
 from noctaya_cli.models.on_disk.ollama_store import read_stored, stored_manifests
 

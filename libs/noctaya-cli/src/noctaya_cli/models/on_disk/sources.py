@@ -18,8 +18,7 @@ from noctaya_api.model_source import ModelSource, ModelSourceError, Scheme, pars
 
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.arguments import with_home
-from noctaya_cli.models.file.document import MAX_EXPANDED, TOO_LARGE
-from noctaya_cli.models.file.reading import Entry, ModelsFile, size_of
+from noctaya_cli.models.file.reading import MAX_EXPANDED, TOO_LARGE, Entry, ModelsFile, size_of
 from noctaya_cli.models.naming import MAX_NAME_LENGTH, full_name, service_name
 from noctaya_cli.models.on_disk.folders import models_in_folder
 from noctaya_cli.models.on_disk.ollama_store import SCHEME, OllamaModel, find_stored, stored_manifests
