@@ -144,7 +144,12 @@ class Machine:
         port = [] if "--port" in words else ["--port", self._ports["8080"]]
         run = self._child(shlex.join([*words, *port, "--events", str(self._events)]))
         self._run = example, run
-        until(lambda: run.check_running() or self._count("example"), within=SECONDS, what="the run serves")
+
+        def serves() -> int:
+            run.check_running()
+            return self._count("example")
+
+        until(serves, within=SECONDS, what="the run serves")
 
     def _execute(self, example: Example) -> None:
         reloads = self._count("reloaded")

@@ -58,7 +58,7 @@ def examine_machine(
     engines = check_engines(environment, hardware.cards)
     yield from _check_engines(engines, hardware.cards, has_run=bool(runs))
 
-    followed = [Path(path) for each in runs if (path := each.run.state.models_file)]
+    followed = [Path(name) for each in runs if (name := each.run.state.models_file)]
     downloads: dict[Path, int] = {}
     for path in [file] if file else dict.fromkeys(followed or [default_path()]):
         if not file and not os.path.lexists(path) and not followed:

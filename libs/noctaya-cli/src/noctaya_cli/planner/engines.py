@@ -83,7 +83,11 @@ def find_engines(spec: ModelSpec, target: Target, families: Sequence[Family]) ->
 def may_share_memory(spec: ModelSpec, target: Target) -> bool:
     """Tell before a model is looked up whether it may get a part of a cluster's accelerator by its size."""
     devices = (each for pool in target.pools for each in pool.accelerators.values())
-    return bool(spec.standby) or any(each.method for each in (*target.engines, *devices))
+    return (
+        bool(spec.standby)
+        or any(each.method for each in target.engines)
+        or any(each.method for each in devices)
+    )
 
 
 def nodes_left(engine: Engine, former: str, target: Target) -> list[str]:

@@ -4,7 +4,7 @@ import re
 from dataclasses import replace
 from typing import Final
 
-from noctaya_api._shared.engine.description import Choice, Device, Format, Launch, Model
+from noctaya_api._shared.engine.description import Build, Choice, Device, Format, Launch, Model
 from noctaya_api._shared.engine.memory import torch_memory
 from noctaya_api._shared.engine.options import listed
 from noctaya_api._shared.engine.settings import CommandLine, Option, Settings, Sizing
@@ -42,9 +42,7 @@ def _launch(model: Model, choice: Choice, line: CommandLine, _path: FilePath) ->
     )
 
 
-def _doubts(
-    model: Model, _device: Device | None, _version: tuple[int, ...], line: CommandLine
-) -> tuple[str, ...]:
+def _doubts(model: Model, _device: Device | None, _build: Build, line: CommandLine) -> tuple[str, ...]:
     if model.needs_remote_code and not line.is_on(_REMOTE_CODE):
         remedy = line.how_to_add("--trust-remote-code")
         return (f"it may need the code in its repository; if you trust that, {remedy}",)

@@ -84,7 +84,8 @@ class Lineup:
         `wait` is the seconds after which a source that has not answered is left out for now.
         `entries` limits the plan to some of the file's.
         """
-        others = {*self.asked.left_out, *(each.name for each in (*self.given, *written.services))}
+        others = {*self.asked.left_out, *(spec.name for spec in self.given)}
+        others |= {service.name for service in written.services}
         sources, problems = self._sources(file, entries or file.entries, others) if file else ({}, {})
         check_open_files(len(sources) + len(others))  # before seconds of planning
         listings = self.lookups.read([model for _, model in sources.values()], wait=wait)
