@@ -7,7 +7,8 @@ import pytest
 from noctaya_api._shared.engine.description import Build, Device
 from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_cli.models.companions import read_companions
-from noctaya_cli.text.sizes import MIB
+from noctaya_cli.models.fit import Constraints, Fit, fit
+from noctaya_cli.text.sizes import GIB, MIB
 
 from ..gguf_files import gguf_bytes
 from .models import DENSE_GGUF, EMBEDDER_GGUF, LLAMACPP, card, fitted
@@ -76,3 +77,29 @@ def test_an_embedder_keeps_scores_for_its_whole_vocabulary_in_ram(cards: tuple[D
     # llama-server 9222 grew by 1,934 MiB for an input of 2,000 tokens.
     assert ram(build=9222) - ram(build=11600) == pytest.approx(1934 * MIB, rel=0.02)
     assert ram(build=11600, is_encoder=False) == ram(build=9222, is_encoder=False) > 1934 * MIB
+
+
+BGE_M3 = replace(EMBEDDER_GGUF, vocabulary=250_002, max_context=8192)
+
+
+@pytest.mark.parametrize("cards", [(), (card(24),)])
+@pytest.mark.parametrize(
+    ("ram", "is_installed", "context"),
+    [(16, True, 8192), (8, True, 6144), (2, True, 2048), (16, False, 4096)],
+)
+def test_an_embedders_longest_input_fits_into_the_ram(
+    cards: tuple[Device, ...], ram: int, is_installed: bool, context: int
+) -> None:
+    constraints = Constraints(build=Build(version=(9222,)), is_installed=is_installed)
+    found = fit(BGE_M3, LLAMACPP, cards, ram * GIB, constraints)
+    assert isinstance(found, Fit)
+    assert found.choice.context == context
+    # Only a Pod is killed at its estimate, so only a Pod's size has to hold the longest input.
+    assert found.estimate.host.engine // GIB == (2 if is_installed else 3)
+
+
+def test_an_embedder_is_counted_for_the_whole_context_that_its_user_states() -> None:
+    constraints = Constraints(build=Build(version=(9222,)), is_installed=True, context=8192)
+    found = fit(BGE_M3, LLAMACPP, (), 16 * GIB, constraints)
+    assert isinstance(found, Fit)
+    assert found.estimate.host.engine // GIB == 7

@@ -86,6 +86,8 @@ class Layout:
     """The part of each device to which the user or the platform limits the engine; 0 for no limit."""
     splits_layers: bool = False
     """Whether each device takes whole layers by its room, instead of an equal part of each."""
+    usual_input: int = 0
+    """Tokens of an embedder's input for which the scores are counted; 0 for the longest input."""
 
     @property
     def shares_host_memory(self) -> bool:
@@ -191,6 +193,11 @@ class Layout:
             self._draft.token_size if self._draft else 0
         )
 
+    @property
+    def token_scores(self) -> int:
+        """The RAM that each token of an embedder's input takes while the engine reads it."""
+        return _FLOAT * (self.model.vocabulary + self.model.hidden_size) * self.use.scores_all_tokens
+
     def buffers(self, tokens: int) -> int:
         """The compute buffer of ggml on each device: for the largest step of a batch."""
         if not self.use.uses_ggml:
@@ -250,8 +257,7 @@ class Layout:
     def _unspilled(self, tokens: int) -> Estimate:
         cache, engine = self.cache(tokens), self.use.host_overhead + self._checkpoints()
         cache, batch = max(cache, self.stated_cache), min(self.use.batch or tokens, tokens)
-        if self.use.scores_all_tokens:
-            engine += _FLOAT * batch * (self.model.vocabulary + self.model.hidden_size)
+        engine += self.token_scores * min(batch, self.usual_input or batch)
         if not self.devices:
             engine += _IMAGE_BUFFER * bool(self.model.projector)
             host = Need(weights=self.weights, cache=cache, buffers=self.buffers(tokens), engine=engine)

@@ -13,7 +13,7 @@ from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
 
 from noctaya_cli.models.devices.nvidia import is_slice
-from noctaya_cli.models.estimate import HOST_SHARE, SHARED_SHARE, Estimate, Layout
+from noctaya_cli.models.estimate import CONTEXT_STEP, HOST_SHARE, SHARED_SHARE, Estimate, Layout
 from noctaya_cli.models.refusal import Cause, Refusal, splits_into, too_large, uneven_heads
 from noctaya_cli.text.sizes import GIB, size_text
 
@@ -22,6 +22,8 @@ AGENT_CONTEXT: Final = 32_768
 AMPLE_CONTEXT: Final = 16_384
 """Tokens; a shorter context is a reason for more accelerators, or for layers on the host."""
 MIN_CONTEXT: Final = 4096
+USUAL_INPUT: Final = 2048
+"""Tokens that an embedder or a reranker reads at once: four passages of a search index."""
 SMALL_CARD: Final = 0.25
 """Of the largest card's memory. A smaller one drives a display, and would slow the others down."""
 _SHARED_SEQUENCES: Final = 4
@@ -121,6 +123,9 @@ def fit(
             weights_scale=max(traits.weights_scale(model, each, line) for each in group or (None,)),
             stated_share=settings.memory_fraction or constraints.share,
             splits_layers=traits.splits_layers,
+            # A longer input is rare, and only a Pod is killed for exceeding its size.
+            usual_input=USUAL_INPUT
+            * (constraints.is_installed and not (constraints.context or settings.context)),
         )
 
     layouts = [
@@ -231,9 +236,18 @@ def _context(layout: Layout, constraints: Constraints) -> tuple[int, ContextSour
     if layout.spills and tokens < worth_spilling:
         tokens = max(tokens, layout.longest_context(worth_spilling, spilling=True))
     tokens = max(tokens, min(limit, MIN_CONTEXT))
+    if layout.token_scores and layout.host_memory and not layout.use.batch:
+        tokens = min(tokens, _longest_input(layout, constraints))
     if tokens == model.max_context:
         return tokens, ContextSource.MODEL
     return tokens, ContextSource.AIM if tokens == most else ContextSource.MEMORY
+
+
+def _longest_input(layout: Layout, constraints: Constraints) -> int:
+    """Count the tokens whose scores fit into the RAM, or for a Pod into a quarter of its node."""
+    room = int(layout.host_memory * HOST_SHARE) - layout.host_weights
+    room = room if constraints.is_installed else layout.host_memory // 4
+    return max(USUAL_INPUT, room // layout.token_scores // CONTEXT_STEP * CONTEXT_STEP)
 
 
 def has_no_cache(model: Model) -> bool:
