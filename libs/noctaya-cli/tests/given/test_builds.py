@@ -13,6 +13,7 @@ from noctaya_cli.local.plan.loading import make_plans
 from noctaya_cli.local.replicas.accelerators import Accelerators, Share
 from noctaya_cli.models import answers
 from noctaya_cli.models.builds import check_engines, installed_build, installed_families, listed_devices
+from noctaya_cli.models.devices import amd
 from noctaya_cli.models.hardware import detect_hardware
 from noctaya_kit import until
 
@@ -97,6 +98,10 @@ def test_a_program_is_asked_again_only_when_its_answer_may_have_changed(
     os.utime(host.folder / "bin/llama-server", (1, 1))
     assert (asked_by_a_new_run(), asked_by_a_new_run()) == (everything, [])
     host.write("lib/libggml-cuda.so")
+    assert (asked_by_a_new_run(), asked_by_a_new_run()) == (everything, [])
+    monkeypatch.setattr(answers, "DRIVER_LISTS", (host.folder / "icd.d",))
+    asked_by_a_new_run()
+    host.write("icd.d/intel_icd.json")  # a further Vulkan driver renumbers the devices
     assert (asked_by_a_new_run(), asked_by_a_new_run()) == (everything, [])
     for file in Path(os.environ["XDG_CACHE_HOME"]).glob("noctaya/engines/*"):
         file.write_bytes(file.read_bytes()[:-9])
@@ -217,6 +222,43 @@ def test_cards_without_a_tool_come_from_the_engines_list(host: Host) -> None:
     for version, place in (("0.24.0", "the CPU"), ("0.40.15", "AMD Radeon")):
         host.install("ollama", script=f"echo client version is {version}")
         assert f"runs with ollama on {place}" in summary(host, "a.gguf", engine="ollama")
+
+
+def test_ollama_alone_gets_the_amd_card_that_the_kernel_lists(
+    host: Host, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(amd, "DRM", host.folder / "drm")
+    integrated = {"mem_info_vram_total": 32 * GIB, "mem_info_vram_used": 0}
+    radeon = {"mem_info_vram_total": 24 * GIB, "mem_info_vram_used": GIB, "mem_busy_percent": 0}
+    for name, files in {"card0": integrated, "card1": radeon, "renderD129": radeon}.items():
+        for file, value in files.items():
+            host.write(f"drm/{name}/device/{file}", b"%d\n" % value)
+    host.install("ollama", script="echo client version is 0.24.0")
+    assert detect_hardware({"PATH": host.path}).cards == (), "it has no Vulkan"
+    host.install("ollama", script="echo client version is 0.40.15")
+    (found,) = detect_hardware({"PATH": host.path}).cards
+    assert (found.vendor, found.memory, found.free_memory) == ("amd", 24 * GIB, 23 * GIB)
+    words = large_gguf(host, "a.gguf", 16), large_gguf(host, "b.gguf", 16)
+    said = summary(host, *words)
+    assert "runs with ollama on AMD GPU" in said
+    assert "fit together" not in said
+    assert variables(host, *words) == [{}], "the kernel's numbers are not those of HIP"
+
+
+def test_apple_silicon_is_known_without_a_question(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    llama(host, "MTL0: Apple M4 (18186 MiB, 18185 MiB free)")
+    monkeypatch.setattr(platform, "system", lambda: "Darwin")
+    monkeypatch.setattr(platform, "machine", lambda: "arm64")
+    assert (detect_hardware({"PATH": host.path} | RAM).description, asked(host)) == ("Apple silicon", [])
+
+
+def test_a_cache_that_cannot_be_written_only_costs_the_questions(
+    host: Host, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(answers, "is_wrapper", lambda _: False)
+    monkeypatch.setenv("XDG_CACHE_HOME", str(host.write("file")))
+    llama(host)
+    assert ask(host).version == (9222,)
 
 
 def test_a_vulkan_build_gets_each_card_of_the_tool_by_its_own_name(host: Host) -> None:

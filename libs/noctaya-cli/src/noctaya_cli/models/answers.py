@@ -4,25 +4,23 @@ import contextlib
 import hashlib
 import json
 import math
-import os
-import signal
 import subprocess
-import tempfile
 import time
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import IO, Final
+from typing import Final
 
-from noctaya_cli.models.devices.tools import MAX_OUTPUT
+from noctaya_cli.models.devices.tools import MAX_OUTPUT, run_until
 from noctaya_cli.models.weights_cache import cache_directory
 
 TIMEOUT: Final = 4.0
 """Seconds for all questions to one program."""
 PAUSE: Final = 30.0
 """Seconds for which a program that ran out of time is not asked again, and others get less time."""
-_POLL: Final = 0.005
 _DECIDING: Final = ("LD_", "DYLD_", "GGML_", "VK_", "CUDA_", "HIP_", "ROCR_", "HSA_", "ONEAPI_", "ZE_")
 """The beginnings of the variables that choose a program's libraries and devices."""
+DRIVER_LISTS: Final = tuple(map(Path, ("/etc/ld.so.cache", "/etc/vulkan/icd.d", "/usr/share/vulkan/icd.d")))
+"""These change when a driver or a library is installed or removed, which can add or renumber devices."""
 
 _timeouts: dict[str, float] = {}
 """When each program last ran out of time."""
@@ -53,11 +51,18 @@ class Questions:
         if self.is_paused:
             return ""
         try:
-            return _run([*self._command, flag], self._environment, self._deadline)
+            code, text = run_until(
+                lambda: time.monotonic() >= self._deadline,
+                [*self._command, flag],
+                self._environment,
+                with_log=True,
+            )
         except subprocess.TimeoutExpired:
             _timeouts[self._command[0]] = time.monotonic()
         except OSError:
             pass
+        else:
+            return text if code == 0 and len(text) < MAX_OUTPUT else ""
         return ""
 
     def recall(self, flag: str, *, given: str = "", lasts: Callable[[str], bool] = bool) -> str:
@@ -95,44 +100,12 @@ def is_wrapper(program: Path) -> bool:
         return True
 
 
-def _run(words: Sequence[str], environment: Mapping[str, str], deadline: float) -> str:
-    # A file and not a pipe: the end of a pipe would wait for the program's children too.
-    with tempfile.TemporaryFile() as output:
-        process = subprocess.Popen(  # noqa: S603 - fixed arguments
-            words,
-            env=environment,
-            stdin=subprocess.DEVNULL,
-            stdout=output,
-            stderr=output,
-            start_new_session=True,
-        )
-        try:
-            while process.poll() is None and not _is_flooded(output):
-                if time.monotonic() >= deadline:
-                    raise subprocess.TimeoutExpired(words, TIMEOUT)
-                time.sleep(_POLL)
-        finally:
-            with contextlib.suppress(OSError):
-                os.killpg(process.pid, signal.SIGKILL)
-            # A process that is stuck in the driver outlives even SIGKILL.
-            with contextlib.suppress(subprocess.TimeoutExpired):
-                process.wait(0.5)
-        if process.returncode != 0 or _is_flooded(output):
-            return ""
-        output.seek(0)
-        return output.read(MAX_OUTPUT).decode(errors="replace")
-
-
-def _is_flooded(output: IO[bytes]) -> bool:
-    return os.fstat(output.fileno()).st_size > MAX_OUTPUT
-
-
 def _files(program: Path) -> list[tuple[str, int, int]]:
-    """List the path, size and time of a program and of the libraries that hold its flags and back ends."""
+    """List the path, size and time of a program, of its own libraries, and of the lists of drivers."""
     real, found = program.resolve(), []
     folders = (real.parent, real.parent.parent / "lib")
     libraries = (file for each in folders for name in ("libllama*", "libggml*") for file in each.glob(name))
-    for file in (real, *sorted(libraries)):
+    for file in (real, *sorted(libraries), *DRIVER_LISTS):
         with contextlib.suppress(OSError):
             status = file.stat()
             found.append((str(file), status.st_size, status.st_mtime_ns))

@@ -10,8 +10,8 @@ from noctaya_api._shared.engine.description import Build, Device
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
 
-from noctaya_cli.models.builds import installed_build
-from noctaya_cli.models.devices.amd import find_amd
+from noctaya_cli.models.builds import installed_build, usable_cards
+from noctaya_cli.models.devices.amd import find_amd, kernel_cards
 from noctaya_cli.models.devices.host import HostMemory, host_memory
 from noctaya_cli.models.devices.nvidia import find_nvidia
 from noctaya_cli.models.devices.tools import Tools
@@ -71,7 +71,7 @@ def detect_hardware(
     """Find the visible accelerators of the first vendor that has any. Raises OptionError.
 
     In a run with `standby`, engines number NVIDIA's cards as nvidia-smi does.
-    With `asks_engine`, llama.cpp's list counts where no vendor's tool finds a card: Vulkan needs no tool.
+    With `asks_engine`, the engines' cards count where no vendor's tool finds any: Vulkan needs no tool.
     """
     if standby:
         environment = {**environment, ORDER_VARIABLE: BUS_ORDER}
@@ -81,8 +81,9 @@ def detect_hardware(
         Vendor.AMD: find_amd(tools, host),
         **{vendor: _counted_only(vendor, tools) for vendor in _LISTINGS},
     }
-    if asks_engine and all(cards is None for cards in found.values()):
-        found |= _listed_cards(installed_build(Family.LLAMACPP, environment))
+    is_apple_silicon = (platform.system(), platform.machine()) == ("Darwin", "arm64")
+    if asks_engine and not is_apple_silicon and all(cards is None for cards in found.values()):
+        found |= _listed_cards(installed_build(Family.LLAMACPP, environment)) or _ollamas_cards(environment)
     notes += _tool_notes(tools, found)
     visible = {vendor: cards for vendor, cards in found.items() if cards is not None}
     limits = [len(visible_names(environment[name])) for name in _MASKS if name in environment]
@@ -90,7 +91,7 @@ def detect_hardware(
     if cards:
         vendor, memory = cards[0].vendor, min(card.memory for card in cards)
         description = _counted(vendor, len(cards))
-    elif (platform.system(), platform.machine()) == ("Darwin", "arm64"):
+    elif is_apple_silicon:
         vendor, memory, description, cards = Vendor.CPU, host.total, APPLE_SILICON, [_apple_silicon(host)]
     else:
         vendor, memory, description = Vendor.CPU, host.total, "the CPU"
@@ -151,6 +152,13 @@ def _listed_cards(build: Build) -> dict[Vendor, list[Device]]:
     best = min(cards, key=lambda each: (each.shares_host_memory, each.is_vulkan))
     kind = attrgetter("vendor", "shares_host_memory", "is_vulkan")
     return {best.vendor: [each for each in cards if kind(each) == kind(best)]}
+
+
+def _ollamas_cards(environment: Mapping[str, str]) -> dict[Vendor, list[Device]]:
+    """Take AMD's cards from the kernel if Ollama can use them, since Ollama lists no devices."""
+    if not (cards := kernel_cards()) or not (build := installed_build(Family.OLLAMA, environment)).version:
+        return {}
+    return {Vendor.AMD: cards} if usable_cards(Family.OLLAMA, build, cards) else {}
 
 
 def _tool_notes(tools: Tools, found: Mapping[Vendor, list[Device] | None]) -> list[str]:

@@ -1,11 +1,13 @@
-"""AMD's GPUs, from amd-smi or its predecessor rocm-smi.
+"""AMD's GPUs, from amd-smi or its predecessor rocm-smi, or from the kernel.
 
-Their text is read, because the layout of their JSON differs between releases.
+The tools' text is read, because the layout of their JSON differs between releases.
 """
 
+import contextlib
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Final
 
 from noctaya_api._shared.engine.description import Device
@@ -22,6 +24,8 @@ from noctaya_cli.models.visibility import (
     select,
     visible_names,
 )
+
+DRM: Final = Path("/sys/class/drm")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -87,6 +91,22 @@ def find_amd(tools: Tools, host: HostMemory) -> list[Device] | None:
     ):  # HIP reads the first
         if variable in environment:
             return select(cards, visible_names(environment[variable]))
+    return largest_first(cards)
+
+
+def kernel_cards() -> list[Device]:
+    """List the cards with memory of their own under the kernel's names, such as `card1`. Needs no tool."""
+    cards = []
+    # The driver has this file only for cards that are not integrated.
+    for sign in sorted(DRM.glob("card*/device/mem_busy_percent")):
+        with contextlib.suppress(OSError, ValueError):
+            memory, used = (
+                int(sign.with_name(f"mem_info_vram_{each}").read_text()) for each in ("total", "used")
+            )
+            name, free = sign.parent.parent.name, max(1, memory - used)
+            cards.append(
+                Device(vendor=Vendor.AMD, id=name, product="AMD GPU", memory=memory, free_memory=free)
+            )
     return largest_first(cards)
 
 

@@ -1,4 +1,4 @@
-"""Runs the vendors' command-line tools, which may be missing, fail or hang."""
+"""Runs the vendors' command-line tools and other programs, which may be missing, fail or hang."""
 
 import contextlib
 import os
@@ -8,7 +8,7 @@ import signal
 import subprocess
 import tempfile
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Final
 
 TIMEOUT: Final = 20.0
@@ -70,34 +70,41 @@ class Tools:
         return found
 
     def _run(self, words: list[str]) -> tuple[int, str]:
-        # A file and not a pipe: the end of a pipe would wait for the tool's children too.
-        with tempfile.TemporaryFile() as output:
-            process = subprocess.Popen(  # noqa: S603 - fixed arguments
-                words,
-                env=self.environment,
-                stdin=subprocess.DEVNULL,
-                stdout=output,
-                stderr=subprocess.DEVNULL,
-                process_group=0,
-            )
-            try:
-                code = self._wait(process)
-            except BaseException:
-                # A process that is stuck in the driver outlives even SIGKILL.
-                with contextlib.suppress(OSError, subprocess.TimeoutExpired):
-                    os.killpg(process.pid, signal.SIGKILL)
-                    process.wait(1)
-                raise
-            output.seek(0)
-            return code, output.read(MAX_OUTPUT).decode(errors="replace")
-
-    def _wait(self, process: subprocess.Popen[bytes]) -> int:
         deadline = time.monotonic() + TIMEOUT
-        while (code := process.poll()) is None:
-            if self._is_closed or time.monotonic() >= deadline:
-                raise subprocess.TimeoutExpired(process.args, TIMEOUT)
-            time.sleep(_POLL)
-        return code
+        return run_until(lambda: self._is_closed or time.monotonic() >= deadline, words, self.environment)
+
+
+def run_until(
+    is_over: Callable[[], bool], words: list[str], environment: Mapping[str, str], *, with_log: bool = False
+) -> tuple[int, str]:
+    """Run a program, and return its exit code and output. Raises OSError and subprocess.TimeoutExpired.
+
+    A program that prints more than MAX_OUTPUT is killed, and none of its children outlives it.
+    """
+    # A file and not a pipe: the end of a pipe would wait for the program's children too.
+    with tempfile.TemporaryFile() as output:
+        process = subprocess.Popen(  # noqa: S603 - fixed arguments
+            words,
+            env=environment,
+            stdin=subprocess.DEVNULL,
+            stdout=output,
+            stderr=output if with_log else subprocess.DEVNULL,
+            start_new_session=True,
+        )
+        try:
+            while process.poll() is None and os.fstat(output.fileno()).st_size <= MAX_OUTPUT:
+                if is_over():
+                    raise subprocess.TimeoutExpired(words, TIMEOUT)
+                time.sleep(_POLL)
+        finally:
+            with contextlib.suppress(OSError):
+                os.killpg(process.pid, signal.SIGKILL)
+            # A process that is stuck in the driver outlives even SIGKILL.
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                process.wait(0.5)
+        output.seek(0)
+        code = -signal.SIGKILL if process.returncode is None else process.returncode
+        return code, output.read(MAX_OUTPUT).decode(errors="replace")
 
 
 def printable(text: str) -> str:
