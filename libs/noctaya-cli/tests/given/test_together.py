@@ -192,7 +192,7 @@ def test_the_users_flags_win_and_give_the_size(host: Host) -> None:
 @pytest.mark.parametrize(
     ("words", "engine", "reason"),
     [
-        (["m", "encoder"], "vllm", "its files don't tell its size"),
+        (["m", "encoder"], "vllm", "its size can't be read from its files"),
         (["a", "b"], "tgi", "can't be held to a size"),
         (["chat.gguf", "embed.gguf", "--", "--ctx-size", "0"], "llamacpp", "can't be held to a size"),
     ],

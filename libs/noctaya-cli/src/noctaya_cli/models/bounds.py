@@ -56,13 +56,13 @@ def why_unbounded(fit: Fit) -> str:
     if layout.settings.memory_fraction:
         return ""
     if not model.weights or (use.keeps_cache and not model.layers and not has_no_cache(model)):
-        return "its files don't tell its size"
+        return "its size can't be read from its files"
     if layout.settings.has_unknown_room or not use.can_be_bounded:
         return "its engine can't be held to a size with these settings"
     is_split = layout.splits_layers and len(layout.devices) > 1
     if fit.is_tight or (fit.estimate.spilled and (is_split or not use.takes_placement)):
-        return "it needs all of it"
-    return "its engine divides it by the memory that is free" if is_split and not use.takes_placement else ""
+        return "it needs all the memory"
+    return "its engine splits it by each card's free memory" if is_split and not use.takes_placement else ""
 
 
 def usual_context(fit: Fit) -> int:
@@ -159,7 +159,7 @@ def within(fit: Fit, memory: int) -> tuple[Fit, Size]:
     if not can_spill and (weights := fit.estimate.main.weights // max(1, len(layout.devices))) > memory:
         raise OptionError(f"{stated} is less than its weights take ({size_text(weights)})")
     if reason := why_unbounded(fit):
-        warning = f"it may take more than its {stated}, as {reason}"
+        warning = f"it may exceed `{stated}`, as {reason}"
     elif tokens := longest_context(fit, least=least, most=fit.context, holds=lambda n: taken(n) <= memory):
         fit = bounded(fit, tokens, more_cache=int(0.9 * (memory - taken(tokens))))
     elif can_spill:
@@ -167,7 +167,7 @@ def within(fit: Fit, memory: int) -> tuple[Fit, Size]:
         shorter = replace(fit, context=tokens, context_source=_source(fit, tokens))
         fit = spilling(shorter, reserved=max(0, layout.available - memory))
     else:
-        warning = f"it needs about {size_text(taken(least))}, which is more than its {stated}"
+        warning = f"it needs about {size_text(taken(least))}, which exceeds `{stated}`"
         fit = bounded(fit, least)
     size = Size(device=memory, host=_rounded(fit.estimate.host.total)) if on_device else Size(host=memory)
     return replace(fit, warnings=tuple(filter(None, (*fit.warnings, warning)))), size

@@ -78,7 +78,7 @@ def check_engines(environment: Mapping[str, str], cards: Sequence[Device]) -> li
         problems = build_problems(family, build, cards)
         if build.command and FAMILIES[family].printed_version and not (build.version or build.flags):
             question = " ".join((*build.command, "--version"))
-            text = f"`{question}` failed, or told no version in {TIMEOUT:g} s, so it counts as the newest"
+            text = f"`{question}` printed no version within {TIMEOUT:g} s, so the newest is assumed"
             problems += (Problem("no-answer", text, "Run that command to see why."),)
         reports.append(EngineReport(family, build if build.command else None, problems, install))
     return reports
@@ -166,11 +166,11 @@ def build_problems(family: Family, build: Build, cards: Sequence[Device]) -> tup
     traits, problems = FAMILIES[family], []
     remedy = f"To get a better build: {install_command(family, cards)}"
     if traits.other_command and build.command and Path(build.command[0]).name == PROGRAMS[family]:
-        remedy += f" (then take {build.command[0]} off the PATH, or it is still preferred)"
+        remedy += f" (then remove {build.command[0]} from the PATH, or Noctaya keeps using it)"
     by_help = traits.version_by_help(" ".join(build.flags)) if traits.version_by_help else ()
     if () < (build.version or by_help) < traits.oldest_version:
         text = (
-            f"{traits.title} {version_text(build.version) or 'here'} is older than "
+            f"{traits.title} {version_text(build.version) or 'on this machine'} is older than "
             f"{version_text(traits.oldest_version)}, the oldest version that is supported, so models may fail"
         )
         problems.append(Problem("too-old", text, remedy))

@@ -33,7 +33,7 @@ def _needs(fit: Fit) -> str:
     if choice.memory_fraction and not choice.is_bounded and fit.layout.shares_host_memory:
         text += f"; limited to {choice.memory_fraction:.0%} of the memory, which the host uses too"
     if choice.max_sequences:
-        text += f"; up to {choice.max_sequences} requests at once, as each keeps a state"
+        text += f"; up to {choice.max_sequences} requests at once, since each needs memory of its own"
     return text
 
 
@@ -70,7 +70,9 @@ def _shortage(fit: Fit) -> str:
     aim = min(AGENT_CONTEXT, layout.model.max_context or AGENT_CONTEXT)
     if fit.context >= aim:
         return (
-            "as a longer one would move more to the host" if fit.estimate.spilled else "the longest that fits"
+            "since a longer context would move more of the model to RAM"
+            if fit.estimate.spilled
+            else "the longest that fits"
         )
     wanted = layout.estimate(aim)
     lack = wanted.spilled or wanted.main.total - layout.available

@@ -125,7 +125,7 @@ def describe_shortage(vendor: Vendor, devices: tuple[str, ...] | None, *, asked:
     it = "it" if len(devices) == 1 else "them"
     found = f"--accelerators {asked}, but this run has only {_counted(vendor, len(devices))}"
     if used < asked:
-        return f"{found}: models take turns on {it}, as their engines claim most of the memory"
+        return f"{found}: models take turns on {it}, as each engine claims most of the memory"
     return (
         f"{found}: up to {asked} models share {it}, and must fit into the memory together. "
         f"With --accelerators {len(devices)} they take turns"

@@ -70,7 +70,7 @@ class Entry:
     def label(self) -> str:
         """What it holds, for a sentence. The source of a copy may be the user's own file."""
         if self.links is not None:
-            return f"{'our part of' if self.links.downloaded else 'the links to'} {self.source}"
+            return f"{'the downloaded part of' if self.links.downloaded else 'the links to'} {self.source}"
         original = self.source.removesuffix(OLLAMA_COPY)
         return self.source if original == self.source else f"Ollama's copy of {original}"
 

@@ -275,7 +275,7 @@ def _groups(models: Placements, target: Target) -> Iterator[_Group]:
 def _why_whole(placement: Placement) -> str:
     """Say why no size can be chosen for a model, as a clause; empty if one can."""
     if not isinstance(fit := (placement.unshared or placement).result, Fit):
-        return "it needs all of it"
+        return "it needs all the memory"
     if not placement.engine.takes_flags:
         return "its runtime passes no flags to the engine"
     if placement.engine.is_virtual and fit.layout.settings.memory_fraction:

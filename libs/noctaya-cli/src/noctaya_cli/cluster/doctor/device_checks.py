@@ -93,7 +93,7 @@ def _classes(cluster: Reader, demands: Sequence[Demand]) -> Iterator[Finding]:
         try:
             devices = of_class(classes[name], published)
         except SelectorError as error:
-            what = f"{_named(using)}: no turns, as Noctaya can't evaluate {error} of DeviceClass {name}"
+            what = f"{_named(using)} can't take turns: Noctaya can't evaluate {error} of DeviceClass {name}"
             yield warning(AREA, what, remedy="Use a class that only compares attributes and capacities.")
             continue
         if not devices:

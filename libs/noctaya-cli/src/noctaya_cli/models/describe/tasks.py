@@ -96,7 +96,7 @@ def _scorer(labels: int, named: Task | None) -> Verdict:
 
 
 def _by_name(task: Task) -> Verdict:
-    return Verdict(task, note=f"only its name shows that its task is to {task}")
+    return Verdict(task, note=f"its task, {task}, is guessed from its name")
 
 
 def _named_task(name: str) -> Task | None:

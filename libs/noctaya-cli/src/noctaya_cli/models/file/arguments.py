@@ -133,7 +133,7 @@ def _of_text(text: str) -> list[str]:
     if not content.startswith("-"):
         if re.search(r"\s--?[A-Za-z]", content):
             word, equals, _ = content.split()[0].partition("=")  # a variable's value may be a key
-            advice = "variables go in env" if equals else "Noctaya names the program"
+            advice = "variables go in env" if equals else "Noctaya adds the program's name itself"
             raise ValueError(f"begin with a flag, not with {word[:40]}; {advice}")
         return content.strip().splitlines()
     words = _split(text)

@@ -43,7 +43,9 @@ DEFAULT_KEY_FILE: Final = "keys.txt"
 _MAX_PROBLEMS: Final = 20
 _KEYS_FIELD: Final = re.compile(r"(api[-_]?)?keys?([-_]?file)?", re.IGNORECASE)
 _KEYS_OR_QUOTED: Final = re.compile(r"""'[^']*+'|"[^"]*+"|(?P<keys>(?<!\S)keys:(?!\S))""")
-_MISPLACED_KEYS: Final = "write `keys:` at the start of its line, or the models ask for no key"
+_MISPLACED_KEYS: Final = (
+    "write `keys:` at the start of its line; indented, it would leave the models open to anyone"
+)
 _EXPECTED_KEYS: Final = "expected one path, such as keys.txt, or none; `noctaya keys add NAME` makes a key"
 _SWITCH_WORDS: Final = frozenset({"true", "false", "yes", "no", "on", "off"})
 _ZERO_IDLE_TIME: Final = (
@@ -178,7 +180,9 @@ def parse_models_file(text: str, path: Path) -> ModelsFile:
             return ModelsFile(path=path, entries=(), aliases={}, keys=None)
         document, *further = documents
         if further:
-            raise OptionError(f"{path}:{further[0].line_of(())}: remove the --- above; the file has one part")
+            raise OptionError(
+                f"{path}:{further[0].line_of(())}: remove the --- above; a models file is one YAML document"
+            )
         value = typed_value(document)
         if misplaced := [(place, _MISPLACED_KEYS) for place in _misplaced_keys(value)]:
             raise _mistakes(path, document, misplaced)
@@ -327,7 +331,10 @@ def _name_problems(fields: FileFields) -> Iterator[tuple[FieldPath, str]]:
     settings = {*_field_names(ModelFields), *SLEEP_AFTER_NAMES}
     for name, model in fields.models.items():
         if not is_model_name(name) or "*" in name or "," in name:
-            yield ("models", name), "a name needs visible characters, and no * or comma; patterns are aliases"
+            yield (
+                ("models", name),
+                "a name needs visible characters, and no * or comma; put a pattern under aliases",
+            )
         elif name in settings and "/" not in model.source and "." not in model.source:
             yield ("models", name), "is a field, not a model; check its indentation"
         elif (other := first.setdefault(distinct_label(name), name)) != name:

@@ -95,7 +95,9 @@ def with_value(text: str, path: Path, value: Any) -> str:
         result = _Editor(_Editor(text).unshared(path)).changed(path, wanted, delete=value is None)
         if _sections(value_of(result)) == _sections(wanted):
             return result
-    raise NotEditable(f"{'.'.join(map(str, path))} can't be changed alone; edit the file by hand")
+    raise NotEditable(
+        f"{'.'.join(map(str, path))} can't be changed without changing other values; edit the file by hand"
+    )
 
 
 def _sections(document: dict[str, Any]) -> dict[str, Any]:
