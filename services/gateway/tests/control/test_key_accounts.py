@@ -6,8 +6,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from noctaya_api._shared.keys.key_file import ClientKey
-from noctaya_api._shared.keys.key_numbers import REMEMBERED, KeyNumbers
+from noctaya_api._shared.keys.key_file import REMEMBERED, ClientKey, KeyNumbers
 from noctaya_gateway.errors import ConcurrencyLimitExceeded, RateLimitExceeded
 from noctaya_gateway.keys.limits import Permit
 from noctaya_gateway.keys.usage import Usage

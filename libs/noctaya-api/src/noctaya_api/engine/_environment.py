@@ -23,11 +23,13 @@ _HUB_CACHES: Final = {
 _DEFAULT_LOAD_TIMEOUT: Final = 600
 _MAX_LOAD_TIMEOUT: Final = 2_000_000
 """Seconds that fit a 32-bit count of milliseconds."""
+
 # The variables by which `cache.kernels` moves the caches of compilers and drivers to the cache volume.
 #
 # vLLM and SGLang put DeepGEMM's below their own directory. Left out on purpose: AITER_JIT_DIR and
 # FLASHINFER_CUBIN_DIR would hide kernels that come with the image, and in TORCH_EXTENSIONS_DIR older versions
 # of PyTorch wait for ever for the lock file of a build that was killed.
+#
 # `{}` is the directory. Its layout is SGLang's, so that what SGLang has compiled is still found.
 _DRIVERS: Final[Mapping[Vendor, Mapping[str, str]]] = {
     Vendor.NVIDIA: {"CUDA_CACHE_PATH": "{}/nv"},

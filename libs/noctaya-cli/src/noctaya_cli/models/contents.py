@@ -8,12 +8,11 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from noctaya_api._shared.weights.gguf_names import is_gguf, is_projector
+from noctaya_api._shared.weights.gguf_names import gguf_models, is_gguf, is_projector
 from noctaya_api._shared.weights.listing import ListedFile, ModelListing
 from noctaya_api.model_source import FileFilter, ModelSource
 
 from noctaya_cli.models.errors import ModelUnavailable
-from noctaya_cli.models.formats import gguf_models
 from noctaya_cli.models.hub_cache import agent_environment, find_hub_cache
 from noctaya_cli.models.inspection import inspect_model
 from noctaya_cli.models.local_listing import list_files, list_path

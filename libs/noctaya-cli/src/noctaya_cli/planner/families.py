@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from noctaya_api._shared.engine.description import Format, Model
 from noctaya_api._shared.standby.plan import memory_flag
+from noctaya_api._shared.weights.gguf_names import gguf_models, is_shard
 from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
@@ -16,11 +17,11 @@ from noctaya_cli.models.describe import describe
 from noctaya_cli.models.describe.checkpoint import checkpoint_format
 from noctaya_cli.models.engines import GGUF_FAMILIES, PROGRAMS, install_command
 from noctaya_cli.models.errors import ModelUnavailable, OptionError
-from noctaya_cli.models.formats import gguf_models, is_shard, some_files
 from noctaya_cli.models.on_disk.ollama_engines import as_loaded
 from noctaya_cli.models.projector import with_projector_note
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Target
+from noctaya_cli.text.words import listed
 
 
 def choose_families(spec: ModelSpec, target: Target) -> dict[Family, Model]:
@@ -135,7 +136,7 @@ def _models_in(contents: Contents, wanted: Family | None) -> list[Model]:
     ggufs = [listing.model_file] if listing.model_file else gguf_models(paths)
     if len(ggufs) > 1 and (wanted in GGUF_FAMILIES or not has_checkpoint):
         raise OptionError(
-            f"{contents.label} has several GGUF files: {some_files(ggufs)}\n"
+            f"{contents.label} has several GGUF files: {listed(ggufs, most=8)}\n"
             f"Name one, as in {_file_of(contents, ggufs[0])}"
         )
     if not (has_checkpoint or ggufs or wanted in {None, *GGUF_FAMILIES}):

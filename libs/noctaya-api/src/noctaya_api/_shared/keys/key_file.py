@@ -4,7 +4,7 @@ One key a line, followed by optional attributes and a comment:
 
     sk-6f1c...  name=batch rpm=60 tpm=20000 concurrent=4  # nightly jobs
 
-`name` is what logs and metrics call the key; without it, it is `key-N` (see `_key_numbers`). `rpm`
+`name` is what logs and metrics call the key; without it, it is `key-N` (see `KeyNumbers`). `rpm`
 and `concurrent` limit the requests a minute and at a time; 0 is no limit, and what is not given is the
 service's default. `tpm` limits the tokens a minute and has no default. Keys of one name are one client's and
 share the strictest of their limits. `admin=true` opens the engine's administrative routes.
@@ -17,14 +17,17 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from noctaya_api._shared.keys.key_numbers import KeyNumbers
 from noctaya_api._shared.process.secret_file import numbered_lines, why_empty
 
+REMEMBERED: Final = 1000
+"""Names that are remembered beside those in use."""
+
+_NUMBERED: Final = re.compile(r"key-[1-9][0-9]*")
 NAME = re.compile(r"[A-Za-z0-9]([-._A-Za-z0-9]{0,61}[A-Za-z0-9])?")
 """What a name may look like: a label value of Kubernetes."""
 NAME_RULE: Final = (
@@ -48,6 +51,45 @@ _NOT_ONE_KEY: Final = {
 }
 """Pastes from an environment file or a list. Such a word stays one key, since a client may be sending it."""
 _CONTROL: Final = re.compile(rb"[\x00-\x1f\x7f]")
+
+
+class KeyNumbers:
+    """The names `key-N` of one file's keys without `name=`, which stay with their keys while it changes.
+
+    A new key gets its position as its number, or else the next unused one. A name that is derived from the
+    key would be the same at every gateway, but would let any reader of the metrics test guesses of the key.
+    """
+
+    def __init__(self) -> None:
+        self._owners: dict[str, bytes] = {}
+        """The digest of the last key with each name `key-N`, least recently used first."""
+        self._highest = 0
+
+    def assign(self, keys: Sequence[tuple[bytes, str]]) -> list[str]:
+        """The names in a new version of the file, from each line's digest and its `name=` or empty text."""
+        given = {name for _, name in keys}
+        known = {digest: name for name, digest in self._owners.items() if name not in given}
+        names = []
+        for position, (digest, name) in enumerate(keys, 1):
+            if not name and digest not in known:
+                self._highest = max(self._highest + 1, position)
+                while (number := f"key-{self._highest}") in given or number in self._owners:
+                    self._highest += 1
+                known[digest] = number
+            names.append(name or known[digest])
+            if _NUMBERED.fullmatch(names[-1]):
+                self._owners.pop(names[-1], None)
+                self._owners[names[-1]] = digest
+        self._owners = dict(list(self._owners.items())[-len(keys) - REMEMBERED :])
+        return names
+
+    def owner(self, name: str) -> bytes:
+        """The digest of the last key that was called `key-N`; empty for any other name."""
+        return self._owners.get(name, b"")
+
+    def renamed(self, names: Mapping[bytes, str]) -> dict[str, str]:
+        """Each `key-N` whose key has another name in `names`, with that name; empty text if it is gone."""
+        return {old: new for old, digest in self._owners.items() if (new := names.get(digest, "")) != old}
 
 
 @dataclass(frozen=True)

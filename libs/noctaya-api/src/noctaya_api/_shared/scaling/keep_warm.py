@@ -2,12 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final
-
 from noctaya_api.v1alpha1.llmservice_scaling import Scaling
-
-MAX_STABILIZATION: Final = 3600.0
-"""The longest `scaleDownStabilization`. A longer stay needs `keepWarm`."""
 
 
 def usual_stay(scaling: Scaling) -> float:

@@ -1,6 +1,7 @@
 """What the name of a GGUF file says: its quantisation, its shards, and whether it is a model at all."""
 
 import re
+from collections.abc import Iterable
 from typing import Final
 
 LINKS_DIR: Final = ".noctaya-gguf"
@@ -55,3 +56,13 @@ def quantization(path: str) -> str:
     """The last quantisation that a path names, in upper case; empty if it names none."""
     found: list[str] = QUANTIZATION.findall(stem(path))
     return found[-1].upper() if found else ""
+
+
+def gguf_models(paths: Iterable[str]) -> list[str]:
+    """The GGUF files that an engine can be pointed at: no projectors, and of shards only the first."""
+    return sorted(path for path in paths if is_model(path) and path == first_shard(path))
+
+
+def is_shard(path: str) -> bool:
+    """Whether a GGUF file is one of several that form a model."""
+    return len(shards(path)) > 1

@@ -3,12 +3,8 @@
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import Final
 
 from noctaya_cli.cluster.access import ClusterError
-
-SHOWN: Final = 5
-"""Names in one finding."""
 
 
 class Level(StrEnum):

@@ -13,7 +13,12 @@ from noctaya_cli.cluster.access import ClusterError, NotThere, gateways_path, se
 from noctaya_cli.cluster.doctor.certificate_checks import check_certificates
 from noctaya_cli.cluster.doctor.device_checks import check_devices
 from noctaya_cli.cluster.doctor.finding import SIGN, Finding, Level, look, unknown
-from noctaya_cli.cluster.doctor.fleet_checks import check_gateways, check_services, check_streams
+from noctaya_cli.cluster.doctor.fleet_checks import (
+    check_gateways,
+    check_services,
+    check_shared_gateways,
+    check_streams,
+)
 from noctaya_cli.cluster.doctor.key_checks import check_isolation, check_protection
 from noctaya_cli.cluster.doctor.operator_checks import check_operator
 from noctaya_cli.cluster.doctor.platform_checks import (
@@ -24,7 +29,6 @@ from noctaya_cli.cluster.doctor.platform_checks import (
     check_storage,
 )
 from noctaya_cli.cluster.doctor.rights_checks import Reviewer, check_rights
-from noctaya_cli.cluster.doctor.shared_gateway_checks import check_shared_gateways
 from noctaya_cli.cluster.doctor.standby_checks import check_standby
 from noctaya_cli.shipped import shipped
 from noctaya_cli.text.words import counted

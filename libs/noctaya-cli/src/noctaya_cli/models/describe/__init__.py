@@ -10,7 +10,7 @@ from noctaya_api._shared.weights.listing import ModelListing
 from noctaya_cli.models.describe.checkpoint import checkpoint_format, describe_checkpoint, weight_files
 from noctaya_cli.models.describe.gguf import describe_gguf
 from noctaya_cli.models.errors import ModelUnavailable
-from noctaya_cli.models.formats import some_files
+from noctaya_cli.text.words import listed
 
 _HUB_URI: Final = re.compile(r"(?:hf|modelscope)://[^/]+/(?P<name>[^/:@]+)")
 _HUB_SNAPSHOT: Final = re.compile(r"/models--[^/]+?--(?P<name>[^/]+)/snapshots/")
@@ -35,10 +35,10 @@ def describe(listing: ModelListing, *, prefer_gguf: bool = False) -> Model:
         raise ModelUnavailable(
             "NotFound",
             "it has no GGUF file, and no config.json beside safetensors or PyTorch weights; "
-            f"its files: {some_files(paths)}",
+            f"its files: {listed(paths, most=8) or 'none'}",
         )
     if len(ggufs) > 1:
-        raise ModelUnavailable("NotFound", f"it has several GGUF files: {some_files(ggufs)}; name one")
+        raise ModelUnavailable("NotFound", f"it has several GGUF files: {listed(ggufs, most=8)}; name one")
     listing = listing.model_copy(update={"model_file": ggufs[0]})
     _refuse_damaged(listing, *shards(listing.model_file), listing.projector_file)
     return describe_gguf(listing, name=_name(listing.source))
