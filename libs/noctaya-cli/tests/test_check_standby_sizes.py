@@ -1,13 +1,12 @@
 """`noctaya check-standby` in a run that shares devices by size: the comparison, and who is in its way."""
 
 import pytest
-from noctaya_cli.local.run_file import service_of
 from noctaya_cli.local.runs import RunningService, RunState
 from noctaya_cli.local.status import Phase
 from noctaya_cli.models.size import Size
 from noctaya_cli.standby_check.report import Report, draw_report, json_of
 from noctaya_cli.standby_check.sizes import comparisons
-from noctaya_cli.standby_check.swapping import in_the_way
+from noctaya_cli.standby_check.swaps import in_the_way
 from noctaya_cli.text.sizes import GIB, MIB
 from noctaya_cli.views.memory import DeviceMemory, Holder
 
@@ -17,7 +16,7 @@ PLANNED = Size(device=10 * GIB, remains=GIB, host=8 * GIB)
 
 
 def running(name: str, **changes: object) -> RunningService:
-    return service_of(service(name, Phase.READY)).model_copy(update=changes)
+    return service(name, Phase.READY).published.model_copy(update=changes)
 
 
 def state_of(*services: RunningService, devices: list[str]) -> RunState:

@@ -4,8 +4,8 @@ import errno
 from pathlib import Path
 
 import pytest
-from noctaya_cli.local import control_file
-from noctaya_cli.local.control_file import ControlFile
+from noctaya_cli.local import machine
+from noctaya_cli.local.machine import ControlFile
 
 
 class Disk:
@@ -23,7 +23,7 @@ class Disk:
 @pytest.fixture
 def disk(monkeypatch: pytest.MonkeyPatch) -> Disk:
     disk = Disk()
-    monkeypatch.setattr(control_file, "write_atomically", disk.write)
+    monkeypatch.setattr(machine, "write_atomically", disk.write)
     return disk
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from noctaya_cli.local.embedded import Embedded, first_error
+from noctaya_cli.local.session import Embedded, first_error
 from noctaya_kit import eventually
 
 

@@ -6,11 +6,11 @@ import subprocess
 import sys
 
 import pytest
-from noctaya_cli.commands.ending import SIGNALS, OrderlyEnd
+from noctaya_cli.commands.output import SIGNALS, OrderlyEnd
 
 PROGRAM = """
 import atexit, os, signal, sys
-from noctaya_cli.commands.ending import OrderlyEnd
+from noctaya_cli.commands.output import OrderlyEnd
 signal.signal(int(sys.argv[1]), signal.SIG_DFL)  # who started the tests may ignore it
 atexit.register(print, "put away", flush=True)
 with OrderlyEnd():

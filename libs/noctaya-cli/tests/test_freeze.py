@@ -13,7 +13,7 @@ from noctaya_cli.local.plan.planning import plan_probes
 from noctaya_cli.local.plan.probes import Probe, Probes
 from noctaya_cli.local.plan.service_plan import ContainerPlan
 from noctaya_cli.local.replicas.freeze import Load, Signs
-from noctaya_cli.local.replicas.probe_attempt import ProbeTimedOut
+from noctaya_cli.local.replicas.probing import ProbeTimedOut
 from noctaya_cli.local.replicas.replica import Replica
 from noctaya_cli.local.trouble import find_trouble
 from noctaya_cli.manifests.runtimes import runtime_manifest

@@ -11,8 +11,7 @@ import httpx
 import pytest
 from noctaya_api.gateway_services import ListedService, ServiceList, ServiceState
 from noctaya_cli.local.events import EventLog
-from noctaya_cli.local.gateway.documents import Documents
-from noctaya_cli.local.gateway.process import Gateway
+from noctaya_cli.local.gateway.process import Documents, Gateway
 from noctaya_cli.local.gateway_watch import GatewayWatch
 from noctaya_cli.local.machine import Machine
 from noctaya_cli.local.plan.gateway_plan import Route, plan_gateway

@@ -9,13 +9,19 @@ from pathlib import Path
 import pytest
 from noctaya_api._shared.process.cgroup import memory_left
 from noctaya_api.v1alpha1.vendor import Vendor
-from noctaya_cli.local.memory import store
-from noctaya_cli.local.memory.experience import FAILURE_SECONDS, Experience, corrected, foreign_use
+from noctaya_cli.local.memory import experience
+from noctaya_cli.local.memory.experience import (
+    FAILURE_SECONDS,
+    Experience,
+    Store,
+    corrected,
+    foreign_use,
+    key_of,
+)
 from noctaya_cli.local.memory.reading import Reader, amd_allocations
-from noctaya_cli.local.memory.store import Store, key_of
 from noctaya_cli.local.plan.scaling_policy import ScalingPolicy
 from noctaya_cli.local.plan.service_plan import ContainerPlan, EndpointPlan, ServicePlan
-from noctaya_cli.local.replicas.failure import Lack, find_lack
+from noctaya_cli.local.trouble import Lack, find_lack
 from noctaya_cli.models.size import Capacity, Memory, Size
 from noctaya_model_stub.device import Allocation, Device, Listing
 
@@ -164,12 +170,12 @@ def test_a_control_group_has_left_what_its_processes_hold_beside_cached_files(tm
         '{"a": {"device": "1"}}',
         '{"a": {"device": -1}}',
         '{"a": {"failed_at": NaN}}',
-        '{"a": {"device": 1}}' + " " * store.MAX_BYTES,
+        '{"a": {"device": 1}}' + " " * experience.MAX_BYTES,
     ],
     ids=lambda text: text[:24],
 )
 def test_a_damaged_or_huge_file_is_ignored_and_replaced(tmp_path: Path, text: str) -> None:
-    (tmp_path / store.FILE_NAME).write_text(text)
+    (tmp_path / experience.FILE_NAME).write_text(text)
     assert Store(tmp_path).load("a") == Experience()
     assert Store(tmp_path).save("a", Experience(device=5))
     assert Store(tmp_path).load("a") == Experience(device=5)
@@ -177,8 +183,8 @@ def test_a_damaged_or_huge_file_is_ignored_and_replaced(tmp_path: Path, text: st
 
 def test_runs_keep_each_others_entries_and_the_oldest_goes(tmp_path: Path) -> None:
     full = Experience(device=1 << 49, host=1 << 49, remains=1 << 49, too_little=1 << 49, failed_at=NOW)
-    entries = {f"{number:032}": {"device": 1} for number in range(store.MAX_ENTRIES)}
-    (tmp_path / store.FILE_NAME).write_text(json.dumps(entries))
+    entries = {f"{number:032}": {"device": 1} for number in range(experience.MAX_ENTRIES)}
+    (tmp_path / experience.FILE_NAME).write_text(json.dumps(entries))
     one, other = Store(tmp_path), Store(tmp_path)
     assert one.save("a", full)
     assert other.save("b", full)

@@ -7,7 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from noctaya_cli.local.display.example import curl_line
+from noctaya_cli.local.display.sentences import curl_line
 from noctaya_cli.local.display.view import LiveView
 from noctaya_cli.local.events import EventKind
 from noctaya_cli.local.plan.service_plan import ContainerPlan

@@ -5,10 +5,12 @@ from pathlib import Path
 
 import pytest
 from noctaya_api.manifests import load_manifests
-from noctaya_cli.local.plan.planning import Provisions, plan_services
+from noctaya_cli.local.plan.planning import Provisions
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.manifests.rendering import PlanError
 from noctaya_cli.validation import validate
+
+from .planned import plan_services
 
 MANIFESTS = f"""\
 apiVersion: serving.noctaya.io/v1alpha1

@@ -10,7 +10,7 @@ from grpc_health.v1 import _async as health
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 from noctaya_cli.local.plan.ports import LOOPBACK
 from noctaya_cli.local.plan.probes import Exec, GrpcHealth, HttpGet, Probe, TcpSocket
-from noctaya_cli.local.replicas.probe_attempt import ProbeClient, ProbeFailed
+from noctaya_cli.local.replicas.probing import ProbeClient, ProbeFailed
 from noctaya_kit import closed_port, eventually
 from noctaya_kit.listener import stream_server
 

@@ -5,8 +5,7 @@ from collections.abc import Mapping
 
 import pytest
 from noctaya_cli.local.plan.probes import Exec, Health, HttpGet, LazyModel, Probe, Probes
-from noctaya_cli.local.replicas.probe_attempt import ProbeFailed
-from noctaya_cli.local.replicas.probe_loop import ProbeLoop
+from noctaya_cli.local.replicas.probing import ProbeFailed, ProbeLoop
 
 pytestmark = pytest.mark.looptime
 

@@ -13,8 +13,13 @@ from noctaya_cli.local.events import Event, EventKind, EventLog
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.loading import make_plans
 from noctaya_cli.local.plan.service_plan import ServicePlan
-from noctaya_cli.local.reload.changes import with_engine_of
-from noctaya_cli.local.reload.reloader import LONG_SETTLE_TIME, POLL_INTERVAL, RETRY_INTERVAL, Reloader
+from noctaya_cli.local.reload.reloader import (
+    LONG_SETTLE_TIME,
+    POLL_INTERVAL,
+    RETRY_INTERVAL,
+    Reloader,
+    with_engine_of,
+)
 from noctaya_cli.local.snapshot import can_be_read_again, take_snapshot
 
 from .running import manifests_of

@@ -11,10 +11,9 @@ from typing import Any, Self
 from noctaya_api.gateway_services import ListedService, ServiceState
 from noctaya_cli.local.events import EventLog
 from noctaya_cli.local.gateway.process import Listing
-from noctaya_cli.local.lookout import Lookout
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.ports import PortPool
-from noctaya_cli.local.reload.fleet import Fleet
+from noctaya_cli.local.reload.fleet import Fleet, Lookout
 from noctaya_cli.local.request_files import RequestFiles
 from noctaya_cli.local.service import LocalService
 from noctaya_cli.local.timeline import TimelineRecorder

@@ -168,7 +168,8 @@ async def test_a_model_that_no_longer_fits_tries_again_alone_for_the_same_reques
             run.rotation.set_capacity(replace(machine(24), devices=crowded))
         else:
             size = Size(device=8 * GIB, runs_alone=True) if grown == "alone" else Size(device=30 * GIB)
-            run.rotation.resize("failing", size)
+            failing.claim.resize(size)
+            run.rotation.changed()
         failing.machine.children[0].exit(Exit(code=1))
         await request
         assert (running(run), failing.starts) == ({"failing"}, 2)

@@ -13,7 +13,7 @@ from noctaya_api.manifests import load_manifests
 from noctaya_api.schedules import parse_schedules
 from noctaya_cli.local.gateway_files import asleep_notice
 from noctaya_cli.local.plan.scaling_policy import Scaling, ScalingPolicy
-from noctaya_cli.local.scaling.override_clock import OverrideClock
+from noctaya_cli.local.scaling.overrides import OverrideClock
 from noctaya_cli.main import app
 from noctaya_kit import eventually
 from typer.testing import CliRunner

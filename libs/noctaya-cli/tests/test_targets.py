@@ -12,9 +12,9 @@ import pytest
 import typer.main
 from noctaya_api._shared.engine.errors import known_cause
 from noctaya_api.keep import awake
-from noctaya_cli.local.replicas.failure import Failure
 from noctaya_cli.local.request_files import RequestFiles
 from noctaya_cli.local.status import Phase
+from noctaya_cli.local.trouble import Failure
 from noctaya_cli.main import app
 from typer.testing import CliRunner, Result
 

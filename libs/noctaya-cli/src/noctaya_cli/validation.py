@@ -13,8 +13,7 @@ from noctaya_api.manifests import ManifestError, Manifests, load_manifests, prin
 from noctaya_api.schedules import agenda_at, parse_schedules
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 
-from noctaya_cli.local.plan.planning import plan_probes
-from noctaya_cli.local.plan.preview import local_command
+from noctaya_cli.local.plan.planning import local_command, plan_probes
 from noctaya_cli.manifests.gateway_validation import describe_gateway, gateway_problems, key_warnings
 from noctaya_cli.manifests.mistakes import likely_mistakes, service_mistakes
 from noctaya_cli.manifests.pod_template import resolve_templates

@@ -11,8 +11,15 @@ from pathlib import Path
 import pytest
 import trustme
 import yaml
-from noctaya_cli.cluster.access import Cluster, ClusterError, NotAllowed, NotThere, connect
-from noctaya_cli.cluster.unreachable import remark, why
+from noctaya_cli.cluster.access import (
+    Cluster,
+    ClusterError,
+    NotAllowed,
+    NotThere,
+    connect,
+    credential_remark,
+    why,
+)
 from noctaya_cli.main import app
 from noctaya_kit.socks_proxy import socks_proxy
 from typer.testing import CliRunner
@@ -105,15 +112,15 @@ def test_a_client_certificate_that_is_over_is_why_a_credential_is_refused(
     now = datetime.now(UTC)
     file = tmp_path / "client.pem"
     file.write_bytes(trustme.CA().issue_cert("ann", not_after=now - ended).cert_chain_pems[0].bytes())
-    assert remark(str(file), now=now).startswith(said)
+    assert credential_remark(str(file), now=now).startswith(said)
 
 
 @pytest.mark.parametrize("content", [b"", b"no certificate"])
 def test_a_client_certificate_that_can_not_be_read_is_no_matter_here(tmp_path: Path, content: bytes) -> None:
     file = tmp_path / "client.pem"
     file.write_bytes(content)
-    assert remark(str(file), now=datetime.now(UTC)).startswith("it may have expired")
-    assert remark(None, now=datetime.now(UTC)).startswith("it may have expired")
+    assert credential_remark(str(file), now=datetime.now(UTC)).startswith("it may have expired")
+    assert credential_remark(None, now=datetime.now(UTC)).startswith("it may have expired")
 
 
 def test_an_answer_that_is_no_json_is_a_cluster_error(api: FakeApi, cluster: Cluster) -> None:

@@ -15,8 +15,8 @@ from noctaya_cli.commands import check_standby
 from noctaya_cli.control import choice
 from noctaya_cli.main import app
 from noctaya_cli.standby_check import swaps
-from noctaya_cli.standby_check.answers import read_answer
 from noctaya_cli.standby_check.report import Report
+from noctaya_cli.standby_check.swaps import read_answer
 from typer.testing import CliRunner, Result
 
 from . import objects

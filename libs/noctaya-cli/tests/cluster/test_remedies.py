@@ -8,7 +8,7 @@ from noctaya_api.conditions import KeepReason, ObservationReason, ProtectionReas
 from noctaya_cli.main import app
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.reading import parse_models_file
-from noctaya_cli.views import local_remedies
+from noctaya_cli.views import remedies
 from noctaya_cli.views.hint import DEFAULT, Target
 from noctaya_cli.views.remedies import REMEDIES, CommandReason, remedy
 from noctaya_cli.views.remedies_page import FILE_MISTAKES, MODELS_FILE, page
@@ -46,7 +46,7 @@ def test_the_page_explains_each_reason_once() -> None:
 
 
 def test_the_page_lacks_no_reason() -> None:
-    constants = vars(local_remedies).items()
+    constants = vars(remedies).items()
     local = {value for name, value in constants if name.isupper() and isinstance(value, str)}
     assert {"ReplicaFailed", "RunUnresponsive"} <= local
     reasons = {*local, *Reason, *KeepReason, *ObservationReason, *StepReason, *CommandReason}

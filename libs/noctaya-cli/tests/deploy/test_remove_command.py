@@ -32,7 +32,7 @@ def test_the_cluster_needs_an_option_or_a_yes(
     assert "was removed from" in noctaya("remove qwen3-8b")
     assert "add -n " in noctaya("remove qwen3-8b")
     assert "typo" in noctaya(f"remove qwen3-8b typo {there}")
-    for module in ("remove", "question"):
+    for module in ("remove", "output"):
         monkeypatch.setattr(f"noctaya_cli.commands.{module}.can_ask", lambda: True)
     assert "nothing was changed" in noctaya("remove qwen3-8b", "n\n")
     assert (names(), names("ps")) == (["qwen3-8b"], [])

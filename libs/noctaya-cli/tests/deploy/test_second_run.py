@@ -6,7 +6,7 @@ import time
 
 import pytest
 from noctaya_api.v1alpha1.inference_runtime import Family
-from noctaya_cli.commands import question
+from noctaya_cli.commands import output
 from noctaya_cli.deploy.ownership import ANNOTATION, digest_of
 from noctaya_cli.planner.arguments import merged
 from noctaya_cli.planner.spec import ModelSpec
@@ -175,7 +175,7 @@ def test_a_new_flag_takes_the_place_of_the_kept_one(
 def test_in_a_terminal_it_asks_before_it_writes(
     api: Store, deploy: Deploy, monkeypatch: pytest.MonkeyPatch, *, typed: str, words: list[str], code: int
 ) -> None:
-    monkeypatch.setattr(question, "can_ask", lambda: True)
+    monkeypatch.setattr(output, "can_ask", lambda: True)
     deploy("--gateway=models")
     api.writes.clear()
     done = deploy("--image=example.com/vllm:1", *words, typed=f"{typed}\n")

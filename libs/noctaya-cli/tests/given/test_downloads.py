@@ -12,8 +12,8 @@ import pytest
 from noctaya_api.model_source import parse_model_source
 from noctaya_api.names import API_VERSION
 from noctaya_api.v1alpha1.inference_runtime import Family
-from noctaya_cli.local.plan.download import Download
 from noctaya_cli.local.plan.loading import make_plans
+from noctaya_cli.local.plan.service_plan import Download
 from noctaya_cli.local.weights import DownloadProgress, fetch_weights, is_complete
 from noctaya_cli.main import app
 from noctaya_cli.manifests.runtimes import runtime_manifest

@@ -10,7 +10,7 @@ from noctaya_cli.local.events import EventKind
 from noctaya_cli.local.plan.ports import PortPool
 from noctaya_cli.local.plan.probes import Probe
 from noctaya_cli.local.replicas.child import CommandFailed, Exit
-from noctaya_cli.local.replicas.probe_attempt import ProbeFailed
+from noctaya_cli.local.replicas.probing import ProbeFailed
 from noctaya_cli.local.replicas.replica import ReplicaHost
 
 

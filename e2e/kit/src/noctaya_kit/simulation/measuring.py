@@ -6,9 +6,9 @@ from functools import partial
 from pathlib import Path
 
 from noctaya_cli.local.events import EventKind, EventLog
+from noctaya_cli.local.memory.experience import Store
 from noctaya_cli.local.memory.gauge import Gauge
 from noctaya_cli.local.memory.reading import Reading, Usage
-from noctaya_cli.local.memory.store import Store
 from noctaya_cli.local.memory.watch import MemoryWatch
 from noctaya_cli.local.plan.service_plan import ContainerPlan, EndpointPlan, ServicePlan
 from noctaya_cli.models.devices.host import HostMemory

@@ -6,9 +6,8 @@ from typing import Annotated, Any
 
 import typer
 
-from noctaya_cli.commands.complaint import fail
 from noctaya_cli.commands.options import ModelsPath
-from noctaya_cli.commands.output import exit_on_error, show
+from noctaya_cli.commands.output import exit_on_error, fail, show
 from noctaya_cli.commands.run import ENGINE_ARGUMENTS
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.text.table import draw_table

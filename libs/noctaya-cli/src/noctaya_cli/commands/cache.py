@@ -11,10 +11,8 @@ from typing import Annotated
 
 import typer
 
-from noctaya_cli.commands.complaint import complain, fail
 from noctaya_cli.commands.options import Format, ModelsPath, Output
-from noctaya_cli.commands.output import show, show_json, terminal_width
-from noctaya_cli.commands.question import can_ask, confirm
+from noctaya_cli.commands.output import can_ask, complain, confirm, fail, show, show_json, terminal_width
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.weights_cache import Entry, InUse, cache_directory, list_entries, remove_entry
 from noctaya_cli.text.table import draw_table

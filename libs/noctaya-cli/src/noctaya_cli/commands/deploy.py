@@ -16,10 +16,8 @@ from urllib.parse import urlsplit
 import typer
 
 from noctaya_cli.cluster.access import NoCluster, connect
-from noctaya_cli.commands.complaint import complain
 from noctaya_cli.commands.options import Context, Kubeconfig, Namespace, named, parse_seconds
-from noctaya_cli.commands.output import exit_on_error, show
-from noctaya_cli.commands.question import confirm
+from noctaya_cli.commands.output import complain, confirm, exit_on_error, show
 from noctaya_cli.views.hint import Target
 from noctaya_cli.views.naming import namespace_name
 

@@ -10,9 +10,8 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from noctaya_cli.cluster.access import connect
-from noctaya_cli.commands.complaint import complain, fail
 from noctaya_cli.commands.options import Context, Format, Kubeconfig, Namespace, Output, named
-from noctaya_cli.commands.output import exit_on_error, note, show, show_json, terminal_width
+from noctaya_cli.commands.output import complain, exit_on_error, fail, note, show, show_json, terminal_width
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.text.table import draw_table
 from noctaya_cli.views.naming import service_name

@@ -8,7 +8,6 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from noctaya_cli.commands.complaint import complain, fail
 from noctaya_cli.commands.options import (
     Context,
     Format,
@@ -18,7 +17,16 @@ from noctaya_cli.commands.options import (
     Output,
     file_place,
 )
-from noctaya_cli.commands.output import OBSERVER, exit_on_error, note, show, show_json, terminal_width
+from noctaya_cli.commands.output import (
+    OBSERVER,
+    complain,
+    exit_on_error,
+    fail,
+    note,
+    show,
+    show_json,
+    terminal_width,
+)
 from noctaya_cli.models.errors import OptionError
 
 if TYPE_CHECKING:

@@ -1,17 +1,19 @@
-"""How commands print, and how they end on an error."""
+"""How commands print and ask, and how they end on an error."""
 
 from __future__ import annotations
 
 import shutil
+import signal
 import sys
+import threading
 from collections.abc import Iterable
+from types import FrameType
+from typing import Any, Final, NoReturn
 
 import typer
 from noctaya_api._shared.text.printable import printable
 
 from noctaya_cli.cluster.access import ClusterError, NotAllowed
-from noctaya_cli.commands.complaint import complain, fail
-from noctaya_cli.commands.ending import OrderlyEnd
 from noctaya_cli.shipped import shipped
 
 MIN_WIDTH = 36
@@ -19,6 +21,7 @@ MIN_WIDTH = 36
 OBSERVER = "noctaya-observer"
 INTERRUPTED = 130
 """Exit code of Ctrl-C, as shells have it."""
+SIGNALS: Final = (signal.SIGTERM, signal.SIGHUP)
 
 
 def note(text: str) -> None:
@@ -67,3 +70,53 @@ class exit_on_error:  # noqa: N801 - a context manager, like contextlib.suppress
             fail(f"{error}; the role {self._role} grants this ({roles})" if helps else str(error))
         if isinstance(error, KeyboardInterrupt):
             raise typer.Exit(INTERRUPTED) from error
+
+
+def fail(message: str) -> NoReturn:
+    """Print what is wrong and end with exit code 1."""
+    complain(message)
+    raise typer.Exit(1)
+
+
+def complain(message: str, *, level: str = "error") -> None:
+    """Print what is wrong, which may hold whatever somebody wrote into a file."""
+    for line in message.splitlines():
+        print(f"{level}: {printable(line)}", file=sys.stderr)
+
+
+def can_ask() -> bool:
+    """Whether a person is at a terminal to read a question and answer it."""
+    return sys.stdin is not None and sys.stdin.isatty() and sys.stderr.isatty()
+
+
+def confirm(question: str) -> None:
+    """In a terminal, ask, and end with exit code 1 unless the answer is yes. Scripts are not asked."""
+    if can_ask() and not typer.confirm(question, err=True):
+        typer.echo("nothing was changed", err=True)
+        raise typer.Exit(1)
+
+
+class OrderlyEnd:
+    """A context manager in which SIGTERM and SIGHUP raise SystemExit, with the exit code shells give them.
+
+    The Kubernetes client keeps a kubeconfig's certificate and private key in files that it removes at exit,
+    and a closed terminal would leave them behind. A signal that is ignored, as under nohup, stays ignored.
+    """
+
+    def __init__(self) -> None:
+        self._before: dict[signal.Signals, Any] = {}
+
+    def __enter__(self) -> None:
+        if threading.current_thread() is not threading.main_thread():
+            return  # no other one may
+        for number in SIGNALS:
+            if signal.getsignal(number) is signal.SIG_DFL:
+                self._before[number] = signal.signal(number, _end)
+
+    def __exit__(self, *_: object) -> None:
+        for number, handler in self._before.items():
+            signal.signal(number, handler)
+
+
+def _end(number: int, _frame: FrameType | None) -> NoReturn:
+    raise SystemExit(128 + number)

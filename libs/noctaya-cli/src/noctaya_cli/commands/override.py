@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from noctaya_cli.commands.complaint import complain
 from noctaya_cli.commands.options import (
     Context,
     Format,
@@ -24,7 +23,7 @@ from noctaya_cli.commands.options import (
     parse_seconds,
     place_of,
 )
-from noctaya_cli.commands.output import exit_on_error, note, show, show_json
+from noctaya_cli.commands.output import complain, exit_on_error, note, show, show_json
 
 if TYPE_CHECKING:
     from noctaya_cli.control.choice import Place

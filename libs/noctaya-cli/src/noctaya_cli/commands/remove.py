@@ -11,11 +11,9 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from noctaya_cli.cluster.access import ClusterError
-from noctaya_cli.commands.complaint import fail
 from noctaya_cli.commands.deploy import DEPLOYER
 from noctaya_cli.commands.options import Context, Kubeconfig, ModelsPath, Namespace, file_place
-from noctaya_cli.commands.output import exit_on_error, show
-from noctaya_cli.commands.question import can_ask, confirm
+from noctaya_cli.commands.output import can_ask, confirm, exit_on_error, fail, show
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.naming import distinct_label, short_label
 

@@ -8,8 +8,7 @@ from typing import Annotated, Any
 import typer
 from typer.core import TyperCommand
 
-from noctaya_cli.commands.complaint import fail
-from noctaya_cli.commands.output import show
+from noctaya_cli.commands.output import fail, show
 from noctaya_cli.local.options import (
     RunOptions,
     parse_aliases,

@@ -12,8 +12,7 @@ from typing import Annotated, Any, Final
 import typer
 from typer.core import TyperCommand
 
-from noctaya_cli.commands.complaint import complain, fail
-from noctaya_cli.commands.output import show
+from noctaya_cli.commands.output import complain, fail, show
 from noctaya_cli.models.errors import OptionError
 
 

@@ -7,7 +7,7 @@ from typing import Annotated
 
 import typer
 
-from noctaya_cli.commands.complaint import fail
+from noctaya_cli.commands.output import fail
 
 Files = Annotated[
     list[Path] | None,

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Final
 from noctaya_cli.cluster.access import ClusterError, NoCluster, NoKubeconfig, connect
 from noctaya_cli.control.interface import Control
 from noctaya_cli.control.local import LocalControl
-from noctaya_cli.local.log_files import replica_logs
+from noctaya_cli.local.machine import replica_logs
 from noctaya_cli.local.runs import Run, read_runs
 from noctaya_cli.text.words import listed
 

@@ -12,7 +12,7 @@ from noctaya_api._shared.scaling.override import Override
 from noctaya_api.keep import time_text
 from noctaya_api.v1alpha1.llmservice_status import PrewarmState, PrewarmStatus
 
-from noctaya_cli.local.control_file import ControlFile
+from noctaya_cli.local.machine import ControlFile
 from noctaya_cli.local.plan.gateway_plan import endpoints_file, failure_file, notice_file
 
 
@@ -23,7 +23,6 @@ class GatewayFiles:
         self._endpoints = ControlFile(endpoints_file(directory, service), failed=failed)
         self._failure = ControlFile(failure_file(directory, service), failed=failed)
         self._notice = ControlFile(notice_file(directory, service), failed=failed)
-        self._last_texts: dict[ControlFile, str] = {}
         self._generation = ""
 
     @property
@@ -33,11 +32,11 @@ class GatewayFiles:
 
     def endpoints(self, addresses: list[str]) -> None:
         """Name the replicas that may get requests."""
-        self._tell_if_new(self._endpoints, "".join(f"{address}\n" for address in addresses))
+        self._endpoints.tell_if_new("".join(f"{address}\n" for address in addresses))
 
     def notice(self, text: str) -> None:
         """Say why no replica starts; empty when one may."""
-        self._tell_if_new(self._notice, text)
+        self._notice.tell_if_new(text)
 
     def refuse(self, reason: str, *, restart_in: float = 0.0) -> None:
         """End the wait of the held requests. List aliases prefer other targets for `restart_in` seconds."""
@@ -53,11 +52,6 @@ class GatewayFiles:
         """Write what a full disk has refused."""
         for file in (self._endpoints, self._failure, self._notice):
             file.retry()
-
-    def _tell_if_new(self, file: ControlFile, text: str) -> None:
-        if self._last_texts.get(file) != text:
-            self._last_texts[file] = text
-            file.tell(text)
 
 
 def asleep_notice(override: Override) -> str:

@@ -12,11 +12,10 @@ from noctaya_api.gateway_services import ListedService, ListedStandby
 from noctaya_cli.local.display.sentences import describe_wake
 from noctaya_cli.local.events import EventKind, EventLog
 from noctaya_cli.local.gateway.process import Gateway
-from noctaya_cli.local.replicas.failure import Failure
 from noctaya_cli.local.replicas.freeze import Signs, read_load
 from noctaya_cli.local.replicas.replica import Replica
 from noctaya_cli.local.timeline import TimelineRecorder
-from noctaya_cli.local.trouble import Trouble, find_trouble, gateway_trouble
+from noctaya_cli.local.trouble import Failure, Trouble, find_trouble, gateway_trouble
 
 STATS_INTERVAL = 0.5
 DRAIN_SETTLE = 1.0

@@ -1,11 +1,12 @@
-"""What all services of one `noctaya run` share, and the files of that run."""
+"""What all services of one `noctaya run` share, and the logs and control files in its directory."""
 
 from __future__ import annotations
 
 import os
+import re
 import secrets
 import shutil
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -13,7 +14,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:  # `noctaya status` reads the files of runs, and does without half a second of imports
     from noctaya_cli.local.plan.ports import PortPool
     from noctaya_cli.local.replicas.child import Spawn
-    from noctaya_cli.local.replicas.probe_attempt import Attempt
+    from noctaya_cli.local.replicas.probing import Attempt
 
 KEPT_RUNS = 10
 """Log directories of earlier runs that are kept."""
@@ -75,3 +76,61 @@ def write_atomically(path: Path, text: str) -> None:
     temporary = path.with_name(f".{path.name}.new")
     temporary.write_text(text, encoding="utf-8")
     temporary.replace(path)
+
+
+def replica_logs(directory: Path, service: str) -> dict[int, Path]:
+    """The log of every replica that the service has had, by the replica's number, the oldest first."""
+    pattern = re.compile(rf"{re.escape(service)}-([0-9]+)\.log")
+    found = {
+        int(named[1]): path for path in directory.glob("*.log") if (named := pattern.fullmatch(path.name))
+    }
+    return dict(sorted(found.items()))
+
+
+def failed_log(directory: Path, service: str) -> Path:
+    """The name of the replica in the first line, then the output of the last process that failed."""
+    return directory / f"{service}.failed"
+
+
+class ControlFile:
+    """A small file through which the run informs another process, such as the gateway of its replicas.
+
+    The newest text wins. What a full disk refuses is kept and tried again by `retry`.
+    `failed` is called with the first error of a row.
+    """
+
+    def __init__(self, path: Path, *, failed: Callable[[OSError], None]) -> None:
+        self.path = path
+        self._failed = failed
+        self._failing = False
+        self._waiting: str | None = None
+        self._text: str | None = None
+
+    @property
+    def is_written(self) -> bool:
+        """Whether no text waits for the disk."""
+        return self._waiting is None
+
+    def tell(self, text: str) -> None:
+        """Replace the content as a whole, now or as soon as the disk allows."""
+        self._text = self._waiting = text
+        self.retry()
+
+    def tell_if_new(self, text: str) -> None:
+        """Replace the content, unless it was last replaced with this text."""
+        if text != self._text:
+            self.tell(text)
+
+    def retry(self) -> None:
+        """Try again to write what couldn't be written; nothing when there is nothing."""
+        if self._waiting is None:
+            return
+        try:
+            write_atomically(self.path, self._waiting)
+        except OSError as error:
+            if not self._failing:
+                self._failing = True
+                self._failed(error)
+        else:
+            self._waiting = None
+            self._failing = False

@@ -18,7 +18,7 @@ from noctaya_cli.local.given.arguments import locate_arguments
 from noctaya_cli.local.given.lineup import Lineup, with_named_files
 from noctaya_cli.local.given.target import MachineReader, capacity_of
 from noctaya_cli.local.options import RunOptions, check_key_file
-from noctaya_cli.local.plan.engine_key import new_engine_key
+from noctaya_cli.local.plan.engine_environment import new_engine_key
 from noctaya_cli.local.plan.loading import plan_run
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.runs import read_runs

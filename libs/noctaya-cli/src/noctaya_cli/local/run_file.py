@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from noctaya_cli.local.control_file import ControlFile
+from noctaya_cli.local.machine import ControlFile
 from noctaya_cli.local.runs import FILE, RunState, born
 from noctaya_cli.local.status import ServiceStatus
 from noctaya_cli.views.memory import DeviceMemory

@@ -18,13 +18,11 @@ from noctaya_api._shared.scaling.override import Override
 from noctaya_api.gateway_services import ListedService
 from noctaya_api.v1alpha1.llmservice_status import PrewarmStatus, StopState
 
-from noctaya_cli.local.events import EventKind, EventLog
+from noctaya_cli.local.events import EventKind, EventLog, note_event
 from noctaya_cli.local.gateway.process import Gateway
 from noctaya_cli.local.gateway_files import GatewayFiles, asleep_notice, prewarm_notice, refusal
 from noctaya_cli.local.gateway_watch import GatewayWatch
-from noctaya_cli.local.holds import Holds
-from noctaya_cli.local.log_files import replica_logs
-from noctaya_cli.local.machine import Machine
+from noctaya_cli.local.machine import Machine, replica_logs
 from noctaya_cli.local.memory.watch import MemoryWatch
 from noctaya_cli.local.plan.scaling_policy import Scaling
 from noctaya_cli.local.plan.service_plan import ServicePlan
@@ -35,13 +33,11 @@ from noctaya_cli.local.replicas.replica_set import ReplicaSet
 from noctaya_cli.local.request_files import RequestFiles
 from noctaya_cli.local.scaling.claim import Claim
 from noctaya_cli.local.scaling.keda import Keda, scaler_client
-from noctaya_cli.local.scaling.override_clock import OverrideClock
+from noctaya_cli.local.scaling.overrides import OverrideClock, Stopper
 from noctaya_cli.local.scaling.preload import Preloadable
 from noctaya_cli.local.scaling.rotation import Rotation
-from noctaya_cli.local.scaling.stopper import Stopper
-from noctaya_cli.local.service_log import ServiceLog
 from noctaya_cli.local.status import Phase, ServiceStatus, classify_phase, prewarm_phase
-from noctaya_cli.local.supervision import Supervision
+from noctaya_cli.local.supervision import Holds, Supervision
 from noctaya_cli.local.timeline import TimelineRecorder
 from noctaya_cli.local.trouble import FailureWatch, Trouble
 from noctaya_cli.local.usage import UsageRecorder
@@ -71,8 +67,7 @@ class LocalService:
         self.url = url
         self._gateway = gateway
         self._events = events
-        self._log = log = ServiceLog(events, plan.name, directory=machine.directory)
-        self._emit, self._warn = log.emit, log.warn
+        self._directory = machine.directory
         self._timelines, self._usage = timelines, usage
         self._rotation = rotation
         self._opened = False
@@ -87,14 +82,14 @@ class LocalService:
         self._keda: Keda | None = None
         key = f"{plan.namespace}/{plan.name}" if plan.standby else ""
         self._watch = GatewayWatch(gateway, plan.name, events=events, timelines=timelines, standby_key=key)
-        supervision = Supervision(plan.standby, machine, failed=log.write_failed) if plan.standby else None
+        supervision = Supervision(plan.standby, machine, failed=self._write_failed) if plan.standby else None
         self._scaling = Scaling(plan.scaling)
         self._holds = Holds(
-            lambda: self.plan, machine, rotation, failed=log.write_failed, scaling=self._scaling
+            lambda: self.plan, machine, rotation, failed=self._write_failed, scaling=self._scaling
         )
         self._supervision = supervision
         self.supervisor_port = None if supervision is None else supervision.port
-        self._files = GatewayFiles(machine.directory, plan.name, failed=log.write_failed)
+        self._files = GatewayFiles(machine.directory, plan.name, failed=self._write_failed)
         self._requests = RequestFiles(machine.directory, plan.name)
         self._clock = OverrideClock(
             plan.schedules, keep=lambda: self._requests.keep(self.plan.keep), changed=self._override_changed
@@ -128,7 +123,7 @@ class LocalService:
             activity=gateway.activity,
             changed=self._apply_overrides,
         )
-        self._listeners = ListenerCheck(self._warn)
+        self._listeners = ListenerCheck(lambda text: self._emit(EventKind.WARNING, text=text))
         self._claim: Claim | None = None
         if rotation is not None:
             self._claim = Claim(
@@ -176,7 +171,12 @@ class LocalService:
     def open(self) -> None:
         """The gateway serves."""
         self._opened = self._routed = True
-        self._log.opened(self.plan, url=self.url)
+        plan = self.plan
+        self._emit(EventKind.SERVICE_STARTED, url=self.url, runtime=plan.runtime, model=plan.model)
+        for kind, text in map(note_event, plan.notes):
+            self._emit(kind, text=text)
+        if plan.warning:
+            self._emit(EventKind.WARNING, text=plan.warning)
         self._override_changed(None)
 
     def can_update(self, plan: ServicePlan) -> bool:
@@ -317,6 +317,13 @@ class LocalService:
         stopping = self._stopper.state is StopState.STOPPING
         return stopping or self._clock.override.asleep or prewarm_phase(self._prewarm) is not None
 
+    def _emit(self, kind: EventKind, **details: object) -> None:
+        self._events.emit(kind, details, service=self.plan.name)
+
+    def _write_failed(self, error: OSError) -> None:
+        cause = f"{error.strerror or error} ({self._directory})"
+        self._emit(EventKind.NOTE, text=f"can't write to the run's directory, trying again: {cause}")
+
     def _drains(self) -> bool:
         return self._stopper.state is not None or (self._claim is not None and self._claim.draining)
 
@@ -348,8 +355,11 @@ class LocalService:
             self._emit(kind, **details)
 
     def _override_changed(self, before: Override | None) -> None:
-        if self._opened:
-            self._log.override_changed(before, self._clock.override, has_schedules=bool(self.plan.schedules))
+        keep, agenda = self._clock.override.keep, self._clock.override.agenda
+        if self._opened and keep != (before and before.keep):
+            self._emit(EventKind.NOTE, text=f"kept {keep.text}" if keep else "no longer kept awake or asleep")
+        if self._opened and self.plan.schedules and agenda.message != (before and before.agenda.message):
+            self._emit(EventKind.SCHEDULE, text=agenda.message, name=agenda.current and agenda.current.name)
         self._apply_overrides()
 
     def _apply_overrides(self) -> None:

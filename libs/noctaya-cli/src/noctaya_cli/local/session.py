@@ -1,39 +1,42 @@
-"""From options to a run: everything that can be wrong is found before anything is started."""
+"""One `noctaya run` from its options to its ordered end.
+
+Everything that can be wrong is found before anything is started.
+"""
 
 import asyncio
 import contextlib
 import os
+import signal
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine, Sequence
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 from noctaya_api.manifests import ManifestError
 from rich.console import Console
 
 from noctaya_cli.local.device_watch import DeviceWatch
 from noctaya_cli.local.display.view import LiveView, PlainLines
-from noctaya_cli.local.embedded import Embedded, Job
 from noctaya_cli.local.events import RUN, EventFile, EventKind, EventLog
 from noctaya_cli.local.gateway.process import Gateway, GatewayFailed, make_gateway
-from noctaya_cli.local.lookout import Lookout
 from noctaya_cli.local.machine import Machine, make_run_directory, state_directory
 from noctaya_cli.local.memory.watch import MemoryWatch, make_reader, make_watch
 from noctaya_cli.local.open_files import allow_open_files
 from noctaya_cli.local.options import RunOptions
-from noctaya_cli.local.plan.engine_key import write_engine_key
-from noctaya_cli.local.plan.gateway_plan import GatewayMissing, find_gateway
+from noctaya_cli.local.plan.engine_environment import write_engine_key
+from noctaya_cli.local.plan.gateway_plan import GatewayMissing, find_gateway, operations_address
 from noctaya_cli.local.plan.loading import check_standby_applies, make_plans, start_warnings
-from noctaya_cli.local.plan.operations_address import operations_address
 from noctaya_cli.local.plan.ports import PortPool, PortUnavailable, shared_port
 from noctaya_cli.local.plan.service_plan import ServicePlan
-from noctaya_cli.local.reload.fleet import Fleet
+from noctaya_cli.local.reload.fleet import Fleet, Lookout
 from noctaya_cli.local.reload.reloader import Reloader
 from noctaya_cli.local.replicas.accelerators import Accelerators, TooFewVisible
 from noctaya_cli.local.replicas.child import base_environment, spawn_guarded
 from noctaya_cli.local.replicas.log_tail import LogFollower
-from noctaya_cli.local.replicas.probe_attempt import ProbeClient
+from noctaya_cli.local.replicas.probing import ProbeClient
 from noctaya_cli.local.run_file import RunFile
 from noctaya_cli.local.scaling.preload import Preloader
 from noctaya_cli.local.scaling.rotation import Rotation
@@ -53,6 +56,108 @@ NEW_LOGS = 1.0
 """Seconds between looks for processes whose output isn't shown yet."""
 NEW_PRELOADS = 1.0
 """Seconds between looks for models that an edit wants preloaded."""
+Job = Callable[[], Coroutine[Any, Any, None]]
+SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+
+
+class Embedded:
+    """Runs a gateway and its services until a signal: the first stops in order, the second kills.
+
+    `beside` are what else has to run while the services do.
+    """
+
+    def __init__(
+        self,
+        services: Fleet,
+        *,
+        gateway: Gateway,
+        stopping: Callable[[], None],
+        beside: Sequence[Job] = (),
+    ) -> None:
+        self._services = services
+        self._gateway = gateway
+        self._stopping = stopping
+        self._beside = beside
+        self._signals = 0
+        self._stop = asyncio.Event()
+
+    async def run(self) -> None:
+        """Start, serve, stop. Raises GatewayFailed, and whatever breaks a service.
+
+        Nothing is left running either way.
+        """
+        loop = asyncio.get_running_loop()
+        handled = [number for number in SIGNALS if not was_silenced(number)]
+        for number in handled:
+            loop.add_signal_handler(number, self._signalled)
+        try:
+            await self._serve()
+        finally:
+            for number in handled:
+                loop.remove_signal_handler(number)
+
+    def stop(self) -> None:
+        """Begin the ordered end, as the first signal does."""
+        self._stop.set()
+
+    def _signalled(self) -> None:
+        self._signals += 1
+        self._stop.set()
+        if self._signals > 1:
+            self._gateway.kill()
+            self._services.kill()
+
+    async def _serve(self) -> None:
+        running: list[asyncio.Task[None]] = []
+        stop = asyncio.create_task(self._stop.wait())
+        try:
+            starting = asyncio.create_task(self._start_all())
+            await asyncio.wait({stop, starting}, return_when=asyncio.FIRST_COMPLETED)
+            if starting.done():
+                starting.result()
+                running = [asyncio.create_task(job()) for job in (self._services.run, *self._beside)]
+                await asyncio.wait({stop, *running}, return_when=asyncio.FIRST_COMPLETED)
+                for task in running:
+                    if task.done() and (error := task.exception()) is not None:
+                        raise first_error(error)
+            else:
+                starting.cancel()
+                with suppress(asyncio.CancelledError):
+                    await starting
+        finally:
+            stop.cancel()
+            self._services.stop()
+            self._stopping()
+            await self._stop_all(running)
+
+    async def _start_all(self) -> None:
+        self._services.prepare()
+        await self._gateway.start()
+        self._services.open()
+
+    async def _stop_all(self, running: list[asyncio.Task[None]]) -> None:
+        """The gateway first, so that what is in flight ends well.
+
+        Then nothing scales any more; then the replicas.
+        """
+        await self._gateway.stop()
+        for task in running:
+            task.cancel()
+        await asyncio.gather(*running, return_exceptions=True)
+        await self._services.close()
+        await self._gateway.close()
+
+
+def was_silenced(number: signal.Signals) -> bool:
+    """Was this process started to survive its terminal (nohup)? Then a hang-up goes on being ignored."""
+    return number is signal.SIGHUP and signal.getsignal(number) is signal.SIG_IGN
+
+
+def first_error(error: BaseException) -> BaseException:
+    """The error itself, or the first one of a group that isn't a group again."""
+    while isinstance(error, BaseExceptionGroup):
+        error = error.exceptions[0]
+    return error
 
 
 def run_session(options: RunOptions) -> None:
@@ -284,10 +389,5 @@ async def follow_logs(sources: list[Gateway | Fleet], view: LiveView | PlainLine
                 for name, path in source.logs.items():
                     if path not in followed:
                         followed.add(path)
-                        group.create_task(LogFollower(path, show=show_as(view, name)).run())
+                        group.create_task(LogFollower(path, show=partial(view.line, name)).run())
             await asyncio.sleep(NEW_LOGS)
-
-
-def show_as(view: LiveView | PlainLines, name: str) -> Callable[[str], None]:
-    """A function that shows one line of the process `name`."""
-    return lambda line: view.line(name, line)

@@ -32,13 +32,12 @@ from noctaya_cli.local.display.sentences import describe
 from noctaya_cli.local.events import Event, EventKind
 from noctaya_cli.local.gateway_files import prewarm_failure
 from noctaya_cli.local.plan.service_plan import ServicePlan
-from noctaya_cli.local.replicas.failure import Failure
 from noctaya_cli.local.replicas.replica import Replica, ReplicaPhase
 from noctaya_cli.local.runs import Needs, RunningService
 from noctaya_cli.local.timeline import Activation, Mark
-from noctaya_cli.local.trouble import Trouble
+from noctaya_cli.local.trouble import Failure, Trouble
 from noctaya_cli.models.size import Size
-from noctaya_cli.views.local_remedies import REPLICA_FAILED
+from noctaya_cli.views.remedies import REPLICA_FAILED
 from noctaya_cli.views.service_view import Happening
 from noctaya_cli.views.waterfall import CALLED_OFF
 

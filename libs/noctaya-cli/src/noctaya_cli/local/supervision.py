@@ -1,4 +1,8 @@
-"""The supervisor of a service with standby: its port, its token, its policy file and its command line."""
+"""The supervisor in front of an engine: its port, its token, its policy file and its command line.
+
+An engine with standby always has a supervisor. Any other engine beside residents starts behind the
+supervisor's hold mode, which queues in the accelerators' ledger, so that residents sleep and are not ended.
+"""
 
 import contextlib
 import os
@@ -6,8 +10,8 @@ import socket
 import sys
 import time
 from collections import Counter
-from collections.abc import Callable, Mapping
-from dataclasses import replace
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
@@ -15,17 +19,18 @@ from noctaya_api._shared.scaling.override import Override
 from noctaya_api._shared.standby import SUPERVISOR_FILE
 from noctaya_api._shared.standby.engines import DEVICES
 from noctaya_api._shared.standby.messages import ENV_DEVICE, ENV_TOKEN, PATH_LIVE, PATH_READY, Policy
-from noctaya_api._shared.standby.plan import policy, supervisor_arguments
+from noctaya_api._shared.standby.plan import hold_arguments, hold_wait, policy, supervisor_arguments
 from noctaya_api.v1alpha1.vendor import Vendor
 
-from noctaya_cli.local.control_file import ControlFile
-from noctaya_cli.local.machine import Machine, state_directory
+from noctaya_cli.local.machine import ControlFile, Machine, state_directory
 from noctaya_cli.local.plan.gateway_plan import token_file
 from noctaya_cli.local.plan.ports import LOOPBACK
 from noctaya_cli.local.plan.probes import HttpGet, Probe, Probes
-from noctaya_cli.local.plan.service_plan import ContainerPlan, StandbyPlan
+from noctaya_cli.local.plan.scaling_policy import Scaling
+from noctaya_cli.local.plan.service_plan import ContainerPlan, ServicePlan, StandbyPlan
 from noctaya_cli.local.request_files import RequestFiles
 from noctaya_cli.local.scaling.room import Portion
+from noctaya_cli.local.scaling.rotation import Rotation
 from noctaya_cli.models.visibility import VARIABLES
 from noctaya_cli.planner.standby import resident_memory
 
@@ -85,13 +90,10 @@ class Supervision:
         arguments = supervisor_arguments(
             settings, policy=str(self._policy.path), locks=str(self._locks), listen=f"{LOOPBACK}:{self.port}"
         )
-        words = (sys.executable, "-I", "-S", str(SUPERVISOR_FILE), *arguments)
         device = device_names(self.plan.vendor, devices, {**environment, **dict(plan.environment)})
         live, ready = (HttpGet(path=path, port=self.port) for path in (PATH_LIVE, PATH_READY))
         return replace(
-            plan,
-            command=(*(word.replace("$", "$$") for word in words), *plan.command),
-            environment=((ENV_DEVICE, device), *plan.environment) if device else plan.environment,
+            _behind_supervisor(plan, arguments, devices=device),
             probes=Probes(
                 startup=Probe(live, period=1.0, timeout=PROBE_TIMEOUT, failure_threshold=60),
                 readiness=Probe(ready, timeout=PROBE_TIMEOUT),
@@ -142,6 +144,15 @@ class Supervision:
         self._ports.give_back(self.port)
 
 
+def _behind_supervisor(plan: ContainerPlan, arguments: Sequence[str], *, devices: str) -> ContainerPlan:
+    words = (sys.executable, "-I", "-S", str(SUPERVISOR_FILE), *arguments)
+    return replace(
+        plan,
+        command=(*(word.replace("$", "$$") for word in words), *plan.command),
+        environment=((ENV_DEVICE, devices), *plan.environment) if devices else plan.environment,
+    )
+
+
 def with_portion(rules: Policy, portion: Portion) -> Policy:
     """A policy with the sizes of a replica of this run."""
     capacity = min(portion.capacities.values(), default=0)
@@ -169,3 +180,85 @@ def _weights_bytes(directory: Path | None) -> int:
                 if entry.is_file():
                     sizes[Path(entry.name).suffix] += entry.stat().st_size
     return max(sizes.values(), default=0)
+
+
+@dataclass(slots=True)
+class _Hold:
+    """The files of one replica's hold."""
+
+    state: Path
+    policy: ControlFile
+
+    def reason(self) -> str:
+        return hold_wait(self.state)
+
+    def clear(self) -> None:
+        with contextlib.suppress(OSError):
+            self.state.unlink()
+
+
+class Holds:
+    """The holds of one service's replicas. `plan` returns its present plan, `failed` gets a failed write."""
+
+    def __init__(
+        self,
+        plan: Callable[[], ServicePlan],
+        machine: Machine,
+        rotation: Rotation | None,
+        *,
+        failed: Callable[[OSError], None],
+        scaling: Scaling,
+    ) -> None:
+        self._plan = plan
+        self._directory = machine.directory
+        self._rotation = rotation
+        self._failed = failed
+        self._scaling = scaling
+        self._holds: dict[str, _Hold] = {}
+
+    def __call__(
+        self, plan: ContainerPlan, *, replica: str, devices: frozenset[int], environment: Mapping[str, str]
+    ) -> ContainerPlan:
+        """The plan behind a hold, if the replica has a size and may meet residents."""
+        turns = self._plan().turns
+        if turns.size is None or self._rotation is None or not self._rotation.has_residents(devices):
+            return plan
+        policy = ControlFile(self._directory / f"{replica}.hold-policy", failed=self._failed)
+        hold = self._holds[replica] = _Hold(self._directory / f"{replica}.hold", policy)
+        vendor = Vendor(turns.vendor)
+        arguments = hold_arguments(
+            vendor,
+            devices=len(devices),
+            start_timeout=turns.start_limit,
+            policy=str(policy.path),
+            locks=str(lock_directory(create=True)),
+            state=str(hold.state),
+        )
+        names = device_names(vendor, devices, {**environment, **dict(plan.environment)})
+        return replace(_behind_supervisor(plan, arguments, devices=names), hold=hold)
+
+    def apportion(self, portions: Mapping[str, Portion]) -> None:
+        """Make the sizes known to the holds, and delete the files of replicas that are gone."""
+        plan = self._plan()
+        for replica, hold in list(self._holds.items()):
+            if (portion := portions.get(replica)) is None:
+                del self._holds[replica]
+                hold.clear()
+                with contextlib.suppress(OSError):
+                    hold.policy.path.unlink()
+                continue
+            rules = Policy(
+                service=f"{plan.namespace}/{plan.name}",
+                tenant=TENANT,
+                priority=plan.turns.priority,
+                preload=self._scaling.preloaded,
+                max_wait=plan.turns.max_wait,
+                slice_follows_swap=plan.turns.has_default_slice,
+                keep="pinned" if portion.kept else "none",
+            )
+            hold.policy.tell_if_new(with_portion(rules, portion).to_json())
+
+    def retry(self) -> None:
+        """Write what a full disk has refused."""
+        for hold in self._holds.values():
+            hold.policy.retry()

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import json
 import time
-from collections.abc import Callable, Iterator
-from contextlib import suppress
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Any, Final
 
-from noctaya_api._shared.standby.messages import SupervisorState
+from noctaya_api._shared.standby.messages import Policy, SupervisorState
 from noctaya_api.conditions import Phase
 from noctaya_api.duration import parse_duration
 from noctaya_api.gateway_activations import ListedActivation
@@ -19,10 +20,11 @@ from noctaya_cli.cluster.access import ClusterError, lines_of
 from noctaya_cli.cluster.gateway_client import ACTIVATIONS, SERVICES, GatewayClient
 from noctaya_cli.control.interface import Control
 from noctaya_cli.control.local import LocalControl
-from noctaya_cli.standby_check.answers import Answer, read_answer, request_body
+from noctaya_cli.local.request_files import RequestFiles
+from noctaya_cli.local.runs import RunState
+from noctaya_cli.local.supervision import CHECK_SLEEP_AFTER, POLICY_DELAY, policy_file
 from noctaya_cli.standby_check.report import CPU, Kind, Report, Step
 from noctaya_cli.standby_check.sizes import Comparison, comparisons, has_measurement, has_remains
-from noctaya_cli.standby_check.swapping import swapping
 from noctaya_cli.views.service_view import ServiceView, view_of
 
 INTERVAL: Final = 0.1
@@ -32,6 +34,65 @@ NEWS_TIMEOUT: Final = 10.0
 SLEEP_TIMEOUT: Final = 120.0
 """Seconds that an idle model's sleep may take."""
 _DEFAULT_IDLE: Final = "5m"
+PROMPT: Final = "The three primary colors are"
+"""Shorter than a block of a prefix cache, whose hits can change a greedy answer."""
+MAX_TOKENS: Final = 24
+MAX_CHARACTERS: Final = 1 << 20
+"""Of an answer's lines together, without heartbeats."""
+_SHOWN: Final = 300
+WHOLE_DEVICE_TIMEOUT: Final = 30.0
+"""Seconds in which a run follows the request."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Answer:
+    """A whole answer, and the seconds from the request to its first token."""
+
+    text: str
+    first_token: float
+
+
+def request_body(model: str) -> dict[str, Any]:
+    """A completion without a chat template, so that base models answer it too."""
+    return {"model": model, "prompt": PROMPT, "max_tokens": MAX_TOKENS, "temperature": 0, "stream": True}
+
+
+def read_answer(lines: Iterable[str], *, timeout: float, clock: Callable[[], float]) -> Answer:
+    """Read server-sent events; the request is sent when `lines` is first read. Raises ClusterError."""
+    begun, first_token = clock(), None
+    text, other, size = "", "", 0
+    for line in lines:
+        if clock() - begun > timeout:
+            raise ClusterError(f"no whole answer within {timeout:g} s")
+        size += 0 if line.startswith(":") else len(line)
+        if size > MAX_CHARACTERS:
+            raise ClusterError(f"the answer is far longer than its {MAX_TOKENS} tokens")
+        if not line.startswith("data:"):
+            other += "" if line.startswith((":", "event:")) else line
+        elif (data := line.removeprefix("data:").strip()) != "[DONE]":
+            text += _chunk_text(data)
+            first_token = clock() - begun if first_token is None else first_token
+        elif first_token is not None:
+            return Answer(text=text, first_token=first_token)
+    raise ClusterError(_error_text(other) if other.strip() else "the answer ended early")
+
+
+def _chunk_text(data: str) -> str:
+    try:
+        return "".join(choice["text"] for choice in json.loads(data)["choices"])
+    except (ValueError, KeyError, TypeError, RecursionError):
+        raise ClusterError(_error_text(data)) from None
+
+
+def _error_text(body: str) -> str:
+    """Code and message of an error in OpenAI's form; else the start of the body."""
+    try:
+        error = json.loads(body)["error"]
+        text = ": ".join(str(error[part]) for part in ("code", "message") if error.get(part))
+        advice = "; give --api-key" if error.get("code") == "invalid_api_key" else ""
+    except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
+        text, advice = "", ""
+    return " ".join((text or f"the answer is no stream of tokens: {body}").split())[:_SHOWN] + advice
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -289,3 +350,52 @@ def _attempts(timeout: float, interval: float) -> Iterator[None]:
 def _failed_sleep(name: str, message: str) -> str:
     cause = message.removeprefix("the sleep failed: ")
     return f"the sleep of {name} failed, so its engine was ended{f': {cause}' if cause else ''}"
+
+
+@contextmanager
+def swapping(control: Control, pair: Sequence[str]) -> Iterator[dict[str, float]]:
+    """Let each of the pair take its device whole. Raises ClusterError.
+
+    Gives the idle seconds until each one's standby; nothing where devices are whole anyway.
+    """
+    state = control.state() if isinstance(control, LocalControl) else None
+    if not isinstance(control, LocalControl) or state is None or not state.memory:
+        yield {}
+        return
+    if names := in_the_way(state, pair):
+        stops = " and ".join(
+            control.target.hint(f"`noctaya stop {name} -n {namespace}`") for namespace, name in names
+        )
+        raise ClusterError(
+            f"the check needs the device alone, and a model without standby is on it; {stops} frees it"
+        )
+    with ExitStack() as stack:
+        try:
+            for name in pair:
+                stack.enter_context(RequestFiles(control.run.directory, name).ask_whole_device())
+            idle = {name: _policy_without_size(control, name).sleep_after for name in pair}
+        except OSError as error:
+            raise ClusterError(f"can't use {control.run.directory}: {error.strerror or error}") from error
+        time.sleep(POLICY_DELAY)
+        yield idle
+
+
+def in_the_way(state: RunState, pair: Sequence[str]) -> list[tuple[str, str]]:
+    """Namespace and name of the services without standby on a device which the pair has, or can't avoid."""
+    plain = {each.name for each in state.services if not each.view.standby_period}
+    devices = [{each.service for each in device.holders} for device in state.memory[:-1] or state.memory]
+    needed = [names for names in devices if names & {*pair}]
+    if not needed and all(names & plain for names in devices):
+        needed = devices[:1]
+    blockers = plain & set[str]().union(*needed)
+    return [(each.namespace, each.name) for each in state.services if each.name in blockers]
+
+
+def _policy_without_size(control: LocalControl, name: str) -> Policy:
+    deadline = time.monotonic() + WHOLE_DEVICE_TIMEOUT
+    while time.monotonic() < deadline:
+        policy = Policy.model_validate_json(policy_file(control.run.directory, name).read_bytes())
+        if not policy.size and policy.sleep_after <= CHECK_SLEEP_AFTER:
+            return policy
+        time.sleep(INTERVAL)
+    raise ClusterError(f"the run did not give {name} a whole device within {WHOLE_DEVICE_TIMEOUT:g} s")

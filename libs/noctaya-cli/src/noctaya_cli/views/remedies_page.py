@@ -10,8 +10,7 @@ from pathlib import Path
 from noctaya_api._shared.engine.errors import CAUSES
 from noctaya_api.conditions import KeepReason, ObservationReason, ProtectionReason, Reason, StepReason
 
-from noctaya_cli.views.local_remedies import LOCAL_REMEDIES
-from noctaya_cli.views.remedies import CommandReason, Remedy, remedy
+from noctaya_cli.views.remedies import LOCAL_REMEDIES, CommandReason, Remedy, remedy
 
 INTRODUCTION = """\
 # Troubleshooting

@@ -6,8 +6,7 @@ import re
 from typing import Final
 
 from noctaya_cli.views.hint import Target
-from noctaya_cli.views.local_remedies import LOCAL_REMEDIES
-from noctaya_cli.views.remedies import Remedy, remedy
+from noctaya_cli.views.remedies import LOCAL_REMEDIES, Remedy, remedy
 from noctaya_cli.views.service_view import ENGINE_FAILED, Problem, ServiceView
 
 _COMMAND: Final = re.compile(r"`((?:kubectl|noctaya) [^`]*\bSERVICE\b[^`]*)`")

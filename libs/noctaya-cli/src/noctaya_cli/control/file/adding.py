@@ -20,9 +20,8 @@ from rich.text import Text
 
 from noctaya_cli.control.file.following import command_for, runs_of, wait_for_runs
 from noctaya_cli.local.display.sentences import describe_progress
-from noctaya_cli.local.plan.download import Download
 from noctaya_cli.local.plan.loading import hold_weights
-from noctaya_cli.local.plan.service_plan import ServicePlan
+from noctaya_cli.local.plan.service_plan import Download, ServicePlan
 from noctaya_cli.local.preparation import plan_entry
 from noctaya_cli.local.replicas.child import base_environment
 from noctaya_cli.local.runs import Run

@@ -11,8 +11,9 @@ import math
 import time
 from collections import deque
 from collections.abc import Mapping, Sequence
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import Final, NamedTuple, TypeVar
 
 import httpx
 from noctaya_api import names
@@ -23,15 +24,21 @@ from noctaya_api.gateway_services import ListedService
 
 from noctaya_cli.cluster.gateway_client import ACTIVATIONS, ACTIVITY, SERVICES, Page
 from noctaya_cli.local.events import RUN, EventKind, EventLog
-from noctaya_cli.local.gateway.documents import REVISION, Documents
-from noctaya_cli.local.gateway.key_messages import KeyMessages
 from noctaya_cli.local.machine import Machine, write_atomically
-from noctaya_cli.local.plan.gateway_plan import Route, address, failure_file, plan_gateway
+from noctaya_cli.local.plan.gateway_plan import (
+    Route,
+    address,
+    failure_file,
+    left_out_notice_file,
+    plan_gateway,
+    removed_notice_file,
+    service_document,
+)
 from noctaya_cli.local.plan.ports import LOOPBACK, display_host
 from noctaya_cli.local.plan.service_plan import ContainerPlan, ServicePlan
-from noctaya_cli.local.replicas.log_tail import bound_size, last_line
+from noctaya_cli.local.replicas.log_tail import LogFollower, bound_size, last_line
 from noctaya_cli.local.replicas.replica import Replica, ReplicaHost, ReplicaPhase
-from noctaya_cli.local.usage_history import usage_settings
+from noctaya_cli.local.usage import usage_settings
 
 T = TypeVar("T")
 
@@ -48,6 +55,111 @@ REQUEST_COST = 50
 TAKE_UP_INTERVAL = 0.05
 TAKE_UP_TIMEOUT = 30.0
 """Seconds to wait for the gateway to confirm new documents; it normally takes less than one."""
+_DOCUMENT_REFUSED: Final = "a service can't be taken up"
+_LOGGED_KINDS: Final = {
+    "mistake in the key file ": EventKind.WARNING,
+    "the key file ": EventKind.WARNING,
+    "all requests are refused: ": EventKind.WARNING,
+    "the API keys can be read again": EventKind.NOTE,
+    "A request of ": EventKind.WARNING,
+    _DOCUMENT_REFUSED: EventKind.WARNING,
+}
+"""By how a message begins. None of these holds a key."""
+REVISION = "run"
+"""The name under which the gateway reports the revision of the documents in force."""
+REMOVED = json.dumps({"state": names.NOTICE_ASLEEP, "message": "the service was removed from this run"})
+LEFT_OUT = json.dumps(
+    {"state": names.NOTICE_FAILED, "message": "the model is left out for now; `noctaya status` says why"}
+)
+
+
+class Documents:
+    """One file for each service, in a folder of the run's `directory`. Raises OSError."""
+
+    def __init__(self, directory: Path, *, overrides: Mapping[str, str]) -> None:
+        self.folder = directory / "services"
+        self.revision = 0
+        """Of what `describe` was told last."""
+        self._directory = directory
+        self._overrides = overrides
+        self._began = datetime.now(UTC)
+        self._routes: Sequence[Route] = ()
+        self._namespaces: dict[str, str] = {}
+        self._wanted: dict[str, str] = {}
+        self._written: dict[str, str] = {}
+        self._written_revision = 0
+        self.folder.mkdir(exist_ok=True)
+        write_atomically(removed_notice_file(directory), REMOVED)
+        write_atomically(left_out_notice_file(directory), LEFT_OUT)
+
+    @property
+    def services(self) -> Mapping[str, str]:
+        """The namespace of each service that is described, by its name."""
+        return self._namespaces
+
+    def file(self, service: str) -> Path:
+        """The document of a service."""
+        return self.folder / f"{service}.json"
+
+    def describe(self, routes: Sequence[Route]) -> None:
+        """Replace all services, from the next `write` on."""
+        if routes == self._routes:
+            return
+        self._routes, wanted = routes, {}
+        self._namespaces = {route.plan.name: route.plan.namespace for route in routes}
+        for number, route in enumerate(routes):
+            # Of two services that serve a model of one name, the one that was given first has it.
+            created = self._began + timedelta(milliseconds=number)
+            document = service_document(
+                route, directory=self._directory, created=created, overrides=self._overrides
+            )
+            wanted[route.plan.name] = json.dumps(document, indent=2) + "\n"
+        if wanted != self._wanted:
+            self._wanted = wanted
+            self.revision += 1
+
+    def write(self) -> None:
+        """Write what is not on the disk yet. After an OSError the next call goes on from there."""
+        if self._written_revision == self.revision:
+            return
+        for service, text in self._wanted.items():
+            if self._written.get(service) != text:
+                write_atomically(self.file(service), text)
+                self._written[service] = text
+        for service in self._written.keys() - self._wanted.keys():
+            self.file(service).unlink(missing_ok=True)
+            del self._written[service]
+        write_atomically(self.folder / f"{REVISION}.revision", str(self.revision))
+        self._written_revision = self.revision
+
+
+class KeyMessages:
+    """Follows the log of a gateway."""
+
+    def __init__(self, log: Path) -> None:
+        self._follower = LogFollower(log, show=self._pick)
+        self._found: dict[str, EventKind] = {}
+
+    def read(self) -> dict[str, EventKind]:
+        """The messages since the last call. Services that share a file log the same; it counts once."""
+        while self._follower.read():
+            pass
+        found, self._found = self._found, {}
+        return found
+
+    def _pick(self, line: str) -> None:
+        if not any(start in line for start in _LOGGED_KINDS):  # most lines are the access log's
+            return
+        try:
+            record = json.loads(line)
+            message = str(record["msg"])
+            if message.startswith(_DOCUMENT_REFUSED):
+                message = f"{_DOCUMENT_REFUSED} by the gateway: {record['problem']}"
+        except (ValueError, LookupError, TypeError, RecursionError):
+            return
+        for start, kind in _LOGGED_KINDS.items():
+            if message.startswith(start):
+                self._found[message] = kind
 
 
 class GatewayFailed(Exception):

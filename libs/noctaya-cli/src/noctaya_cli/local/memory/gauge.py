@@ -11,15 +11,14 @@ from noctaya_api.engine.families import FAMILIES
 from noctaya_api.gateway_services import ListedStandby
 
 from noctaya_cli.local.events import EventKind, EventLog
-from noctaya_cli.local.memory.experience import Experience, corrected
+from noctaya_cli.local.memory.experience import Experience, Store, corrected, key_of
 from noctaya_cli.local.memory.reading import Reading, Usage
-from noctaya_cli.local.memory.store import Store, key_of
 from noctaya_cli.local.plan.service_plan import ServicePlan
-from noctaya_cli.local.replicas.failure import Lack, find_lack
 from noctaya_cli.local.replicas.log_tail import read_end
 from noctaya_cli.local.replicas.replica import Replica, ReplicaPhase
 from noctaya_cli.local.scaling.claim import Claim
 from noctaya_cli.local.scaling.rotation import Rotation
+from noctaya_cli.local.trouble import Lack, find_lack
 from noctaya_cli.models.size import Size
 
 LOG_BYTES: Final = 1 << 16

@@ -15,10 +15,9 @@ from noctaya_api.v1alpha1.vendor import Vendor
 
 from noctaya_cli.local.events import EventLog
 from noctaya_cli.local.machine import state_directory
-from noctaya_cli.local.memory.experience import foreign_use
+from noctaya_cli.local.memory.experience import Store, foreign_use
 from noctaya_cli.local.memory.gauge import Engine, Gauge, RunParts
 from noctaya_cli.local.memory.reading import Reader, Reading, Usage
-from noctaya_cli.local.memory.store import Store
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.scaling.claim import Claim

@@ -1,5 +1,5 @@
 """The gateway of a run as a process: its command, its environment, and the documents of its services.
-Pure but for finding the program.
+Pure but for finding the program and a port.
 
 The gateway is run like any replica (replica.py), from a plan that says how.
 """
@@ -15,13 +15,16 @@ from noctaya_api import names
 from noctaya_api._shared.gateway.aliases import Targets, alias_fields
 from noctaya_api.duration import format_duration
 from noctaya_api.gateway_environment import document_settings
+from noctaya_api.process.listen import parse_listen
 from noctaya_api.v1alpha1.llmservice_scaling import AccessLog
 
-from noctaya_cli.local.plan.engine_key import engine_key_file
-from noctaya_cli.local.plan.ports import LOOPBACK
+from noctaya_cli.local.options import RunOptions
+from noctaya_cli.local.plan.engine_environment import engine_key_file
+from noctaya_cli.local.plan.ports import LOOPBACK, PortPool, check_free
 from noctaya_cli.local.plan.probes import HttpGet, Probe, Probes
 from noctaya_cli.local.plan.scaling_policy import ScalingPolicy
 from noctaya_cli.local.plan.service_plan import ContainerPlan, EndpointPlan, ServicePlan
+from noctaya_cli.models.errors import OptionError
 
 PROGRAM = "noctaya-gateway"
 EXIT_ALLOWANCE = 10.0
@@ -116,20 +119,33 @@ def plan_gateway(
     folder: Path,
     overrides: Mapping[str, str],
 ) -> ContainerPlan:
-    """The process of a gateway whose services are documents in `folder`.
+    """Plan the process of a gateway whose services are documents in `folder`.
 
     It gets all `overrides` (`--gateway-env`): one that can't be used then ends its start with the reason.
     """
-    environment = {names.ENV_SERVICES_DIR: str(folder)}
+    (host, port), drain = listen, longest_drain(services)
+    environment = {
+        names.ENV_LISTEN_ADDR: address(host, port),
+        names.ENV_SCALER_LISTEN_ADDR: address(LOOPBACK, scaler_port),
+        names.ENV_DRAIN_TIMEOUT: format_duration(drain),
+        names.ENV_LAME_DUCK: "0s",  # no load balancer in front that would have to notice first
+        names.ENV_REFUSE_WEB_PAGES: "true",
+        names.ENV_SERVICES_DIR: str(folder),
+    }
     if (fullest := access_log(services)) is not AccessLog.COLD:
         environment[names.ENV_ACCESS_LOG] = fullest
     named = {names.ENV_SERVICE_NAME, names.ENV_MODEL_IDS}  # each document has its own
-    return plan_process(
-        environment | {name: value for name, value in overrides.items() if name not in named},
-        program=program,
-        listen=listen,
-        scaler_port=scaler_port,
-        drain=longest_drain(services),
+    environment |= {name: value for name, value in overrides.items() if name not in named}
+    alive = HttpGet(path=names.PATH_HEALTHZ, port=port, host="" if host in {"", "0.0.0.0", "::"} else host)  # noqa: S104
+    return ContainerPlan(
+        command=(str(program),),
+        environment=tuple((name, value.replace("$", "$$")) for name, value in environment.items()),
+        container_port=port,
+        probes=Probes(
+            startup=Probe(alive, period=1.0, failure_threshold=60),
+            liveness=Probe(alive, timeout=10.0, failure_threshold=6, grace=2.0),
+        ),
+        grace=drain + EXIT_ALLOWANCE,
     )
 
 
@@ -200,32 +216,32 @@ def service_settings(service: ServicePlan, directory: Path) -> dict[str, str]:
     return {**settings, **endpoint.optional}
 
 
-def plan_process(
-    settings: Mapping[str, str], *, program: Path, listen: tuple[str, int], scaler_port: int, drain: float
-) -> ContainerPlan:
-    """A gateway with these settings, which win over those that every gateway here has."""
-    host, port = listen
-    environment = {
-        names.ENV_LISTEN_ADDR: address(host, port),
-        names.ENV_SCALER_LISTEN_ADDR: address(LOOPBACK, scaler_port),
-        names.ENV_DRAIN_TIMEOUT: format_duration(drain),
-        names.ENV_LAME_DUCK: "0s",  # no load balancer in front that would have to notice first
-        names.ENV_REFUSE_WEB_PAGES: "true",
-        **settings,
-    }
-    alive = HttpGet(path=names.PATH_HEALTHZ, port=port, host="" if host in {"", "0.0.0.0", "::"} else host)  # noqa: S104
-    return ContainerPlan(
-        command=(str(program),),
-        environment=tuple((name, value.replace("$", "$$")) for name, value in environment.items()),
-        container_port=port,
-        probes=Probes(
-            startup=Probe(alive, period=1.0, failure_threshold=60),
-            liveness=Probe(alive, timeout=10.0, failure_threshold=6, grace=2.0),
-        ),
-        grace=drain + EXIT_ALLOWANCE,
-    )
-
-
 def address(host: str, port: int) -> str:
     """A listen address as settings have it."""
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+
+
+def operations_address(
+    options: RunOptions, plans: Sequence[ServicePlan], pool: PortPool
+) -> tuple[str, int] | None:
+    """Host and port of the operations listener; None leaves the pages on the client ports.
+
+    `--gateway-env` wins over `--operations-port`, and that over an LLMGateway's `operationsPort`, which gets
+    a free port here like every port of a Pod. Raises OptionError and PortUnavailable.
+    """
+    if setting := options.gateway_settings.get(names.ENV_OPERATIONS_LISTEN_ADDR):
+        try:
+            host, port = parse_listen(setting)
+        except ValueError as error:
+            raise OptionError(f"--gateway-env {names.ENV_OPERATIONS_LISTEN_ADDR}: {error}") from error
+    elif options.operations_port is not None or any(plan.operations_apart for plan in plans):
+        host, port = LOOPBACK, options.operations_port or 0
+    else:
+        return None
+    if port == 0:
+        return host, pool.take()
+    if port == options.port:
+        raise OptionError(f"the operations port must differ from --port {port}")
+    check_free(host, port)
+    pool.reserve(port)
+    return host, port

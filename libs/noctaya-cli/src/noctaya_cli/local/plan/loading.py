@@ -15,12 +15,16 @@ from noctaya_api.v1alpha1.vendor import Vendor
 
 from noctaya_cli.local.open_files import check_open_files
 from noctaya_cli.local.options import RunOptions
-from noctaya_cli.local.plan.engine_key import has_own_key, with_engine_key
-from noctaya_cli.local.plan.inherited import inherits_key, naming_inherited, without_inherited
-from noctaya_cli.local.plan.planning import Provisions, plan_service
+from noctaya_cli.local.plan.engine_environment import (
+    has_own_key,
+    inherits_key,
+    naming_inherited,
+    with_engine_key,
+    without_inherited,
+)
+from noctaya_cli.local.plan.planning import Provisions, plan_service, standby_obstacle, with_standby
 from noctaya_cli.local.plan.protection import check_keys, key_warnings
 from noctaya_cli.local.plan.service_plan import ServicePlan
-from noctaya_cli.local.plan.standby import obstacle, with_standby
 from noctaya_cli.manifests.rendering import PlanError, resolve_runtime
 from noctaya_cli.manifests.shared_gateway import aliases_of, behind_gateways, ignored_aliases
 from noctaya_cli.models.builds import device_names
@@ -215,7 +219,7 @@ def _plan_written(
     """The plan of a manifest, with `--standby` if it can have that. Raises PlanError."""
     warnings = []
     if options.standby is not None and service.spec.scaling.standby is None:
-        if reason := obstacle(wanted := with_standby(service, options.standby), runtime):
+        if reason := standby_obstacle(wanted := with_standby(service, options.standby), runtime):
             warnings.append(no_standby(reason))
         else:
             service = wanted

@@ -11,21 +11,31 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from noctaya_api._shared.engine.options import options
 from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api._shared.engine.tasks import task_environment
 from noctaya_api._shared.scaling.keep_warm import warm_stay
-from noctaya_api._shared.standby.plan import beyond_share, has_default_slice
+from noctaya_api._shared.standby.plan import (
+    beyond_share,
+    has_default_slice,
+    memory_flag,
+    sleeper_remains,
+    standby_problems,
+)
 from noctaya_api._shared.turns.limits import YIELD_TIMEOUT
+from noctaya_api.duration import format_duration
 from noctaya_api.engine.families import FAMILIES
 from noctaya_api.engine.plan import EnginePlan
 from noctaya_api.engine.probes import engine_probes, health_path
+from noctaya_api.engine.storage import Storage
 from noctaya_api.gateway_environment import adapter_environment, model_environment, optional_environment
+from noctaya_api.model_source import Scheme
 from noctaya_api.schedules import parse_schedules
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.core import Probe as ApiProbe
 from noctaya_api.v1alpha1.llmservice_scaling import EngineKeyRef, SecretKeyRef
+from noctaya_api.v1alpha1.vendor import Vendor
 
-from noctaya_cli.local.plan.entrypoint import with_entrypoint
 from noctaya_cli.local.plan.loopback import on_loopback
 from noctaya_cli.local.plan.probes import Exec, GrpcHealth, HttpGet, LazyModel, Probe, Probes, TcpSocket
 from noctaya_cli.local.plan.scaling_policy import ScalingPolicy
@@ -34,10 +44,9 @@ from noctaya_cli.local.plan.service_plan import (
     ContainerPlan,
     EndpointPlan,
     ServicePlan,
+    StandbyPlan,
     TurnPolicy,
 )
-from noctaya_cli.local.plan.sizes import plan_size, share_of
-from noctaya_cli.local.plan.standby import check_standby, plan_standby
 from noctaya_cli.local.plan.storage import (
     for_engine,
     locate_model,
@@ -54,12 +63,13 @@ from noctaya_cli.manifests.rendering import (
     namespace_of,
     resolve_engine,
     resolve_keep,
-    resolve_runtime,
     resolve_source,
     subject_of,
 )
-from noctaya_cli.models.size import Capacity
+from noctaya_cli.models.builds import find_command
+from noctaya_cli.models.size import Capacity, Size
 from noctaya_cli.text.notes import Note, note, warning
+from noctaya_cli.text.sizes import size_text
 
 DEFAULT_GRACE = 30.0
 UNUSED_SIZE = (
@@ -84,15 +94,6 @@ class Provisions:
     accelerators: int | None = None
     expose_engines: bool = False
     capacity: Capacity | None = None
-
-
-def plan_services(
-    services: list[LLMService], runtimes: list[InferenceRuntime], provisions: Provisions
-) -> list[ServicePlan]:
-    """Plan every service, in order. Raises PlanError for the first that can't be run."""
-    pairs = [(service, resolve_runtime(service, runtimes)) for service in services]
-    only_cpus = all(runtime.spec.vendor == "cpu" for _, runtime in pairs)
-    return [plan_service(service, runtime, provisions, only_cpus=only_cpus) for service, runtime in pairs]
 
 
 def plan_service(
@@ -378,3 +379,124 @@ def check_program(runtime: InferenceRuntime, container: ContainerPlan, provision
             hint = f"; install it: {FAMILIES[family].install_hint}" if needed in own else ""
             message = f"{needed} is not a program on this machine (PATH){hint}"
             raise PlanError(subject_of(runtime), "spec.container.command", message)
+
+
+def plan_size(service: LLMService, runtime: InferenceRuntime, capacity: Capacity | None) -> Size | None:
+    """None for a replica that takes whole accelerators. Raises PlanError if no device is large enough."""
+    resources = service.spec.resources
+    if capacity is None or resources.fraction is None or resources.fraction.memory is None:
+        return None
+    size, host = (
+        int(resources.fraction.memory.amount),
+        int(resources.memory.amount if resources.memory else 0),
+    )
+    if runtime.spec.vendor is Vendor.CPU:
+        # Not refused if it is larger than the host's memory: an engine can read its weights from the disk.
+        return Size(host=max(size, host)) if capacity.host.total else None
+    totals = sorted((device.total for device in capacity.devices), reverse=True)
+    if not totals or not all(totals):
+        return None
+    amount = min(max(1, resources.accelerators), len(totals))
+    if size > (most := totals[amount - 1]):
+        which = "the largest accelerator has" if amount == 1 else f"each of {amount} accelerators has"
+        message = f"{size_text(size)} is more than {which} ({size_text(most)})"
+        raise PlanError(subject_of(service), "spec.resources.fraction.memory", message)
+    return Size(device=size, host=host, remains=sleeper_remains(size) if service.spec.scaling.standby else 0)
+
+
+def share_of(size: Size | None, capacity: Capacity | None) -> float:
+    """The part of the largest accelerator's memory that a size is; 0 without one."""
+    if size is None or capacity is None or not size.device:
+        return 0.0
+    return size.device / max(device.total for device in capacity.devices)
+
+
+def with_entrypoint(engine: EnginePlan, runtime: InferenceRuntime, path: str | None = None) -> EnginePlan:
+    """The engine with its family's command where the runtime has none and the family is certain.
+
+    If the folders of `path` have only the family's other program, the engine runs that.
+    """
+    spec = runtime.spec
+    traits = FAMILIES[spec.family]
+    if engine.command or not traits.command:
+        return engine
+    start = engine.args[:3]
+    if start and not start[0].startswith("-") and traits.program and traits.program.search(" ".join(start)):
+        return replace(engine, command=engine.args[:1], args=engine.args[1:])  # the image runs its arguments
+    # vLLM is the default family, so a runtime without one may run anything.
+    if "family" not in spec.model_fields_set and "vllm" not in spec.container.image:
+        return engine
+    command = traits.command
+    if path and traits.other_command and find_command(spec.family, path)[1:] == traits.other_command[1:]:
+        command = traits.other_command
+    return replace(engine, command=command, args=engine.args or traits.default_args)
+
+
+def with_standby(service: LLMService, seconds: float) -> LLMService:
+    """The service with this standby period, unless it has one."""
+    scaling = service.spec.scaling
+    if scaling.standby is not None:
+        return service
+    # Without the defaults, because a time slice that was not written follows the swap.
+    written = scaling.model_dump(mode="json", exclude_none=True, exclude_unset=True)
+    scaling = type(scaling).model_validate(written | {"standby": format_duration(seconds)})
+    return service.model_copy(update={"spec": service.spec.model_copy(update={"scaling": scaling})})
+
+
+def standby_obstacle(service: LLMService, runtime: InferenceRuntime) -> str:
+    """Why the service's standby can't work here, with the remedy; empty if it can."""
+    return "; ".join(
+        f"{each.field}: {each.message}" for each in standby_problems(service, runtime, local=True)
+    )
+
+
+def check_standby(service: LLMService, runtime: InferenceRuntime) -> None:
+    """Raise PlanError if the service asks for a standby that can't work here."""
+    for problem in standby_problems(service, runtime, local=True):
+        owner = runtime if problem.of_runtime else service
+        raise PlanError(subject_of(owner), problem.field, problem.message)
+
+
+def plan_standby(
+    service: LLMService, runtime: InferenceRuntime, engine: EnginePlan, *, weights: str
+) -> StandbyPlan | None:
+    """None for a service without standby. `weights` is their folder, empty if the engine fetches them."""
+    if engine.standby is None:
+        return None
+    family, memory, share = runtime.spec.family, service.spec.resources.memory, 0.0
+    if runtime.spec.vendor is not Vendor.CPU:
+        for flag, value in options((*engine.command, *engine.args)):
+            if flag == memory_flag(family) and value.replace(".", "", 1).isdecimal():
+                share = float(value)
+    return StandbyPlan(
+        settings=engine.standby,
+        service=service,
+        family=family,
+        vendor=runtime.spec.vendor,
+        share=share,
+        memory=0 if memory is None else int(memory.amount),
+        weights=Path(weights) if weights else None,
+    )
+
+
+def local_command(service: LLMService, runtime: InferenceRuntime) -> tuple[str, ...]:
+    """Command and arguments, with the manifest's port; empty if the service can't run here.
+
+    A claim's directory is shown as `<CLAIM>`, because only `--volume` gives it. Raises PlanError.
+    """
+    source, storage = resolve_source(service), Storage()
+    if source.scheme is Scheme.OCI:
+        return ()
+    if source.scheme is Scheme.PVC:
+        storage = storage_at(Path(f"<{source.claim}>", source.subpath))
+    elif (download := plan_download(service, source, {}, note=_ignore)) is not None:
+        storage = storage_at(download.directory)
+    engine = with_entrypoint(resolve_engine(service, runtime, storage, local=True), runtime)
+    if not engine.command:
+        return ()
+    engine = on_loopback(engine, runtime, note=_ignore)
+    return (*engine.command, *engine.args)
+
+
+def _ignore(_note: str) -> None:
+    """`noctaya run` shows these notes."""

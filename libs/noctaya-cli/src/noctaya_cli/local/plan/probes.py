@@ -2,8 +2,7 @@
 
 Semantics and defaults are those of Kubernetes: until the startup probe has succeeded the others don't run;
 a startup or liveness probe that fails `failure_threshold` times in a row ends the container; readiness only
-says whether the replica is ready. How an attempt is made is in probe_attempt.py, when one is made in
-probe_loop.py.
+says whether the replica is ready. How and when an attempt is made is in replicas/probing.py.
 """
 
 from dataclasses import dataclass, field

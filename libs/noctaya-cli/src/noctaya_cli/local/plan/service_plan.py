@@ -11,19 +11,39 @@ from noctaya_api._shared.gateway.aliases import Targets
 from noctaya_api._shared.standby.messages import EngineSettings
 from noctaya_api._shared.turns.limits import YIELD_TIMEOUT
 from noctaya_api.keep import Keep
+from noctaya_api.model_source import ALL_FILES, FileFilter
 from noctaya_api.schedules import Window
 from noctaya_api.v1alpha1 import LLMService
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
 
-from noctaya_cli.local.plan.download import Download
 from noctaya_cli.local.plan.probes import Probes
 from noctaya_cli.local.plan.scaling_policy import ScalingPolicy
+from noctaya_cli.models.hub_cache import HubCache
 from noctaya_cli.models.size import Size
 from noctaya_cli.text.notes import Note
 
 PORT_VARIABLE = "PORT"
 NO_PROBES = Probes()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Download:
+    """Weights that must be in `directory` before a service's engine starts."""
+
+    uri: str
+    directory: Path
+    files: FileFilter = ALL_FILES
+    arguments: tuple[str, ...] = ()
+    """Tell the agent which further copies of the weights this engine loads."""
+    endpoint: str = ""
+    region: str = ""
+    secret: Path | None = None
+    """Directory with the source's credentials; without one, those of this machine's user count."""
+    revision: str = ""
+    """The version that the plan was made for, if it is known. Another version needs another engine."""
+    hub_cache: HubCache | None = None
+    """None for other sources than Hugging Face."""
 
 
 class Hold(Protocol):

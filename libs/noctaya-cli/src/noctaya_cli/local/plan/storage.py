@@ -14,7 +14,7 @@ from noctaya_api.model_source import ModelSource, Scheme
 from noctaya_api.names import ENV_HF_MODULES_CACHE, MODEL_TOKEN_KEY
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 
-from noctaya_cli.local.plan.download import Download
+from noctaya_cli.local.plan.service_plan import Download
 from noctaya_cli.manifests.rendering import PlanError, subject_of
 from noctaya_cli.models.hub_cache import OFFLINE_SWITCHES, find_hub_cache, is_offline
 from noctaya_cli.models.on_disk import ollama_links

@@ -9,13 +9,11 @@ from noctaya_api.v1alpha1.llmservice_status import PrewarmState, PrewarmStatus
 
 from noctaya_cli.local.display.sentences import describe_progress
 from noctaya_cli.local.events import EventKind, EventLog, note_event
-from noctaya_cli.local.plan.download import Download
-from noctaya_cli.local.plan.service_plan import ServicePlan
-from noctaya_cli.local.reload.changes import with_engine_of
-from noctaya_cli.local.reload.downloads import Downloads, Transfer
+from noctaya_cli.local.plan.service_plan import Download, ServicePlan
+from noctaya_cli.local.reload.reloader import with_engine_of
 from noctaya_cli.local.service import LocalService
 from noctaya_cli.local.status import Phase, ServiceStatus
-from noctaya_cli.local.weights import describe_location
+from noctaya_cli.local.weights import Downloads, Transfer, describe_location
 
 PROGRESS_INTERVAL = 10.0
 """Seconds between two events about the progress of one download."""

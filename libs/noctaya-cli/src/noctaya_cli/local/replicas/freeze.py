@@ -14,7 +14,7 @@ from typing import Final
 import psutil
 
 from noctaya_cli.local.plan.probes import Health, Probe
-from noctaya_cli.local.replicas.probe_attempt import Attempt, ProbeFailed, ProbeTimedOut
+from noctaya_cli.local.replicas.probing import Attempt, ProbeFailed, ProbeTimedOut
 
 TICK: Final = 1.0
 READ_INTERVAL: Final = 5.0

@@ -25,8 +25,7 @@ from noctaya_cli.local.plan.service_plan import ContainerPlan
 from noctaya_cli.local.replicas.backoff import RESTART_FIRST, RestartBackoff
 from noctaya_cli.local.replicas.child import Child, CommandFailed, Spawn
 from noctaya_cli.local.replicas.freeze import FreezeWatch, Signs
-from noctaya_cli.local.replicas.probe_attempt import Attempt, load_model
-from noctaya_cli.local.replicas.probe_loop import ProbeLoop
+from noctaya_cli.local.replicas.probing import Attempt, ProbeLoop, load_model
 from noctaya_cli.models.devices.host import oom_kills
 
 LEAST_GRACE = 2.0

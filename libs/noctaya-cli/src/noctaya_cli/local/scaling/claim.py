@@ -5,16 +5,23 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Final
 
 from noctaya_api._shared.turns.gateways import Activity, TurnNotice
 from noctaya_api._shared.turns.messages import (
+    MAX_NAMES,
+    describe_turn,
+    describe_wait,
+    expected_at,
     turn_id,
+    waiting_notice,
     yielding_notice,
 )
-from noctaya_api.turns import Contender, Option, Replica, Turn, Wait
-from noctaya_api.v1alpha1.llmservice_status import TurnStatus
+from noctaya_api.keep import time_text
+from noctaya_api.turns import Contender, Obstacle, Option, Replica, Turn, Wait
+from noctaya_api.v1alpha1.llmservice_status import TURN_SERVICES, TurnState, TurnStatus
 
 from noctaya_cli.local.plan.scaling_policy import Keeper, Scaling
 from noctaya_cli.local.plan.service_plan import TurnPolicy
@@ -22,13 +29,39 @@ from noctaya_cli.local.replicas.accelerators import Accelerators
 from noctaya_cli.local.replicas.replica import ReplicaPhase
 from noctaya_cli.local.replicas.replica_set import ReplicaSet
 from noctaya_cli.local.scaling.room import HERE, RESOURCE, Holding, Need, Portion, Room, devices_of
-from noctaya_cli.local.scaling.waits import ACCELERATORS, MEMORY, Cause, Standing, Stopwatch
 from noctaya_cli.models.size import Size
 from noctaya_cli.text.status_text import turn_text
 
 NO_TURNS: Final = "waits for a free accelerator, and takes no turns (scaling.turns: false)"
 BUSY_SECONDS: Final = 30.0
 """How long after its last request a service counts as busy when another is placed."""
+ACCELERATORS: Final = "accelerators"
+MEMORY: Final = "memory"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Cause:
+    """What a wait is about, beyond what the rules of turns know."""
+
+    shortage: str = ""
+    """The memory that is missing, such as `6.1 GiB more on GPU 0`."""
+    kept_by: Mapping[str, Keeper] = field(default_factory=dict)
+    """What keeps each of the services that it waits for."""
+    start: str = ""
+    """Why its replica has room and does not start yet; empty for a wait for room."""
+
+
+@dataclass(slots=True)
+class Stopwatch:
+    """The total time for which a condition has held."""
+
+    seconds: float = 0.0
+    _since: float | None = None
+
+    def follow(self, now: float, *, runs: bool) -> None:
+        """Add the time since the last call if it ran then."""
+        self.seconds += 0.0 if self._since is None else now - self._since
+        self._since = now if runs else None
 
 
 class Claim:
@@ -308,8 +341,26 @@ class Claim:
             self._announce(text)
 
     def status(self) -> TurnStatus | None:
-        """Its turn or wait, as `status.turn` has it in a cluster; None if it has neither."""
-        return self._standing.status()
+        """Describe its turn or wait, as `status.turn` does in a cluster; None if it has neither."""
+        turn, wait = self.turn, self.wait
+        if turn is not None and turn.drain:
+            return TurnStatus(
+                state=TurnState.GIVING,
+                services=[turn.taker],
+                since=self._timestamp(turn.since),
+                message=describe_turn(turn, room=self.room_name),
+            )
+        if wait is None:
+            return None
+        expected = expected_at(wait, start_seconds=self._start_seconds)
+        return TurnStatus(
+            state=TurnState.WAITING,
+            services=list(wait.givers or wait.blockers)[:TURN_SERVICES],
+            since=self._timestamp(wait.since),
+            message=self._explain(wait, remedy=True),
+            reason=wait.reason,
+            expected_at=None if expected is None else self._timestamp(expected),
+        )
 
     def explanation(self) -> str:
         """For whom and why it waits or yields, and about how long; empty if it does neither."""
@@ -384,18 +435,24 @@ class Claim:
             return None
         if self.live and self._wake is None and not self.cause.start:
             return None
-        return self._standing.waiting_notice(now)
+        notice = waiting_notice(self.wait, now, start_seconds=self._start_seconds, epoch=self._epoch)
+        return notice.model_copy(update={"message": f"the model {self._explain(self.wait, remedy=False)}"})
 
-    @property
-    def _standing(self) -> Standing:
-        return Standing(
-            turn=self.turn,
-            wait=self.wait,
-            cause=self.cause,
-            room=self.room_name,
-            start_seconds=self._start_seconds,
-            epoch=self._epoch,
-        )
+    def _explain(self, wait: Wait, *, remedy: bool) -> str:
+        cause, room = self.cause, self.room_name
+        if cause.start:
+            return cause.start
+        text = describe_wait(wait, room=room)
+        if remedy and wait.obstacle is Obstacle.KEPT and cause.kept_by:
+            shown = list(cause.kept_by.items())[:MAX_NAMES]
+            text = f"waits for the {room} of " + ", ".join(f"{name} (kept by {by})" for name, by in shown)
+            remedies = [f"`noctaya unpin {name} --local`" for name, by in shown if by is Keeper.PIN][:1]
+            remedies += ["a run with more --accelerators"] if room == ACCELERATORS else []
+            text += f"; {' or '.join(remedies)} makes room" if remedies else ""
+        return f"needs {cause.shortage}, and {text}" if cause.shortage else text
+
+    def _timestamp(self, moment: float) -> str:
+        return time_text(datetime.fromtimestamp(round(self._epoch + moment), UTC))
 
 
 def _since(since: float | None, now: float, *, holds: bool) -> float | None:

@@ -9,24 +9,23 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import math
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import replace
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 from noctaya_api._shared.turns.gateways import Activity
 from noctaya_api._shared.turns.history import History
 from noctaya_api._shared.turns.messages import describe_turn, describe_wait
-from noctaya_api.turns import Decision, Turn, Wait
+from noctaya_api.turns import Decision, Obstacle, Turn, Wait
 
 from noctaya_cli.local.events import EventKind, EventLog
 from noctaya_cli.local.plan.service_plan import TurnPolicy
 from noctaya_cli.local.replicas.accelerators import Accelerators, Share
+from noctaya_cli.local.replicas.replica import Replica
 from noctaya_cli.local.runs import Needs
-from noctaya_cli.local.scaling.claim import Claim
+from noctaya_cli.local.scaling.claim import Cause, Claim
 from noctaya_cli.local.scaling.room import Limits, Room, device_name
-from noctaya_cli.local.scaling.starts import Starts
-from noctaya_cli.local.scaling.waits import Cause
 from noctaya_cli.models.size import Capacity, Memory, Size
 from noctaya_cli.views.memory import RAM, DeviceMemory, Holder
 
@@ -39,6 +38,61 @@ POLL_INTERVAL: Final = 0.25
 """Less than the shortest default idle time, so that the end of an answer is known before it matters."""
 DRAIN_POLL_INTERVAL: Final = 0.1
 """The longest pause during a drain. The first ones are shorter, since an idle service drains at once."""
+
+
+class _Start(NamedTuple):
+    service: str
+    devices: frozenset[int]
+
+
+class Starts:
+    """Admits the processes of replicas with a size, first come first served, and also after a crash.
+
+    An accelerator has one start at a time, since an engine that starts measures the free memory. Starts in
+    host memory don't wait for each other: no engine measures it against its neighbours, and a small model
+    would wait minutes for a large one.
+    """
+
+    def __init__(self) -> None:
+        self._since: dict[Replica, float] = {}
+        """When each replica was queued, and then when it was admitted."""
+
+    def admit(self, claims: Collection[Claim], room: Room, now: float) -> dict[str, tuple[Wait, str]]:
+        """Admit what may start, and return the waits of the others by service, each with its reason.
+
+        A replica that no longer fits beside the others is stopped, and so asks for room anew.
+        """
+        owners = {
+            replica: claim
+            for claim in claims
+            for replica in claim.replicas.replicas
+            if replica.queued or replica.loading
+        }
+        self._since = {replica: self._since.get(replica, now) for replica in owners}
+        ahead: list[_Start] = []
+        waits: dict[str, tuple[Wait, str]] = {}
+        for replica in sorted(owners, key=lambda each: (each.queued, self._since[each])):
+            claim = owners[replica]
+            holding = claim.holdings[replica.name]
+            wait = Wait(name=claim.name, since=self._since[replica], obstacle=Obstacle.PROTECTED)
+            if not replica.queued:
+                if replica.hold_reason:
+                    waits[claim.name] = wait, f"is {replica.hold_reason}"
+                if replica.hold_reason or claim.on_standby:
+                    continue  # it waits in the supervisors' ledger, which orders the starts in it
+                if now >= self._since[replica] + claim.start_limit:
+                    continue  # a start that hangs must not keep the others out
+            elif room.is_overbooked(holding):
+                replica.stop(drain=0)
+                continue
+            elif others := sorted({each.service for each in ahead if each.devices & holding.devices}):
+                reason = f"waits for the start of {', '.join(others)} on the same accelerator"
+                waits[claim.name] = replace(wait, blockers=tuple(others)), reason
+            else:
+                replica.admit()
+                self._since[replica] = now
+            ahead.append(_Start(claim.name, holding.devices))
+        return waits
 
 
 class Rotation:
@@ -153,12 +207,6 @@ class Rotation:
     def running(self) -> dict[str, str]:
         """Return the vendor of each service that has a replica which is not gone."""
         return {name: claim.vendor for name, claim in self._claims.items() if claim.replicas.replicas}
-
-    def resize(self, service_name: str, size: Size) -> None:
-        """Count a service's replicas with another size. Does nothing for one that has none, or is gone."""
-        if (claim := self._claims.get(service_name)) is not None:
-            claim.resize(size)
-            self.changed()
 
     def free_node(self, claim: Claim) -> str | None:
         """Where a replica of a service fits now, beside the room that is reserved for others."""

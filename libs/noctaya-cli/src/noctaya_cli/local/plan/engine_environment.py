@@ -1,19 +1,29 @@
-"""The variables of the user's shell that would make an engine contradict the run. Pure.
+"""The keys and variables that an engine gets beside those of its manifest.
 
-People keep such variables for an engine that they start by hand. In a run, one of them would make the engine
+People keep variables in their shell for an engine that they start by hand. In a run, some would make it
 refuse every request, or answer with another model. An engine's key is only withheld where something else
 decides who gets in: a gateway without keys passes the client's key on, so that key may be the only guard.
+
+A given model's llama-server allows any origin, so the run's own key keeps web pages from its port.
 """
 
-from collections.abc import Collection
+import secrets
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
+from pathlib import Path
+from typing import Final
 
 from noctaya_api import names
-from noctaya_api.engine.families import EngineTraits
+from noctaya_api._shared.engine.options import options as flags_of
+from noctaya_api.engine.families import FAMILIES, EngineTraits
+from noctaya_api.v1alpha1.inference_runtime import Family
 
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.text.notes import Note, warning
+
+VARIABLE: Final = "LLAMA_API_KEY"
+_OWN_KEY_FLAGS: Final = frozenset({"--api-key", "--api-key-file"})
 
 
 def without_inherited(
@@ -66,3 +76,32 @@ def _ignored(name: str, traits: EngineTraits) -> Note:
         else "a model that needs the variable can have it in its `env`"
     )
     return warning("inherited", f"{name} in your environment is not passed to {traits.title}; {advice}")
+
+
+def new_engine_key(options: RunOptions) -> str:
+    """A random key; empty if the user has one for all engines, or wants to reach them directly."""
+    has_own = names.ENV_ENGINE_API_KEY_FILE in options.gateway_settings
+    return "" if has_own or options.expose_engines else secrets.token_hex(32)
+
+
+def has_own_key(arguments: Sequence[str], environment: Mapping[str, str], family: Family) -> bool:
+    """Whether an engine with these arguments and variables asks for a key of the user's."""
+    has_flag = any(flag in _OWN_KEY_FLAGS for flag, _ in flags_of(arguments))
+    return has_flag or any(name in environment for name in FAMILIES[family].key_variables)
+
+
+def with_engine_key(plan: ServicePlan, key: str) -> ServicePlan:
+    """The plan of a llama-server that asks for the run's key."""
+    container = replace(plan.container, environment=(*plan.container.environment, (VARIABLE, key)))
+    return replace(plan, container=container, endpoint=replace(plan.endpoint, sends_run_key=True))
+
+
+def engine_key_file(directory: Path) -> Path:
+    """Where the gateway reads the key."""
+    return directory / "engine-key"
+
+
+def write_engine_key(directory: Path, key: str) -> None:
+    """Put the key, if there is one, into the run's private directory. Raises OSError."""
+    if key:
+        engine_key_file(directory).write_text(key)
