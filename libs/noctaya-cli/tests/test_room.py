@@ -58,6 +58,22 @@ async def test_only_the_model_that_is_in_the_way_stops() -> None:
         )
 
 
+@virtual_time
+async def test_the_memory_of_the_models_file_is_stated_but_not_the_host_memory_beside_it() -> None:
+    async with simulation(capacity=machine(24)) as run:
+        on_gpu, on_cpu = gpu(run, "gpu", 8, host=2), cpu(run, "cpu", 2)
+        for model in (on_gpu, on_cpu):
+            model.claim.update(replace(model.policy, has_given_size=True))
+        await ask_each(on_gpu, on_cpu)
+
+        def origins() -> list[str]:
+            return [each.origin for device in run.rotation.memory() for each in device.holders]
+
+        assert origins() == ["stated", "estimated", "stated"]
+        on_cpu.claim.resize(Size(host=3 * GIB))
+        assert origins() == ["stated", "estimated", "estimated"]
+
+
 @pytest.mark.parametrize(("shared", "left"), [(False, {"gpu", "cpu"}), (True, {"cpu"})])
 @virtual_time
 async def test_memory_that_is_shared_with_the_host_counts_there_too(shared: bool, left: set[str]) -> None:

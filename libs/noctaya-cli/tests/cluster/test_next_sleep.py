@@ -186,7 +186,7 @@ def test_status_and_explain_show_it(api: FakeApi, tmp_path: Path) -> None:
     api.collections[objects.OWN_SERVICES], api.objects[f"{objects.OWN_SERVICES}/chat"] = [service], service
     api.texts[activity_path(objects.gateway_pod())] = json.dumps({"services": {"": {"idleSeconds": 1}}})
     assert "  standby in 59m  " in noctaya("status")
-    assert "  sleeps   standby in 59m (" in noctaya("explain", "chat")
+    assert "  next     standby in 59m (" in noctaya("explain", "chat")
     sleep = json.loads(noctaya("explain", "chat", "-o", "json"))["sleep"]
     at, zero_at = datetime.fromisoformat(sleep["at"]), datetime.fromisoformat(sleep["zeroAt"])
     assert (sleep["to"], zero_at - at, at > datetime.now(UTC)) == ("standby", timedelta(hours=7), True)

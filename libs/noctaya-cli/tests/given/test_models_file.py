@@ -149,6 +149,7 @@ def test_memory_bounds_an_engine_and_standby_is_for_one_model(host: Host) -> Non
     run = Followed(host, "models:\n" + "".join(f"  {n}: {{source: big, {f}}}\n" for n, f in entries.items()))
     assert size(run["a"]).device == 10 * GIB and "--kv-cache-memory-bytes" in line(run["a"])
     assert [plan.scaling.standby for plan in run.plans] == [None, 8 * 3600]
+    assert [plan.turns.has_given_size for plan in run.plans] == [True, False]
     small, large, engine = run.options.left_out.values()
     assert "less than its weights" in small and "more than the accelerator" in large
     assert engine.startswith("models.yaml:6: engine ollama: ollama can't load")

@@ -23,6 +23,7 @@ from noctaya_cli.views.memory import RAM
 from noctaya_cli.views.next_sleep import next_sleep, sleep_sentence
 from noctaya_cli.views.service_advice import advice_on
 from noctaya_cli.views.service_view import Problem, ServiceView
+from noctaya_cli.views.state import State
 from noctaya_cli.views.status import service_json
 from noctaya_cli.views.waterfall import (
     LOCAL_MEANING,
@@ -110,7 +111,7 @@ def draw_explanation(found: Explanation, *, width: int) -> Iterator[str]:
 def facts_of(found: Explanation) -> dict[str, str]:
     """Say each thing that is true of the service now, under its label; the page shows the same."""
     service, now = found.service, found.now
-    sleep = next_sleep(service, now)
+    sleep = sleep_sentence(coming, now) if (coming := next_sleep(service, now)) else ""
     facts = {
         "Model": service.model,
         "Task": service.task,
@@ -122,7 +123,8 @@ def facts_of(found: Explanation) -> dict[str, str]:
         "Standby": service.standby_period and standby_line(service),
         "Kept": service.kept(now),
         "Schedule": "; ".join(schedule_lines(service.schedule)),
-        "Sleeps": sleep_sentence(sleep, now) if sleep else "",
+        # With standby the sentence names the next states itself.
+        "Next" if sleep.startswith((State.STANDBY, State.ASLEEP)) else "Sleeps": sleep,
         "Turn": _turn_line(service.turn, now) if service.turn else service.delay,
         "Stop": service.stopping,
         "Weights": _weights_line(service.prewarm) if service.prewarm else "",

@@ -62,8 +62,8 @@ def describe(event: Event) -> str | None:
     """What happened, in a few words; None for events that only matter to programs."""
     if event.kind is EventKind.PHASE:
         return STATE_OF_PHASE.get(str(event.details["phase"]), State.UNKNOWN)
-    if event.kind is EventKind.SCALED and {event.details["from"], event.details["to"]} <= {0, 1}:
-        return None  # the state says so
+    if _starts_or_stops(event):
+        return "its engine is starting" if event.details["to"] else "its engine is stopping"
     sentence = SENTENCES.get(event.kind)
     return None if sentence is None else sentence.format(replica=event.replica, **event.details)
 
@@ -71,9 +71,13 @@ def describe(event: Event) -> str | None:
 def describe_in_lines(event: Event) -> list[str]:
     """The same, line by line. In most events a line break is untrusted text, and stays within its line."""
     sentence = describe(event)
-    if sentence is None:
+    if sentence is None or _starts_or_stops(event):  # the line with its state says so
         return []
     return sentence.split("\n") if event.kind in SEVERAL_LINES else [sentence]
+
+
+def _starts_or_stops(event: Event) -> bool:
+    return event.kind is EventKind.SCALED and {event.details["from"], event.details["to"]} <= {0, 1}
 
 
 def describe_wake(swap: ListedSwap, *, seconds: float) -> str:

@@ -190,11 +190,12 @@ def _plan_given(
         plan = with_engine_key(plan, options.engine_key)
     cards = placement.cards or interchangeable(fit.choice.devices, placement.pool.cards)
     names = device_names(placement.family, placement.engine.build, placement.pool.cards, placement.line)
+    turns = replace(plan.turns, memory=fit.estimate.host.total, has_given_size=bool(model.spec.memory))
     return replace(
         plan,
         model=model.spec.uri,
         container=replace(plan.container, probes=replace(plan.container.probes, spares_busy=True)),
-        turns=replace(plan.turns, cards=cards, device_names=names, memory=fit.estimate.host.total),
+        turns=replace(turns, cards=cards, device_names=names),
         weights=plan.weights and replace(plan.weights, revision=model.spec.files.listing.revision),
         preload=model.spec.preload,
         # The other notes are about differences between manifests and this machine.

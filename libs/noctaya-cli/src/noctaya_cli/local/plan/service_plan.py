@@ -165,6 +165,8 @@ class TurnPolicy:
     """Of an accelerator's memory, for an awake replica with a size or with standby; else 0."""
     size: Size | None = None
     """None for a replica that takes whole accelerators."""
+    has_given_size: bool = False
+    """Whether its size comes from `memory` in the models file."""
 
     @property
     def is_counted(self) -> bool:

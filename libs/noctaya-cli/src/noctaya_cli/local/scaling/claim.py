@@ -163,6 +163,14 @@ class Claim:
             for replica in self.replicas.replicas
         }
 
+    def has_stated_size(self, *, on_host: bool) -> bool:
+        """Tell whether the user has stated what it is counted with, on the host or on its accelerators."""
+        size, planned = self._size or Size(), self._policy.size or Size()
+        if not self._policy.has_given_size:
+            return size.is_stated
+        # `memory` says nothing of the host memory beside an accelerator.
+        return (size.host == planned.host and not size.device) if on_host else size.device == planned.device
+
     @property
     def start_limit(self) -> float:
         """Seconds that a start may take."""

@@ -364,6 +364,6 @@ def _holder(claim: Claim, room: Room, device: int | None) -> Holder:
         # For a model on accelerators, only that part counts as measured.
         is_measured=size.is_measured and (device is not None or not size.device),
         # No manifest states what a sleeper leaves on its accelerator.
-        is_stated=size.is_stated and (device is None or not sleeps),
+        is_stated=claim.has_stated_size(on_host=device is None) and (device is None or not sleeps),
         on_standby=sleeps,
     )
