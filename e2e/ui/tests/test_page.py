@@ -124,7 +124,7 @@ def test_buttons_pin_unpin_and_stop(page: Page, folder: Path) -> None:
     button(page, "Pin").click()
     expect(row(page, "pressed")).to_contain_text(re.compile("awake.*kept awake"))
     button(page, "Unpin").click()
-    expect(page.locator("#pressed")).to_contain_text("follows demand again")
+    expect(page.locator("#pressed")).to_contain_text("by its requests again")
     button(page, "Wake").click()
     expect(row(page, "pressed")).to_contain_text("left")
     expect(button(page, "Pin")).to_be_visible()

@@ -143,7 +143,7 @@ def test_the_commands_agree_after_an_add_that_was_killed_between_its_writes(file
     listed = keys("list")
     assert "ann" in listed.stdout
     assert "asks for no key" in listed.stderr
-    assert "nobody gets in" not in keys("revoke", "ann").stderr
+    assert "every request is refused" not in keys("revoke", "ann").stderr
     keys("add", "ann")
     assert read_models_file(default_path()).keys == file
 

@@ -10,9 +10,11 @@ from pathlib import Path
 import pytest
 from kubernetes.config import kube_config
 from noctaya_api.gateway_services import ListedService, ListedStandby, ServiceState
-from noctaya_api.keep import awake, time_text
+from noctaya_api.keep import awake, parse_keep, time_text
 from noctaya_api.v1alpha1.llmservice_status import TurnState, TurnStatus
 from noctaya_cli.control.local import LocalControl
+from noctaya_cli.local.display.sentences import describe_in_lines, describe_keep
+from noctaya_cli.local.events import Event, EventKind
 from noctaya_cli.local.machine import make_run_directory, state_directory
 from noctaya_cli.local.run_file import RunFile
 from noctaya_cli.local.runs import Needs, read_runs
@@ -284,3 +286,26 @@ def test_a_resident_is_kept_awake_once_it_was_seen_awake_after_the_pin(
         service("qwen", Phase.READY), keep=awake(), standby=ListedStandby(state=state), policy_pending=pending
     )
     assert [each["status"] for each in object_of(pinned)["status"]["conditions"]] == [kept]
+
+
+async def test_explain_lists_scaling_between_zero_and_one_which_the_run_does_not_print() -> None:
+    events = tuple(
+        Event(EventKind.SCALED, "qwen", 0.0, 0.0, details={"from": before, "to": after})
+        for before, after in ((1, 0), (2, 1), (0, 1))
+    )
+    await start_run(replace(service("qwen", Phase.READY), events=events))
+    explained = await asyncio.to_thread(CliRunner().invoke, app, ["explain", "qwen", "-o", "json"])
+    assert [each["reason"] for each in json.loads(explained.stdout)["events"]] == ["Scaled"] * 3
+    assert list(map(describe_in_lines, events)) == [[], ["goes from 2 to 1 replicas"], []]
+
+
+@pytest.mark.parametrize(
+    ("annotation", "said"),
+    [
+        ("awake 1", "kept awake"),
+        ("awake 2", "kept awake with at least 2 replicas"),
+        ("asleep until 2030-01-01T00:00:00Z", "kept asleep until 2030-01-01T00:00:00Z"),
+    ],
+)
+def test_a_run_words_a_pin_or_a_sleep(annotation: str, said: str) -> None:
+    assert describe_keep(parse_keep(annotation)) == said

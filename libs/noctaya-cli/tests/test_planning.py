@@ -136,7 +136,7 @@ def test_only_the_containers_port_after_the_port_option_is_rewritten(
     planned = plan(here, None, runtime({"args": arguments}))
     assert planned.container.command_line(port=8123)[1:] == expected
     assert planned.container.fixed_port == fixed
-    assert any("own port" in note for note in map(str, planned.notes)) == bool(fixed)
+    assert any("a free port" in note for note in map(str, planned.notes)) == bool(fixed)
 
 
 def test_arguments_of_the_service_come_after_those_of_the_runtime(here: Provisions) -> None:
@@ -273,7 +273,7 @@ def test_accelerators_that_are_counted_are_shared_and_more_than_there_are_is_ref
     assert (planned.turns.accelerators, planned.turns.priority, planned.turns.min_run) == (2, 3, 5.0)
     assert plan(counted, large, runtime()).turns.accelerators == 1, "on a CPU"
     message = refusal(replace(here, accelerators=1), large, engine)
-    assert message.endswith("spec.resources.accelerators: a replica takes 2, and --accelerators is 1")
+    assert message.endswith("spec.resources.accelerators: the model needs 2, and --accelerators is 1")
 
 
 def test_a_service_on_the_cpu_takes_an_accelerator_only_if_no_other_names_one(here: Provisions) -> None:

@@ -123,7 +123,7 @@ def test_the_way_back_leads_to_the_same_cluster(api: FakeApi, call: Any, tmp_pat
 def test_pin_of_more_than_the_service_may_have_is_refused(api: FakeApi, call: Any) -> None:
     result = call("pin", "chat", "--replicas", "4")
     assert (result.exit_code, api.patches) == (1, [])
-    assert "chat may have 3 at most (spec.scaling.max)" in result.stderr
+    assert "chat may have at most 3 replicas: raise spec.scaling.max" in result.stderr
 
 
 def test_sleep_lasts_until_it_is_taken_back_or_for_a_time(api: FakeApi, call: Any) -> None:
@@ -138,14 +138,14 @@ def test_sleep_lasts_until_it_is_taken_back_or_for_a_time(api: FakeApi, call: An
 @pytest.mark.parametrize("before", ["awake 2", "asleep", "nonsense", "awake until 2020-01-01T00:00:00Z"])
 def test_unpin_removes_whatever_there_is(api: FakeApi, call: Any, before: str) -> None:
     annotate(api, before)
-    assert call("unpin", "chat").stdout == "models/chat follows demand again.\n"
+    assert call("unpin", "chat").stdout == "models/chat wakes and sleeps by its requests again.\n"
     assert written(api) is None
 
 
 def test_unpin_says_that_schedules_apply_again(api: FakeApi, call: Any) -> None:
     annotate(api, "awake")
     api.objects[CHAT]["spec"]["scaling"] = {"schedules": [{"name": "nights"}]}
-    assert "follows its schedules and demand again" in call("unpin", "chat").stdout
+    assert "by its schedules and its requests again" in call("unpin", "chat").stdout
 
 
 def test_status_and_explain_say_which_window_holds_and_when_a_pin_wins(api: FakeApi, call: Any) -> None:
@@ -174,7 +174,7 @@ def test_status_and_explain_say_which_window_holds_and_when_a_pin_wins(api: Fake
 def test_unpin_of_a_service_that_is_not_kept_writes_nothing(api: FakeApi, call: Any) -> None:
     result = call("unpin", "chat")
     assert (result.exit_code, api.patches) == (0, [])
-    assert "nothing else was asked of it" in result.stdout
+    assert "it was not kept awake or asleep" in result.stdout
 
 
 def test_other_annotations_stay_and_replicas_are_never_written(api: FakeApi, call: Any) -> None:
@@ -242,7 +242,7 @@ def test_waiting_in_vain_has_an_exit_code_of_its_own(api: FakeApi, call: Any) ->
         "changed": True,
         "reached": False,
     }
-    assert "not within 0.01 s; last seen: the operator has not seen it yet" in result.stderr
+    assert "not done within 0.01 s; last seen: the operator has not seen it yet" in result.stderr
 
 
 def test_json_says_what_holds(api: FakeApi, call: Any) -> None:

@@ -90,7 +90,7 @@ def test_each_step_is_told_once_and_the_last_one_ends_it() -> None:
 def test_what_held_before_is_not_taken_for_what_was_asked_for() -> None:
     world = World(asleep())
     world.says("Ready", "True", "Awake", "at least 1 replica is kept", state="Awake", replicas=1)()
-    with pytest.raises(WaitTimeout, match="not within 5 s; last seen: the operator has not seen it yet"):
+    with pytest.raises(WaitTimeout, match="not done within 5 s; last seen: the operator has not seen it yet"):
         world.follow(5)
     assert world.elapsed == 5
 
@@ -137,17 +137,17 @@ def test_somebody_elses_change_ends_the_wait() -> None:
     world.script[3] = lambda: world.service["metadata"]["annotations"].update(
         {"serving.noctaya.io/keep": "asleep"}
     )
-    with pytest.raises(WaitFailed, match="somebody else asks for 'asleep' now"):
+    with pytest.raises(WaitFailed, match="another command asks for 'asleep' now"):
         world.follow()
     world = World(awake(1))
     world.script[3] = world.service["metadata"]["annotations"].clear
-    with pytest.raises(WaitFailed, match="somebody else took it back"):
+    with pytest.raises(WaitFailed, match="another command has undone the change"):
         world.follow()
 
 
 def test_an_end_that_comes_first_is_said() -> None:
     world = World(awake(1, until=NOON + timedelta(seconds=20)))
-    with pytest.raises(WaitFailed, match="expired before it took effect"):
+    with pytest.raises(WaitFailed, match="over before the change took effect"):
         world.follow()
     assert world.elapsed == 20
 

@@ -25,7 +25,7 @@ def cache(
     ] = None,
     clean: Annotated[
         bool,
-        typer.Option("--clean", help="Delete all that neither the models file nor a run has."),
+        typer.Option("--clean", help="Delete the models that neither the models file nor a run uses."),
     ] = False,
     output: Output = Format.TEXT,
     yes: Annotated[bool, typer.Option("--yes", "-y", help="Don't ask before deleting.")] = False,
@@ -71,7 +71,7 @@ def _named(names: Sequence[str], entries: Sequence[Entry]) -> list[Entry]:
         ]
         if not matches:
             close = get_close_matches(name, [entry.source for entry in entries], n=1, cutoff=0.75)
-            advice = f"did you mean {close[0]}?" if close else "`noctaya cache` lists what is"
+            advice = f"did you mean {close[0]}?" if close else "`noctaya cache` lists the downloaded models"
             fail(f"{name} is not in the cache; {advice}")
         found |= dict.fromkeys(matches)
     return list(found)

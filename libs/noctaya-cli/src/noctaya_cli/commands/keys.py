@@ -91,7 +91,7 @@ def add(
         _report(store, keys.errors, changed=True)
         if isinstance(store, LocalKeys) and (runs := store.open_runs()):
             fail(
-                f"the key is stored, but run {runs[0]} does not ask for it; mend the cause or restart the run"
+                f"the key is stored, but run {runs[0]} does not ask for it; fix the cause or restart the run"
             )
 
 
@@ -122,12 +122,12 @@ def list_keys(
             note(f"{store.subject} asks for no key; `noctaya keys add NAME` makes one")
             if not rows:
                 return
-            note(f"these keys are in {store.place}, which it does not name")
+            note(f"these keys are in {store.place}, but {store.subject} does not name that file")
         if rows:
             cells = [list(map(_cell, row.values())) for row in rows]
             show(draw_table([field.upper() for field in fields], cells, width=terminal_width()))
         else:
-            note(f"{store.place} has no key, so it lets nobody in")
+            note(f"{store.place} has no key, so every request is refused")
         _report(store, keys.errors, changed=False)
 
 
@@ -143,7 +143,7 @@ def revoke(
     context: Context = None,
     kubeconfig: Kubeconfig = None,
 ) -> None:
-    """Delete every key of this name. Requests in progress finish. After the last key, nobody gets in."""
+    """Delete every key of this name. Running requests finish. With no key left, all requests are refused."""
     from noctaya_cli.models.file.key_file import keys_in  # noqa: PLC0415
 
     with _store(file, key_file, gateway, service, namespace, context, kubeconfig) as store:
@@ -154,7 +154,7 @@ def revoke(
         if not store.required:
             note(f"{store.subject} asks for no key; `noctaya keys add NAME` makes one")
         elif not keys.lines:
-            note("that was the last key, so nobody gets in until you add one")
+            note("that was the last key, so every request is refused until you add a key")
         _report(store, keys.errors, changed=store.required)
 
 

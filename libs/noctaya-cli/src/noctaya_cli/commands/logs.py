@@ -25,10 +25,12 @@ from noctaya_cli.commands.output import (
 
 def logs(  # noqa: PLR0917
     service: Service,
-    follow: Annotated[bool, typer.Option("--follow", "-f", help="Go on, also with later starts.")] = False,
+    follow: Annotated[
+        bool, typer.Option("--follow", "-f", help="Keep printing, also after a restart.")
+    ] = False,
     tail: Annotated[
         int | None,
-        typer.Option("--tail", metavar="N", min=0, max=10**9, help="Only each replica's last N lines."),
+        typer.Option("--tail", metavar="N", min=0, max=10**9, help="Only each engine's last N lines."),
     ] = None,
     failed: Annotated[bool, typer.Option("--failed", help="The last start that failed.")] = False,
     namespace: Namespace = None,
@@ -42,7 +44,9 @@ def logs(  # noqa: PLR0917
     from noctaya_cli.text.terminal import plain  # noqa: PLC0415
 
     if follow and failed:
-        raise typer.BadParameter("a start that has failed prints no more: leave out --follow or --failed")
+        raise typer.BadParameter(
+            "the log of a failed start can't be followed: leave out --follow or --failed"
+        )
     place = place_of(namespace, kubeconfig, context, local, run)
     on_terminal, shown = sys.stdout.isatty(), ""
     with exit_on_error():

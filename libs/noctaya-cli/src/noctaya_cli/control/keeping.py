@@ -20,6 +20,7 @@ from noctaya_api.v1alpha1.llmservice_status import StandbyState
 from noctaya_cli.cluster.access import WRITE_ATTEMPTS, ClusterError, Outdated
 from noctaya_cli.control.interface import Control
 from noctaya_cli.text.status_text import state_text, window_in_force
+from noctaya_cli.text.words import counted
 from noctaya_cli.views.hint import Target
 from noctaya_cli.views.objects import Object
 from noctaya_cli.views.service_advice import advice_on
@@ -102,8 +103,8 @@ def pin(replicas: int, lasts: float | None) -> Decide:
             raise ClusterError(f"{found.view.name} has standby, which allows one replica: omit --replicas")
         if replicas > found.view.maximum:
             raise ClusterError(
-                f"{found.view.name} may have {found.view.maximum} at most (spec.scaling.max): raise that, "
-                "or pin fewer replicas"
+                f"{found.view.name} may have at most {counted(found.view.maximum, 'replica')}: "
+                "raise spec.scaling.max, or pin fewer replicas"
             )
         return awake(replicas, until=_end(found.now, lasts))
 
@@ -192,7 +193,7 @@ def follow(
         if _in_force(metadata, now) != keep:
             over = keep is not None and not keep.holds(now)
             raise WaitFailed(
-                f"{where}: the override expired before it took effect"
+                f"{where}: the time of --for was over before the change took effect"
                 if over
                 else _overruled(where, metadata)
             )
@@ -216,7 +217,7 @@ def follow(
                 f"{where}: {broken.reason}: {broken.message}{said}{advice.action if advice else ''}"
             )
         if clock() - begun >= timeout:
-            raise WaitTimeout(f"{where}: not within {timeout:g} s; last seen: {line}")
+            raise WaitTimeout(f"{where}: not done within {timeout:g} s; last seen: {line}")
         pause(min(INTERVAL, max(0.0, begun + timeout - clock())))
 
 
@@ -258,9 +259,13 @@ def sentence(outcome: Outcome, target: Target) -> str:
     """What holds from now on."""
     where, keep = target.label(outcome.namespace, outcome.name), outcome.keep
     if keep is None:
-        follows = f"{where} follows {'its schedules and demand' if outcome.scheduled else 'demand'}"
+        follows = f"{where} wakes and sleeps by {'its schedules and ' * outcome.scheduled}its requests"
         idle = "; when idle, it goes on standby" if outcome.standby else ""
-        return f"{follows} again{idle}." if outcome.changed else f"{follows}; nothing else was asked of it."
+        return (
+            f"{follows} again{idle}."
+            if outcome.changed
+            else f"{follows} already; it was not kept awake or asleep."
+        )
     end = f" until {time_text(keep.until)}" if keep.until is not None else ""
     already = "" if outcome.changed else " already"
     unpin = target.hint(f"`noctaya unpin {outcome.name} -n {outcome.namespace}`")
@@ -334,8 +339,8 @@ def _in_force(metadata: Object, now: datetime) -> Keep | None:
 
 def _overruled(where: str, metadata: Object) -> str:
     text = (metadata.get("annotations") or {}).get(names.ANNOTATION_KEEP)
-    said = f"asks for {text!r} now" if text is not None else "took it back"
-    return f"{where}: somebody else {said}"
+    said = f"asks for {text!r} now" if text is not None else "has undone the change"
+    return f"{where}: another command {said}"
 
 
 def _end(now: datetime, lasts: float | None) -> datetime | None:

@@ -182,7 +182,7 @@ def parse_settings(values: list[str]) -> dict[str, str]:
             raise OptionError(f"--gateway-env {value}: expected {SETTING_PREFIX}NAME=VALUE")
         if name not in known:
             close = get_close_matches(name, sorted(known), n=1)
-            meant = f"; {close[0]}?" if close else "; `noctaya-gateway --help` lists them"
+            meant = f"; did you mean {close[0]}?" if close else "; `noctaya-gateway --help` lists them"
             raise OptionError(f"--gateway-env {name}: there is no such setting{meant}")
         found[name] = setting
     return found

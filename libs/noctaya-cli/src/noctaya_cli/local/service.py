@@ -18,6 +18,7 @@ from noctaya_api._shared.scaling.override import Override
 from noctaya_api.gateway_services import ListedService
 from noctaya_api.v1alpha1.llmservice_status import PrewarmStatus, StopState
 
+from noctaya_cli.local.display.sentences import describe_keep
 from noctaya_cli.local.events import EventKind, EventLog, note_event
 from noctaya_cli.local.gateway.process import Gateway
 from noctaya_cli.local.gateway_files import GatewayFiles, asleep_notice, prewarm_notice, refusal
@@ -357,7 +358,7 @@ class LocalService:
     def _override_changed(self, before: Override | None) -> None:
         keep, agenda = self._clock.override.keep, self._clock.override.agenda
         if self._opened and keep != (before and before.keep):
-            self._emit(EventKind.NOTE, text=f"kept {keep.text}" if keep else "no longer kept awake or asleep")
+            self._emit(EventKind.NOTE, text=describe_keep(keep))
         if self._opened and self.plan.schedules and agenda.message != (before and before.agenda.message):
             self._emit(EventKind.SCHEDULE, text=agenda.message, name=agenda.current and agenda.current.name)
         self._apply_overrides()

@@ -258,7 +258,7 @@ async def run_plans(
             if rotation is not None:
                 rotation.close()
             if isinstance(view, LiveView):
-                view.closing = "stopping: requests in flight may finish · Ctrl-C again ends them at once"
+                view.closing = "stopping: running answers may finish · Ctrl-C again ends them at once"
             else:
                 view.line(RUN, "stopping")
 
@@ -354,9 +354,8 @@ def machine_capacity(options: RunOptions) -> Capacity:
 def standby_note(rotation: Rotation) -> str:
     """For the start of a run with residents."""
     return (
-        f"standby is experimental. Resident models share {size_text(rotation.limits.capacity.host.usable)} "
-        "of host memory; beyond that, or when an accelerator is full, the one that has been idle longest is "
-        "stopped"
+        f"standby is experimental. Models on standby share {size_text(rotation.limits.capacity.host.usable)} "
+        "of RAM. When that or an accelerator is full, the model that has been idle longest is stopped"
     )
 
 

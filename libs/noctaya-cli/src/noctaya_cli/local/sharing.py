@@ -37,7 +37,7 @@ def sleep_warning(plans: Sequence[ServicePlan], options: RunOptions) -> str:
         return ""
     return (
         f"standby for {_listed(list(sizes))} takes {size_text(needed)} of host memory, and "
-        f"{size_text(budget)} are available, so some switches will be full starts"
+        f"{size_text(budget)} are available, so some models will have to start anew instead of waking"
     )
 
 

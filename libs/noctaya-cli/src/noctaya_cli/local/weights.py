@@ -104,7 +104,9 @@ async def fetch_weights(
             ended = await _supervise(agent, log, progress)
             text = await asyncio.to_thread(log.read_text, errors="replace")
     except (OSError, CommandFailed) as error:
-        raise ModelUnavailable("Failed", f"the prewarm agent can't be started: {error}") from error
+        raise ModelUnavailable(
+            "Failed", f"the program that downloads models can't be started: {error}"
+        ) from error
     outcome = agent_failure(text, code=ended.code or -(ended.signal or 0))
     if not ended.clean:
         raise outcome

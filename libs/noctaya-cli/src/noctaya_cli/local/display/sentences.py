@@ -4,6 +4,7 @@ from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api._shared.engine.tasks import stated_task
 from noctaya_api.engine.families import FAMILIES
 from noctaya_api.gateway_activations import ListedSwap
+from noctaya_api.keep import Keep, time_text
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
 from rich.filesize import decimal
@@ -78,6 +79,16 @@ def describe_in_lines(event: Event) -> list[str]:
 
 def _starts_or_stops(event: Event) -> bool:
     return event.kind is EventKind.SCALED and {event.details["from"], event.details["to"]} <= {0, 1}
+
+
+def describe_keep(keep: Keep | None) -> str:
+    """Say what a pin, a wake or a sleep asks for from now on."""
+    if keep is None:
+        return "no longer kept awake or asleep"
+    replicas = f" with at least {keep.replicas} replicas" if not keep.asleep and keep.replicas > 1 else ""
+    end = f" until {time_text(keep.until)}" if keep.until is not None else ""
+    unless = ", unless another model needs its device" if keep.yielding else ""
+    return f"kept {State.ASLEEP if keep.asleep else State.AWAKE}{replicas}{end}{unless}"
 
 
 def describe_wake(swap: ListedSwap, *, seconds: float) -> str:

@@ -152,14 +152,14 @@ class KeyMessages:
             return
         try:
             record = json.loads(line)
-            message = str(record["msg"])
+            message = text = str(record["msg"])
             if message.startswith(_DOCUMENT_REFUSED):
-                message = f"{_DOCUMENT_REFUSED} by the gateway: {record['problem']}"
+                text = f"a model can't be served: {record['problem']}"
         except (ValueError, LookupError, TypeError, RecursionError):
             return
         for start, kind in _LOGGED_KINDS.items():
             if message.startswith(start):
-                self._found[message] = kind
+                self._found[text] = kind
 
 
 class GatewayFailed(Exception):
@@ -283,7 +283,7 @@ class Gateway:
             await self._changed.wait()
             if self._process.restarts > 0:
                 raise GatewayFailed(
-                    f"the gateway ended at its start ({self._process.reason}): "
+                    f"the process that takes requests ended at its start ({self._process.reason}): "
                     f"{last_line(self._process.log) or 'it printed nothing'}"
                 )
         self._serving = True
@@ -360,7 +360,7 @@ class Gateway:
             if service not in listed:
                 log = self._process.log
                 reason = problem_of(self._documents.file(service), log) or f"see {log}"
-                raise GatewayFailed(f"{service}: the gateway can't serve it: {reason}")
+                raise GatewayFailed(f"{service} can't be served: {reason}")
             if listed[service].problem and not self._waits_for_keys:
                 raise GatewayFailed(f"{service}: {listed[service].problem}")
 

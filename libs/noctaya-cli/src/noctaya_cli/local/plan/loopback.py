@@ -49,7 +49,7 @@ def on_loopback(engine: EnginePlan, runtime: InferenceRuntime, *, note: Callable
     if not _is_confined(rewritten, env, traits):
         note(
             f"can't tell this engine to listen on {LOOPBACK}; on any other address it can be reached "
-            "without the gateway and its API keys"
+            "directly, without an API key"
         )
     split = len(engine.command)
     return replace(engine, command=tuple(rewritten[:split]), args=tuple(rewritten[split:]), env=env)

@@ -73,8 +73,8 @@ from noctaya_cli.text.sizes import size_text
 
 DEFAULT_GRACE = 30.0
 UNUSED_SIZE = (
-    "resources.fraction is not used: that needs a run that began with a size in its manifests, "
-    "without --accelerators, on devices whose memory is known"
+    "resources.fraction is not used. Models share memory by size only if a manifest has a size when the run "
+    "starts, --accelerators is not given, and the devices' memory is known"
 )
 
 
@@ -119,7 +119,7 @@ def plan_service(
     engine = with_offline_mode(with_local_folders(engine, runtime, store), runtime)
     standby = plan_standby(service, runtime, engine, weights=storage.directory)
     if standby is not None and provisions.expose_engines:
-        text = "--expose-engines does not apply with standby, which opens development routes"
+        text = "--expose-engines is ignored, since an engine with standby has routes that could stop it"
         notes.append(warning("standby", text))
     if standby is not None or not provisions.expose_engines:
         engine = on_loopback(engine, runtime, note=differs)
@@ -128,7 +128,7 @@ def plan_service(
     container = plan_container(service, runtime, engine, note=differs)
     check_program(runtime, container, provisions)
     if container.fixed_port:
-        differs(f"argument {container.fixed_port} becomes each replica's own port")
+        differs(f"argument {container.fixed_port} is replaced by a free port at each start")
     elif not container.refers_to_port:
         differs(f"no argument names the port: the program has to read the variable {PORT_VARIABLE}")
     turns = plan_turns(service, runtime, provisions, only_cpus=only_cpus)
@@ -146,7 +146,7 @@ def plan_service(
         service.spec.scaling.external_scaler is not None
         and service.spec.scaling.external_scaler.tls is not None
     ):
-        differs("the ExternalScaler is on loopback without TLS here")
+        differs("scaling.externalScaler.tls does nothing on one machine")
     if service.spec.endpoint.isolate_engine:
         differs("endpoint.isolateEngine does nothing here: programs on this machine can reach the engine")
     scaling = service.spec.scaling
@@ -198,7 +198,7 @@ def plan_turns(
         raise PlanError(
             subject_of(service),
             "spec.resources.accelerators",
-            f"a replica takes {amount}, and {counted} {provisions.accelerators}",
+            f"the model needs {amount}, and {counted} {provisions.accelerators}",
         )
     return TurnPolicy(
         accelerators=amount,
@@ -239,7 +239,7 @@ def plan_container(
             raise PlanError(subject, place, "can't be resolved without a cluster; give a value")
     environment = tuple((entry["name"], entry.get("value", "")) for entry in engine.env)
     if PORT_VARIABLE in dict(environment):
-        note(f"variable {PORT_VARIABLE} is set to each replica's own port")
+        note(f"variable {PORT_VARIABLE} is set to a free port at each start")
     drain, grace = 0.0, float(engine.grace or DEFAULT_GRACE)
     if engine.drain is not None:
         # Here the gateway reports when the last answer has ended, whatever the engine does at SIGTERM.

@@ -127,7 +127,7 @@ def needs_restart(started: Sequence[ServicePlan], now: Sequence[ServicePlan]) ->
         found.append("the change of accessLog takes effect when you start the run again")
     if longest_drain(now) > (drain := longest_drain(started)):
         found.append(
-            f"Ctrl-C still drains for at most {format_duration(drain)}, until you start the run again"
+            f"until you start the run again, Ctrl-C still gives answers at most {format_duration(drain)}"
         )
     return found
 

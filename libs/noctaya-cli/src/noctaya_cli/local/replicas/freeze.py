@@ -148,7 +148,7 @@ class FreezeWatch:
                     await self._attempt_or_progress(probe, port=port, env=env)
             except ProbeTimedOut:
                 if self._stop_waits:
-                    return f"no health or progress for {probe.timeout:g} s"
+                    return f"it has passed no health check and sent no output for {probe.timeout:g} s"
             except ProbeFailed:
                 continue  # an engine that is ending refuses connections, or answers with an error
 

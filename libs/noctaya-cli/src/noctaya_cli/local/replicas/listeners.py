@@ -55,6 +55,6 @@ class ListenerCheck:
         self._done = bool(hosts) or not TABLES[0].exists()
         if exposed := [address(str(host), ready.port) for host in hosts if not host.is_loopback]:
             self._warn(
-                f"{ready.name} listens on {' and '.join(exposed)}: other machines can reach it without the "
-                "gateway and its API keys"
+                f"{ready.name} listens on {' and '.join(exposed)}: other machines can reach this engine "
+                "directly, without an API key"
             )

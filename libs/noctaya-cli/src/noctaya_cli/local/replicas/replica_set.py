@@ -186,7 +186,9 @@ class ReplicaSet:
         del self._running[replica]
         error = None if task.cancelled() else task.exception()
         if error is not None:  # the next scale() replaces it
-            self._host.emit(EventKind.NOTE, replica.name, {"text": f"replica lost: {error!r}"})
+            self._host.emit(
+                EventKind.NOTE, replica.name, {"text": f"lost track of engine {replica.name}: {error!r}"}
+            )
         self._ports.give_back(replica.port)
         taken = self._taken.pop(replica)
         if self._share is not None:
