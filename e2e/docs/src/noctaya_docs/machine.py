@@ -152,7 +152,6 @@ class Machine:
         until(serves, within=SECONDS, what="the run serves")
 
     def _execute(self, example: Example) -> None:
-        reloads = self._count("reloaded")
         script = f"trap 'export -p > ~/.variables' EXIT; . ~/.variables; {self._substituted(example.command)}"
         done = subprocess.run(
             ["bash", "-o", "pipefail", "-c", script],
@@ -170,8 +169,6 @@ class Machine:
         assert bool(done.returncode) == fails, (
             f"{example.command}\nended with {done.returncode}:\n{done.stdout}"
         )
-        if "apply in a moment" in done.stdout:  # a reader takes longer to type the next command
-            until(lambda: self._count("reloaded") > reloads, within=SECONDS, what="the run follows the edit")
 
     def _child(self, command: str) -> Child:
         script = f"cd; . ~/.variables; exec {command}"

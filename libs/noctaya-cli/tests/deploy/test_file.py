@@ -39,7 +39,7 @@ def test_keys_come_first_and_stay_and_a_second_run_writes_nothing(api: Store, ap
 
 
 def test_an_open_url_is_named_and_gets_its_keys_before_a_new_model(api: Store, apply: Deploy) -> None:
-    assert "whoever reaches this URL can use it" in apply(ONE).stdout
+    assert "anyone who can reach this URL can use it" in apply(ONE).stdout
     api.writes.clear()
     assert "with an API key" in apply(TWO + KEYS).stdout
     assert [path for _, path in api.writes] == [SECRETS, GATEWAY, OWN_SERVICES]

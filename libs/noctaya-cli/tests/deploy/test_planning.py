@@ -388,3 +388,10 @@ def test_a_file_means_the_same_on_a_cluster_as_on_one_machine() -> None:
     made = plan(gguf(), gpu_node(), from_file=True, context_length=8192, env={"LLAMA_ARG_CTX_SIZE": "2048"})
     assert "--ctx-size" not in args(made)
     assert made.warnings == ("context: 8192 is not used, as its args or env set one",)
+
+
+def test_files_without_weights_are_refused_for_a_named_engine_too() -> None:
+    listing = checkpoint()
+    files = tuple(each for each in listing.files if each.path.endswith(".json"))
+    with pytest.raises(OptionError, match="no GGUF file, and no config"):
+        plan(listing.model_copy(update={"files": files}), engine=Family.VLLM)

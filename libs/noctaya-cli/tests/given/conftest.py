@@ -96,7 +96,7 @@ def hub(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[Hub]:
     hub.create("org/Tiny", TRANSFORMERS)
     hub.create("org/Tiny-GGUF", {"tiny-Q4_K_M.gguf": GGUF, "tiny-Q8_0.gguf": GGUF + b"8"})
     hub.create("org/gated", TRANSFORMERS, gated=True, tokens=["hf_right"])
-    for name in [name for name in os.environ if name.startswith(("HF_", "HUGGING_", "AWS_"))]:
+    for name in [name for name in os.environ if name.startswith(("HF_", "HUGGING_", "AWS_", "KUBERNETES_"))]:
         monkeypatch.delenv(name)
     with beside(running_hub(hub)) as served:
         monkeypatch.setenv("HF_HOME", str(tmp_path / "huggingface"))

@@ -391,3 +391,9 @@ def test_without_an_engine_one_command_for_this_system_is_printed(
     monkeypatch.setattr(platform, "system", lambda: "Darwin")
     monkeypatch.setattr(platform, "machine", lambda: "x86_64")
     assert host.refusal("a.gguf", env=RAM).endswith(": brew install llama.cpp")
+
+
+def test_a_builds_problem_is_said_once_for_all_its_models(host: Host) -> None:
+    llama(host, build=5000)
+    host.write("b.gguf", CHAT)
+    assert summary(host, "a.gguf", "b.gguf").count("is older than") == 1

@@ -12,9 +12,11 @@ from noctaya_api._shared.turns.gateways import Activity
 from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_cli.local import device_watch
 from noctaya_cli.local.events import EventLog
+from noctaya_cli.local.preparation import on_hardware
 from noctaya_cli.local.replicas.accelerators import Accelerators
 from noctaya_cli.local.scaling.rotation import Rotation
 from noctaya_cli.local.session import cancel
+from noctaya_cli.models.hardware import detect_hardware
 from noctaya_cli.models.size import Memory
 from noctaya_kit import eventually
 
@@ -130,6 +132,34 @@ async def test_a_tool_that_fails_once_takes_no_card_away(host: Host, begin: Begi
     host.install("nvidia-smi", script="exit 9")
     await rotation.start("a")
     assert run.applied_at == []
+
+
+async def test_a_model_that_keeps_its_plan_is_not_left_out(host: Host, begin: Begin) -> None:
+    card_with_free(host, 20_000)
+    run, _ = await begin()
+    cards(host, 4096)
+    after = on_hardware(run.options, detect_hardware({"PATH": host.path}), running=())
+    assert (after.models, after.left_out) == (run.options.models, {})
+
+
+async def test_no_tool_is_asked_while_the_runs_engines_hold_the_card(host: Host, begin: Begin) -> None:
+    card_with_free(host, 20_000)
+    _, rotation = await begin()
+    rotation.replicas = {"a": Vendor.NVIDIA}
+    host.install("nvidia-smi", script=f"echo > {host.folder}/asked")
+    await rotation.start("b")
+    assert not (host.folder / "asked").exists()
+
+
+async def test_a_tool_that_hangs_delays_only_one_start(begin: Begin, monkeypatch: pytest.MonkeyPatch) -> None:
+    _, rotation = await begin()
+    monkeypatch.setattr(rotation.watch, "_read", asyncio.Event().wait)
+    monkeypatch.setattr(device_watch, "TIMEOUT", 0.01)
+    waited = []
+    for name in "ab":
+        rotation.askers = {name}
+        waited.append(await rotation.watch.before_decision({}))
+    assert waited == [True, False]
 
 
 @pytest.mark.slow

@@ -83,7 +83,12 @@ async def test_a_gated_model_says_what_to_do_and_takes_either_token(
     host: Host, hub: Hub, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     host.install("vllm")
-    assert "HF_TOKEN" in host.refusal("hf://org/gated")
+    said = host.refusal("hf://org/gated")
+    assert ("set HF_TOKEN" in said, "Secret" in said, said.endswith("/settings/tokens")) == (
+        True,
+        False,
+        True,
+    )
     login = host.write("huggingface/token", b"hf_right")
     download = download_of(host, "hf://org/gated")
     login.write_text("hf_expired")

@@ -174,6 +174,11 @@ async def test_a_run_has_followed_when_the_command_ends(host: Host) -> None:
         assert listed("state") == {"a": "not loaded", "b": "not loaded"}
         noctaya("wake b --local")
         await eventually(lambda: listed("context", "ps") == {"b": 2048}, every=0.2)
+        assert "it is served at" in noctaya("add b.gguf --context 1k")
+        assert [run.state.edit_time for run in runs_of(default_path())] == [default_path().stat().st_mtime_ns]
+        await eventually(
+            lambda: listed("context", "ps") == {"b": 1024} or not noctaya("wake b --local"), every=0.2
+        )
         assert " CPU " in noctaya("ps")
         assert "no longer serves b" in noctaya("remove b")
         assert listed("state", "ps") == {}
@@ -188,7 +193,7 @@ async def test_a_run_has_followed_when_the_command_ends(host: Host) -> None:
         noctaya("add b.gguf")
         noctaya("keys add laptop")
         default_path().unlink()
-        assert "only this run asks for them" in noctaya("add b.gguf")
+        assert "the next run asks for no API key" in noctaya("add b.gguf")
 
 
 @pytest.mark.slow

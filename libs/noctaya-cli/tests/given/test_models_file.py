@@ -1,5 +1,6 @@
 """What a run makes of a models file and of its edits: real files and plans, a fake clock."""
 
+import os
 import threading
 from collections.abc import Sequence
 from functools import partial
@@ -296,3 +297,25 @@ async def test_a_missing_models_file_is_reported_once(host: Host) -> None:
     run.file.unlink()
     await run.wait(3)
     assert str(run.reloader.state()["edit_refusal"]).count("models.yaml") == 1
+
+
+async def test_the_run_says_which_version_of_the_file_it_has_applied_or_refused(host: Host) -> None:
+    run = Followed(host, ONE)
+    for text in (ONE + "  embed: embed.gguf", "models: ["):
+        run.file.write_text(text)
+        os.utime(run.file, ns=(0, len(text)))
+        await run.reloader.look()
+        assert run.reloader.state()["edit_time"] != len(text)
+        await run.wait(3)
+        assert run.reloader.state()["edit_time"] == len(text)
+
+
+def test_a_file_whose_models_are_left_out_is_not_called_empty(host: Host) -> None:
+    for text, is_empty in (("models:", True), ("models: {a: gone.gguf}", False)):
+        run = Followed(host, text)
+        assert ("has no model to serve" in " ".join(start_warnings(run.plans, run.options))) == is_empty
+
+
+def test_a_refused_flag_is_named_without_its_value(host: Host) -> None:
+    run = Followed(host, "models: {a: {source: chat.gguf, engine: ollama, args: [--api-key=sk-1]}}")
+    assert "--api-key: Ollama takes lines" in run.options.left_out["a"]

@@ -116,7 +116,10 @@ def test_m3_a_gated_model_is_fetched_with_the_token_and_only_the_hub_sees_it(
     assert {seen.authorization for seen in hub.requests.of("cdn")} == {""}
 
 
-def test_m3_without_a_token_the_error_names_the_remedy(served: Served, hub: Hub, target: Path) -> None:
+def test_m3_without_a_token_the_error_names_the_remedy(
+    served: Served, hub: Hub, target: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "127.0.0.1")
     hub.create("org/gated", FILES, gated=True, tokens=["hf_secret"])
     with pytest.raises(NotAuthorised, match="secretRef"):
         fetch(served, target, source="hf://org/gated")

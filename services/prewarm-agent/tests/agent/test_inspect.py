@@ -148,6 +148,7 @@ def test_a_closed_model_says_what_to_do(
     hub.create("org/m", {"model.onnx": b"weights"}, tokens=["member"], **{access: True})
     hub.tokens.add("stranger")
     monkeypatch.setenv("HF_TOKEN", token)
+    monkeypatch.delenv("KUBERNETES_SERVICE_HOST", raising=False)
     with pytest.raises(error, match=advice):
         listed(served, "hf://org/m")
     with pytest.raises(error, match=advice):

@@ -49,7 +49,10 @@ def test_m3_modelscopes_token_goes_to_the_hub_alone(
     assert {seen.authorization for seen in hub.requests.of("cdn")} == {""}
 
 
-def test_modelscopes_refusals_are_told_apart(served: Served, hub: Hub, target: Path) -> None:
+def test_modelscopes_refusals_are_told_apart(
+    served: Served, hub: Hub, target: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "127.0.0.1")
     hub.create("org/gated", FILES, gated=True, tokens=["ms-1"])
     with pytest.raises(NotAuthorised, match="secretRef"):
         fetch(served, target, source="modelscope://org/gated")

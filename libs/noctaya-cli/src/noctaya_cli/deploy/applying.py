@@ -146,7 +146,7 @@ def apply_plan(
         report(f"updated LLMService {spec.name}: {', '.join(changed) or 'no field differs'}")
         cache, planned = service["spec"].get("cache") or {}, model.manifest["spec"]["cache"]
         if unmet := [f"{name} {value}" for name, value in planned.items() if cache.get(name) != value]:
-            report(f"note: the cache stays as it is, without {' and '.join(unmet)}")
+            report(f"note: an existing cache can't be changed, so it does not get {' and '.join(unmet)}")
     if secret:
         owner = {"apiVersion": names.API_VERSION, "kind": "LLMService", "name": spec.name}
         owners = [owner | {"uid": service["metadata"]["uid"]}]

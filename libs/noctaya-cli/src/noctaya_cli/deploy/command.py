@@ -35,7 +35,9 @@ from noctaya_cli.views.service_view import view_of
 
 LOG_SECONDS: Final = 15.0
 """Between two lines of download progress."""
-_KEPT_CHOICES: Final = "note: the last run did not record its options, so its runtime and arguments are kept"
+_KEPT_CHOICES: Final = (
+    "note: the last deploy did not record its options, so its runtime and arguments are kept"
+)
 
 T = TypeVar("T")
 Approve = Callable[[list[str]], None]
@@ -106,7 +108,7 @@ def await_services(
     if timeout is None:
         tell(cluster, f"`noctaya status -n {namespace}` shows the download")
         if preloads:
-            tell(cluster, "note: only a run without --no-wait preloads")
+            tell(cluster, "note: nothing is preloaded, since --no-wait was given")
         return {}
     followers = {
         name: follow(
@@ -141,7 +143,7 @@ def usage_lines(cluster: Cluster, service: Object, asked: str, models: Sequence[
     """Where a service is, and how to call it. `asked` is the LLMGateway that it should be behind."""
     gateway, has_keys = final_gateway(cluster, service, asked)
     if asked not in {"", gateway}:
-        reason = f"the older {gateway} selects it too" if gateway else "that does not select its labels"
+        reason = f"the older {gateway} selects it too" if gateway else "its selector skips the service"
         yield f"note: {service['metadata']['name']} is not behind the LLMGateway {asked}: {reason}"
     family = _reranker_family(cluster, service)
     yield from usage(
@@ -168,7 +170,7 @@ def token_notes(spec: ModelSpec) -> Iterator[str]:
         where = f" -n {spec.namespace}" if spec.namespace else ""
         command = f"kubectl create secret generic {token_secret_name(spec.name)}{where}"
         command += " --from-literal=token=TOKEN"
-        yield f"note: the model needs your token, which is not printed: `{command}`"
+        yield f"note: the model needs your token, which is not printed; store it with `{command}`"
 
 
 def earlier_runtime(model: PlannedModel) -> list[Object]:

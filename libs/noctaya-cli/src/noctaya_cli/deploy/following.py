@@ -56,7 +56,9 @@ def follow(
         elif clock() - healthy_at >= FAILURE_GRACE:
             raise failure(view, problem)
         if clock() - begun >= timeout:
-            raise WaitTimeout(f"{view.name} is not ready after {age(timeout)}, and goes on: {line}")
+            raise WaitTimeout(
+                f"{view.name} is not ready after {age(timeout)}, but the cluster keeps trying: {line}"
+            )
         yield ""
 
 
@@ -68,7 +70,7 @@ def failure(view: ServiceView, problem: Problem) -> OptionError:
         f"{problem.reason}: {problem.message}",
         engine.message if engine and engine != problem else "",
         (engine and engine.remedy) or action,
-        f"the service stays; `noctaya explain {view.name} -n {view.namespace}` says more",
+        f"the service stays on the cluster; `noctaya explain {view.name} -n {view.namespace}` says more",
     )
     return OptionError("\n".join(filter(None, lines)))
 
@@ -120,7 +122,7 @@ def usage(
     access = "with an API key" if keyed else "without an API key"
     subject = f"{', '.join(models)} are" if len(models) > 1 else f"{view.name} is"
     return [
-        *([f"note: it is still {move}"] if move else []),
+        *([f"note: {view.name} is still {move}"] if move else []),
         f"{subject} at {names.endpoint_url(host, view.namespace)}, {access}.",
         *([] if keyed else [open_warning(view.namespace, gateway, view.name)]),
         "A request starts the model if it sleeps. From this machine:",
@@ -135,7 +137,7 @@ def open_warning(namespace: str, gateway: str, service: str = "") -> str:
     """The warning for a URL without API keys."""
     owner = f"--gateway {gateway}" if gateway else f"--service {service}"
     command = f"noctaya keys add NAME -n {namespace} {owner}"
-    return f"warning: whoever reaches this URL can use it; `{command}` makes it ask for a key"
+    return f"warning: anyone who can reach this URL can use it; to require an API key, run `{command}`"
 
 
 def read_patiently(

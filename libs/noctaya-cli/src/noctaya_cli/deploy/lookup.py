@@ -121,7 +121,7 @@ def _listed(spec: ModelSpec, secret: Object | None, earlier: Object | None, *, a
             message += f"\nto send your own token there, add --endpoint {spec.endpoint}"
         elif error.reason == _NOT_AUTHORISED and variable and not (token or spec.secret):
             message += (
-                f"\n`deploy` stores {variable} in such a Secret for you; --secret names an existing one"
+                f"\n`deploy` then stores {variable} in a Secret; or name an existing Secret with --secret"
             )
         raise OptionError(message) from error
 

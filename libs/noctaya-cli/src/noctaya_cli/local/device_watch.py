@@ -49,6 +49,8 @@ class DeviceWatch:
         self._askers, self._starting = set[str](), set[str]()
         self._wanted, self._was_read, self._done = asyncio.Event(), asyncio.Event(), asyncio.Event()
         self._hardware, self._read_at = self._lineup.machine.hardware, -math.inf
+        self._tool_hangs = False
+        """Whether the last reading was too slow. Starts then don't wait, until a reading is quick again."""
 
     @property
     def _lineup(self) -> Lineup:
@@ -67,10 +69,12 @@ class DeviceWatch:
         self._done.clear()
         self._wanted.set()
         # A model that was planned for empty cards can't get more, so its start doesn't wait for their tool.
-        if not any(map(is_hindered, self._planned_cards(starting))):
+        if self._tool_hangs or not any(map(is_hindered, self._planned_cards(starting))):
             return waited
         with contextlib.suppress(TimeoutError):
+            self._tool_hangs = True
             await asyncio.wait_for(self._was_read.wait(), TIMEOUT)
+            self._tool_hangs = False
             await asyncio.wait_for(self._done.wait(), PLANNING_TIMEOUT)
         return True
 
@@ -92,9 +96,10 @@ class DeviceWatch:
 
     async def _look(self, starting: Collection[str]) -> None:
         clock = asyncio.get_running_loop().time
-        if clock() >= self._read_at + FRESH:
+        if (begun := clock()) >= self._read_at + FRESH:
             await self._read()
             self._read_at = clock()
+            self._tool_hangs = self._read_at - begun >= TIMEOUT
         self._was_read.set()
         hardware, former = self._hardware, self._reloader.options
         planned = self._planned_cards(starting) if starting else [self._lineup.machine.hardware.cards]
@@ -144,13 +149,14 @@ class DeviceWatch:
                         await asyncio.sleep(_POLL)
 
     async def _read(self) -> None:
-        was_used = self._uses_accelerators()
-        try:
-            found = await asyncio.to_thread(self._lineup.machine.detect)
-        except OptionError:
-            return
+        found = None
+        if not self._uses_accelerators():
+            try:
+                found = await asyncio.to_thread(self._lineup.machine.detect)
+            except (OptionError, OSError):
+                return
         known, measured = self._hardware, self._rotation.limits.capacity.devices
-        if was_used or self._uses_accelerators():
+        if found is None or self._uses_accelerators():
             # The run's engines would pass for other programs. Only the watch of the memory tells them apart.
             if self._reloader.options.capacity is not None and len(measured) == len(known.cards):
                 pairs = zip(known.cards, measured, strict=True)

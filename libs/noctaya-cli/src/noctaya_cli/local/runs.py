@@ -120,6 +120,8 @@ class RunState(_Document):
     """Why each model can't be had. One that is among `services` may go on serving as before its edit."""
     edit_refusal: str = ""
     """Why the last edit changed nothing; empty if it was applied."""
+    edit_time: int | None = None
+    """The modification time, in ns, of the models file that it has last applied or refused."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -87,7 +87,7 @@ def unmasked(words: Sequence[str], source: Sequence[str]) -> list[str]:
 
 def check_arguments(spec: ModelSpec, traits: EngineTraits | None = None) -> None:
     """Raise OptionError if an installed engine can't take a model's arguments. None stands for any engine."""
-    first = next((word for word in spec.engine_args if word[:1] == "-"), None)
+    first = next((word.partition("=")[0] for word in spec.engine_args if word[:1] == "-"), None)
     if first and traits and traits.imports_gguf:
         example, other = "-- 'PARAMETER num_ctx 8192'", "--engine llamacpp chooses"
         if spec.from_file:

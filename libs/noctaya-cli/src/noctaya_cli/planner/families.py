@@ -27,8 +27,7 @@ from noctaya_cli.text.words import listed
 def choose_families(spec: ModelSpec, target: Target) -> dict[Family, Model]:
     """Describe the model as each family that may serve it would load it. Raises OptionError."""
     contents = spec.files
-    # A cluster ranks its runtimes before their families, and must not choose other weights for that.
-    models = _models_in(contents, spec.engine)[: None if target.is_machine else 1]
+    models = _models_in(contents, spec.engine, target)
     if spec.task is not None:
         models = [replace(model, task=spec.task, task_is_certain=True) for model in models]
     found: dict[Family, Model] = {}
@@ -38,7 +37,7 @@ def choose_families(spec: ModelSpec, target: Target) -> dict[Family, Model]:
     if spec.engine is not None:
         found = {spec.engine: _model_for(spec, spec.engine, models, list(found), target)}
     if not found:
-        remedy = f"; {spec.option('engine')} tries one all the same" * target.is_machine
+        remedy = f"; to try an engine anyway, name it with {spec.option('engine')}" * target.is_machine
         raise OptionError(
             f"{spec.uri}: no engine serves {models[0].format} weights for the task {models[0].task}{remedy}"
         )
@@ -128,7 +127,7 @@ def _installed(spec: ModelSpec, found: dict[Family, Model], target: Target) -> l
     raise OptionError("\n".join(lines))
 
 
-def _models_in(contents: Contents, wanted: Family | None) -> list[Model]:
+def _models_in(contents: Contents, wanted: Family | None, target: Target) -> list[Model]:
     """The checkpoint and the GGUF model among the files, as far as there are such. Raises OptionError."""
     listing = contents.listing
     paths = [file.path for file in listing.files]
@@ -139,13 +138,15 @@ def _models_in(contents: Contents, wanted: Family | None) -> list[Model]:
             f"{contents.label} has several GGUF files: {listed(ggufs, most=8)}\n"
             f"Name one, as in {_file_of(contents, ggufs[0])}"
         )
-    if not (has_checkpoint or ggufs or wanted in {None, *GGUF_FAMILIES}):
+    # Only a machine can just try: a cluster would download the files and hold an accelerator for them.
+    if target.is_machine and not (has_checkpoint or ggufs or wanted in {None, *GGUF_FAMILIES}):
         return [Model(format=Format.TRANSFORMERS, notes=("its format is unknown, so nothing was checked",))]
     try:
         models = [describe(listing, prefer_gguf=wanted in GGUF_FAMILIES)]
     except ModelUnavailable as error:
         raise OptionError(f"{contents.label}: {error.message}") from error
-    if ggufs and models[0].format is not Format.GGUF:
+    # A cluster ranks its runtimes before their families, and must not choose other weights for that.
+    if target.is_machine and ggufs and models[0].format is not Format.GGUF:
         with suppress(ModelUnavailable):
             models.append(describe(listing, prefer_gguf=True))
     return [with_projector_note(model, listing) for model in models]

@@ -53,7 +53,8 @@ def cluster_notes(placement: Placement, launch: Launch, target: Target, former: 
         yield note("unchecked", f"the cluster's {parts} were not checked: {reason}")
     if engine.assumed and "nodes" not in target.unreadable:
         yield note(
-            "no-node", f"no suitable node has {engine.resource} now; the model starts only when one does"
+            "no-node",
+            f"no suitable node has {engine.resource} now; the model can start once such a node joins",
         )
     if (budget := startup_budget(runtime)) <= 60 * (minutes := load_minutes(placement.model)):
         yield note(
@@ -91,12 +92,12 @@ def unshared_notes(placements: Mapping[str, Placement]) -> Iterator[Note]:
     if whole := [name for name, each in placements.items() if each.count and not each.unshared]:
         yield note(
             "unshared",
-            f"{', '.join(whole)} can't share by memory here, so each takes a whole device or slice",
+            f"{', '.join(whole)} can't share by memory here, so each takes a whole GPU or slice",
         )
         yield note(
             "together",
-            "  to share one by memory, a runtime needs accelerator.sharing.method (HAMi, Volcano's vGPU with "
-            "a memory factor of 1, or DRA with consumable capacity), or time-slicing with `standby`",
+            "  to divide a GPU by memory, a runtime needs accelerator.sharing.method (HAMi, Volcano's vGPU "
+            "with a memory factor of 1, or DRA with consumable capacity), or time-slicing with `standby`",
         )
 
 
@@ -113,7 +114,7 @@ def recovery_notes(service: Object, runtime: InferenceRuntime) -> Iterator[Note]
         yield note(
             "no-liveness",
             f"the runtime {runtime.name} has no health.liveness, so a frozen engine is not replaced; "
-            "adding one restarts its engines",
+            "adding that probe restarts the runtime's engines",
         )
 
 
@@ -179,7 +180,9 @@ def _cluster_choices(placement: Placement, launch: Launch, fields: Object) -> di
         f"{'on standby' if spec.standby else 'asleep'} after {warm or window} idle",
     }
     if warm:
-        rows["timeouts"] += f", or after {window} if any Pod needs its room"
+        rows["timeouts"] += (
+            f", or after {window} if another Pod needs its {'GPU' if placement.count else 'node'}"
+        )
     if placement.size:
         keeper = engine.method or "time-slicing with standby"
         rows["share"] = f"{size_text(placement.size.device)} of each accelerator, through {keeper}"

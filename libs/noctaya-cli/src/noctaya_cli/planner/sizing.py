@@ -155,7 +155,7 @@ class _Group:
         if self._fit_together(names, sized):
             yield f"{', '.join(names)} fit together on {where}"
             return
-        yield f"not all fit on {where} and its node at once; where no other is free, idle ones make room:"
+        yield f"not all fit on {where} and its node at once, so idle models stop when others need room:"
         helpers = [name for name in names if self.models[name].is_helper]
         candidates = list(dict.fromkeys((*helpers, *names)))
         described = candidates[len(helpers) :] or names

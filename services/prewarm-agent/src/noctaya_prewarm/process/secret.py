@@ -67,3 +67,9 @@ def token_from_environment(*, variable: str, path_variable: str = "") -> str:
     """A token from the variables that a hub's own tools read: a file's path first, then the token itself."""
     path = os.environ.get(path_variable, "") if path_variable else ""
     return (read_value(Path(path)) if path else "") or os.environ.get(variable, "").strip()
+
+
+def token_place(variable: str) -> str:
+    """Name the place where the user gives a hub's token: this variable, or for a Pod the model's Secret."""
+    in_pod = bool(os.environ.get("KUBERNETES_SERVICE_HOST"))
+    return "the key `token` of the Secret that model.source.secretRef names" if in_pod else variable

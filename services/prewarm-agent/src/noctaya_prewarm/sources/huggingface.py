@@ -28,7 +28,7 @@ from noctaya_prewarm.http.dial import connect, origin_of, printable, shown
 from noctaya_prewarm.http.retry import Retryable, asked_pause
 from noctaya_prewarm.http.transport import Request
 from noctaya_prewarm.http.trust import tls_context
-from noctaya_prewarm.process.secret import SecretDir, token_from_environment
+from noctaya_prewarm.process.secret import SecretDir, token_from_environment, token_place
 from noctaya_prewarm.process.settings import AgentSettings
 
 _LATER = frozenset({408, 429})
@@ -120,10 +120,7 @@ class HuggingFace:
         )
 
     def _how_to_give_token(self) -> str:
-        return (
-            f"set HF_TOKEN to a token from {self._endpoint}/settings/tokens (on a cluster: the key `token` "
-            "of the Secret that model.source.secretRef names)"
-        )
+        return f"set {token_place('HF_TOKEN')} to a token from {self._endpoint}/settings/tokens"
 
     def _token_origin(self) -> str:
         if self._secret:

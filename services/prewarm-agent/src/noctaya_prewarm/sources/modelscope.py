@@ -29,7 +29,7 @@ from noctaya_prewarm.http.proxies import standardise_variables
 from noctaya_prewarm.http.retry import Retryable
 from noctaya_prewarm.http.transport import Request
 from noctaya_prewarm.http.trust import bundle_path
-from noctaya_prewarm.process.secret import SecretDir, token_from_environment
+from noctaya_prewarm.process.secret import SecretDir, token_from_environment, token_place
 from noctaya_prewarm.process.settings import AgentSettings
 
 _MODEL = "model"
@@ -93,10 +93,8 @@ class ModelScope:
 
     def access_advice(self) -> str:
         """What to do about a model that is private or needs approval."""
-        return (
-            f"set MODELSCOPE_API_TOKEN to a valid token of an account that may read {self._repository} "
-            "(on a cluster: the key `token` of the Secret that model.source.secretRef names)"
-        )
+        place = token_place("MODELSCOPE_API_TOKEN")
+        return f"set {place} to a valid token of an account that may read {self._repository}"
 
     def _api(self) -> HubApi:
         # The client would keep its session in the home directory, which a prewarm pod may not have.

@@ -76,7 +76,8 @@ def add_model(addition: Addition, *, say: Callable[[str], None]) -> None:
             raise OptionError(f"{entry.place}: {name} {too_like(entry.name)}; choose another --name")
         if entry is not None and not addition.replace:
             raise OptionError(
-                f"{entry.place}: {entry.name} is {entry.source}; choose another --name, or add --replace"
+                f"{entry.place}: the name {entry.name} is taken by {entry.source}; "
+                "choose another --name, or add --replace"
             )
         return with_model(text, entry.name if entry else name, {"source": source, **settings})
 
@@ -96,14 +97,13 @@ def add_model(addition: Addition, *, say: Callable[[str], None]) -> None:
         with suppress(OSError):
             os.utime(path)  # a run then looks at the files of its models again
     say(f"{entry.name} {outcome} {path}")
-    _report_runs(path, plans, earlier=earlier, say=say)
+    is_changed = old is not None and (old.source, old.settings) != (entry.source, entry.settings)
+    _report_runs(path, plans, earlier=earlier, is_changed=is_changed, say=say)
     if earlier and is_updated:
-        say("the run moves to the new weights once the model's running answers have ended")
-    elif earlier and old is not None and old.settings != entry.settings:
-        say("the new settings apply in a moment")
+        say("the run switches to the new weights once the model has finished its current answers")
     kept = next((run.state.key_file for run in earlier if run.state.key_file), "")
     if kept and after.keys is None and not after.is_open:
-        say(f"warning: the file names no keys, so only this run asks for them; add the line `keys: {kept}`")
+        say(f"warning: the file has no `keys`, so the next run asks for no API key; add `keys: {kept}` to it")
 
 
 def _with_source_of_name(addition: Addition, file: ModelsFile) -> Addition:
@@ -133,7 +133,7 @@ def _fetch(plan: ServicePlan, entry: Entry, *, say: Callable[[str], None]) -> bo
 def _check_options(addition: Addition) -> None:
     """Mistakes are named by their option, since they have no line in the file."""
     if (name := addition.name) is not None and (not is_model_name(name) or {"*", ","} & set(name)):
-        raise OptionError("--name: expected a short name of visible characters, without * or comma")
+        raise OptionError("--name: give a short name without * or commas, such as chat")
     try:
         Settings.model_validate(addition.settings)
     except ValidationError as error:
@@ -206,9 +206,21 @@ def _download(download: Download) -> str:
 
 
 def _report_runs(
-    path: Path, plans: Sequence[ServicePlan], *, earlier: Sequence[Run], say: Callable[[str], None]
+    path: Path,
+    plans: Sequence[ServicePlan],
+    *,
+    earlier: Sequence[Run],
+    is_changed: bool,
+    say: Callable[[str], None],
 ) -> None:
-    """Wait until the file's runs have the models. A refusal that one had `earlier` may be outdated."""
+    """Wait until the file's runs have the models. A refusal that one had `earlier` may be outdated.
+
+    A model that `is_changed` has its URL already, so there the run must have read this version of the file.
+    """
+    saved = path.stat().st_mtime_ns
+
+    def is_behind(run: Run) -> bool:
+        return is_changed and run.state.edit_time is not None and run.state.edit_time < saved
 
     def url(run: Run) -> str:
         routed = (each for each in run.state.services if each.routed)
@@ -221,11 +233,15 @@ def _report_runs(
         return run.state.edit_refusal or next((r for r in reasons if r and PENDING.message not in r), "")
 
     known = {"", *map(refusal, earlier)}
-    runs = wait_for_runs(path, lambda run: bool(url(run)) or refusal(run) not in known)
+    runs = wait_for_runs(path, lambda run: not is_behind(run) and bool(url(run) or refusal(run) not in known))
     if not runs:
         say(f"{command_for(path, 'run', option='')} serves it")
     for run in runs:
-        if url(run):
+        if is_behind(run):
+            say("the run has not read the change yet, and uses the former settings until it has")
+        elif is_changed and url(run) and refusal(run):
+            raise OptionError(f"the run keeps the model's former settings: {refusal(run)}")
+        elif url(run):
             say(f"it is served at {url(run)}")
         elif refusal(run):
             raise OptionError(f"the run doesn't serve it: {refusal(run)}")

@@ -22,7 +22,7 @@ def find_entry(file: ModelsFile, name: str) -> Entry | None:
     if len(found) == 1:
         return found[0]
     if meant := [each.name for each in found] or file.aliases.get(name):
-        raise OptionError(f"{name} stands for {' and '.join(meant)}; give the model's own name")
+        raise OptionError(f"{name} stands for {' and '.join(meant)}; give the name of the model to remove")
     sources = EntryModels(file)
     for entry in file.entries:
         if any(name in {each.name, each.alias} for each in _models(sources, [entry])):
@@ -63,7 +63,7 @@ def remove_entries(file: ModelsFile, entries: Sequence[Entry], *, say: Callable[
         elif run.state.edit_refusal:
             raise OptionError(f"the run still serves {serving}: {run.state.edit_refusal}")
         else:
-            say(f"the run still has {serving}; running answers finish first")
+            say(f"the run stops serving {serving} once the current answers are finished")
 
 
 def _meanings(file: ModelsFile) -> dict[str, list[str]]:

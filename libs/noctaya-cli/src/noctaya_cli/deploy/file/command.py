@@ -51,7 +51,7 @@ def print_manifests(asked: FileRequest, target: Target, cluster: Cluster | None,
         secret = secret_of(asked.gateway, live)
         source = shlex.quote(f"--from-file={secret.key}={asked.file.keys}")
         create = f"kubectl create secret generic {secret.name} -n {namespace} {source}"
-        lines.append(f"note: the keys are not printed: `{create}`")
+        lines.append(f"note: the keys are not printed; store them with `{create}`")
     elif not gateway.key_secret(live):
         lines.append(open_warning(namespace, asked.gateway))
     for line in lines:

@@ -121,7 +121,7 @@ def gateway_notes(asked: FileRequest, live: Object | None, aliases: Targets) -> 
         yield f"note: the alias {alias} was changed on the cluster, and stays as it is there"
     if asked.keys is None and (secret := key_secret(live)):
         said = "says `keys: none`" if asked.file.is_open else "has no `keys`"
-        yield f"note: the file {said}, but the URL still asks for those of the Secret {secret}"
+        yield f"note: the file {said}, but the URL still asks for the keys in the Secret {secret}"
 
 
 def key_secret(gateway: Object | None) -> str:

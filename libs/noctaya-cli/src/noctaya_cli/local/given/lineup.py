@@ -109,7 +109,11 @@ class Lineup:
         kept = {
             name: each for name, each in self.plan.models.items() if name in running or name in fresh.failures
         }
-        return lineup._with_plan(replace(fresh, models={**self.plan.models, **fresh.models, **kept}))
+        # A model that keeps a plan for its present settings is not left out.
+        served = self.plan.models.keys() - self.plan.failures.keys()
+        failures = {name: reason for name, reason in fresh.failures.items() if name not in served}
+        models = {**self.plan.models, **fresh.models, **kept}
+        return lineup._with_plan(replace(fresh, models=models, failures=failures))
 
     def applied_to(self, options: RunOptions) -> RunOptions:
         """Return the options with these models."""

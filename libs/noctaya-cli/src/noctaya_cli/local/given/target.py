@@ -63,7 +63,8 @@ class MachineReader:
         Only each model's first engine is asked before. A model that falls back to another is planned again.
         """
         target = self._read(specs, written)
-        for spec in (each for each in specs if each.name not in previous.models):
+        known = {name: model.spec for name, model in previous.models.items()}
+        for spec in (each for each in specs if each != known.get(each.name)):
             with suppress(OptionError):  # the plan reports it
                 self.ask(list(choose_families(spec, target))[:1])
         while True:

@@ -35,7 +35,7 @@ from noctaya_cli.models.weights_cache import OLLAMA_COPY, hold
 from noctaya_cli.planner.manifests import hub_aliases
 from noctaya_cli.planner.notes import NO_STANDBY, no_standby
 from noctaya_cli.planner.planning import PlannedModel
-from noctaya_cli.text.notes import Level, note
+from noctaya_cli.text.notes import Level, Note, note
 
 _UNTIL_RESTART = "is not served until you start the run again"
 
@@ -109,7 +109,7 @@ def start_warnings(plans: Sequence[ServicePlan], options: RunOptions) -> list[st
     for name, reason in options.left_out.items():
         fate = "keeps serving as before" if name in served else "is left out, and will be tried again"
         left_out.append(f"{name} {_UNTIL_RESTART if name in given else fate}: {' '.join(reason.split())}")
-    if not plans:
+    if not (plans or left_out):
         left_out.append(f"{options.models_file} has no model to serve yet; `noctaya add MODEL` adds one")
     shortages = (
         describe_shortage(vendor, options.devices.get(vendor), asked=asked, used=used)
@@ -159,9 +159,13 @@ def _plan_all(written: Manifests, options: RunOptions, *, path: str) -> list[Ser
         _plan_written(service, runtime, here, options, only_cpus=only_cpus)
         for service, runtime in zip(services, runtimes, strict=True)
     ]
+    said_of_engines: set[Note] = set()
     for model in options.models:
         (service,) = behind_gateways([model.service], written.gateways)
         plan = _plan_given(model, service, here, options)
+        # What is wrong with an engine's build is said once, with its first model.
+        plan = replace(plan, notes=tuple(each for each in plan.notes if each not in said_of_engines))
+        said_of_engines.update(model.placement.engine.notes)
         takes_cpus = options.counted is Vendor.CPU and plan.turns.size is None
         if takes_cpus and len(options.models) > 1 and model is options.models[-1]:
             limited = "in memory" if options.standby is None else "awake"

@@ -183,7 +183,7 @@ class Reloader:
         self._started = services.plans
         self._keys = KeyHistory()
         self._keys.record(services.plans, options)
-        self._applied = self._seen = snapshot
+        self._applied = self._seen = self._settled = snapshot
         self._seen_at = clock()
         self._due = math.inf
         self._refusal = ""
@@ -197,6 +197,7 @@ class Reloader:
     def state(self) -> dict[str, object]:
         """The fields of `RunState` that edits change."""
         options = self._options
+        stamp = self._settled.files.get(options.models_file) if options.models_file else None
         return {
             "models_file": str(options.models_file.absolute()) if options.models_file else "",
             "key_file": str(options.key_file or ""),
@@ -204,6 +205,7 @@ class Reloader:
             if options.models_file
             else {},
             "edit_refusal": self._refusal,
+            "edit_time": stamp.modified if stamp else 0,
         }
 
     async def run(self) -> None:
@@ -314,7 +316,7 @@ class Reloader:
         return bool(changes.removed or changes.unlocked or loses_keys_line or lost_files)
 
     def _refuse(self, reason: str) -> None:
-        self._due = self._clock() + RETRY_INTERVAL
+        self._due, self._settled = self._clock() + RETRY_INTERVAL, self._seen
         if reason == self._refusal:
             return
         self._refusal = reason
@@ -343,7 +345,7 @@ class Reloader:
         for text in (*needs_restart(self._started, plans), *start_warnings(plans, options)):
             if text not in earlier_warnings:
                 self._emit(EventKind.WARNING, text=text)
-        self._refusal = ""
+        self._refusal, self._settled = "", self._applied
 
     def _report(self, changes: Changes) -> None:
         self._emit(
