@@ -6,7 +6,7 @@ import pytest
 import yaml
 from noctaya_cli.cluster.access import connect
 from noctaya_cli.deploy import following
-from noctaya_cli.deploy.removal import remove_service
+from noctaya_cli.deploy.applying import remove_service
 
 from . import samples, store
 from .conftest import TOKEN, Deploy

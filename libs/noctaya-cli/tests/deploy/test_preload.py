@@ -2,7 +2,7 @@
 
 import pytest
 from noctaya_api.names import ANNOTATION_KEEP
-from noctaya_cli.deploy import preloading
+from noctaya_cli.deploy import following
 
 from .conftest import Deploy
 from .store import OWN_SERVICES, READY, SERVICE, Store, specs
@@ -60,7 +60,7 @@ def test_ctrl_c_ends_only_its_own_pin(api: Store, deploy: Deploy, monkeypatch: p
         assert ANNOTATION_KEEP in api.objects[SERVICE]["metadata"]["annotations"]
         raise KeyboardInterrupt
 
-    monkeypatch.setattr(preloading, "read_patiently", interrupt)
+    monkeypatch.setattr(following, "_await_start", interrupt)
     assert deploy("--preload").exit_code == 130
     annotations = api.objects[SERVICE]["metadata"]["annotations"]
     assert ANNOTATION_KEEP not in annotations

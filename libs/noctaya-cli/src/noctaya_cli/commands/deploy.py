@@ -22,7 +22,7 @@ from noctaya_cli.views.hint import Target
 from noctaya_cli.views.naming import namespace_name
 
 if TYPE_CHECKING:
-    from noctaya_cli.deploy.file.requests import FileRequest
+    from noctaya_cli.deploy.file.planning import FileRequest
     from noctaya_cli.planner.spec import ModelSpec
 
 DEPLOYER: Final = "noctaya-deployer"
@@ -212,7 +212,7 @@ def _is_file(model: str) -> bool:
 
 
 def _read_file(options: "ModelSpec", endpoint: str) -> "FileRequest":
-    from noctaya_cli.deploy.file.requests import file_request  # noqa: PLC0415
+    from noctaya_cli.deploy.file.planning import file_request  # noqa: PLC0415
     from noctaya_cli.models.file.reading import is_models_file, read_models_file  # noqa: PLC0415
 
     if (path := Path(options.uri)).is_file() and not is_models_file(path):
@@ -251,7 +251,7 @@ def _endpoint(uri: str, given: str) -> str:
     """The server that the cluster downloads from; empty for the public one. Checks the URI too."""
     from noctaya_api.model_source import Scheme, parse_model_source  # noqa: PLC0415
 
-    from noctaya_cli.deploy.file.requests import source_problem  # noqa: PLC0415
+    from noctaya_cli.deploy.file.planning import source_problem  # noqa: PLC0415
 
     if problem := source_problem(uri):
         raise typer.BadParameter(problem)

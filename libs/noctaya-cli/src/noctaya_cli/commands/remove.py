@@ -86,7 +86,7 @@ def _cluster_with(name: str, place: Place) -> ClusterControl | None:
 
 
 def _from_cluster(control: ClusterControl, names: Sequence[str]) -> None:
-    from noctaya_cli.deploy.removal import remove_service  # noqa: PLC0415
+    from noctaya_cli.deploy.applying import remove_service  # noqa: PLC0415
 
     services = dict.fromkeys(_service(control, name) for name in names)
     for service in services:
@@ -97,7 +97,7 @@ def _from_cluster(control: ClusterControl, names: Sequence[str]) -> None:
 
 def _service(control: ClusterControl, name: str) -> str:
     """Return the service of this name, or else the service that a models file has made for the name."""
-    from noctaya_cli.deploy.removal import is_alias_of  # noqa: PLC0415
+    from noctaya_cli.deploy.applying import is_alias_of  # noqa: PLC0415
 
     short, distinct = short_label(name), distinct_label(name)
     if distinct != name and re.fullmatch("[a-z][a-z0-9-]*", name) and control.has(name):

@@ -1,27 +1,33 @@
-"""Writes a plan to the cluster, and undoes it if the cluster refuses a part."""
+"""Writes a plan to the cluster, undoes it if the cluster refuses a part, and deletes services."""
 
 import base64
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import Final, NamedTuple
 
 from noctaya_api import names
-from noctaya_api.model_source import ModelSourceError, parse_model_source
+from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
 from noctaya_api.v1alpha1.task import Task
 
+from noctaya_cli.cluster.absent import read_service
 from noctaya_cli.cluster.access import (
     Cluster,
     ClusterError,
     NotAllowed,
+    NotThere,
     Outdated,
     core_path,
     gateways_path,
+    service_path,
     services_path,
 )
+from noctaya_cli.deploy.gateways import alias_patch, aliases_of, recorded_aliases, update_gateway
 from noctaya_cli.deploy.lookup import find
 from noctaya_cli.deploy.ownership import digest_of, file_gateway, is_ours, marked, record_of, service_patch
 from noctaya_cli.deploy.target import RUNTIMES
 from noctaya_cli.models.errors import OptionError
-from noctaya_cli.planner.manifests import token_secret_name
+from noctaya_cli.models.on_disk.sources import canonical_uri
+from noctaya_cli.planner.manifests import token_secret_name, without_services
 from noctaya_cli.planner.planning import PlannedModel
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Target, value_at
@@ -51,12 +57,9 @@ def is_deployed(spec: ModelSpec, live: Object, target: Target) -> bool:
     if record.request == digest_of(spec):
         return not runtime or target.engine(runtime) is not None or "runtimes" in target.unreadable
     source = value_at(live, "spec.model.source", Object())
-    if (_canonical(source.get("uri", "")), source.get("endpoint", "")) != (
-        _canonical(spec.uri),
-        spec.endpoint,
-    ):
+    same_model = canonical_uri(source.get("uri", "")) == canonical_uri(spec.uri)
+    if not same_model or source.get("endpoint", "") != spec.endpoint:
         origin = " from ".join(filter(None, (source.get("uri"), source.get("endpoint"))))
-        same_model = _canonical(source.get("uri", "")) == _canonical(spec.uri)
         keep = "add --keep to stay with that server, " if same_model and not spec.endpoint else ""
         raise OptionError(
             f"the LLMService {name} serves {origin}; {keep}choose {other_name}, or delete it first: "
@@ -70,14 +73,13 @@ def has_new_source(spec: ModelSpec, live: Object) -> bool:
     record = record_of(live)
     if not record or record.file_gateway != spec.gateway or live["metadata"].get("deletionTimestamp"):
         return False
-    known = (_canonical(value_at(each, "spec.model.source.uri", "")) for each in (live, record.fields))
-    return _canonical(spec.uri) not in known
+    known = (canonical_uri(value_at(each, "spec.model.source.uri", "")) for each in (live, record.fields))
+    return canonical_uri(spec.uri) not in known
 
 
 def lacks_token(cluster: Cluster, spec: ModelSpec, live: Object, namespace: str) -> bool:
     """Whether the service names the Secret that `deploy` makes, and that is known to be gone."""
-    source = ((live.get("spec") or {}).get("model") or {}).get("source") or {}
-    if source.get("secretRef") != {"name": (name := token_secret_name(spec.name))}:
+    if value_at(live, "spec.model.source.secretRef.name", "") != (name := token_secret_name(spec.name)):
         return False
     try:
         return find(cluster, f"{core_path('secrets', namespace)}/{name}") is None
@@ -226,8 +228,59 @@ def _path(obj: Object, namespace: str) -> str:
     return f"{_collection(obj, namespace)}/{obj['metadata']['name']}"
 
 
-def _canonical(uri: str) -> str:
+def is_alias_of(cluster: Cluster, namespace: str, alias: str, *, service: str) -> bool:
+    """Tell whether an LLMGateway has this alias for this service alone. Raises ClusterError."""
+    with suppress(NotThere, NotAllowed):
+        gateways = cluster.items(gateways_path(namespace))
+        return any(aliases_of(gateway).get(alias) == (service,) for gateway in gateways)
+    return False
+
+
+def remove_service(cluster: Cluster, namespace: str, name: str, *, say: Callable[[str], None]) -> None:
+    """Delete an LLMService and take it out of all aliases. Raises ClusterError."""
+
+    def mended(gateway: Object) -> tuple[Object, list[str]]:
+        aliases, record = aliases_of(gateway), recorded_aliases(gateway)
+        return alias_patch(gateway, without_services(aliases, {name}), without_services(record, {name}))
+
+    say(_delete(cluster, namespace, read_service(cluster, namespace, name)))
     try:
-        return parse_model_source(uri).canonical_uri
-    except ModelSourceError:
-        return uri
+        with suppress(NotThere):
+            for gateway in cluster.items(gateways_path(namespace)):
+                for line in update_gateway(cluster, namespace, gateway["metadata"]["name"], mended):
+                    say(line)
+    except ClusterError as error:
+        say(f"note: aliases may still name {name}: {error}")
+
+
+def free_name(cluster: Cluster, namespace: str, service: Object, *, say: Callable[[str], None]) -> None:
+    """Delete a service and its hub token for a successor, which takes over its aliases."""
+    name = service["metadata"]["name"]
+    say(_delete(cluster, namespace, service))
+    # The garbage collector could otherwise take the Secret after the successor has found it.
+    path = f"{core_path('secrets', namespace)}/{token_secret_name(name)}"
+    with suppress(NotThere, NotAllowed):
+        if is_ours(secret := cluster.get(path)):
+            cluster.delete(path, uid=secret["metadata"]["uid"])
+
+
+def _delete(cluster: Cluster, namespace: str, service: Object) -> str:
+    name = service["metadata"]["name"]
+    cluster.delete(service_path(namespace, name), uid=service["metadata"]["uid"])
+    return f"deleted LLMService {name} in {namespace}; {weights_on_deletion(service)}"
+
+
+def weights_on_deletion(service: Object) -> str:
+    """What deleting a service does to its weights."""
+    strategy = value_at(service, "spec.cache.strategy", "")
+    if (uri := value_at(service, "spec.model.source.uri", "")).startswith("pvc://"):
+        return f"its weights stay in {uri}"
+    if claim := value_at(service, "spec.cache.claimName", ""):
+        return f"its weights stay in the PVC {claim}"
+    if strategy == CacheStrategy.HOST_PATH:
+        return "its weights stay on the nodes"
+    if strategy in {CacheStrategy.NONE, CacheStrategy.BAKED_IMAGE}:
+        return "it has no cached weights"
+    if value_at(service, "spec.cache.retain", default=False):
+        return f"its weights stay in the PVC {service['metadata']['name']}-cache"
+    return "its downloaded weights are deleted with it"

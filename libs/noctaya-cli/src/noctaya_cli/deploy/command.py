@@ -13,14 +13,18 @@ from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
 
 from noctaya_cli.cluster.access import WRITE_ATTEMPTS, Cluster, Outdated, gateways_path, service_path
-from noctaya_cli.deploy.aliases import alias_values
 from noctaya_cli.deploy.applying import apply_plan, is_deployed, lacks_token
-from noctaya_cli.deploy.following import WaitTimeout, follow, follow_all, usage
-from noctaya_cli.deploy.gateways import add_hub_names, final_gateway, gateway_labels, gateway_manifest
+from noctaya_cli.deploy.following import WaitTimeout, follow, follow_all, preload, usage
+from noctaya_cli.deploy.gateways import (
+    add_hub_names,
+    alias_values,
+    final_gateway,
+    gateway_labels,
+    gateway_manifest,
+)
 from noctaya_cli.deploy.last_run import dropped, keeping, last_run
 from noctaya_cli.deploy.lookup import find, look_up, stored_model
 from noctaya_cli.deploy.ownership import essentials, is_ours, record_of
-from noctaya_cli.deploy.preloading import preload
 from noctaya_cli.deploy.target import may_create_runtimes, read_target
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.planner.engines import require_runtimes
@@ -145,10 +149,10 @@ def usage_lines(cluster: Cluster, service: Object, asked: str, models: Sequence[
     if asked not in {"", gateway}:
         reason = f"the older {gateway} selects it too" if gateway else "its selector skips the service"
         yield f"note: {service['metadata']['name']} is not behind the LLMGateway {asked}: {reason}"
-    family = _reranker_family(cluster, service)
+    family, record = _reranker_family(cluster, service), record_of(service)
     yield from usage(
         service,
-        embeds=_embeds(service),
+        embeds=record is not None and record.embeds,
         gateway=gateway,
         gateway_has_keys=has_keys,
         family=family,
@@ -244,8 +248,3 @@ def _reranker_family(cluster: Cluster, service: Object) -> Family:
     view = view_of(service)
     engine = read_target(cluster).engine(view.runtime) if view.task == Task.RERANK else None
     return engine.family if engine else Family.CUSTOM
-
-
-def _embeds(service: Object) -> bool:
-    record = record_of(service)
-    return record is not None and record.embeds

@@ -1,15 +1,33 @@
-"""Follows a deployed service until a request can wake it, and says how to send one."""
+"""Follows a deployed service until it is ready, preloads it if asked, and says how to send a request."""
 
+import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Any, Final
+from contextlib import suppress
+from datetime import timedelta
+from functools import partial
+from typing import Final
 
 from noctaya_api import names
-from noctaya_api.conditions import ConditionStatus, ConditionType
+from noctaya_api.conditions import ConditionStatus, ConditionType, Phase
+from noctaya_api.duration import parse_duration
+from noctaya_api.keep import Keep, KeepError, awake, keep_of
 from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_api.v1alpha1.llmservice_status import StandbyState
 from noctaya_api.v1alpha1.task import Task
 
-from noctaya_cli.cluster.access import ClusterError, NotAllowed, NotThere
+from noctaya_cli.cluster.access import (
+    WRITE_ATTEMPTS,
+    Cluster,
+    ClusterError,
+    NotAllowed,
+    NotThere,
+    Outdated,
+    core_path,
+    service_path,
+)
+from noctaya_cli.deploy.ownership import PRELOADED, annotations_of
 from noctaya_cli.models.errors import OptionError
+from noctaya_cli.planner.target import value_at
 from noctaya_cli.text.first_request import curl_arguments
 from noctaya_cli.text.sizes import size_text
 from noctaya_cli.views.objects import Object
@@ -22,6 +40,8 @@ POLL_SECONDS: Final = 1.0
 FAILURE_GRACE: Final = 30.0
 """Seconds for which a service may be Degraded, or unseen by the operator, before following gives up."""
 LOCAL_PORT: Final = 8080
+_PIN_MARGIN: Final = 60
+"""Seconds by which the pin outlasts the wait. It has an end in case this process is killed."""
 
 
 class WaitTimeout(Exception):
@@ -96,8 +116,7 @@ def follow_all(
 
 def is_ready(service: Object) -> bool:
     """Whether the current spec is in force, and a request would be answered or start the model."""
-    view, conditions = view_of(service), (service.get("status") or {}).get("conditions") or ()
-    true = {each.get("type") for each in conditions if each.get("status") == ConditionStatus.TRUE}
+    view, true = view_of(service), _true_conditions(service)
     connected = ConditionType.AUTOSCALING_READY in true or view.paused
     return not view.stale and ConditionType.READY in true and connected and ConditionType.DEGRADED not in true
 
@@ -169,13 +188,120 @@ def _progress(view: ServiceView) -> str:
         return f"{problem.reason}: {problem.message}"
     if prewarm.get("state") == "Complete":
         return "downloaded and verified; waiting for the gateway and KEDA"
-    if total := _count(prewarm, "bytesTotal"):
-        done, rate = _count(prewarm, "bytesDone"), _count(prewarm, "bytesPerSecond")
-        pace = f", {size_text(rate)}/s, {age(_count(prewarm, 'etaSeconds'))} left" if rate else ""
+    if total := value_at(prewarm, "bytesTotal", 0):
+        done, rate = value_at(prewarm, "bytesDone", 0), value_at(prewarm, "bytesPerSecond", 0)
+        pace = f", {size_text(rate)}/s, {age(value_at(prewarm, 'etaSeconds', 0))} left" if rate else ""
         return f"downloading {100 * done // total}% of {size_text(total)}{pace}"
     return ": ".join(filter(None, ("waiting for the download to start", str(prewarm.get("message") or ""))))
 
 
-def _count(status: Mapping[str, Any], name: str) -> int:
-    value = status.get(name)
-    return value if isinstance(value, int) else 0
+def _true_conditions(service: Object) -> set[object]:
+    conditions = value_at(service, "status.conditions", list[Object]())
+    return {each.get("type") for each in conditions if each.get("status") == ConditionStatus.TRUE}
+
+
+def preload(cluster: Cluster, namespace: str, name: str, timeout: float, say: Callable[[str], None]) -> None:
+    """Pin a service until its engine is ready, unless an earlier run started it with these arguments.
+
+    Raises OptionError with the engine's own error, and WaitTimeout.
+    """
+    path = service_path(namespace, name)
+    before = cluster.get(path)
+    if PRELOADED in annotations_of(before):
+        return
+    timeout = min(timeout, parse_duration(value_at(before, "spec.scaling.activationTimeout", "5m")))
+    pin, done = awake(until=cluster.now() + timedelta(seconds=timeout + _PIN_MARGIN)), dict[str, str]()
+
+    def take(service: Object) -> Object:
+        with suppress(KeepError):
+            if (known := keep_of(annotations_of(service))) and known.holds(cluster.now()):
+                return {}
+        return {names.ANNOTATION_KEEP: pin.text}
+
+    def release(service: Object) -> Object:
+        return {**done, **({names.ANNOTATION_KEEP: None} if _has_pin(service, pin) else {})}
+
+    try:
+        if not _annotate(cluster, path, take):
+            say(f"note: {name} is pinned or kept asleep, so it is not preloaded")
+            return
+        say(f"preloading {name}")
+        seconds = _await_start(cluster, before, pin, timeout, say)
+        done[PRELOADED] = "true"
+    finally:
+        with suppress(NotThere):
+            _annotate(cluster, path, release)
+    warm = value_at(before, "spec.scaling.keepWarm", "")
+    stays = f", and stays warm for {warm} unless its room is needed" if warm else ""
+    if not (warm or view_of(before).standby_period):
+        stays = "; without scaling.keepWarm it may stop again now"
+    say(f"{name} started in {age(seconds)}{stays}")
+
+
+def _await_start(
+    cluster: Cluster, before: Object, pin: Keep, timeout: float, say: Callable[[str], None]
+) -> float:
+    """Returns the seconds until the engine was ready."""
+    begun = healthy_at = time.monotonic()
+    view = view_of(before)
+    shown, earlier = "", view.last_failure
+    read = partial(cluster.get, service_path(view.namespace, view.name))
+    while True:
+        view = view_of(service := read_patiently(read, time.monotonic, time.sleep))
+        now = time.monotonic()
+        if not _has_pin(service, pin):
+            raise OptionError(f"{view.name} was pinned, unpinned or put to sleep during its preload")
+        if view.failure and view.last_failure != earlier:
+            raise failure(view, view.failure)
+        if _has_started(service) and _is_rolled_out(cluster, before, say):
+            return now - begun
+        problem = next((each for each in view.problems if each.condition == ConditionType.DEGRADED), None)
+        if problem is None or view.turn or view.phase == Phase.LOADING:
+            healthy_at = now
+        elif now - healthy_at >= FAILURE_GRACE:
+            raise failure(view, problem)
+        if (line := str(view.turn.get("message") or view.phase)) != shown:
+            say(f"{now - begun:5.0f} s  {(shown := line)}")
+        if now - begun >= timeout:
+            raise WaitTimeout(f"{view.name} has not started after {age(timeout)}; last seen: {line}")
+        time.sleep(POLL_SECONDS)
+
+
+def _has_started(service: Object) -> bool:
+    view, true = view_of(service), _true_conditions(service)
+    is_awake = not view.standby_period or view.standby.get("state") == StandbyState.AWAKE
+    return ConditionType.KEPT in true and ConditionType.DEGRADED not in true and is_awake and not view.stale
+
+
+def _is_rolled_out(cluster: Cluster, before: Object, say: Callable[[str], None]) -> bool:
+    """Whether the ready replica has the new arguments; the service's status counts an older one too."""
+    view = view_of(before)
+    try:
+        found = cluster.get(f"{core_path('deployments', view.namespace, group='apps/v1')}/{view.name}")
+    except (NotAllowed, NotThere) as error:
+        if value_at(before, "status.replicas", 0):
+            say(f"note: the replica that is ready may still have the former arguments: {error}")
+        return True
+    except ClusterError:
+        return False
+    seen, total, updated, ready = (
+        value_at(found, f"status.{name}", 0)
+        for name in ("observedGeneration", "replicas", "updatedReplicas", "readyReplicas")
+    )
+    return seen >= value_at(found, "metadata.generation", 0) and total == updated and ready > 0
+
+
+def _has_pin(service: Object, pin: Keep) -> bool:
+    return annotations_of(service).get(names.ANNOTATION_KEEP) == pin.text
+
+
+def _annotate(cluster: Cluster, path: str, change: Callable[[Object], Object]) -> bool:
+    """Patch the annotations of the service as it is now. Returns whether there was anything to write."""
+    for _ in range(WRITE_ATTEMPTS):
+        if not (annotations := change(service := cluster.get(path))):
+            return False
+        version = service["metadata"].get("resourceVersion")
+        with suppress(Outdated):
+            cluster.merge(path, {"metadata": {"annotations": annotations, "resourceVersion": version}})
+            return True
+    raise Outdated(f"the LLMService {path.rpartition('/')[2]} keeps changing; try again")

@@ -1,9 +1,11 @@
-"""Finds or makes the LLMGateway that will serve a service, and updates one beside other writers."""
+"""A service's LLMGateway, and the aliases that `deploy` gives it, whose record tells them from hand edits."""
 
+import json
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Final
+from typing import Any, Final
 
+from noctaya_api._shared.gateway.aliases import Targets, parse_aliases
 from noctaya_api.v1alpha1 import LLMGateway
 from pydantic import ValidationError
 
@@ -17,11 +19,11 @@ from noctaya_cli.cluster.access import (
     Reader,
     gateways_path,
 )
-from noctaya_cli.deploy.aliases import alias_patch, aliases_of, recorded_aliases
-from noctaya_cli.deploy.ownership import is_ours
+from noctaya_cli.deploy.ownership import ANNOTATION, is_ours
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.planner.manifests import DRAIN, hub_aliases, object_manifest
 from noctaya_cli.planner.spec import ModelSpec
+from noctaya_cli.planner.target import value_at
 from noctaya_cli.views.objects import Object
 from noctaya_cli.views.service_view import view_of
 
@@ -116,3 +118,50 @@ def gateway_manifest(name: str, namespace: str) -> Object:
     """Make a new LLMGateway. Without a selector it would take over every service of the namespace."""
     fields = {"serviceSelector": {"matchLabels": {GATEWAY_LABEL: name}}, "drainTimeout": DRAIN}
     return object_manifest("LLMGateway", name, namespace, fields)
+
+
+def aliases_of(gateway: Object) -> Targets:
+    """The valid aliases of an LLMGateway."""
+    return parse_aliases(value_at(gateway, "spec.aliases", dict[str, Any]())).targets
+
+
+def recorded_aliases(gateway: Object) -> Targets:
+    """The aliases that a models file last asked for."""
+    try:
+        return parse_aliases(json.loads(gateway["metadata"]["annotations"][ANNOTATION])["aliases"]).targets
+    except (AttributeError, KeyError, TypeError, ValueError, RecursionError):
+        return {}
+
+
+def merge_aliases(gateway: Object, wanted: Targets) -> tuple[Targets, list[str]]:
+    """The gateway's aliases with the file's changes, and those in which a hand edit overrules the file."""
+    before, merged, edited = recorded_aliases(gateway), dict(aliases_of(gateway)), []
+    for alias in {**before, **wanted}:
+        if merged.get(alias) not in (before.get(alias), wanted.get(alias)):
+            edited.append(alias)
+        elif alias in wanted:
+            merged[alias] = wanted[alias]
+        else:
+            merged.pop(alias, None)
+    return merged, edited
+
+
+def alias_patch(gateway: Object, aliases: Targets, record: Targets) -> tuple[Object, list[str]]:
+    """The merge patch that leads to these aliases and this record, and a line for each changed alias."""
+    now, patch = aliases_of(gateway), dict[str, Any]()
+    changed = {
+        alias: aliases.get(alias, ()) for alias in {**now, **aliases} if now.get(alias) != aliases.get(alias)
+    }
+    if changed:
+        patch["spec"] = {"aliases": alias_values(changed)}
+    if record != recorded_aliases(gateway):
+        patch["metadata"] = {"annotations": {ANNOTATION: json.dumps({"aliases": alias_values(record)})}}
+    return patch, [
+        f"alias {alias} leads to {', '.join(targets)}" if targets else f"removed alias {alias}"
+        for alias, targets in changed.items()
+    ]
+
+
+def alias_values(aliases: Targets) -> dict[str, str | list[str] | None]:
+    """The aliases as `spec.aliases` has them. None, for one without targets, removes it in a patch."""
+    return {alias: each[0] if len(each) == 1 else list(each) or None for alias, each in aliases.items()}

@@ -118,7 +118,7 @@ def annotations_of(obj: Object) -> dict[str, str]:
 
 def is_ours(obj: Object) -> bool:
     """Whether `deploy` made this runtime, gateway or Secret."""
-    return ((obj.get("metadata") or {}).get("labels") or {}).get(LABEL) == CREATOR
+    return value_at(obj, "metadata.labels", Object()).get(LABEL) == CREATOR
 
 
 def marked(obj: Object, spec: ModelSpec, *, embeds: bool) -> Object:

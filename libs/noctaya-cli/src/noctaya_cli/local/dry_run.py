@@ -8,13 +8,12 @@ from typing import Any
 from noctaya_api.manifests import ManifestError, Manifests, load_manifests
 from noctaya_api.v1alpha1.base import KubeModel
 
-from noctaya_cli.local.given.lineup import without
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.loading import check_standby_applies, plan_run, start_warnings, volumes_of
 from noctaya_cli.local.sharing import describe_sharing, sleep_warning
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.naming import unique_name
-from noctaya_cli.planner.manifests import yaml_text
+from noctaya_cli.planner.manifests import without_services, yaml_text
 from noctaya_cli.planner.planning import PlannedModel
 
 
@@ -44,7 +43,7 @@ def dry_run(options: RunOptions, *, path: str) -> DryRun:
     claims = [f"{name}={folder}" for model in options.models for name, folder in volumes_of(model).items()]
     words = [f"--volume {shlex.quote(claim)}" for claim in claims]
     if options.models_file is not None:
-        aliases = without(options.aliases, options.left_out).items()
+        aliases = without_services(options.aliases, options.left_out).items()
         words += (f"--alias {shlex.quote(alias + '=' + ','.join(targets))}" for alias, targets in aliases)
         words += [f"--api-key-file {shlex.quote(str(options.key_file))}"] if options.key_file else []
     if words:

@@ -18,11 +18,10 @@ from noctaya_cli.models.nodes import Pool, vendor_of
 from noctaya_cli.models.on_disk.ollama_links import parse_lines
 from noctaya_cli.models.refusal import Cause, Refusal, smaller_quantisation
 from noctaya_cli.planner.arguments import check_arguments, divide_arguments
-from noctaya_cli.planner.engines import find_engines, nodes_left
+from noctaya_cli.planner.engines import find_engines, nodes_left, taint_advice
 from noctaya_cli.planner.families import either
-from noctaya_cli.planner.node_access import taint_advice
 from noctaya_cli.planner.notes import hardware_text
-from noctaya_cli.planner.placement import Placement, placements, room_order
+from noctaya_cli.planner.placement import Placement, place, placements, room_order
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.standby import awake_share
 from noctaya_cli.planner.target import DRA_DEVICES, Engine, Target
@@ -53,19 +52,21 @@ def choose_placement(
     if target.is_machine or spec.from_file:
         own, withheld = divide_arguments(spec.engine_args, model, FAMILIES[family], tasks=tasks)
         spec = replace(spec, engine_args=own)
-    if target.is_machine:
-        check_arguments(spec, FAMILIES[family])
-        best = _first_that_fits(spec, models, target)
-    else:
-        best = _best_on_cluster(spec, models, target, former)
+    best = (
+        _first_that_fits(spec, models, target)
+        if target.is_machine
+        else _best_on_cluster(spec, models, target, former)
+    )
     text = f"it does not get {' '.join(withheld)}, as its task is to {model.task}"
     return replace(best, notes=(*best.notes, note("withheld", text))) if withheld else best
 
 
 def _first_that_fits(spec: ModelSpec, models: Mapping[Family, Model], target: Target) -> Placement:
     """A machine has one pool, so the order of its engines decides. A refusal is that of the first engine."""
-    refused: dict[str, Refusal] = {}
-    for each in placements(spec, models, find_engines(spec, target, list(models)), target):
+    check_arguments(spec, FAMILIES[next(iter(models))])
+    engines, refused = {each.family: each for each in target.engines}, dict[str, Refusal]()
+    for family, model in models.items():
+        each = place(spec, model, engines[family], target.pools[0], target)
         if isinstance(each.result, Refusal):
             refused[target.name_of(each.family)] = each.result
             continue

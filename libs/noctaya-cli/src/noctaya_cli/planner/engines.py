@@ -1,10 +1,10 @@
-"""The engines that could serve a model, each with its pools: those that a target has, and new runtimes."""
+"""The engines that could serve a model, existing or new, and what their Pods need to reach accelerators."""
 
 import re
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
-from typing import Final
+from typing import Any, Final
 
 from noctaya_api import names
 from noctaya_api._shared.engine.description import Build
@@ -20,18 +20,25 @@ from noctaya_cli.manifests.runtimes import health_of, installed_runtime, runtime
 from noctaya_cli.models.builds import build_problems, usable_cards
 from noctaya_cli.models.devices.labels import INSTANCE_TYPE, NVIDIA_GPU
 from noctaya_cli.models.errors import OptionError
-from noctaya_cli.models.nodes import VOLCANO_GPU, Accelerator, Pool, vendor_of
+from noctaya_cli.models.nodes import HOSTNAME, VOLCANO_GPU, Accelerator, Pool, tolerates, vendor_of
 from noctaya_cli.planner.arguments import without
 from noctaya_cli.planner.families import either
-from noctaya_cli.planner.node_access import access_notes, meets_options, runtime_class, tolerations
-from noctaya_cli.planner.spec import ModelSpec, short_digest
-from noctaya_cli.planner.target import START_SECONDS, Engine, Object, Target, image_engine
+from noctaya_cli.planner.spec import NO_RUNTIME_CLASS, ModelSpec, parse_toleration, short_digest
+from noctaya_cli.planner.target import START_SECONDS, Engine, Object, Target, image_engine, value_at
 from noctaya_cli.shipped import shipped
 from noctaya_cli.text.notes import note, warning
 
 ENV_LABEL: Final = f"{names.GROUP}/deployed-env"
 """On a runtime with a model's own variables: their digest, so that no other model gets them."""
 MAX_ASSUMED_DEVICES: Final = 8
+NVIDIA_CLASS: Final = "nvidia"
+_GPU_TAINT: Final = re.compile(r"(nvidia|amd)\.com/.*|sku=gpu")
+"""Taints that only keep Pods without accelerators away. Others reserve a node for a purpose."""
+_AKS_LABEL: Final = "kubernetes.azure.com/cluster"
+_AKS_TAINT: Final = {"key": "sku", "value": "gpu"}
+"""What Azure's guide puts on a GPU pool."""
+_STATE_TAINT: Final = re.compile(r"node\.(cloudprovider\.)?kubernetes\.io/.*|ToBeDeleted.*|karpenter\.sh/.*")
+"""Taints of a node that is starting, failing or leaving, which no Pod should tolerate."""
 
 
 def installed_engine(family: Family, build: Build, pool: Pool, environment: Collection[str]) -> Engine:
@@ -57,9 +64,7 @@ def installed_engine(family: Family, build: Build, pool: Pool, environment: Coll
 
 
 def find_engines(spec: ModelSpec, target: Target, families: Sequence[Family]) -> list[Engine]:
-    """List the target's engines of these families, and those that could be made. Raises OptionError."""
-    if target.is_machine:
-        return [engine for family in families for engine in target.engines if engine.family is family]
+    """List a cluster's engines of these families, and those that could be made. Raises OptionError."""
     if spec.runtime:
         engines = [_with_pools(_named_engine(spec, target, families), target, lenient=True)]
     else:
@@ -327,3 +332,120 @@ def _accelerator_spec(accelerator: Accelerator) -> Object:
         "scheduler": {"name": "volcano"} if accelerator.resource == VOLCANO_GPU else {},
     }
     return {name: value for name, value in fields.items() if value}
+
+
+def tolerations(
+    spec: ModelSpec, target: Target, resource: str, nodes: Sequence[Pool]
+) -> list[dict[str, str]]:
+    """Those of a new runtime: for the GPU taints of its nodes, or the usual ones of an empty pool."""
+    taints = [taint for node in nodes for taint in node.taints]
+    if resource and target.pools and not nodes:
+        taints = [{"key": resource.removesuffix(".shared")}]
+        taints += [_AKS_TAINT] if any(_AKS_LABEL in node.labels for node in target.pools) else []
+    keys = {str(taint.get("key")) for taint in taints if _GPU_TAINT.fullmatch(_taint_text(taint))}
+    usual = [{"key": key, "operator": "Exists"} for key in sorted(keys)]
+    return usual + [each for each in _asked_tolerations(spec) if each not in usual]
+
+
+def runtime_class(spec: ModelSpec, target: Target, resource: str, nodes: Sequence[Pool]) -> str:
+    """That of a new runtime; empty for the nodes' default."""
+    if spec.runtime_class:
+        return "" if spec.runtime_class == NO_RUNTIME_CLASS else spec.runtime_class
+    if not _needs_class(resource, nodes or target.pools):
+        return ""
+    if target.runtime_classes is None:  # k3s makes this class itself
+        return NVIDIA_CLASS if any(node.distribution == "k3s" for node in nodes or target.pools) else ""
+    return NVIDIA_CLASS if NVIDIA_CLASS in target.runtime_classes else ""
+
+
+def meets_options(runtime: InferenceRuntime, spec: ModelSpec) -> bool:
+    """Whether a runtime has what --toleration and --runtime-class ask for."""
+    own = [each.manifest() for each in runtime.spec.accelerator.tolerations]
+    return spec.runtime_class in {"", _class_of(runtime) or NO_RUNTIME_CLASS} and all(
+        any(tolerates(each, asked) for each in own) for asked in _asked_tolerations(spec)
+    )
+
+
+def access_notes(engine: Engine, spec: ModelSpec, target: Target) -> Iterator[str]:
+    """Say what may keep an engine's Pods from their accelerators."""
+    runtime, resource, new = engine.runtime, engine.resource, engine.manifest is not None
+    nodes = () if engine.assumed else engine.pools
+    if not resource:
+        yield from taint_advice(spec, target) if spec.accelerators != 0 else ()
+        return
+
+    def remedy(option: str, field: str) -> str:
+        return f"set the runtime's spec.{field}" if spec.runtime else f"give {option}"
+
+    own = runtime.spec.accelerator
+    if new and (host := own.node_selector.get(HOSTNAME)):
+        yield (
+            f"no label marks the nodes with {resource}, so the new runtime keeps downloads and engines on "
+            f"{host}; to use others, change its spec.accelerator.nodeSelector"
+        )
+    if own.device_class_name and not own.node_selector and len(nodes) < len(target.pools):
+        yield (
+            f"the weights may be downloaded to a node without {resource}; if the model doesn't start, set "
+            f"spec.accelerator.nodeSelector of the runtime {runtime.name}"
+        )
+    if not nodes:
+        yield from (advice := list(taint_advice(spec, target)))
+        if not (advice or spec.toleration):
+            keys = " and ".join(each.key or "any" for each in runtime.spec.accelerator.tolerations)
+            yield (
+                f"the runtime {runtime.name} tolerates {f'the taint {keys}' if keys else 'no taint'}; if the "
+                f"GPU nodes have another, {remedy('--toleration KEY=VALUE', 'accelerator.tolerations')}"
+            )
+    if spec.runtime_class or not (needy := _needs_class(resource, nodes or target.pools)):
+        return
+    if not _class_of(runtime):
+        missing = target.runtime_classes is not None and NVIDIA_CLASS not in target.runtime_classes
+        yield (
+            f"the runtime {runtime.name} names no runtime class, and on {needy} an engine then sees no GPU "
+            "unless NVIDIA's container runtime is the default; if it isn't, "
+            f"{f'create the RuntimeClass {NVIDIA_CLASS} and ' if missing else ''}"
+            f"{remedy(f'--runtime-class {NVIDIA_CLASS}', 'podTemplate.spec.runtimeClassName')}"
+        )
+    elif new:
+        yield (
+            f"on {needy} the new runtime gets the runtime class {NVIDIA_CLASS}; if the operator has "
+            f"podTemplates.allow=none, give --runtime-class {NO_RUNTIME_CLASS}"
+        )
+        if not runtime.spec.accelerator.node_selector and len(nodes) < len(target.pools):
+            yield (
+                "the download has that class too, and no label keeps it on a GPU node; if it doesn't start, "
+                "set the runtime's spec.accelerator.nodeSelector"
+            )
+
+
+def taint_advice(spec: ModelSpec, target: Target) -> Iterator[str]:
+    """The options that would open the first node whose accelerators are reserved by a taint."""
+    for node in target.pools:
+        resource = next(filter(vendor_of, node.accelerators), "")
+        keys = node.untolerated(tolerations(spec, target, resource, [node]))
+        if resource and keys and not spec.runtime and not any(map(_STATE_TAINT.fullmatch, keys)):
+            taints = dict.fromkeys(_taint_text(taint) for taint in node.taints if taint.get("key") in keys)
+            options = " ".join(f"--toleration {taint}" for taint in taints)
+            yield f"a taint reserves the {resource} of node {node.name}; to use it, give {options}"
+            return
+
+
+def _needs_class(resource: str, nodes: Sequence[Pool]) -> str:
+    """The distribution of nodes whose default container runtime gives no access to NVIDIA's GPUs."""
+    # The devices of a DeviceClass, whose name has no slash, reach any container runtime through CDI.
+    if vendor_of(resource) is not Vendor.NVIDIA or "/" not in resource:
+        return ""
+    return next((node.distribution for node in nodes if node.needs_nvidia_class), "")
+
+
+def _class_of(runtime: InferenceRuntime) -> str:
+    template = runtime.spec.model_dump(mode="json", by_alias=True).get("podTemplate") or {}
+    return value_at(template, "spec.runtimeClassName", "")
+
+
+def _asked_tolerations(spec: ModelSpec) -> list[dict[str, str]]:
+    return [parse_toleration(text) for text in spec.toleration.split(",") if text]
+
+
+def _taint_text(taint: Mapping[str, Any]) -> str:
+    return f"{taint.get('key')}={taint['value']}" if taint.get("value") else str(taint.get("key"))

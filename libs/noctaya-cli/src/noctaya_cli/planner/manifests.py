@@ -1,7 +1,7 @@
 """The LLMService and the InferenceRuntime of a placed model, and the names that lead to it."""
 
 import math
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any, Final
@@ -9,7 +9,7 @@ from typing import Any, Final
 import yaml
 from noctaya_api import names
 from noctaya_api._shared.engine.description import Launch, Model
-from noctaya_api._shared.gateway.aliases import is_model_name
+from noctaya_api._shared.gateway.aliases import Targets, is_model_name
 from noctaya_api.duration import parse_duration
 from noctaya_api.engine.families import NAME_FLAG
 from noctaya_api.model_source import ModelSourceError, parse_model_source
@@ -73,7 +73,6 @@ def service_manifest(
     tasks = placement.traits.settings(placement.line).tasks
     is_certain = model.task_is_certain and placement.engine.takes_flags and tasks <= {model.task}
     task = model.task if is_certain or (spec.task and model.task_is_certain) else None
-    name_args = [] if target.is_machine else _name_args(spec, placement, stored)
     scaling: Object = {"activationTimeout": f"{START_SECONDS}s", **idle_times(spec, target)}
     cache: Object = {"prewarm": spec.files.source is not None}
     if target.is_machine:
@@ -82,11 +81,11 @@ def service_manifest(
         # Pulling the image of an engine for accelerators takes most of a first start.
         minutes = (20 if placement.count else 10) + load_minutes(model)
         scaling = {"min": 0, "max": 1, **scaling, "activationTimeout": f"{minutes}m", "drainTimeout": DRAIN}
-        resources = _pod_resources(placement)
+        resources, arguments = _pod_resources(placement), [*_name_args(spec, placement, stored), *arguments]
         cache = _given(size=_cache_size(placement), storageClassName=storage_class(spec, target), **cache)
     fields = _given(
         model=_given(source=_source(spec), task=str(task or "")),
-        runtime=_given(name=runtime, argsOverride=[*launch.args, *name_args, *arguments]),
+        runtime=_given(name=runtime, argsOverride=[*launch.args, *arguments]),
         resources=resources,
         scaling=scaling | _given(standby=spec.standby, priority=spec.priority),
         cache=cache,
@@ -142,6 +141,12 @@ def hub_aliases(uris: Mapping[str, str]) -> dict[str, tuple[str, ...]]:
                 alias: (service,) for alias in own[rank] if alias not in uris and alias not in aliases
             }
     return aliases
+
+
+def without_services(aliases: Targets, services: Container[str]) -> dict[str, tuple[str, ...]]:
+    """Take these services out of the aliases, and drop each alias that leads to no other."""
+    rest = {alias: tuple(each for each in old if each not in services) for alias, old in aliases.items()}
+    return {alias: targets for alias, targets in rest.items() if targets}
 
 
 def token_secret_name(service: str) -> str:

@@ -27,24 +27,18 @@ _PURPOSES: Final[Mapping[Task | None, str]] = {
 }
 
 
-def model_notes(placement: Placement, launch: Launch, service: Object, target: Target) -> Iterator[Note]:
-    """Say what was chosen for a model, and what its files, its engine and its fit leave in doubt."""
-    if target.is_machine:
-        yield note("engine", _machine_text(placement, launch, target))
-        choices = fit_rows(placement.fit)
-    else:
-        choices = _cluster_choices(placement, launch, service["spec"])
-    yield from (Note(Level.CHOICE, code, text) for code, text in choices.items())
-    # On a machine, the download reports what the listing has noted.
-    yield from (note("model", text) for text in placement.spec.files.listing.notes if not target.is_machine)
-    yield from placement.notes
-    yield from (note("model", text) for text in launch.notes)
-    yield from placement.engine.notes
-    yield from (warning("fit", text) for text in placement.fit.warnings)
+def machine_notes(placement: Placement, launch: Launch, target: Target) -> Iterator[Note]:
+    """Say what was chosen for a model on this machine. The download reports what the listing has noted."""
+    yield note("engine", _machine_text(placement, launch, target))
+    yield from _fit_notes(placement, launch, fit_rows(placement.fit))
 
 
-def cluster_notes(placement: Placement, launch: Launch, target: Target, former: str) -> Iterator[Note]:
-    """Say what was assumed or not checked on a cluster. `former` names the service's runtime until now."""
+def cluster_notes(
+    placement: Placement, launch: Launch, service: Object, target: Target, former: str
+) -> Iterator[Note]:
+    """Say what was chosen, assumed or not checked. `former` names the service's runtime until now."""
+    yield from _fit_notes(placement, launch, _cluster_choices(placement, launch, service["spec"]))
+    yield from (note("model", text) for text in placement.spec.files.listing.notes)
     engine, runtime, pool = placement.engine, placement.engine.runtime, placement.pool
     for name, value in () if engine.manifest else launch.env.items():
         yield note("variable", f"the runtime {runtime.name} lacks {name}={value}, which the model may need")
@@ -133,6 +127,15 @@ def hardware_text(placement: Placement) -> str:
     part = layout.available / placement.count / whole if layout else 1
     counted = f"{part:.0%} of {size_text(whole)}, by {source}{shared}"
     return f"{placement.count} x {device.product or device.resource} ({counted})"
+
+
+def _fit_notes(placement: Placement, launch: Launch, choices: Mapping[str, str]) -> Iterator[Note]:
+    """List the choices, and what the model's files, its engine and its fit leave in doubt."""
+    yield from (Note(Level.CHOICE, code, text) for code, text in choices.items())
+    yield from placement.notes
+    yield from (note("model", text) for text in launch.notes)
+    yield from placement.engine.notes
+    yield from (warning("fit", text) for text in placement.fit.warnings)
 
 
 def _machine_text(placement: Placement, launch: Launch, target: Target) -> str:

@@ -132,17 +132,15 @@ class Placement:
 def placements(
     spec: ModelSpec, models: Mapping[Family, Model], engines: Sequence[Engine], target: Target
 ) -> Iterator[Placement]:
-    """Try each way to run a model. CPUs count only if they were asked for or no engine has accelerators."""
-    if not target.is_machine:
-        on_cpus = spec.accelerators == 0 or not (spec.accelerators or any(each.resource for each in engines))
-        engines = [each for each in engines if bool(each.resource) != on_cpus]
-        # Only the best family gets a new runtime: less is known about the limits of the others.
-        new = {each.family for each in engines if each.manifest}
-        best = next((family for family in models if family in new), None)
-        engines = [each for each in engines if not each.manifest or each.family is best]
-    for engine in engines:
+    """Try each way to run a model on a cluster. CPUs count if they were asked for or there is no other."""
+    on_cpus = spec.accelerators == 0 or not (spec.accelerators or any(each.resource for each in engines))
+    engines = [each for each in engines if bool(each.resource) != on_cpus]
+    # Only the best family gets a new runtime: less is known about the limits of the others.
+    new = {each.family for each in engines if each.manifest}
+    best = next((family for family in models if family in new), None)
+    for engine in (each for each in engines if not each.manifest or each.family is best):
         model = models.get(engine.family) or next(iter(models.values()))
-        if engine.resource and not target.is_machine:
+        if engine.resource:
             yield from _for_each_count(spec, model, engine, target)
         else:
             # The scheduler finds a node with the RAM that the Pod requests, so the largest one decides.
@@ -241,13 +239,11 @@ def beside_sleepers(placement: Placement, target: Target, others: int) -> tuple[
 
 
 def _why_no_standby(placement: Placement, target: Target) -> str:
-    """Say what rules standby out on this machine, whatever the model's size; empty if nothing does."""
-    if not target.is_machine:
-        return ""  # a cluster has no such placement, since it refuses the model instead
+    """Say what rules standby out, whatever the model's size; empty if nothing does."""
     if not memory_flag(placement.family):
         return f"{target.name_of(placement.family)} can't sleep in host memory; vllm and sglang can"
     needed = standby.resident_memory(placement.sleeping_weights, on_cpu=False)
-    if placement.accelerator and needed > (budget := int(standby.HOST_SHARE * placement.pool.memory)):
+    if placement.accelerator and 0 < (budget := int(standby.HOST_SHARE * placement.pool.memory)) < needed:
         return f"it would sleep in {size_text(needed)} of host memory, and there are {size_text(budget)}"
     return ""
 

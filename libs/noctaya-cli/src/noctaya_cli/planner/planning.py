@@ -18,7 +18,7 @@ from noctaya_cli.planner.families import choose_families
 from noctaya_cli.planner.manifests import runtime_manifest_for, service_manifest
 from noctaya_cli.planner.notes import (
     cluster_notes,
-    model_notes,
+    machine_notes,
     no_standby,
     not_resized,
     recovery_notes,
@@ -225,7 +225,6 @@ def _write(
         name = f"{name[:54]}-{short_digest(new, 6)}"
         new = new | {"metadata": new["metadata"] | {"name": name}}
     manifest = service_manifest(spec, placement, launch, target, runtime=name, stored=stored)
-    notes = list(model_notes(placement, launch, manifest, target))
     try:
         service = LLMService.model_validate(manifest)
         runtime = (
@@ -235,9 +234,12 @@ def _write(
         )
     except ValidationError as error:
         raise OptionError(f"its settings can't be used: {error.errors()[0]['msg']}") from None
-    checked = list(_check(spec, service, runtime, placement, target))
-    if not target.is_machine:
-        notes += cluster_notes(placement, launch, target, _runtime_of(stored))
+    if target.is_machine:
+        _check_for_machine(service, runtime)
+        notes = list(machine_notes(placement, launch, target))
+    else:
+        checked = list(_check_for_cluster(service, runtime, placement))
+        notes = list(cluster_notes(placement, launch, manifest, target, _runtime_of(stored)))
         notes += (*recovery_notes(manifest, runtime), *checked, *spec.notes)
         if not target.has_old_crds and _keeps_kernels(service, placement, stored):
             manifest["spec"]["cache"]["kernels"] = True
@@ -254,27 +256,34 @@ def _write(
     )
 
 
-def _check(
-    spec: ModelSpec, service: LLMService, runtime: InferenceRuntime, placement: Placement, target: Target
-) -> Iterator[Note]:
-    """Refuse what `noctaya validate` would, and note its warnings. A run gives those itself."""
-    local = target.is_machine
-    problems = standby_problems(service, runtime, local=local)
-    if problems and local:
+def _check_for_machine(service: LLMService, runtime: InferenceRuntime) -> None:
+    """Refuse what a run would. The run gives the warnings itself."""
+    if problems := standby_problems(service, runtime, local=True):
         raise NoStandby("; ".join(f"{each.field}: {each.message}" for each in problems))
     try:
-        storage = cluster_storage(service, runtime, resolve_source(service))
-        engine = resolve_engine(service, runtime, storage, local=local)
+        resolve_engine(
+            service, runtime, cluster_storage(service, runtime, resolve_source(service)), local=True
+        )
     except PlanError as error:
-        raise OptionError(error.message if local else str(error)) from error
-    if problems:
+        raise OptionError(error.message) from error
+
+
+def _check_for_cluster(
+    service: LLMService, runtime: InferenceRuntime, placement: Placement
+) -> Iterator[Note]:
+    """Refuse what `noctaya validate` would, and note its warnings."""
+    try:
+        engine = resolve_engine(service, runtime, cluster_storage(service, runtime, resolve_source(service)))
+    except PlanError as error:
+        raise OptionError(str(error)) from error
+    if problems := standby_problems(service, runtime, local=False):
         owners = {True: f"the runtime {runtime.name}", False: "the service"}
         lines = (f"  {each.field} of {owners[each.of_runtime]}: {each.message}" for each in problems)
         raise OptionError(
-            "\n".join((f"{spec.option('standby')} can't work like this; nothing was created", *lines))
+            "\n".join(
+                (f"{placement.spec.option('standby')} can't work like this; nothing was created", *lines)
+            )
         )
-    if local:
-        return
     yield from (note("mistake", text) for text in likely_mistakes(service, runtime, engine))
     yield from (note("standby", text) for text in standby_notes(service, runtime, local=False))
     if (drain := engine.drain) is None:

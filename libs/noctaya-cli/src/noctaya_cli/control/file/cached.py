@@ -3,11 +3,9 @@
 from collections.abc import Iterable
 from contextlib import suppress
 
-from noctaya_api.model_source import ModelSourceError, parse_model_source
-
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.reading import ModelsFile
-from noctaya_cli.models.on_disk.sources import resolve_source
+from noctaya_cli.models.on_disk.sources import canonical_uri, resolve_source
 from noctaya_cli.models.weights_cache import Entry
 
 
@@ -17,18 +15,11 @@ def entries_of(file: ModelsFile, entries: Iterable[Entry]) -> list[Entry]:
     for entry in file.entries:
         with suppress(OptionError):
             sources |= {each.label for each in resolve_source(entry.source, file.path.absolute().parent)}
-    named = set(map(_canonical, sources))
-    return [entry for entry in entries if not named.isdisjoint(map(_canonical, _readings(entry.source)))]
+    named = set(map(canonical_uri, sources))
+    return [entry for entry in entries if not named.isdisjoint(map(canonical_uri, _readings(entry.source)))]
 
 
 def _readings(source: str) -> list[str]:
     """Return an entry's source with and without a remark in brackets, which a file's name may have too."""
     parts = source.split(" (")
     return [" (".join(parts[:count]) for count in range(1, len(parts) + 1)]
-
-
-def _canonical(source: str) -> str:
-    try:
-        return parse_model_source(source).canonical_uri
-    except ModelSourceError:
-        return source

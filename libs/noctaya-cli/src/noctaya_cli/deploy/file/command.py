@@ -15,12 +15,10 @@ from noctaya_cli.cluster.access import Cluster, NotAllowed, NotThere, services_p
 from noctaya_cli.cluster.doctor.platform_checks import condition
 from noctaya_cli.cluster.keys import secret_of
 from noctaya_cli.deploy import command
-from noctaya_cli.deploy.applying import apply_plan
+from noctaya_cli.deploy.applying import apply_plan, free_name, remove_service, weights_on_deletion
 from noctaya_cli.deploy.file import gateway
-from noctaya_cli.deploy.file.planning import FilePlan, plan_file
-from noctaya_cli.deploy.file.requests import FileRequest
+from noctaya_cli.deploy.file.planning import FilePlan, FileRequest, plan_file
 from noctaya_cli.deploy.following import WaitTimeout, open_warning
-from noctaya_cli.deploy.removal import free_name, remove_service, weights_on_deletion
 from noctaya_cli.deploy.target import read_target
 from noctaya_cli.models.errors import OptionError
 from noctaya_cli.planner.manifests import yaml_text

@@ -6,14 +6,20 @@ from noctaya_api._shared.gateway.aliases import Targets
 
 from noctaya_cli.cluster.access import Cluster, gateways_path
 from noctaya_cli.cluster.keys import deploy_keys, secret_of
-from noctaya_cli.deploy.aliases import alias_patch, merge_aliases, recorded_aliases, without_services
-from noctaya_cli.deploy.file.planning import FilePlan
-from noctaya_cli.deploy.file.requests import FileRequest
-from noctaya_cli.deploy.gateways import final_gateway, gateway_labels, gateway_manifest, update_gateway
+from noctaya_cli.deploy.file.planning import FilePlan, FileRequest
+from noctaya_cli.deploy.gateways import (
+    alias_patch,
+    final_gateway,
+    gateway_labels,
+    gateway_manifest,
+    merge_aliases,
+    recorded_aliases,
+    update_gateway,
+)
 from noctaya_cli.deploy.lookup import find
 from noctaya_cli.deploy.ownership import CREATOR, LABEL, essentials, is_ours
 from noctaya_cli.models.errors import OptionError
-from noctaya_cli.planner.manifests import hub_aliases
+from noctaya_cli.planner.manifests import hub_aliases, without_services
 from noctaya_cli.planner.target import value_at
 from noctaya_cli.views.objects import Object
 

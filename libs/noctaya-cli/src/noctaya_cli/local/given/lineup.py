@@ -19,7 +19,7 @@ from noctaya_cli.models.errors import ModelUnavailable, OptionError
 from noctaya_cli.models.file.reading import Entry, ModelsFile, read_models_file, settings_here
 from noctaya_cli.models.lookups import Lookups
 from noctaya_cli.models.on_disk.sources import EntryModels, Located
-from noctaya_cli.planner.manifests import hub_names
+from noctaya_cli.planner.manifests import hub_names, without_services
 from noctaya_cli.planner.planning import Plan
 from noctaya_cli.planner.spec import ModelSpec, entry_spec
 
@@ -132,7 +132,7 @@ class Lineup:
         lineup = replace(self, plan=result, left_out=left_out)
         if self.file is None:
             return replace(
-                lineup, aliases=without(self.asked.aliases, left_out.keys() - result.models.keys())
+                lineup, aliases=without_services(self.asked.aliases, left_out.keys() - result.models.keys())
             )
         known = {*result.models, *left_out, *(each.name for each in self.written.services)}
         return lineup._with_aliases(self.file, known)
@@ -214,7 +214,7 @@ class Lineup:
         # The names of an absent model stay its own, or a pattern would lead them to another.
         file_names = {model.alias: (name,) for name, (_, model) in self.sources.items() if model.alias}
         aliases = self._unused_hub_names() | file_names | aliases
-        aliases |= without(aliases, left_out.keys() - models.keys())
+        aliases |= without_services(aliases, left_out.keys() - models.keys())
         return replace(self, left_out=left_out, aliases=aliases, origins=origins)
 
     def _unused_hub_names(self) -> dict[str, tuple[str, ...]]:
@@ -241,12 +241,3 @@ def with_named_files(spec: ModelSpec) -> ModelSpec:
     config = config_arguments(spec.engine_args)
     companions = read_companions(CommandLine((*(config or ()), *spec.engine_args), spec.env))
     return replace(spec, config_args=config, companions=companions)
-
-
-def without(aliases: Targets, absent: Collection[str]) -> Targets:
-    """Return the aliases without these services, and without those that lead to no other."""
-    return {
-        alias: rest
-        for alias, targets in aliases.items()
-        if (rest := tuple(target for target in targets if target not in absent))
-    }

@@ -54,6 +54,14 @@ class Located:
     """The name of such a model's file, if its service can't have that name and no other model wants it."""
 
 
+def canonical_uri(source: str) -> str:
+    """Spell a hub's or a bucket's URI in one way. Any other source stays as it is."""
+    try:
+        return parse_model_source(source).canonical_uri
+    except ModelSourceError:
+        return source
+
+
 def resolve_source(text: str, base: Path | None = None) -> list[Located]:
     """The models of a source, at least one; a relative path begins at `base`. Raises OptionError."""
     if not text or "\0" in text:
