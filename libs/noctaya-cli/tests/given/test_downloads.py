@@ -84,11 +84,8 @@ async def test_a_gated_model_says_what_to_do_and_takes_either_token(
 ) -> None:
     host.install("vllm")
     said = host.refusal("hf://org/gated")
-    assert ("set HF_TOKEN" in said, "Secret" in said, said.endswith("/settings/tokens")) == (
-        True,
-        False,
-        True,
-    )
+    assert said.startswith("hf://org/gated: the model is gated")
+    assert ("set HF_TOKEN" in said, "Secret" in said) == (True, False)
     login = host.write("huggingface/token", b"hf_right")
     download = download_of(host, "hf://org/gated")
     login.write_text("hf_expired")

@@ -152,7 +152,7 @@ class HuggingFace:
         if status in _LATER or status >= 500:
             return Retryable(text, after=asked_pause(headers))
         if isinstance(error, GatedRepoError):
-            return NotAuthorised(f"{text}; {self.access_advice()}")
+            return NotAuthorised(f"{self.access_advice()}; {text}")
         if status in {401, 403}:
             return NotAuthorised(f"{text}; {self._listing_advice(status)}")
         if isinstance(error, RevisionNotFoundError):

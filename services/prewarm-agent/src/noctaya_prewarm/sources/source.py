@@ -40,7 +40,8 @@ def denial(source: Source, denied: Denied) -> NotAuthorised:
     """The error for a listed file that is refused, with the source's own advice where it has one."""
     if not isinstance(source, ModelHub):
         return denied.problem
-    return NotAuthorised(f"{str(denied).removesuffix(f'; {REMEDY}')}; {source.access_advice()}")
+    # The advice comes first, since a reader would miss it behind the file's long URL.
+    return NotAuthorised(f"{source.access_advice()}; {str(denied).removesuffix(f'; {REMEDY}')}")
 
 
 def parse_source(uri: str, settings: AgentSettings) -> ModelSource:
