@@ -137,8 +137,8 @@ def test_a_second_run_brings_back_a_deleted_secret(api: Store, deploy: Deploy) -
 def test_a_cache_that_other_options_would_change_is_said_to_stay(api: Store, deploy: Deploy) -> None:
     api.collections["/apis/storage.k8s.io/v1/storageclasses"].append({"metadata": {"name": "fast"}})
     deploy()
-    assert "the cache stays" not in deploy("--context-length=8192").stdout
-    assert "without storageClassName fast" in deploy("--storage-class=fast").stdout
+    assert "an existing cache" not in deploy("--context-length=8192").stdout
+    assert "does not get storageClassName fast" in deploy("--storage-class=fast").stdout
     assert "storageClassName" not in api.objects[SERVICE]["spec"]["cache"]
 
 
@@ -240,5 +240,5 @@ def test_following_shows_the_download_and_outlasts_a_short_failure() -> None:
         followed(running, failed, timeout=2 * FAILURE_GRACE)
     with pytest.raises(ClusterError, match="no answer"):
         followed(running, UNREACHABLE)
-    with pytest.raises(WaitTimeout, match="goes on: downloading 25%"):
+    with pytest.raises(WaitTimeout, match="keeps trying: downloading 25%"):
         followed(running, timeout=60)

@@ -34,7 +34,7 @@ def test_keys_come_first_and_stay_and_a_second_run_writes_nothing(api: Store, ap
     assert specs(api)["chat"]["cache"]["kernels"]
     api.writes.clear()
     assert "unchanged: chat, coder" in apply(text + KEYS).stdout
-    assert "still asks for those of the Secret models-keys" in apply(text, "--prune").stdout
+    assert "still asks for the keys in the Secret models-keys" in apply(text, "--prune").stdout
     assert api.writes == []
 
 
