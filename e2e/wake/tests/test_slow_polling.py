@@ -7,7 +7,7 @@ import pytest
 from noctaya_api import names
 from noctaya_apiserver.nodes import now
 from noctaya_kit import Object, until
-from noctaya_operator.decide.slow_polling import SLOW_POLLING_SECONDS
+from noctaya_operator.decide.autoscaling import SLOW_POLLING_SECONDS
 from noctaya_wake import Fleet, container
 
 SCALED = "keda.sh/v1alpha1/scaledobjects"

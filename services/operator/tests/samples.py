@@ -9,12 +9,11 @@ from typing import Any
 
 from noctaya_api.pod_template.engine import Allow
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
-from noctaya_operator.defaults import Defaults, Images
+from noctaya_operator.defaults import Defaults, Images, PodTemplates
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.autoscaling import usual_autoscaling
 from noctaya_operator.plan.prewarm import NO_PRECEDENT, Precedent
 from noctaya_operator.plan.service import ServicePlan, plan_service
-from noctaya_operator.pod_templates import PodTemplates
 from noctaya_operator.render import Rendered, render_all
 
 TOKEN = "A" * 43

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 from cluster import NAMESPACE, Cluster
-from noctaya_operator.decide.cooldown import SAFE
+from noctaya_operator.decide.autoscaling import SAFE
 from noctaya_operator.kinds import SCALED_OBJECTS
 from noctaya_operator.kube.resources import PODS
 from shared import scalers, shared_gateway

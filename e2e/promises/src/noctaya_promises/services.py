@@ -25,14 +25,13 @@ from noctaya_api.process.supervisor import Supervisor
 from noctaya_gateway.operations import operations
 from noctaya_gateway.settings import GatewaySettings
 from noctaya_gateway.wiring import build_gateway
-from noctaya_operator.endpoints import build_health, build_metrics
+from noctaya_operator.app import build_health, build_metrics
 from noctaya_operator.kube.cache import Cache
 from noctaya_operator.kube.metrics import KubeMetrics
 from noctaya_operator.kube.objects import Key
 from noctaya_operator.metrics import OperatorMetrics
-from noctaya_prewarm.process.metrics import ProgressCollector
 from noctaya_prewarm.process.progress import Progress
-from noctaya_prewarm.process.status_server import StatusApp
+from noctaya_prewarm.process.status_server import ProgressCollector, StatusApp
 from prometheus_client import CollectorRegistry, Metric
 from prometheus_client.metrics import MetricWrapperBase
 from starlette.routing import Route

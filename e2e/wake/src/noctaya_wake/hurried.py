@@ -9,8 +9,8 @@ from unittest.mock import patch
 
 SECONDS = 15.0
 WAITS = (
-    "noctaya_operator.observe.delivery.DELIVERY_TIMEOUT",
-    "noctaya_operator.decide.slow_polling.QUIET_PERIOD",
+    "noctaya_operator.observe.documents.DELIVERY_TIMEOUT",
+    "noctaya_operator.decide.autoscaling.QUIET_PERIOD",
 )
 
 if __name__ == "__main__":

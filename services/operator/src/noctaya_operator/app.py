@@ -2,6 +2,10 @@
 
 The order of a stop: no new pass begins and running ones end, the lease is released so that a standby takes
 over at once, Events that wait are written, watches and endpoints are closed.
+
+`/healthz` says that the process lives. `/readyz` says that its caches hold the cluster; a standby that waits
+for the lease is ready too, and an API server that went away later does not make a ready one unready:
+restarting would not bring it back.
 """
 
 from __future__ import annotations
@@ -16,15 +20,17 @@ from datetime import datetime
 from importlib.metadata import version
 from typing import Any, Final
 
+from fastapi import FastAPI, Request, Response
+from fastapi.responses import PlainTextResponse
 from noctaya_api import names
 from noctaya_api.process.http_server import HttpServer
 from noctaya_api.process.lifecycle import Stop, run
 from noctaya_api.process.logs import configure_logging
-from noctaya_api.process.metrics import new_registry
+from noctaya_api.process.metrics import new_registry, render
 from noctaya_api.process.telemetry import TracingUnusable, configure_tracing, flush_tracing
+from prometheus_client import CollectorRegistry
 
 from noctaya_operator import kinds
-from noctaya_operator.endpoints import build_health, build_metrics
 from noctaya_operator.kube.access import AccessError
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.leader import LeaderElector, LeadershipLost, LeaseTiming
@@ -200,3 +206,41 @@ def main(arguments: Sequence[str] | None = None) -> None:
     except (AccessError, LeadershipLost, TracingUnusable, OSError) as error:
         log.error("can't go on: %s", error)  # noqa: TRY400  a clear message, not a stack
         sys.exit(1)
+
+
+def build_health(not_ready: Callable[[], Sequence[str]]) -> FastAPI:
+    """Liveness and readiness; `not_ready` lists what is waited for."""
+    app = _bare("Noctaya operator: health")
+
+    @app.get(names.PATH_HEALTHZ, response_class=PlainTextResponse)
+    async def healthz() -> str:
+        """The process lives."""
+        return "ok\n"
+
+    @app.get(names.PATH_READYZ, response_class=PlainTextResponse)
+    async def readyz(response: Response) -> str:
+        """The caches hold the cluster."""
+        waiting = not_ready()
+        if not waiting:
+            return "ok\n"
+        response.status_code = 503
+        return "".join(f"waiting for {each}\n" for each in waiting)
+
+    return app
+
+
+def build_metrics(registry: CollectorRegistry) -> FastAPI:
+    """Prometheus' text format, or OpenMetrics with exemplars for readers that accept it."""
+    app = _bare("Noctaya operator: metrics")
+
+    @app.get(names.PATH_METRICS)
+    async def metrics(request: Request) -> Response:
+        """All metrics."""
+        body, content_type = render(registry, request.headers.get("accept"))
+        return Response(body, media_type=content_type)
+
+    return app
+
+
+def _bare(title: str) -> FastAPI:
+    return FastAPI(title=title, version=version(PROGRAM), openapi_url=None, docs_url=None, redoc_url=None)

@@ -24,11 +24,11 @@ from noctaya_operator.decide.gateway_owners import (
 )
 from noctaya_operator.decide.writes import Verb, Write, apply_if_drifted, delete_if_ours, needs_dry_run, owned
 from noctaya_operator.defaults import Defaults
-from noctaya_operator.gateway_names import GatewayNames, deployment_ref, shared_labels
 from noctaya_operator.kube.cache import Cache
 from noctaya_operator.kube.controller import DONE, Result
 from noctaya_operator.kube.errors import AlreadyExists, NotFound
 from noctaya_operator.kube.objects import Key, Object, deleting, key_of, metadata_of
+from noctaya_operator.object_names import GatewayNames, deployment_ref, shared_labels
 from noctaya_operator.observe.documents import loop_time
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.observe.shared_gateways import SharedGateways

@@ -39,9 +39,9 @@ from noctaya_operator.metrics import OperatorMetrics
 from noctaya_operator.observe import pruning
 from noctaya_operator.observe.activation_poller import ActivationPoller
 from noctaya_operator.observe.activity_poller import ActivityPoller
-from noctaya_operator.observe.caches import OURS, SHARED, WRITTEN, Caches
+from noctaya_operator.observe.caches import OURS, SHARED, WRITTEN, Caches, Removals
+from noctaya_operator.observe.catalogs import GatewayCatalog, RuntimeCatalog
 from noctaya_operator.observe.claim_templates import ClaimTemplates
-from noctaya_operator.observe.gateway_catalog import GatewayCatalog
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.observe.lookups import Lookups
 from noctaya_operator.observe.lost_nodes import LostNodes
@@ -53,16 +53,13 @@ from noctaya_operator.observe.pending_pods import PendingPods
 from noctaya_operator.observe.planner import Planner
 from noctaya_operator.observe.poller import Fetch, fetch_from_pod
 from noctaya_operator.observe.progress_poller import ProgressPoller
-from noctaya_operator.observe.removals import Removals
-from noctaya_operator.observe.runtime_catalog import RuntimeCatalog
 from noctaya_operator.observe.shared_gateways import SharedGateways
 from noctaya_operator.observe.stops import Stops
 from noctaya_operator.reconciler import ServiceReconciler
 from noctaya_operator.referee import Referee
 from noctaya_operator.runtime_reconciler import RuntimeReconciler
 from noctaya_operator.settings import identity
-from noctaya_operator.triggers import Triggers
-from noctaya_operator.watches import WATCHES, subscribe, subscribe_referee
+from noctaya_operator.watches import WATCHES, Triggers, subscribe, subscribe_referee
 
 if TYPE_CHECKING:
     from opentelemetry.sdk.trace import TracerProvider

@@ -15,8 +15,7 @@ from typing import Final, TypeVar
 from noctaya_api.conditions import ConditionType, StepReason
 
 from noctaya_operator.apply.executor import Executor
-from noctaya_operator.decide.decision import Decision, decide, refuse
-from noctaya_operator.decide.frontend import decide_frontend
+from noctaya_operator.decide.decision import Decision, decide, decide_frontend, refuse
 from noctaya_operator.decide.move import decide_move
 from noctaya_operator.decide.standby import turning_on
 from noctaya_operator.kinds import SCALED_OBJECTS

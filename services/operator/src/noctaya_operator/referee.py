@@ -36,9 +36,8 @@ from noctaya_operator.kube.objects import Key, Object, annotations_of, condition
 from noctaya_operator.observe.activity_poller import ActivityPoller
 from noctaya_operator.observe.caches import Caches, service_of
 from noctaya_operator.observe.contenders import Contenders
-from noctaya_operator.observe.keep_warm import KeepWarm
 from noctaya_operator.observe.nodes import FRESH, RoomReader
-from noctaya_operator.observe.pending_pods import PendingPods
+from noctaya_operator.observe.pending_pods import KeepWarm, PendingPods
 from noctaya_operator.plan.turns import NO_ORDERS, TurnOrders, turn_of
 from noctaya_operator.report.conditions import stored_status
 

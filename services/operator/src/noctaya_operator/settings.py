@@ -33,8 +33,9 @@ from noctaya_operator.defaults import (
     PREWARM_IMAGE,
     Defaults,
     Images,
+    PodTemplates,
+    parse_chart_template,
 )
-from noctaya_operator.pod_templates import PodTemplates, parse_chart_template
 
 PROGRAM: Final = "noctaya-operator"
 OFF: Final = "0"

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 
 from noctaya_api import names
+from noctaya_api._shared.gateway.operations_port import operations_port
 from noctaya_api._shared.usage.traffic import TrafficReading, creation_time
 from noctaya_api.gateway_activations import ListedActivation
 from noctaya_api.gateway_services import ListedService
@@ -15,7 +16,7 @@ from noctaya_api.v1alpha1.llmservice_status import AuthenticationStatus, EngineF
 from noctaya_api.v1alpha1.llmservice_usage import UsageStatus
 
 from noctaya_operator.kube.objects import Object, controlled_by, deleting, labels_of
-from noctaya_operator.kube.pods import active, is_ready
+from noctaya_operator.kube.pods import active, address_of, is_ready
 from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.plan.download import Report
 from noctaya_operator.plan.frontend import FrontendPlan
@@ -244,3 +245,8 @@ def pods_of(job: Object | None, pods: Sequence[Object]) -> list[Object]:
 def soonest(*delays: float | None) -> float | None:
     """The shortest delay; None stands for never."""
     return min((delay for delay in delays if delay is not None), default=None)
+
+
+def operations_addresses(gateways: Iterable[Object]) -> list[tuple[str, int]]:
+    """IP address and port at which each running gateway Pod serves `/noctaya/*`."""
+    return [(address, operations_port(pod)) for pod in gateways if (address := address_of(pod))]

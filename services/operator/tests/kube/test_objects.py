@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from noctaya_operator.kube import errors, objects, resources
 from noctaya_operator.kube.cache import Cache
-from noctaya_operator.kube.lines import CutLine, whole_lines
+from noctaya_operator.kube.codec import CutLine, whole_lines
 from noctaya_operator.kube.objects import Key
 
 JSON = st.recursive(

@@ -6,7 +6,7 @@ import json
 
 import pytest
 from noctaya_operator.kube.objects import Object
-from noctaya_operator.render.idle_watch import idle_watch
+from noctaya_operator.render.backend import idle_watch
 from samples import backend, engine, plan, pod_of, runtime, service
 
 VLLM = "vllm/vllm-openai:v0.25.1"

@@ -10,7 +10,7 @@ from contextlib import contextmanager
 
 import pytest
 from noctaya_kit import during
-from noctaya_operator.render.idle_watch import idle_watch
+from noctaya_operator.render.backend import idle_watch
 
 SHELLS = [path for name in ("dash", "bash") if (path := shutil.which(name))]
 

@@ -172,7 +172,7 @@ def _download(run: Run, arguments: argparse.Namespace) -> None:
 
 
 def _inspect(run: Run, arguments: argparse.Namespace) -> None:
-    from noctaya_prewarm.inspection.listing import inspect  # noqa: PLC0415
+    from noctaya_prewarm.inspection import inspect  # noqa: PLC0415
     from noctaya_prewarm.selection.choice import Wanted  # noqa: PLC0415
 
     wanted = Wanted(

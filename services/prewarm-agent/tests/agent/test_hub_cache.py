@@ -12,7 +12,7 @@ import huggingface_hub
 import pytest
 from noctaya_model_hub import Effect, Hub, Match, Served
 from noctaya_prewarm.errors import NetworkFault, NotAuthorised
-from noctaya_prewarm.inspection.listing import inspect
+from noctaya_prewarm.inspection import inspect
 from noctaya_prewarm.process.run import Run
 from noctaya_prewarm.selection.choice import Wanted
 from noctaya_prewarm.sources.origin import Reuse

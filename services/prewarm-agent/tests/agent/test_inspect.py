@@ -15,7 +15,7 @@ from noctaya_api._shared.weights.listing import ModelListing
 from noctaya_api._shared.weights.listing_reader import MAX_CONFIG_BYTES
 from noctaya_model_hub import Hub, Served
 from noctaya_prewarm.errors import NotAuthorised, NotFound
-from noctaya_prewarm.inspection.listing import inspect
+from noctaya_prewarm.inspection import inspect
 from noctaya_prewarm.process.run import Run
 from noctaya_prewarm.selection.choice import Wanted
 

@@ -1,6 +1,6 @@
 from hypothesis import given
 from hypothesis import strategies as st
-from noctaya_prewarm.transfer.intervals import Intervals
+from noctaya_prewarm.transfer.part import Intervals
 
 SIZE = 40
 RANGES = st.lists(st.tuples(st.integers(0, SIZE), st.integers(0, SIZE)), max_size=20)

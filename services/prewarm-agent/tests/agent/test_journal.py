@@ -4,8 +4,7 @@ from pathlib import Path
 from hypothesis import given
 from hypothesis import strategies as st
 from noctaya_prewarm.cache.digest import Digest, Kind
-from noctaya_prewarm.transfer.intervals import Intervals
-from noctaya_prewarm.transfer.journal import JournalWriter, header, read_journal
+from noctaya_prewarm.transfer.part import Intervals, JournalWriter, header, read_journal
 
 SIZE = 1000
 FIRST = header("a/b.bin", size=SIZE, digest=Digest(kind=Kind.SHA256, value="ab" * 32), pin="c1")

@@ -4,10 +4,9 @@ import json
 
 import pytest
 from noctaya_prewarm.errors import NoSpace
-from noctaya_prewarm.process.metrics import ProgressCollector
 from noctaya_prewarm.process.progress import Progress, State
 from noctaya_prewarm.process.run import Run
-from noctaya_prewarm.process.status_server import StatusApp
+from noctaya_prewarm.process.status_server import ProgressCollector, StatusApp
 from noctaya_prewarm.process.termination import describe, encode
 from prometheus_client import CollectorRegistry, generate_latest
 

@@ -1,6 +1,6 @@
 import pytest
 from noctaya_prewarm.errors import BadSettings
-from noctaya_prewarm.http.proxies import proxy_for
+from noctaya_prewarm.http.dial import proxy_for
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@ import pytest
 from noctaya_prewarm.errors import Interrupted, NetworkFault
 from noctaya_prewarm.http.retry import Retryable, RetryPolicy, asked_pause, persist
 from noctaya_prewarm.process.run import Run
-from noctaya_prewarm.transfer.fetch import Gate
+from noctaya_prewarm.transfer.workers import Gate
 
 from .kit import settings
 

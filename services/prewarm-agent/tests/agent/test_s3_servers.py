@@ -9,9 +9,8 @@ from noctaya_api.model_source import parse_model_source
 from noctaya_model_hub import Effect, Hub, Match, Pattern, Served
 from noctaya_prewarm.errors import BadSettings, NotAuthorised, NotFound
 from noctaya_prewarm.sources.aws_session import Sender, _Body
-from noctaya_prewarm.sources.s3_address import Address, plain_endpoint, region_of
 from noctaya_prewarm.sources.s3_answers import ErrorResponse
-from noctaya_prewarm.sources.s3_client import S3Client
+from noctaya_prewarm.sources.s3_client import Address, S3Client, plain_endpoint, region_of
 
 from .kit import MIB, Under, content_of, fetch, marker_of, settings
 

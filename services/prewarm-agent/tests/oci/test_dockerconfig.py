@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from noctaya_prewarm.errors import BadSettings
-from noctaya_prewarm.oci.dockerconfig import (
+from noctaya_prewarm.oci.registry_auth import (
     DOCKER_HUB,
     Credential,
     find_credential,

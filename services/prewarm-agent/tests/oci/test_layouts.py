@@ -10,7 +10,7 @@ import pytest
 from noctaya_prewarm.cache.verify import verify
 from noctaya_prewarm.errors import Refused
 from noctaya_prewarm.oci.artifact import plan_content
-from noctaya_prewarm.oci.index import resolve
+from noctaya_prewarm.oci.manifest import resolve
 from noctaya_prewarm.oci.stage import stage
 from noctaya_prewarm.process.run import Run
 from oci_artifacts import (

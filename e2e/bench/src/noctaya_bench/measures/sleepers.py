@@ -14,7 +14,7 @@ from noctaya_api import names
 from noctaya_apiserver.noctaya import OPERATOR
 from noctaya_apiserver.users import ADMIN
 from noctaya_kit import eventually, load_objects, until
-from noctaya_operator.decide.slow_polling import SLOW_POLLING_SECONDS
+from noctaya_operator.decide.autoscaling import SLOW_POLLING_SECONDS
 from noctaya_parts.versions import KEDA, KUBERNETES
 from noctaya_wake.fleet import MODELS, Fleet
 

@@ -19,7 +19,6 @@ from noctaya_api.gateway_services import NotAServiceList, parse_service_list
 
 from noctaya_operator.decide.gateway_owners import check_gateway_ownership, owner_references
 from noctaya_operator.decide.writes import owned
-from noctaya_operator.gateway_names import documents_ref
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.errors import ApiError, NotFound
 from noctaya_operator.kube.objects import (
@@ -34,7 +33,7 @@ from noctaya_operator.kube.objects import (
 from noctaya_operator.kube.pods import address_of, is_ready
 from noctaya_operator.kube.resources import PODS
 from noctaya_operator.metrics import OperatorMetrics
-from noctaya_operator.object_names import ObjectRef
+from noctaya_operator.object_names import ObjectRef, documents_ref
 from noctaya_operator.observe.documents import loop_time
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.observe.poller import Fetch, Unanswered, pod_url

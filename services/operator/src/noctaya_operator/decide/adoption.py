@@ -18,7 +18,7 @@ from noctaya_api.engine.families import NAME_FLAG, REVISION_FLAG
 from noctaya_api.quantity import canonical_quantity
 from noctaya_api.v1alpha1.inference_runtime import Health
 
-from noctaya_operator.decide.pod_hash import pod_hash, stored_pod_hash, template_sources
+from noctaya_operator.decide.drift import pod_hash, stored_pod_hash, template_sources
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render.pod_parts import compile_cache_mount

@@ -21,7 +21,8 @@ from noctaya_api.v1alpha1.llmservice_scaling import Scaling
 from noctaya_api.v1alpha1.llmservice_status import ActivationRecord, LLMServiceStatus
 from pydantic import ValidationError
 
-from noctaya_operator.decide.room import Room, accelerators_of
+from noctaya_operator.decide.room import Room
+from noctaya_operator.decide.room_requests import accelerators_of
 from noctaya_operator.kube.objects import (
     Object,
     annotations_of,

@@ -1,4 +1,7 @@
-"""From a snapshot to everything that a pass does: writes, status, notices, and when to requeue."""
+"""From a snapshot to everything that a pass does: writes, status, notices, and when to requeue.
+
+For a refused service only the frontend is decided, and its engine and weights stay as they are.
+"""
 
 from __future__ import annotations
 
@@ -7,8 +10,9 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Final
 
+from noctaya_api import names
 from noctaya_api.conditions import StepReason
-from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
+from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus, PrewarmState
 
 from noctaya_operator.decide.autoscaling import decide_autoscaling
 from noctaya_operator.decide.document import DocumentUpdate, decide_document
@@ -32,17 +36,21 @@ from noctaya_operator.decide.writes import (
     create_or_adopt,
     delete_if_ours,
     needs_dry_run,
+    owned,
 )
-from noctaya_operator.kube.objects import Key, Object, annotations_of, metadata_of
+from noctaya_operator.kube.objects import Key, Object, annotations_of, controlled_by, deleting, metadata_of
 from noctaya_operator.ownership import check_ownership
 from noctaya_operator.plan.cache import check_shared_claim
+from noctaya_operator.plan.download import JobState, job_state
 from noctaya_operator.plan.error import PlanError
+from noctaya_operator.plan.prewarm import mentions
+from noctaya_operator.plan.refused import UNKNOWN_ENGINE
 from noctaya_operator.render import Rendered, WriteMode, render_all
 from noctaya_operator.report import status
 from noctaya_operator.report.diagnose import BackendState
 from noctaya_operator.report.notices import Notices, annotation_changes, notices_of
 from noctaya_operator.report.protection import open_pod_grace_left
-from noctaya_operator.report.state import backend_state, service_state
+from noctaya_operator.report.state import backend_state, frontend_state, service_state
 from noctaya_operator.snapshot import FrontendSnapshot, Snapshot, UsageFacts, pods_of, soonest
 
 FOREIGN_RETRY: Final = 60.0
@@ -103,7 +111,7 @@ def decide(snapshot: Snapshot) -> Decision:
         held = weights.held
         prune = held and plan.cache is not None and not plan.cache.shared and plan.service.spec.cache.replace
         rollout = decide_rollout(snapshot, backend)
-        objects, objects_change_in = render_pass(
+        objects, objects_change_in = _render_pass(
             snapshot, backend, hold=held, prune=prune, surge=rollout.surge
         )
         dry_runs = [new for new in objects if needs_dry_run(new, snapshot.objects.get(new.ref), plan)]
@@ -116,7 +124,7 @@ def decide(snapshot: Snapshot) -> Decision:
     state = service_state(
         snapshot,
         backend,
-        scaled_object_after(writes, snapshot),
+        _scaled_object_after(writes, snapshot),
         held=weights.held,
         replacements=[replacement.note for replacement in weights.replaced],
     )
@@ -186,7 +194,7 @@ def _weights(snapshot: Snapshot, backend: BackendState) -> WeightsDecision:
     return decide_weights(snapshot.plan, facts, now=snapshot.now)
 
 
-def render_pass(
+def _render_pass(
     snapshot: FrontendSnapshot, backend: BackendState, *, hold: bool, prune: bool = False, surge: bool = True
 ) -> tuple[Sequence[Rendered], float | None]:
     """The objects of the snapshot's plan, and the seconds after which time alone changes one of them."""
@@ -223,13 +231,13 @@ def _writes(snapshot: Snapshot, objects: Sequence[Rendered], weights: WeightsDec
             last += apply_if_drifted(rendered, service, None) if snapshot.may_attach else ()
         elif ref != plan.names.backend or not (weights.backend is Backend.KEPT or backend_waits(snapshot)):
             yield from apply_if_drifted(without_overlap(rendered, snapshot), service, live, plan)
-    yield from deletions(snapshot)
+    yield from _deletions(snapshot)
     yield from last
     yield from evictions(snapshot)
     yield from delete_if_ours(unused_claim_templates(snapshot), service, existing)
 
 
-def deletions(snapshot: FrontendSnapshot) -> Iterator[Write]:
+def _deletions(snapshot: FrontendSnapshot) -> Iterator[Write]:
     """The deletions of the objects that the plan has no use for."""
     plan = snapshot.plan
     # The Secret is looked for only while its scaler exists, so the scaler goes after it.
@@ -237,7 +245,7 @@ def deletions(snapshot: FrontendSnapshot) -> Iterator[Write]:
     return delete_if_ours(obsolete, snapshot.service, snapshot.objects)
 
 
-def scaled_object_after(writes: Sequence[Write], snapshot: FrontendSnapshot) -> Object | None:
+def _scaled_object_after(writes: Sequence[Write], snapshot: FrontendSnapshot) -> Object | None:
     """The ScaledObject as the status has to see it: created, paused or released by these writes."""
     write = next((write for write in writes if write.ref == snapshot.plan.names.scaled_object), None)
     if write is None:
@@ -247,3 +255,61 @@ def scaled_object_after(writes: Sequence[Write], snapshot: FrontendSnapshot) -> 
     foreign = {name: value for name, value in annotations_of(live).items() if f"f:{name}" not in ours}
     metadata = {"creationTimestamp": snapshot.now.isoformat(), **metadata_of(live)}
     return {**live, "metadata": {**metadata, "annotations": {**foreign, **annotations_of(write.body)}}}
+
+
+def decide_frontend(snapshot: FrontendSnapshot, refusal: Decision) -> Decision:
+    """The refusal with the writes, status and notices of the frontend. No write depends on another.
+
+    A service that no gateway has served yet gets no objects.
+    """
+    backend = backend_state(snapshot)
+    held = _waits_for_weights(snapshot, backend) if refusal.held is None else refusal.held
+    served = snapshot.plan.engine != UNKNOWN_ENGINE
+    snapshot = with_supervision(snapshot, wanted=False)
+    objects, objects_change_in = _render_pass(snapshot, backend, hold=held) if served else ((), None)
+    writes = [*_frontend_writes(snapshot, objects), *_deletions(snapshot)] if served else []
+    state = frontend_state(snapshot, backend, _scaled_object_after(writes, snapshot), held=held)
+    new_status = with_usage(status.with_frontend(refusal.status, snapshot, state), snapshot)
+    notices, notices_change_in = notices_of(snapshot, state, new_status, retry=None)
+    override_changes_in = snapshot.plan.override.wait(snapshot.now)
+    return replace(
+        refusal,
+        dry_runs=[new for new in objects if needs_dry_run(new, snapshot.objects.get(new.ref))],
+        writes=writes,
+        status=new_status if served else new_status.model_copy(update={"gateway": None}),
+        counted=snapshot.usage,
+        notices=notices if served else None,
+        pod_annotations=annotation_changes(snapshot, notices) if served else {},
+        document=decide_document(snapshot, notices) if served else None,
+        requeue_after=soonest(
+            refusal.requeue_after,
+            snapshot.requeue_after,
+            objects_change_in,
+            notices_change_in,
+            override_changes_in,
+        ),
+    )
+
+
+def _waits_for_weights(snapshot: FrontendSnapshot, backend: BackendState) -> bool:
+    """Whether a replica would hold its accelerators while it waits for a download."""
+    waits = mentions((backend.deployment or {}).get("spec"), names.CONTAINER_WAIT_FOR_PREWARM)
+    job, last = job_state(snapshot.job), snapshot.status.prewarm
+    cleaned_up = job is JobState.ABSENT and last is not None and last.state is PrewarmState.COMPLETE
+    downloaded = job is JobState.COMPLETE or cleaned_up
+    return not backend.serving and (job is JobState.RUNNING or (waits and not downloaded))
+
+
+def _frontend_writes(snapshot: FrontendSnapshot, objects: Sequence[Rendered]) -> Iterator[Write]:
+    """Objects that belong to others or are being deleted are left out; the full pass reports them."""
+    service = snapshot.service
+    scalable = snapshot.keda_installed and snapshot.plan.names.backend in snapshot.objects
+    for rendered in objects:
+        live = snapshot.objects.get(rendered.ref)
+        if live is not None and (deleting(live) or not controlled_by(live, service)):
+            continue
+        if rendered.mode is WriteMode.CREATE_ONCE:
+            if live is None:
+                yield Write(Verb.CREATE, rendered.ref, rendered.step, owned(rendered.object, service))
+        elif not rendered.awaits_scaler or live is not None or (scalable and snapshot.may_attach):
+            yield from apply_if_drifted(rendered, service, live)

@@ -8,11 +8,10 @@ from noctaya_api.keep import time_text
 
 from noctaya_operator.decide.move import keys_mounted
 from noctaya_operator.kube.objects import Key
-from noctaya_operator.operations_addresses import operations_addresses
 from noctaya_operator.render import shards
 from noctaya_operator.render.document import render_failure, render_files
 from noctaya_operator.report.notices import Notices, says_the_same
-from noctaya_operator.snapshot import FrontendSnapshot
+from noctaya_operator.snapshot import FrontendSnapshot, operations_addresses
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -6,14 +6,14 @@ All Pods here are pruned, as the watch cache keeps them.
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
 from noctaya_api import names
 from noctaya_api.turns import Option, Place
 
-from noctaya_operator.decide.room_accounts import Accounts
-from noctaya_operator.decide.room_claims import awaits_claim, device_class_of
+from noctaya_operator.decide.room_claims import Accounts, awaits_claim, device_class_of
 from noctaya_operator.decide.room_nodes import Candidates, Fit, NodePools
 from noctaya_operator.decide.room_pods import COMPUTE, amount_of, describe, placement_of
 from noctaya_operator.decide.room_quotas import REFUSED_BY, Quota, resource_of
@@ -21,7 +21,6 @@ from noctaya_operator.decide.room_requests import (
     KUEUE_GATE,
     KUEUE_QUEUE,
     Request,
-    accelerators_of,
     gates_of,
     request_of,
 )
@@ -36,8 +35,6 @@ from noctaya_operator.kube.objects import (
     metadata_of,
 )
 from noctaya_operator.render.backend import on_node
-
-__all__ = ["Room", "accelerators_of", "lacks_room", "pod_of_template", "why_unplaced"]
 
 MAX_MESSAGE: Final = 300
 """Characters of a scheduler's message that go into a status."""
@@ -175,3 +172,34 @@ def pod_of_template(deployment: Object) -> Object | None:
             "conditions": [{"type": "PodScheduled", "status": "False", "lastTransitionTime": since}],
         },
     }
+
+
+class WarmRoom:
+    """The room that is free, and that which `warm` services could free.
+
+    It spares the gateways' polls and a decision about all services for Pods that no turn would help.
+    """
+
+    def __init__(self, room: Room, placed: Mapping[Key, Sequence[Object]], warm: Collection[Key]) -> None:
+        self._free, self._freeable = Counter(room.capacity), Counter[Place]()
+        self._holders = defaultdict[Place, set[Key]](set)
+        for service, pods in placed.items():
+            for pod in pods:
+                uses = room.uses(pod)
+                self._free.subtract(uses)
+                if service in warm or deleting(pod):
+                    self._freeable.update(uses)
+                for place in uses if service in warm else ():
+                    self._holders[place].add(service)
+
+    def in_the_way(self, options: Sequence[Option]) -> set[Key]:
+        """The warm services whose stop could make one of the options fit; none if one fits already."""
+        found = set[Key]()
+        for option in options:
+            needs = option.needs.items()
+            lacking = {place: need - self._free[place] for place, need in needs if need > self._free[place]}
+            if not lacking:
+                return set()
+            if all(amount <= self._freeable[place] for place, amount in lacking.items()):
+                found.update(*(self._holders[place] for place in lacking))
+        return found

@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple
 from noctaya_api.turns import Option, Place
 
 from noctaya_operator.decide.placement import can_run, repels, runs_like
-from noctaya_operator.decide.room_devices import DevicePools, NoDevicesError
+from noctaya_operator.decide.room_claims import DevicePools, NoDevicesError
 from noctaya_operator.decide.room_pods import COMPUTE, POD_COUNT, REQUIRED, Amounts, describe, requests_of
 from noctaya_operator.decide.room_requests import Request, amounts_on_node
 from noctaya_operator.decide.room_shares import PLUGINS, Gpu, Share, choices, gpus_of, shares_of, taken_by

@@ -10,8 +10,7 @@ from typing import Any, Final
 from noctaya_api import names
 from noctaya_api.turns import Place
 
-from noctaya_operator.decide.room_accounts import Wanted
-from noctaya_operator.decide.room_claims import DeviceRequest, device_class_of
+from noctaya_operator.decide.room_claims import DeviceRequest, Wanted, device_class_of
 from noctaya_operator.decide.room_pods import FOREIGN, POD_COUNT, REQUIRED, amount_of, likeliest_accelerator
 from noctaya_operator.decide.room_quotas import REFUSED_BY, Quota
 from noctaya_operator.decide.room_shares import FILTERS

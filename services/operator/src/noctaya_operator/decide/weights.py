@@ -17,7 +17,7 @@ from noctaya_api import names
 from noctaya_api.conditions import ObservationReason
 
 from noctaya_operator.decide.create_once import claim_conflicts, job_conflict
-from noctaya_operator.decide.pod_hash import pod_hash, stored_pod_hash, template_sources
+from noctaya_operator.decide.drift import pod_hash, stored_pod_hash, template_sources
 from noctaya_operator.kube.objects import Object, deleting, metadata_of
 from noctaya_operator.kube.pods import node_of
 from noctaya_operator.object_names import ObjectRef

@@ -10,8 +10,7 @@ from noctaya_api.conditions import StepReason
 
 from noctaya_operator.decide.adoption import keep_running_template
 from noctaya_operator.decide.create_once import judge
-from noctaya_operator.decide.drift import drifted
-from noctaya_operator.decide.pod_hash import pod_hash, stored_pod_hash, template_sources
+from noctaya_operator.decide.drift import drifted, pod_hash, stored_pod_hash, template_sources
 from noctaya_operator.kube.objects import Object, controlled_by, deleting, owner_reference
 from noctaya_operator.kube.resources import CLAIM_TEMPLATES
 from noctaya_operator.object_names import ObjectRef

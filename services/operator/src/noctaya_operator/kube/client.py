@@ -14,9 +14,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from noctaya_operator.kube.access import Access, find_access
-from noctaya_operator.kube.codec import decode, decode_items
+from noctaya_operator.kube.codec import CutLine, decode, decode_items, whole_lines
 from noctaya_operator.kube.errors import Conflict, Gone, NotFound, ServerUnavailable, error_from_status
-from noctaya_operator.kube.lines import CutLine, whole_lines
 from noctaya_operator.kube.objects import Key, Object, key_of
 from noctaya_operator.kube.resources import BUILT_IN, PODS, Resource, resource_of
 from noctaya_operator.kube.transport import (

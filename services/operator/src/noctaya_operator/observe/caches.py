@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import datetime, timedelta
 from typing import Any, Final
 
 from noctaya_api import names
@@ -39,6 +40,8 @@ WRITTEN: Final = (DEPLOYMENTS, SERVICES, PVCS, JOBS, PDBS, SCALED_OBJECTS, NETWO
 """Kinds that the operator writes and watches. Secrets are written too, but never listed or watched."""
 SHARED: Final = (CONFIGMAPS,)
 """Further written kinds, which only LLMGateways and services with standby have."""
+
+REMOVAL_MAX_AGE: Final = timedelta(minutes=5)
 
 
 @dataclass(frozen=True)
@@ -190,3 +193,29 @@ def _resolved_runtime(service: Object) -> Iterator[str]:
     runtime = _inside(service, "status").get("resolvedRuntime")
     if runtime:
         yield str(runtime)
+
+
+class Removals:
+    """Remembers when each service last lost a replica's Pod, which no object records."""
+
+    def __init__(self, pods: Reflector, now: Callable[[], datetime]) -> None:
+        self._now = now
+        self._started = now()
+        self._times: dict[Key, datetime] = {}
+        """Oldest first."""
+        pods.subscribe(self._changed)
+
+    def last(self, service: Key) -> datetime:
+        """The time of a recent removal, or else the operator's start, before which it saw none."""
+        return self._times.get(service, self._started)
+
+    def _changed(self, old: Object | None, new: Object | None) -> None:
+        if old is None or new is not None or names.LABEL_RUNTIME not in labels_of(old):
+            return
+        if (service := service_of(old)) is None:
+            return
+        now = self._now()
+        self._times.pop(service, None)
+        self._times[service] = now
+        while now - self._times[oldest := next(iter(self._times))] > REMOVAL_MAX_AGE:
+            del self._times[oldest]

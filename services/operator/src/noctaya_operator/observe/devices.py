@@ -9,9 +9,17 @@ from typing import Final
 
 from noctaya_api._shared.cluster.dra import MEMORY, Device, devices_of, selectors_of
 
-from noctaya_operator.decide.room_accounts import Accounts, Claims, Wanted
-from noctaya_operator.decide.room_claims import Allocation, Claim, claim_keys, claim_of, device_class_of
-from noctaya_operator.decide.room_devices import DevicePools
+from noctaya_operator.decide.room_claims import (
+    Accounts,
+    Allocation,
+    Claim,
+    Claims,
+    DevicePools,
+    Wanted,
+    claim_keys,
+    claim_of,
+    device_class_of,
+)
 from noctaya_operator.decide.room_pods import FOREIGN
 from noctaya_operator.decide.room_quotas import Quota, quota_of
 from noctaya_operator.kube.client import KubeClient

@@ -16,8 +16,7 @@ from functools import partial
 from typing import Any, Final
 
 from noctaya_operator.decide.room import Room
-from noctaya_operator.decide.room_accounts import Wanted
-from noctaya_operator.decide.room_claims import device_class_of
+from noctaya_operator.decide.room_claims import Wanted, device_class_of
 from noctaya_operator.decide.room_nodes import Candidates, Load, NodePools, load_of
 from noctaya_operator.decide.room_pods import FOREIGN, is_replica
 from noctaya_operator.decide.room_quotas import REFUSED_BY, Quota, quota_of

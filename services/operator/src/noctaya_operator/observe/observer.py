@@ -24,7 +24,7 @@ from noctaya_operator.kube.pods import active, address_of, container_runs, ip_of
 from noctaya_operator.kube.resources import ENDPOINT_SLICES, HPAS, PODS, PVCS
 from noctaya_operator.object_names import ObjectNames, ObjectRef
 from noctaya_operator.observe.activation_poller import ActivationPoller
-from noctaya_operator.observe.caches import Caches
+from noctaya_operator.observe.caches import Caches, Removals
 from noctaya_operator.observe.claim_templates import ClaimTemplates
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.observe.lookups import Lookups
@@ -33,10 +33,8 @@ from noctaya_operator.observe.meter import Meter
 from noctaya_operator.observe.name_survey import NameSurvey
 from noctaya_operator.observe.planner import Planner
 from noctaya_operator.observe.progress_poller import ProgressPoller
-from noctaya_operator.observe.removals import Removals
 from noctaya_operator.observe.shared_gateways import SharedGateways
 from noctaya_operator.observe.stops import Stops
-from noctaya_operator.operations_addresses import operations_addresses
 from noctaya_operator.ownership import service_of_weights
 from noctaya_operator.plan.download import JobState, Report, job_state
 from noctaya_operator.plan.error import StepFailed
@@ -46,7 +44,7 @@ from noctaya_operator.plan.turns import TurnOrders
 from noctaya_operator.render.demand_auth import new_demand_token
 from noctaya_operator.report.conditions import stored_status
 from noctaya_operator.report.state import backend_state
-from noctaya_operator.snapshot import FrontendSnapshot, Snapshot, pods_of, soonest
+from noctaya_operator.snapshot import FrontendSnapshot, Snapshot, operations_addresses, pods_of, soonest
 
 SLICE_SERVICE = "kubernetes.io/service-name"
 """Label of an EndpointSlice that names its Service."""

@@ -13,9 +13,9 @@ from pydantic import ValidationError
 
 from noctaya_operator.defaults import Defaults
 from noctaya_operator.kube.objects import Key, Object, key_of, metadata_of
-from noctaya_operator.observe.runtime_catalog import RuntimeCatalog
+from noctaya_operator.observe.catalogs import RuntimeCatalog
 from noctaya_operator.plan.error import PlanError, explain
-from noctaya_operator.plan.override import override_of
+from noctaya_operator.plan.frontend import override_of
 from noctaya_operator.plan.prewarm import Precedent, find_precedent
 from noctaya_operator.plan.service import ServicePlan, plan_service
 from noctaya_operator.snapshot import pods_of

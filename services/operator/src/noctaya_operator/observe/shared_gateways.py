@@ -10,14 +10,13 @@ from typing import Final
 from noctaya_api import names
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 
-from noctaya_operator.gateway_names import deployment_ref
 from noctaya_operator.kube.objects import Key, Object, deleting, key_of, labels_of, metadata_of, uid_of
 from noctaya_operator.kube.pods import active, is_ready
 from noctaya_operator.kube.resources import PODS
-from noctaya_operator.object_names import ObjectNames
+from noctaya_operator.object_names import ObjectNames, deployment_ref
 from noctaya_operator.observe.caches import Caches
+from noctaya_operator.observe.catalogs import GatewayCatalog
 from noctaya_operator.observe.documents import Documents, loop_time
-from noctaya_operator.observe.gateway_catalog import GatewayCatalog
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.plan.autoscaling import asked_gateway
 from noctaya_operator.plan.keys import keys_of_document, lacks_record

@@ -1,6 +1,11 @@
 """The plan of what stands in front of an engine: gateways, scalers, the ScaledObject and the NetworkPolicy.
 
 It needs no valid plan of the engine's Pod, so keys, moves, pauses and turns also reach a refused service.
+
+The annotation `keep`, or else a window of the schedules, overrides a service's demand. Awake raises the
+autoscaler's minimum, asleep pauses the autoscaler at zero; replicas stay KEDA's. An annotation that can't be
+read changes nothing: the service goes on by its demand and says so. KEDA's cron trigger carries out the
+windows that keep replicas. It cannot hold a service at zero, so asleep windows pause the autoscaler too.
 """
 
 from __future__ import annotations
@@ -8,27 +13,32 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
+from datetime import datetime
 from typing import Final, NamedTuple
 
 from noctaya_api._shared.engine.tasks import task_environment
-from noctaya_api._shared.scaling.override import Override
+from noctaya_api._shared.scaling.override import Override, override_at
 from noctaya_api.conditions import StepReason
 from noctaya_api.engine.plan import EnginePlan
 from noctaya_api.engine.probes import gateway_judges, health_path
 from noctaya_api.gateway_environment import adapter_environment, optional_environment
+from noctaya_api.keep import KeepError, keep_of
+from noctaya_api.schedules import ScheduleError, agenda_at, parse_schedules
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.llmservice_scaling import Endpoint, Scaling
 from noctaya_api.v1alpha1.task import Task
 
-from noctaya_operator.defaults import Defaults
+from noctaya_operator.defaults import Defaults, PodTemplates
 from noctaya_operator.object_names import ObjectNames, ObjectRef
+from noctaya_operator.plan.error import PlanError
 from noctaya_operator.plan.keys import ClientKeys
 from noctaya_operator.plan.move import UNPLACED, Placement, Way
-from noctaya_operator.pod_templates import PodTemplates
 
 MAX_LIST_BYTES: Final = 128 * 1024
 """Linux starts no process with a longer variable, and a longer document could fill the ConfigMap that it
 shares with other services."""
+
+NO_OVERRIDE: Final = Override()
 
 
 def too_long(texts: Iterable[str]) -> bool:
@@ -170,3 +180,15 @@ class FrontendPlan:
             yield Obsolete(names.standby_files, StepReason.DELETE_STANDBY_FILES)
         if not self.isolated:
             yield Obsolete(names.engine_policy, StepReason.DELETE_NETWORK_POLICY)
+
+
+def override_of(service: LLMService, *, now: datetime) -> Override:
+    """What holds for a service at this moment. Raises PlanError for an invalid schedule."""
+    try:
+        windows = parse_schedules(service.spec.scaling.schedules)
+    except ScheduleError as error:
+        raise PlanError(StepReason.INVALID_SCHEDULE, str(error)) from error
+    try:
+        return override_at(windows, keep_of(service.metadata.annotations), now)
+    except KeepError as error:
+        return Override(invalid=str(error), agenda=agenda_at(windows, now))

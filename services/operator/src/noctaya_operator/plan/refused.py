@@ -29,7 +29,7 @@ from pydantic import ValidationError
 from noctaya_operator.defaults import Defaults
 from noctaya_operator.kube.objects import Object, key_of, metadata_of
 from noctaya_operator.object_names import ObjectNames, ObjectRef
-from noctaya_operator.plan.frontend import EngineInterface, FrontendPlan, too_long
+from noctaya_operator.plan.frontend import EngineInterface, FrontendPlan, override_of, too_long
 from noctaya_operator.plan.keys import (
     ENGINE_KEY_FIELD,
     ENGINE_KEY_VOLUME,
@@ -37,7 +37,6 @@ from noctaya_operator.plan.keys import (
     keys_in_force,
     volume_reference,
 )
-from noctaya_operator.plan.override import override_of
 
 RUNTIME_VARIABLES: Final = (
     names.ENV_WAKE_PATHS,

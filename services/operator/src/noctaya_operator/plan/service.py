@@ -29,9 +29,15 @@ from noctaya_operator.object_names import ObjectNames, ObjectRef
 from noctaya_operator.plan.accelerators import DeviceClaim, check_vendor, plan_device_claim, plan_devices
 from noctaya_operator.plan.cache import Cache, check_strategy, plan_cache
 from noctaya_operator.plan.error import MAX_PROBLEMS, PlanError
-from noctaya_operator.plan.frontend import MAX_LIST_BYTES, EngineInterface, FrontendPlan, Obsolete, too_long
+from noctaya_operator.plan.frontend import (
+    MAX_LIST_BYTES,
+    NO_OVERRIDE,
+    EngineInterface,
+    FrontendPlan,
+    Obsolete,
+    too_long,
+)
 from noctaya_operator.plan.keys import key_problems, keys_in_force
-from noctaya_operator.plan.override import NO_OVERRIDE
 from noctaya_operator.plan.prewarm import (
     NO_PRECEDENT,
     Precedent,

@@ -1,6 +1,12 @@
 """The Deployment of the engine, its two Services and the claims of its cache and devices.
 
 Nothing sets `spec.replicas`: KEDA owns them.
+
+The preStop hook `idle_watch` ends once no client is connected to the engine. That is for an engine that
+breaks its answers off at SIGTERM: whoever waits for an answer has a connection, wherever its request came
+from, so neither gateways nor the operator have to be asked. Gateways close theirs when they learn that the
+replica leaves, and engines those that nobody uses. The kernel's tables of connections are read by a shell:
+the hook runs in the engine's container, and has only what its image has.
 """
 
 from __future__ import annotations
@@ -23,7 +29,6 @@ from noctaya_operator.plan.hashes import spec_hash
 from noctaya_operator.plan.prewarm import Prewarm, Way
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import security
-from noctaya_operator.render.idle_watch import idle_watch
 from noctaya_operator.render.metadata import backend_selector, manifest, service_port
 from noctaya_operator.render.pod_parts import (
     AGENT,
@@ -49,6 +54,27 @@ MODEL_SECRET: Final = "model-secret"  # noqa: S105  the name of a volume
 SHARED_MEMORY: Final = "dshm"
 WAIT_TIMEOUT: Final = "10m"
 """After this the init container fails, so that the status reports the missing weights."""
+
+_ADDRESS: Final = "?" * 8
+_IDLE_SCRIPT: Final = """\
+connected() {{
+  [ -r /proc/net/tcp ] || return 0
+  case $(cat /proc/net/tcp /proc/net/tcp6 2>/dev/null) in
+    "" | *:{port:04X}\\ {ipv4}:????\\ 0[1348]\\ * | *:{port:04X}\\ {ipv6}:????\\ 0[1348]\\ *) return 0 ;;
+  esac
+  return 1
+}}
+sleep {notice}
+left={left}
+while [ $left -gt 0 ] && {{ connected || connected; }}; do
+  sleep 1
+  left=$((left - 1))
+done
+"""
+"""Looks for our port, any other side, and a state: established, being accepted, closed by one side while the
+other still sends. Whole tables at once: a busy replica has thousands of lines, which shells read slowly. One
+that changes meanwhile may lack an entry, so that it is read twice. Who can't read it waits all the time."""
+_INTERRUPT: Final = "[ $left -eq 0 ] || kill -INT 1 || :\n"
 
 
 def render_backend(plan: ServicePlan, *, surge: bool = True) -> Object:
@@ -240,3 +266,14 @@ def render_claim_template(plan: ServicePlan, claim: DeviceClaim) -> Object:
     """The ResourceClaimTemplate from which Kubernetes makes a claim for each replica."""
     labels = backend_selector(plan)
     return manifest(claim.template, labels=labels, spec={"metadata": {"labels": labels}, "spec": claim.spec})
+
+
+def idle_watch(port: int, *, notice: int, longest: int, interrupt: bool = False) -> Object:
+    """The hook. It sleeps `notice` seconds for the gateways, and ends after `longest` in any case.
+
+    With `interrupt` an idle engine gets SIGINT before its SIGTERM.
+    """
+    script = _IDLE_SCRIPT.format(
+        port=port, notice=notice, left=max(0, longest - notice), ipv4=_ADDRESS, ipv6=_ADDRESS * 4
+    )
+    return {"exec": {"command": ["/bin/sh", "-c", script + (_INTERRUPT if interrupt else "")]}}

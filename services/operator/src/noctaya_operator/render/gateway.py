@@ -1,4 +1,4 @@
-"""The gateway that a service has to itself."""
+"""The gateway that a service has to itself, and the NetworkPolicy that keeps clients from going around it."""
 
 from __future__ import annotations
 
@@ -13,11 +13,21 @@ from noctaya_api.duration import format_duration_ns
 from noctaya_api.gateway_environment import model_environment, optional_environment
 
 from noctaya_operator.kube.objects import Object
+from noctaya_operator.object_names import shared_selector
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.keys import CLIENT_KEYS_VOLUME, ENGINE_KEY_VOLUME
-from noctaya_operator.render.frontend import LAME_DUCK, POD_UID, Frontend
-from noctaya_operator.render.metadata import workload_labels
-from noctaya_operator.render.mounts import Mounted, api_key, demand_token, notices, scaler_tls, trace_headers
+from noctaya_operator.render.frontend import (
+    LAME_DUCK,
+    POD_UID,
+    Frontend,
+    Mounted,
+    api_key,
+    demand_token,
+    notices,
+    scaler_tls,
+    trace_headers,
+)
+from noctaya_operator.render.metadata import backend_selector, manifest, workload_labels
 from noctaya_operator.render.standby import STANDBY_LABELS
 
 REPLACED: Final = 30
@@ -110,3 +120,17 @@ def _mounted(plan: FrontendPlan) -> Iterator[Mounted]:
     else:
         yield from scaler_tls(plan.scaling.external_scaler)
     yield from trace_headers(plan.defaults)
+
+
+def render_engine_policy(plan: FrontendPlan, frontend: Frontend) -> Object:
+    """Admits the service's own gateways, and the Pods of an LLMGateway from joining until it has drained."""
+    gateways = [frontend.gateway_selector]
+    if plan.placement.gateway is not None and plan.placement.step.document:
+        gateways.append(shared_selector(plan.placement.gateway.name))
+    spec = {
+        "podSelector": {"matchLabels": backend_selector(plan)},
+        "policyTypes": ["Ingress"],
+        # No port: it is the runtime's, and a rollout may run two runtimes at once.
+        "ingress": [{"from": [{"podSelector": {"matchLabels": labels}} for labels in gateways]}],
+    }
+    return manifest(plan.names.engine_policy, labels=backend_selector(plan), spec=spec)

@@ -7,14 +7,13 @@ from enum import StrEnum
 
 from noctaya_api.conditions import StepReason
 
-from noctaya_operator.defaults import Defaults
+from noctaya_operator.defaults import Defaults, PodTemplates
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.resources import CLAIM_TEMPLATES
 from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.plan.autoscaling import Autoscaling, usual_autoscaling
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.service import ServicePlan
-from noctaya_operator.pod_templates import PodTemplates
 from noctaya_operator.render.autoscaling import render_scaled_object
 from noctaya_operator.render.backend import (
     render_backend,
@@ -24,8 +23,7 @@ from noctaya_operator.render.backend import (
     render_claim_template,
 )
 from noctaya_operator.render.demand_auth import demand_secret
-from noctaya_operator.render.gateway import frontend_of, render_gateway
-from noctaya_operator.render.isolation import render_engine_policy
+from noctaya_operator.render.gateway import frontend_of, render_engine_policy, render_gateway
 from noctaya_operator.render.metadata import backend_selector
 from noctaya_operator.render.pod_templates import with_pod_templates
 from noctaya_operator.render.prewarm import render_prewarm_job

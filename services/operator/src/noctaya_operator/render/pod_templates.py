@@ -11,9 +11,9 @@ from noctaya_api.pod_template.merge import container_of, merge_templates
 from noctaya_api.pod_template.refusals import OWN_INIT_CONTAINERS
 from noctaya_api.pod_template.shape import PATCH
 
+from noctaya_operator.defaults import PodTemplates
 from noctaya_operator.kube.objects import Object, annotations_of
 from noctaya_operator.kube.pods import devices_of
-from noctaya_operator.pod_templates import PodTemplates
 from noctaya_operator.render.backend import REPLACE
 from noctaya_operator.render.prewarm import reaches_hub
 

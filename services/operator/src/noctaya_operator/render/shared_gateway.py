@@ -13,11 +13,10 @@ from noctaya_api.preflight import secret_reference_problem
 from noctaya_api.v1alpha1 import LLMGateway
 
 from noctaya_operator.defaults import Defaults
-from noctaya_operator.gateway_names import GatewayNames, shared_labels, shared_selector
 from noctaya_operator.kube.objects import Object
-from noctaya_operator.object_names import ObjectRef
-from noctaya_operator.render import Rendered, mounts, security
-from noctaya_operator.render.frontend import POD_UID, Frontend
+from noctaya_operator.object_names import GatewayNames, ObjectRef, shared_labels, shared_selector
+from noctaya_operator.render import Rendered, security
+from noctaya_operator.render.frontend import POD_UID, Frontend, Mounted, demand_token, trace_headers
 from noctaya_operator.render.metadata import manifest
 from noctaya_operator.render.order import customized
 from noctaya_operator.render.shards import SHARDS
@@ -102,10 +101,10 @@ def _pods(gateway: LLMGateway, frontend: Frontend, keys: list[str]) -> Object:
     shards = [names.service_documents_name(gateway.name, shard) for shard in range(SHARDS)]
     documents = {"sources": [{"configMap": {"name": name, "optional": True}} for name in shards]}
     mounted = [
-        mounts.Mounted({"name": "services", "projected": documents}, names.SERVICE_DOCUMENTS_DIR, {}),
-        mounts.demand_token(frontend.refs.demand_secret),
+        Mounted({"name": "services", "projected": documents}, names.SERVICE_DOCUMENTS_DIR, {}),
+        demand_token(frontend.refs.demand_secret),
         *([_key_files(keys)] if keys else []),
-        *mounts.trace_headers(frontend.defaults),
+        *trace_headers(frontend.defaults),
     ]
     env = {
         names.ENV_LISTEN_ADDR: f":{names.GATEWAY_PORT}",
@@ -122,11 +121,11 @@ def _pods(gateway: LLMGateway, frontend: Frontend, keys: list[str]) -> Object:
     return deployment
 
 
-def _key_files(keys: Iterable[str]) -> mounts.Mounted:
+def _key_files(keys: Iterable[str]) -> Mounted:
     """API keys as files SECRET/KEY. A missing one affects only the requests of its service."""
     sources = []
     for path in keys:
         secret, _, key = path.partition("/")
         sources.append({"secret": {"name": secret, "items": [{"key": key, "path": path}], "optional": True}})
     volume = {"name": _KEYS, "projected": {"defaultMode": security.SECRET_MODE, "sources": sources}}
-    return mounts.Mounted(volume, names.SERVICE_KEYS_DIR, {})
+    return Mounted(volume, names.SERVICE_KEYS_DIR, {})

@@ -5,6 +5,8 @@ service is back at zero. Times of the Pod are taken from the Pod; for the rest t
 operator saw it, unless what came after it is known to have been earlier. The id, when it was asked for and
 when its first answer began are the gateways' to tell, and absent when they can't be reached. The record lives
 in the status, so a restart of the operator does not lose it.
+
+Only gateways see a wake from standby, so its record is made from their lists alone.
 """
 
 from __future__ import annotations
@@ -16,10 +18,11 @@ from typing import Any, Final
 
 from noctaya_api import names
 from noctaya_api._shared.text.log_text import safe_line
-from noctaya_api.activation_timeline import phases, swap_fields
+from noctaya_api.activation_timeline import phases, swap_fields, wake_record
 from noctaya_api.duration import format_duration
 from noctaya_api.gateway_activations import ListedActivation
 from noctaya_api.v1alpha1.llmservice_status import (
+    RECENT_ACTIVATIONS,
     ActivationDurations,
     ActivationOutcome,
     ActivationRecord,
@@ -48,6 +51,9 @@ TEXT_LIMIT: Final = 320
 DEVICE_PHASES: Final = ("device_wait", "other_sleep")
 _ROUNDING: Final = 0.01
 _REST_OF_A_SECOND: Final = timedelta(milliseconds=999)
+
+GIVEN_UP: Final = "its requests ended before the engine was awake"
+FORGOTTEN: Final = "its gateway ended before the engine was awake"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -321,3 +327,79 @@ def ordered(times: Sequence[str | None]) -> list[datetime | None]:
 def _milliseconds(time: str) -> datetime:
     moment = datetime.fromisoformat(time)
     return moment.replace(microsecond=moment.microsecond // 1000 * 1000)
+
+
+def with_wakes(
+    records: Sequence[ActivationRecord], gateways: Iterable[ListedActivation], *, complete: bool
+) -> list[ActivationRecord]:
+    """The records, newest first, with the wakes that gateways list.
+
+    `complete` says that the gateways have answered, so that a wake which none of them lists is over.
+    """
+    history, unlisted = list(records), complete
+    for wake in group_overlapping(activation for activation in gateways if activation.resident):
+        record, last = _record(wake), next(iter(history), None)
+        if last is not None and last.id in {activation.id for activation in wake}:
+            history[0], unlisted = _updated(last, record), False
+        elif last is None or _precedes(last, wake[0].requested):
+            history[:1] = [record, *([_ended(last, record.requested)] if last is not None else ())]
+            unlisted = False
+    if unlisted and history and history[0].resident and history[0].outcome is ActivationOutcome.IN_PROGRESS:
+        history[0] = _ended(history[0], history[0].requested)
+    return history
+
+
+def recent(records: Sequence[ActivationRecord]) -> list[ActivationRecord]:
+    """Those after the first that the status keeps. Estimates need the last cold start, so it stays."""
+    kept = list(records[1 : RECENT_ACTIVATIONS + 1])
+    cold = [record for record in records[RECENT_ACTIVATIONS + 1 :] if not record.resident]
+    if cold and all(record.resident for record in (records[0], *kept)):
+        kept[-1] = cold[0]
+    return kept
+
+
+def group_overlapping(activations: Iterable[ListedActivation]) -> list[list[ListedActivation]]:
+    """The activations by wake or start, oldest first: each gateway that holds a request lists its own."""
+    wakes: list[list[ListedActivation]] = []
+    for activation in sorted(activations, key=lambda each: (each.requested, each.id)):
+        if wakes and any(each.ended is None or activation.requested < each.ended for each in wakes[-1]):
+            wakes[-1].append(activation)
+        else:
+            wakes.append([activation])
+    return wakes
+
+
+def _record(wake: Sequence[ListedActivation]) -> ActivationRecord:
+    """One record, with the first gateway's id and request, and the earliest success."""
+    first = wake[0]
+    succeeded = sorted(((each.ready, each) for each in wake if each.ready), key=lambda pair: pair[0])
+    furthest = succeeded[0][1] if succeeded else next((each for each in wake if not each.ended), wake[-1])
+    first_byte = min((each.first_byte for each in wake if each.first_byte), default=None)
+    record = wake_record(
+        furthest.model_copy(update={"id": first.id, "requested": first.requested, "first_byte": first_byte})
+    )
+    failed = record.outcome is ActivationOutcome.FAILED
+    return measured(record.model_copy(update={"message": GIVEN_UP}) if failed else record)
+
+
+def _updated(stored: ActivationRecord, listed: ActivationRecord) -> ActivationRecord:
+    """What is over stays as it is, apart from a first byte that has come since."""
+    if not stored.resident:
+        return stored
+    if stored.outcome is ActivationOutcome.IN_PROGRESS:
+        return listed
+    if stored.ready is None or stored.first_byte is not None or listed.first_byte is None:
+        return stored
+    return measured(stored.model_copy(update={"first_byte": listed.first_byte}))
+
+
+def _precedes(record: ActivationRecord, moment: datetime) -> bool:
+    """Whether a record was over before a moment. A request that joins a cold start is no wake."""
+    over = record.ended or record.ready or (record.requested if record.resident else None)
+    return over is not None and datetime.fromisoformat(over) < moment
+
+
+def _ended(record: ActivationRecord, time: str) -> ActivationRecord:
+    if record.outcome is ActivationOutcome.IN_PROGRESS:
+        record = record.model_copy(update={"outcome": ActivationOutcome.FAILED, "message": FORGOTTEN})
+    return record.model_copy(update={"ended": record.ended or time})

@@ -7,10 +7,15 @@
 * The service is asleep.
 * The service yields its accelerators, or waits for some.
 * The addresses of running and terminating replicas, which DNS shows seconds later.
+
+A changed policy has to reach the supervisor of a running replica within seconds. A kubelet refreshes a
+ConfigMap volume about once a minute, but at once when the Pod changes. So the Pod is annotated with a digest
+of the ConfigMap, and again later in case the kubelet had not seen the change yet.
 """
 
 from __future__ import annotations
 
+import hashlib
 import json
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -25,23 +30,24 @@ from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 
 from noctaya_operator.kube.objects import Key, Object, annotations_of, key_of
 from noctaya_operator.kube.pods import address_of, ip_of
-from noctaya_operator.operations_addresses import operations_addresses
 from noctaya_operator.plan.download import JobState
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.render.document import render_failure
 from noctaya_operator.report.conditions import FAILURE_DELAY, failure_of
-from noctaya_operator.report.policy_nudges import policy_nudges
 from noctaya_operator.report.standby import residents
 from noctaya_operator.report.state import ServiceState
 from noctaya_operator.report.status import prewarm_failure, size_text
 from noctaya_operator.report.turns import deletion_costs, turn_notice
-from noctaya_operator.snapshot import FrontendSnapshot, soonest
+from noctaya_operator.snapshot import FrontendSnapshot, operations_addresses, soonest
 
 LIMIT: Final = 512
 """Characters of a text: it is shown to clients."""
 _OF_A_FAILURE: Final = (names.ANNOTATION_ACTIVATION_FAILURE, names.ANNOTATION_ACTIVATION_FAILURE_OF)
 TOLERANCE: Final = (15.0, 0.2)
 """Seconds, and part of what is left, by which an estimate may be wrong without a new notice."""
+
+REPEAT_AFTER: Final = (1.0, 4.0)
+"""Seconds between one annotation and the next."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -202,3 +208,30 @@ def _parsed(notice: str) -> dict[str, Any] | None:
         return {"state": values.get("state"), "message": values["message"], "readyAt": ready}
     except (ValueError, KeyError, AttributeError, TypeError):
         return None
+
+
+def policy_nudges(snapshot: FrontendSnapshot) -> tuple[dict[Key, dict[str, str | None]], float | None]:
+    """The annotations to change on running replicas, and the seconds until the next is due."""
+    if (files := snapshot.objects.get(snapshot.plan.names.standby_files)) is None:
+        return {}, None
+    digest = hashlib.sha256(json.dumps(files.get("data"), sort_keys=True).encode()).hexdigest()[:16]
+    now, requeue_after = snapshot.now.timestamp(), None
+    changes: dict[Key, dict[str, str | None]] = {}
+    for pod in residents(snapshot):
+        sent, last = _sent(annotations_of(pod).get(names.ANNOTATION_STANDBY_POLICY, ""), digest)
+        if sent > len(REPEAT_AFTER):
+            continue
+        if sent and 0 <= now - last < REPEAT_AFTER[sent - 1]:
+            requeue_after = soonest(requeue_after, last + REPEAT_AFTER[sent - 1] - now)
+        else:
+            changes[key_of(pod)] = {names.ANNOTATION_STANDBY_POLICY: f"{digest} {sent + 1} {int(now * 1000)}"}
+    return changes, requeue_after
+
+
+def _sent(annotation: str, digest: str) -> tuple[int, float]:
+    """How often a Pod was annotated with this digest, and when last."""
+    try:
+        known, count, milliseconds = annotation.split()
+        return (max(0, int(count)), float(milliseconds) / 1000) if known == digest else (0, 0.0)
+    except ValueError:
+        return 0, 0.0

@@ -36,7 +36,7 @@ from noctaya_operator.kube.objects import Object, generation_of
 from noctaya_operator.plan.download import JobState
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.service import ServicePlan
-from noctaya_operator.report.activation_record import ActivationFacts, follow_activation
+from noctaya_operator.report.activation_record import ActivationFacts, follow_activation, recent, with_wakes
 from noctaya_operator.report.conditions import (
     Verdict,
     failure_of,
@@ -51,7 +51,6 @@ from noctaya_operator.report.protection import protection
 from noctaya_operator.report.standby import describe, ready_phase, reason_of, waits_for_device
 from noctaya_operator.report.state import ServiceState
 from noctaya_operator.report.turns import MISSED_TURN, missed_turn, turn_status
-from noctaya_operator.report.wakes import recent, with_wakes
 from noctaya_operator.snapshot import FrontendSnapshot, Snapshot
 
 KEDA_ABSENT: Final = (

@@ -13,7 +13,7 @@ from noctaya_api.names import READY_MARKER
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from pydantic.alias_generators import to_camel
 
-from noctaya_prewarm.cache.syncing import sync_directory, write_synced
+from noctaya_prewarm.cache.disk import sync_directory, write_synced
 from noctaya_prewarm.errors import IntegrityFault
 from noctaya_prewarm.version import installed_version
 

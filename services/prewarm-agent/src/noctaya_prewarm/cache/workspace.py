@@ -23,12 +23,12 @@ from contextlib import suppress
 from pathlib import Path, PurePosixPath
 
 from noctaya_prewarm.cache.digest import Digest, Kind, new_hasher
+from noctaya_prewarm.cache.disk import sync_directory
 from noctaya_prewarm.cache.hub_cache import CachedFile
 from noctaya_prewarm.cache.listing import Listing, RemoteFile
 from noctaya_prewarm.cache.marker import MarkedFile, Marker
 from noctaya_prewarm.cache.prune import is_model_name
 from noctaya_prewarm.cache.safe_path import safe_path
-from noctaya_prewarm.cache.syncing import sync_directory
 from noctaya_prewarm.cache.tree import Tree
 from noctaya_prewarm.cache.verify import expected_digest, hash_file
 from noctaya_prewarm.errors import BadSettings

@@ -11,7 +11,6 @@ from typing import Any, Final
 
 from noctaya_prewarm.cache.tree import Tree
 from noctaya_prewarm.errors import IntegrityFault, NotFound
-from noctaya_prewarm.oci.index import resolve
 from noctaya_prewarm.oci.manifest import (
     MAX_MANIFEST,
     Layer,
@@ -19,6 +18,7 @@ from noctaya_prewarm.oci.manifest import (
     check_digest,
     parse_digest,
     parse_object,
+    resolve,
 )
 from noctaya_prewarm.process.run import Run
 

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from noctaya_prewarm.errors import Interrupted, Refused
+from noctaya_prewarm.oci.artifact import default_names
 from noctaya_prewarm.oci.manifest import (
     ANNOTATION_FILEPATH,
     ANNOTATION_TITLE,
@@ -20,7 +21,6 @@ from noctaya_prewarm.oci.manifest import (
     Manifest,
     parse_manifest,
 )
-from noctaya_prewarm.oci.media_types import default_names
 from noctaya_prewarm.process.progress import Progress, State
 from noctaya_prewarm.process.run import Run
 

@@ -14,11 +14,10 @@ from noctaya_api.process.lifecycle import run as run_loop
 from noctaya_api.process.metrics import new_registry
 
 from noctaya_prewarm.errors import Interrupted, PrewarmError
-from noctaya_prewarm.process.metrics import register
 from noctaya_prewarm.process.progress import State
 from noctaya_prewarm.process.run import Run
 from noctaya_prewarm.process.settings import AgentSettings
-from noctaya_prewarm.process.status_server import StatusApp
+from noctaya_prewarm.process.status_server import ProgressCollector, StatusApp
 from noctaya_prewarm.process.termination import describe, write_termination
 
 Command = Callable[[Run], None]
@@ -120,7 +119,7 @@ async def _report(run: Run) -> None:
 
 async def _start_server(run: Run) -> HttpServer | None:
     registry = new_registry()
-    register(registry, run.progress)
+    registry.register(ProgressCollector(run.progress))
     server = HttpServer(StatusApp(run.progress, registry), listen=run.settings.listen_addr)
     try:
         await server.start()

@@ -25,7 +25,7 @@ from noctaya_prewarm.cache.listing import Listing, RemoteFile, digest_of
 from noctaya_prewarm.cache.safe_path import safe_path
 from noctaya_prewarm.errors import BadSettings, IntegrityFault, NetworkFault, NotAuthorised, NotFound
 from noctaya_prewarm.http.answers import UNREADABLE
-from noctaya_prewarm.http.proxies import standardise_variables
+from noctaya_prewarm.http.dial import standardise_variables
 from noctaya_prewarm.http.retry import Retryable
 from noctaya_prewarm.http.transport import Request
 from noctaya_prewarm.http.trust import bundle_path

@@ -3,20 +3,145 @@
 Several threads write ranges of the file. The hash needs the bytes in order: who writes just where the hash
 stands hashes the bytes in hand; what others wrote ahead is read back once the hash gets there, as is what an
 earlier run left. So a file that one connection fetches is never read again.
+
+A journal says which bytes of the part were written, and is readable after a kill at any moment. One line of
+JSON says what file the part is of; then one line `start end` for each range that was written before the line
+was. A line that was torn by a kill is ignored, and so is a journal whose first line is not the expected one.
+After a crash of the whole machine the journal may know more than the disk does; the file's digest tells in
+the end.
 """
 
+import json
 import os
 import threading
+from bisect import bisect_left
+from collections.abc import Iterator
 from pathlib import Path, PurePosixPath
 
 from noctaya_prewarm.cache.digest import Digest, new_hasher
 from noctaya_prewarm.cache.listing import RemoteFile
 from noctaya_prewarm.cache.tree import Tree
 from noctaya_prewarm.process.run import Run
-from noctaya_prewarm.transfer.journal import JournalWriter, header, load, read_journal
+
+_MAX_JOURNAL_BYTES = 16 * 2**20
 
 _JOURNAL_EVERY = 2 * 2**20
 _BLOCK = 2**20
+
+
+class Intervals:
+    """Which bytes of a file are there: a set of integers kept as sorted intervals `[start, end)`."""
+
+    def __init__(self) -> None:
+        self._starts: list[int] = []
+        self._ends: list[int] = []
+
+    def __iter__(self) -> Iterator[tuple[int, int]]:
+        return iter(list(zip(self._starts, self._ends, strict=True)))
+
+    @property
+    def total(self) -> int:
+        """How many integers are in the set."""
+        return sum(self._ends) - sum(self._starts)
+
+    def add(self, start: int, end: int) -> int:
+        """Add `[start, end)`, of which nothing, some or all may be there.
+
+        Returns:
+            How many of them are new.
+        """
+        if start >= end:
+            return 0
+        # From the first interval that ends at or after start to the last that starts at or before end.
+        first = bisect_left(self._ends, start)
+        last = first
+        known = 0
+        low, high = start, end
+        while last < len(self._starts) and self._starts[last] <= end:
+            known += max(0, min(end, self._ends[last]) - max(start, self._starts[last]))
+            low, high = min(low, self._starts[last]), max(high, self._ends[last])
+            last += 1
+        self._starts[first:last] = [low]
+        self._ends[first:last] = [high]
+        return end - start - known
+
+    def end_of_run(self, start: int) -> int:
+        """The end of the unbroken run that holds `start`; `start` itself when it isn't there."""
+        found = bisect_left(self._ends, start + 1)
+        if found < len(self._starts) and self._starts[found] <= start:
+            return self._ends[found]
+        return start
+
+    def gaps(self, size: int) -> list[tuple[int, int]]:
+        """What is missing of `[0, size)`."""
+        found = []
+        position = 0
+        for start, end in zip(self._starts, self._ends, strict=True):
+            if position < min(start, size):
+                found.append((position, min(start, size)))
+            position = max(position, end)
+        if position < size:
+            found.append((position, size))
+        return found
+
+    def clear(self) -> None:
+        """Empty the set."""
+        self._starts.clear()
+        self._ends.clear()
+
+
+def header(path: str, *, size: int, digest: Digest | None, pin: str) -> bytes:
+    """The first line: what identifies the content. `pin` is the source's own mark of a version, which
+    counts only without a digest: the same content of another revision is still the same."""
+    known = f"pin {pin}" if digest is None else str(digest)
+    return json.dumps({"path": path, "size": size, "content": known}).encode() + b"\n"
+
+
+def read_journal(content: bytes, *, first: bytes, size: int, on_disk: int) -> Intervals:
+    """The ranges that a journal lists.
+
+    Args:
+        content: the whole journal.
+        first: the header it must begin with; another one means that the part is of another version.
+        size: bytes of the whole file; `on_disk`: bytes of the part. Ranges beyond either are nonsense and
+            end the reading.
+        on_disk: see `size`.
+    """
+    found = Intervals()
+    if not content.startswith(first):
+        return found
+    lines = content[len(first) :].split(b"\n")
+    for line in lines[:-1]:
+        words = line.split(b" ")
+        if len(words) != 2 or not all(word.isdigit() and len(word) < 20 for word in words):
+            break
+        start, end = int(words[0]), int(words[1])
+        if not start < end <= min(size, on_disk):
+            break
+        found.add(start, end)
+    return found
+
+
+class JournalWriter:
+    """Appends to a journal that is open for appending."""
+
+    def __init__(self, handle: int) -> None:
+        self._handle = handle
+
+    def restart(self, first: bytes, known: Intervals) -> None:
+        """Begin anew with `first` and what is known."""
+        os.ftruncate(self._handle, 0)
+        os.write(self._handle, first + b"".join(b"%d %d\n" % span for span in known))
+
+    def add(self, start: int, end: int) -> None:
+        """`[start, end)` has been written."""
+        os.write(self._handle, b"%d %d\n" % (start, end))
+
+
+def load(handle: int) -> bytes:
+    """The journal's content; one of absurd length counts as empty."""
+    size = os.fstat(handle).st_size
+    return os.pread(handle, size, 0) if size <= _MAX_JOURNAL_BYTES else b""
 
 
 class Part:

@@ -1,1 +1,0 @@
-"""`inspect`: what a model consists of, without downloading its weights."""
