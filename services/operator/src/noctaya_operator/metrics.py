@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
+from functools import partial
 
 from noctaya_api import names
 from noctaya_api._shared.usage.ledger import STATES, Totals
@@ -33,43 +34,33 @@ class OperatorMetrics:
 
     def __init__(self, registry: CollectorRegistry) -> None:
         self._registry = registry
-        self.writes = Counter(
-            "noctaya_operator_writes",
-            "Objects written, by kind and verb.",
-            ["resource", "verb"],
-            registry=registry,
+        counter = partial(Counter, registry=registry)
+        histogram = partial(Histogram, registry=registry)
+        self.writes = counter(
+            "noctaya_operator_writes", "Objects written, by kind and verb.", ["resource", "verb"]
         )
-        self.activation = Histogram(
+        self.activation = histogram(
             "noctaya_activation_phase_seconds",
             "Time of activations by phase; phase total is the whole until ready.",
             [*_SERVICE, "phase"],
             buckets=ACTIVATION_BUCKETS,
-            registry=registry,
         )
-        self.activations = Counter(
-            "noctaya_operator_activations",
-            "Activations by outcome.",
-            [*_SERVICE, "outcome"],
-            registry=registry,
+        self.activations = counter(
+            "noctaya_operator_activations", "Activations by outcome.", [*_SERVICE, "outcome"]
         )
-        self.wake = Histogram(
+        self.wake = histogram(
             "noctaya_wake_phase_seconds",
             "Time of activations from standby by phase; phase total is the whole until ready.",
             [*_SERVICE, "phase"],
             buckets=ACTIVATION_BUCKETS,
-            registry=registry,
         )
-        self.wakes = Counter(
-            "noctaya_operator_wakes",
-            "Activations from standby by outcome.",
-            [*_SERVICE, "outcome"],
-            registry=registry,
+        self.wakes = counter(
+            "noctaya_operator_wakes", "Activations from standby by outcome.", [*_SERVICE, "outcome"]
         )
-        self.turns = Counter(
+        self.turns = counter(
             "noctaya_operator_turns",
             "Turns in which a service had to give its accelerators to another.",
             _SERVICE,
-            registry=registry,
         )
 
     def gives(self, service: Key) -> None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import time
 import uuid
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
@@ -27,7 +27,7 @@ from noctaya_operator.defaults import Defaults
 from noctaya_operator.gateway_reconciler import GatewayReconciler
 from noctaya_operator.kinds import INFERENCE_RUNTIMES, LLM_GATEWAYS, LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.client import KubeClient
-from noctaya_operator.kube.controller import Controller, Result
+from noctaya_operator.kube.controller import Controller
 from noctaya_operator.kube.events import EventRecorder
 from noctaya_operator.kube.listwatch import Timing
 from noctaya_operator.kube.metrics import KubeMetrics
@@ -67,8 +67,6 @@ if TYPE_CHECKING:
 SERVICES = "llmservice"
 RUNTIMES = "inferenceruntime"
 GATEWAYS = "llmgateway"
-
-Reconcile = Callable[[Key], Awaitable[Result]]
 
 
 def wall_clock() -> datetime:
@@ -252,13 +250,15 @@ class Operator:
         self._stops.subscribe(triggers.polled_service)
         self._meter.begin(triggers.polled_service, watched_until=watched_until)
         controllers = (
-            self._controller(SERVICES, self._services.reconcile, services, self._workers),
-            self._controller(RUNTIMES, self._runtimes.reconcile, runtimes, 1),
-            self._controller(GATEWAYS, self._gateways.reconcile, gateways, 2),
+            (SERVICES, self._services.reconcile, services, self._workers),
+            (RUNTIMES, self._runtimes.reconcile, runtimes, 1),
+            (GATEWAYS, self._gateways.reconcile, gateways, 2),
         )
         try:
             async with asyncio.TaskGroup() as running:
-                for controller in controllers:
+                for name, reconcile, queue, workers in controllers:
+                    observer = self._kube_metrics.controller(name)
+                    controller = Controller(name, reconcile, queue=queue, workers=workers, observer=observer)
                     running.create_task(controller.run())
                 running.create_task(self._supervisor.keep("turns", self._referee.run))
         finally:
@@ -275,14 +275,3 @@ class Operator:
         queue: WorkQueue[Key] = WorkQueue(observer=observer)
         observer.attach(queue)
         return queue
-
-    def _controller(
-        self, name: str, reconcile: Reconcile, queue: WorkQueue[Key], workers: int
-    ) -> Controller[Key]:
-        return Controller(
-            name,
-            reconcile,
-            queue=queue,
-            workers=workers,
-            observer=self._kube_metrics.controller(name),
-        )

@@ -24,8 +24,8 @@ from noctaya_operator.kube.controller import DONE, Result
 from noctaya_operator.kube.errors import Forbidden, Invalid
 from noctaya_operator.kube.objects import Key, Object, deleting, generation_of
 from noctaya_operator.observe.caches import BY_RUNTIME, Caches
-from noctaya_operator.plan.error import explain
-from noctaya_operator.plan.service import PlanError, ServicePlan, plan_service
+from noctaya_operator.plan.error import PlanError, explain
+from noctaya_operator.plan.service import ServicePlan, plan_service
 from noctaya_operator.render.kept_image import daemon_set_ref, render_daemon_set
 from noctaya_operator.report.conditions import Verdict, find_condition, set_conditions, stored_status
 

@@ -16,7 +16,7 @@ from noctaya_api.v1alpha1.llmservice_status import AuthenticationStatus, EngineF
 from noctaya_api.v1alpha1.llmservice_usage import UsageStatus
 
 from noctaya_operator.kube.objects import Object, controlled_by, deleting, labels_of
-from noctaya_operator.kube.pods import active, address_of, is_ready
+from noctaya_operator.kube.pods import active, address_of, finished, is_ready
 from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.plan.download import Report
 from noctaya_operator.plan.frontend import FrontendPlan
@@ -235,6 +235,11 @@ class Snapshot(FrontendSnapshot):
     def job(self) -> Object | None:
         """The prewarm Job, unless it is terminating or the plan has none."""
         return None if self.plan.prewarm is None else super().job
+
+
+def engines(pods: Sequence[Object]) -> list[Object]:
+    """Select the unfinished Pods of engines, of any runtime. A terminating Pod still has its device."""
+    return [pod for pod in pods if names.LABEL_RUNTIME in labels_of(pod) and not finished(pod)]
 
 
 def pods_of(job: Object | None, pods: Sequence[Object]) -> list[Object]:

@@ -51,6 +51,7 @@ from noctaya_operator.observe.caches import (
     Cached,
     Caches,
     gateway_of,
+    resolved_runtime,
     service_of,
 )
 from noctaya_operator.observe.catalogs import GatewayCatalog, RuntimeCatalog, changed_key
@@ -192,7 +193,7 @@ class Triggers:
 
     def used_runtimes(self, old: Object | None, new: Object | None) -> None:
         """Queue the runtimes that a service starts or stops using."""
-        before, after = _resolved_runtime(old), _resolved_runtime(new)
+        before, after = resolved_runtime(old), resolved_runtime(new)
         if before != after:
             for name in {before, after} - {""}:
                 self.runtimes.add_after(Key("", name), USAGE_DELAY)
@@ -213,10 +214,6 @@ def _service_intent(service: Object) -> tuple[Any, ...]:
     # LLMGateways select services by their labels.
     requests = map(annotations_of(service).get, (names.ANNOTATION_KEEP, names.ANNOTATION_STOP))
     return *_intent(service), *requests, labels_of(service)
-
-
-def _resolved_runtime(service: Object | None) -> str:
-    return str(((service or {}).get("status") or {}).get("resolvedRuntime") or "")
 
 
 def _is_awake(service: Object) -> bool:

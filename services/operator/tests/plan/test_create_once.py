@@ -8,8 +8,9 @@ from noctaya_api import names
 from noctaya_api.conditions import StepReason
 from noctaya_operator.decide.create_once import judge
 from noctaya_operator.kube.objects import Object, owner_reference
+from noctaya_operator.plan.error import PlanError
 from noctaya_operator.plan.hashes import spec_hash
-from noctaya_operator.plan.service import PlanError, ServicePlan
+from noctaya_operator.plan.service import ServicePlan
 from samples import FROM_ALPHA, IMAGES, OCI, plan, raw_service, rendered, runtime, service
 
 OWNER = raw_service()

@@ -9,7 +9,8 @@ from noctaya_api.conditions import StepReason
 from noctaya_api.v1alpha1 import LLMService
 from noctaya_operator.defaults import Defaults, Images
 from noctaya_operator.plan import accelerators
-from noctaya_operator.plan.service import PlanError, plan_service
+from noctaya_operator.plan.error import PlanError
+from noctaya_operator.plan.service import plan_service
 from samples import IMAGES, OCI, plan, raw_service, runtime, service
 
 

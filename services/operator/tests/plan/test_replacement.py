@@ -10,8 +10,9 @@ import pytest
 from noctaya_operator.decide.create_once import judge
 from noctaya_operator.decide.weights import Replacement, WeightsFacts, decide_weights
 from noctaya_operator.kube.objects import Object, owner_reference
+from noctaya_operator.plan.error import PlanError
 from noctaya_operator.plan.hashes import spec_hash
-from noctaya_operator.plan.service import PlanError, ServicePlan
+from noctaya_operator.plan.service import ServicePlan
 from samples import plan, raw_service, rendered, service
 
 OWNER = raw_service()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 from noctaya_api.conditions import StepReason
-from noctaya_operator.plan.service import PlanError
+from noctaya_operator.plan.error import PlanError
 from samples import engine, env_of, plan, runtime, service
 
 

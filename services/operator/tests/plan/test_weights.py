@@ -8,8 +8,8 @@ from hypothesis import strategies as st
 from noctaya_api.conditions import StepReason
 from noctaya_api.model_source import FileFilter, cache_dir, parse_model_source
 from noctaya_operator.plan.cache import host_path
+from noctaya_operator.plan.error import PlanError
 from noctaya_operator.plan.prewarm import Precedent
-from noctaya_operator.plan.service import PlanError
 from samples import DIGEST, FROM_ALPHA, OCI, backend, engine, env_of, objects, plan, pod_of, runtime, service
 
 LABEL = st.from_regex(r"[a-z]([-a-z0-9]{0,4}[a-z0-9])?", fullmatch=True)

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from hypothesis import given
 from hypothesis import strategies as st
 from noctaya_operator.kube.objects import Object
-from noctaya_operator.plan.service import PlanError
+from noctaya_operator.plan.error import PlanError
 from noctaya_operator.render import render_all
 from samples import OCI, RESOURCES, TOKEN, plan, pod_of, runtime, service
 

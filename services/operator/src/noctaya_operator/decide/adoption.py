@@ -20,6 +20,7 @@ from noctaya_api.v1alpha1.inference_runtime import Health
 
 from noctaya_operator.decide.drift import pod_hash, stored_pod_hash, template_sources
 from noctaya_operator.kube.objects import Object
+from noctaya_operator.kube.pods import template_of
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render.pod_parts import compile_cache_mount
 from noctaya_operator.render.standby import restore_running_settings
@@ -47,7 +48,7 @@ _PROBES: Final = ("readinessProbe", "livenessProbe", "startupProbe")
 
 def keep_running_template(desired: Object, live: Object | None, plan: ServicePlan) -> Object:
     """The backend's Deployment to apply: `desired`, or `desired` with the Pod template that runs."""
-    template = ((live or {}).get("spec") or {}).get("template") or {}
+    template = template_of(live)
     if live is None or template.get("spec") is None or not _runs(live):
         return desired
     own_secrets = {reference.name for reference in plan.service.spec.image_pull_secrets}

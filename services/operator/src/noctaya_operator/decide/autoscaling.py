@@ -37,6 +37,7 @@ from noctaya_operator.plan.autoscaling import (
     POLLING_SECONDS,
     Autoscaling,
     ScalerConnection,
+    last_active,
     scaler_addresses,
     trigger_metadata,
     usual_autoscaling,
@@ -166,21 +167,14 @@ def safe_cooldown(plan: FrontendPlan, wanted: Autoscaling, live: Object | None, 
     changes = _identities(triggers) != _identities(trigger_metadata(live))
     changes = changes or wanted.polling < POLLING_SECONDS
     raised = (live.get("spec") or {}).get("cooldownPeriod") == SAFE_COOLDOWN
-    in_use = condition_holds(live, "Active") or _idle_seconds(live, now) <= SAFE_COOLDOWN
+    idle_seconds = (now - last).total_seconds() if (last := last_active(live)) else math.inf
+    in_use = condition_holds(live, "Active") or idle_seconds <= SAFE_COOLDOWN
     return SAFE_COOLDOWN if (changes or raised) and in_use else wanted.cooldown
 
 
 def _identities(triggers: Iterable[Object]) -> list[object]:
     """From the metadata of triggers: the address of each scaler, and all settings of each schedule."""
     return [metadata.get("scalerAddress", metadata) for metadata in triggers]
-
-
-def _idle_seconds(scaled_object: Object, now: datetime) -> float:
-    try:
-        last = datetime.fromisoformat(str((scaled_object.get("status") or {}).get("lastActiveTime")))
-    except ValueError:
-        return math.inf
-    return (now - last).total_seconds()
 
 
 def slow_polling(usual: Autoscaling, snapshot: FrontendSnapshot) -> tuple[Autoscaling, float | None]:

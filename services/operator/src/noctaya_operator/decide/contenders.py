@@ -31,8 +31,10 @@ from noctaya_operator.kube.objects import (
     deleting,
     key_of,
     labels_of,
+    time_of,
 )
 from noctaya_operator.kube.pods import ip_of
+from noctaya_operator.plan.autoscaling import last_active
 from noctaya_operator.plan.turns import FIRST_TO_STOP
 from noctaya_operator.report.activation_record import device_seconds, records_of
 from noctaya_operator.report.autoscaling_state import paused_by_user
@@ -238,12 +240,12 @@ def _idle_since(observed: Observed, held_since: float, now: float) -> float | No
     requests = observed.requests
     if requests.busy or (requests.incomplete and not _keda_finds_idle(observed, now)):
         return None
-    last_active = _last_active(observed.scaled_object) if requests.incomplete else 0.0
-    return max(held_since, requests.idle_since, last_active)
+    active_at = _last_active(observed.scaled_object) if requests.incomplete else 0.0
+    return max(held_since, requests.idle_since, active_at)
 
 
 def _last_active(scaled_object: Object) -> float:
-    return _timestamp((scaled_object.get("status") or {}).get("lastActiveTime"), 0.0)
+    return moment.timestamp() if (moment := last_active(scaled_object)) else 0.0
 
 
 def has_drained(observed: Observed, now: float) -> bool:
@@ -273,7 +275,4 @@ def changed_at(pod: Object, condition: str) -> float:
 
 
 def _timestamp(text: Any, otherwise: float) -> float:
-    try:
-        return datetime.fromisoformat(str(text)).timestamp()
-    except ValueError:
-        return otherwise
+    return moment.timestamp() if (moment := time_of(text)) else otherwise

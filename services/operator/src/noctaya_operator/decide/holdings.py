@@ -16,10 +16,10 @@ from noctaya_operator.decide.room_pods import accelerator_limit, amount_of
 from noctaya_operator.decide.room_requests import reported_short
 from noctaya_operator.decide.room_shares import gpus_of, shares_of
 from noctaya_operator.kube.objects import Object, annotations_of, deleting, key_of, labels_of
-from noctaya_operator.kube.pods import finished, is_ready, node_of
+from noctaya_operator.kube.pods import is_ready, node_of, template_of
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.report.engine_failure import engine_started
-from noctaya_operator.snapshot import FrontendSnapshot
+from noctaya_operator.snapshot import FrontendSnapshot, engines
 
 ASSUMED_SHARES: Final = 2
 """Shares of a time-sliced device until its node says how many there are."""
@@ -30,11 +30,6 @@ _SHARED: Final = ".shared"
 _MIG: Final = re.compile(r"(?:mig-| )(?:\dc\.)?([1-7])g\.\d+gb")
 _GKE_SHARES: Final = "cloud.google.com/gke-max-shared-clients-per-gpu"
 _GKE_PARTITION: Final = "cloud.google.com/gke-gpu-partition-size"
-
-
-def engines(pods: Sequence[Object]) -> list[Object]:
-    """The Pods of engines that have not ended, of any runtime. One that stops still has its device."""
-    return [pod for pod in pods if names.LABEL_RUNTIME in labels_of(pod) and not finished(pod)]
 
 
 def placed(pods: Sequence[Object]) -> list[Object]:
@@ -189,5 +184,4 @@ def _resident(pod: Object) -> bool:
 
 
 def _template(snapshot: FrontendSnapshot) -> Object:
-    backend = snapshot.objects.get(snapshot.plan.names.backend) or {}
-    return (backend.get("spec") or {}).get("template") or {}
+    return template_of(snapshot.objects.get(snapshot.plan.names.backend))

@@ -12,25 +12,19 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 from typing import Final
 
-from noctaya_api import names
 from noctaya_api.conditions import StepReason
 
 from noctaya_operator.decide.placement import can_mount, can_run, tolerated
 from noctaya_operator.decide.writes import Verb, Write
-from noctaya_operator.kube.objects import Object, condition_holds, condition_of, key_of, labels_of
-from noctaya_operator.kube.pods import active, devices_of, finished, node_of
+from noctaya_operator.kube.objects import Object, condition_holds, condition_of, key_of
+from noctaya_operator.kube.pods import active, devices_of, node_of
 from noctaya_operator.kube.resources import PODS
 from noctaya_operator.object_names import ObjectRef
-from noctaya_operator.snapshot import LostNode, Snapshot
+from noctaya_operator.snapshot import LostNode, Snapshot, engines
 
 MOVE_AFTER: Final = timedelta(seconds=30)
 """From the taint, which comes 30 to 50 s after the node has gone: a minute's absence moves nothing."""
 _TAINTS: Final = frozenset({"node.kubernetes.io/unreachable", "node.kubernetes.io/not-ready"})
-
-
-def engine_pods(snapshot: Snapshot) -> list[Object]:
-    """The unfinished Pods of the backend, including terminating ones."""
-    return [pod for pod in snapshot.pods if names.LABEL_RUNTIME in labels_of(pod) and not finished(pod)]
 
 
 def unreported(pod: Object) -> bool:
@@ -47,7 +41,7 @@ def describe_loss(
     plan, name = snapshot.plan, key_of(node).name
     others = [other for other in nodes if key_of(other).name != name]
     # The affinity between replicas also counts a Pod that is terminating.
-    shares_node = plan.kept_on_one_node and any(node_of([pod]) == name for pod in engine_pods(snapshot))
+    shares_node = plan.kept_on_one_node and any(node_of([pod]) == name for pod in engines(snapshot.pods))
     only_there = (
         bool(others) and can_mount(node, volumes) and not any(can_mount(each, volumes) for each in others)
     )
@@ -77,7 +71,7 @@ def _suits(pod: Object, node: Object, volumes: Sequence[Object]) -> bool:
 def evictions(snapshot: Snapshot) -> Iterator[Write]:
     """The deletions of replicas that are due to move."""
     due = {node.name for node in snapshot.lost_nodes if node.move_at and node.move_at <= snapshot.now}
-    for pod in filter(active, engine_pods(snapshot)):
+    for pod in filter(active, engines(snapshot.pods)):
         if node_of([pod]) in due:
             yield Write(Verb.DELETE, ObjectRef(PODS, key_of(pod)), StepReason.DELETE_LOST_POD, pod)
 

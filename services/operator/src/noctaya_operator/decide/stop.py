@@ -20,12 +20,12 @@ from noctaya_api.turns.rules import REST
 from noctaya_api.v1alpha1.llmservice_status import StopState, StopStatus
 
 from noctaya_operator.decide.contenders import KEDA_SETTLE, NOTICE_DELAY, Observed, gone_by, has_drained
-from noctaya_operator.kube.objects import Object, annotations_of, key_of, labels_of, metadata_of
-from noctaya_operator.kube.pods import active, finished
+from noctaya_operator.kube.objects import Object, annotations_of, key_of, metadata_of
+from noctaya_operator.kube.pods import active
 from noctaya_operator.plan.turns import TurnOrders, turn_of
 from noctaya_operator.report.autoscaling_state import paused_above_zero
 from noctaya_operator.report.state import backend_state
-from noctaya_operator.snapshot import FrontendSnapshot
+from noctaya_operator.snapshot import FrontendSnapshot, engines
 
 RECHECK: Final = 1.0
 """Seconds between passes while a stop goes on."""
@@ -153,5 +153,4 @@ def _next(status: StopStatus, state: StopState, message: str, snapshot: Frontend
 def _replicas(snapshot: FrontendSnapshot) -> Sequence[Object]:
     """The engine's Pods, terminating ones too, except those on a lost node."""
     now = snapshot.now.timestamp()
-    engines = (pod for pod in snapshot.pods if names.LABEL_RUNTIME in labels_of(pod) and not finished(pod))
-    return [pod for pod in engines if (lost := gone_by(pod)) is None or now < lost]
+    return [pod for pod in engines(snapshot.pods) if (lost := gone_by(pod)) is None or now < lost]

@@ -34,17 +34,17 @@ from noctaya_api.v1alpha1.llmservice_usage import (
 
 from noctaya_operator.decide.holdings import (
     always_on,
-    engines,
     holdings_of,
     placed,
     replica_size,
     share_seen,
     waits,
 )
-from noctaya_operator.kube.objects import Object, condition_of, labels_of, metadata_of
+from noctaya_operator.kube.objects import Object, condition_of, labels_of, metadata_of, time_of
+from noctaya_operator.plan.autoscaling import last_active
 from noctaya_operator.report.activation_record import gateway_times, group_overlapping, records_of
 from noctaya_operator.report.events import finished_activations
-from noctaya_operator.snapshot import BusyReading, FrontendSnapshot, UsageFacts
+from noctaya_operator.snapshot import BusyReading, FrontendSnapshot, UsageFacts, engines
 
 _INTERVAL: Final = timedelta(seconds=WRITE_INTERVAL)
 
@@ -178,11 +178,6 @@ class _Stay(NamedTuple):
     holding: Holding
 
 
-def last_active(scaled_object: Object | None) -> datetime | None:
-    """When KEDA last saw demand."""
-    return _time(((scaled_object or {}).get("status") or {}).get("lastActiveTime"))
-
-
 def has_new_pods(snapshot: FrontendSnapshot, start: datetime) -> bool:
     """Whether a replica with a node was created after `start`."""
     return any(_created(pod, start) > start for pod in placed(snapshot.pods))
@@ -266,17 +261,9 @@ def _cold_starts(snapshot: FrontendSnapshot, start: datetime) -> list[Sequence[L
 
 
 def _created(pod: Object, default: datetime) -> datetime:
-    return _time(metadata_of(pod).get("creationTimestamp")) or default
+    return time_of(metadata_of(pod).get("creationTimestamp")) or default
 
 
 def _since(pod: Object, kind: str) -> datetime | None:
     condition = condition_of(pod, kind)
-    return _time(condition.get("lastTransitionTime")) if condition.get("status") == "True" else None
-
-
-def _time(text: object) -> datetime | None:
-    try:
-        moment = datetime.fromisoformat(str(text))
-    except ValueError:
-        return None
-    return moment if moment.tzinfo else None
+    return time_of(condition.get("lastTransitionTime")) if condition.get("status") == "True" else None

@@ -11,14 +11,14 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
-from typing import Any, Final
+from typing import Final
 
 from noctaya_api import names
 from noctaya_api.conditions import ObservationReason
 
 from noctaya_operator.decide.create_once import claim_conflicts, job_conflict
 from noctaya_operator.decide.drift import pod_hash, stored_pod_hash, template_sources
-from noctaya_operator.kube.objects import Object, deleting, metadata_of
+from noctaya_operator.kube.objects import Object, deleting, metadata_of, time_of
 from noctaya_operator.kube.pods import node_of
 from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.plan.download import JobState, failure_time, job_state, was_refused
@@ -185,8 +185,8 @@ def _claim_replaced(plan: ServicePlan, facts: WeightsFacts) -> Iterator[Replacem
 
 def _outdated(plan: ServicePlan, prewarm: Prewarm, job: Object, facts: WeightsFacts) -> bool:
     """Whether the Job may go because it is for other weights, or is stuck where a new one would not be."""
-    done = _timestamp((job.get("status") or {}).get("completionTime"))
-    claim_made = _timestamp(metadata_of(facts.claim or {}).get("creationTimestamp"))
+    done = time_of((job.get("status") or {}).get("completionTime"))
+    claim_made = time_of(metadata_of(facts.claim or {}).get("creationTimestamp"))
     if done is not None and claim_made is not None and done < claim_made:
         return True  # it filled a former claim
     state, replace, pods = job_state(job), plan.service.spec.cache.replace, facts.pods
@@ -246,18 +246,10 @@ def _retry_after(plan: ServicePlan, job: Object | None, *, now: datetime) -> flo
     """
     if job is None or deleting(job) or _state(plan, job) is not State.FAILED or was_refused(job):
         return None
-    failed = _timestamp(failure_time(job))
+    failed = time_of(failure_time(job))
     if failed is None:
         return MIN_RETRY_DELAY
-    started = _timestamp((job.get("status") or {}).get("startTime"))
-    started = started or _timestamp(metadata_of(job).get("creationTimestamp")) or failed
+    started = time_of((job.get("status") or {}).get("startTime"))
+    started = started or time_of(metadata_of(job).get("creationTimestamp")) or failed
     pause = min(MAX_RETRY_DELAY, max(MIN_RETRY_DELAY, (failed - started).total_seconds()))
     return max(0.0, pause - (now - failed).total_seconds())
-
-
-def _timestamp(text: Any) -> datetime | None:
-    try:
-        moment = datetime.fromisoformat(text) if isinstance(text, str) else None
-    except ValueError:
-        return None
-    return moment if moment is not None and moment.tzinfo is not None else None

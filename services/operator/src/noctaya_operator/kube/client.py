@@ -267,16 +267,14 @@ class KubeClient:
         call = Call("create", "POST", resource, path, query | ({"dryRun": "All"} if dry_run else {}), obj)
         return await self._object(resource, call)
 
-    async def apply(
-        self, obj: Object, *, field_manager: str, force: bool = True, subresource: str | None = None
-    ) -> Object:
+    async def apply(self, obj: Object, *, field_manager: str, force: bool = True) -> Object:
         """Server-side apply: the fields given become ours, those given before and not now are removed.
 
         A `resourceVersion` in the object makes it conditional; `managedFields` must not be in it.
         """
         resource, key = self.resource_of(obj), key_of(obj)
         query = {"fieldManager": field_manager, "force": str(force).lower(), "fieldValidation": "Strict"}
-        path = resource.path(key.namespace, key.name, subresource)
+        path = resource.path(key.namespace, key.name)
         return await self._object(resource, Call("patch", "PATCH", resource, path, query, obj, APPLY))
 
     async def apply_new(self, obj: Object, *, field_manager: str) -> Object:
@@ -326,14 +324,12 @@ class KubeClient:
         name: str,
         *,
         uid: str | None = None,
-        resource_version: str | None = None,
         propagation: str = "Background",
     ) -> None:
-        """Ask for deletion; `uid` and `resource_version` make it conditional (`Conflict`). `NotFound`."""
-        preconditions = {"uid": uid, "resourceVersion": resource_version}
+        """Ask for deletion; `uid` makes it conditional (`Conflict`). `NotFound`."""
         body: Object = {"apiVersion": "v1", "kind": "DeleteOptions", "propagationPolicy": propagation}
-        if any(preconditions.values()):
-            body["preconditions"] = {field: value for field, value in preconditions.items() if value}
+        if uid:
+            body["preconditions"] = {"uid": uid}
         await self._transport.request(
             Call("delete", "DELETE", resource, resource.path(namespace, name), {}, body)
         )

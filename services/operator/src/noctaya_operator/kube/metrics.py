@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
@@ -25,108 +26,70 @@ class KubeMetrics:
     """Every metric of the controller runtime, in one registry."""
 
     def __init__(self, registry: CollectorRegistry) -> None:
-        self._registry = registry
+        counter = partial(Counter, registry=registry)
+        gauge = partial(Gauge, registry=registry)
+        histogram = partial(Histogram, registry=registry)
         queue = ["name", "controller"]
-        self.depth = Gauge("workqueue_depth", "Keys waiting.", queue, registry=registry)
-        self.adds = Counter("workqueue_adds", "Keys queued.", queue, registry=registry)
-        self.retries = Counter(
-            "workqueue_retries", "Keys queued again after a failure.", queue, registry=registry
+        self.depth = gauge("workqueue_depth", "Keys waiting.", queue)
+        self.adds = counter("workqueue_adds", "Keys queued.", queue)
+        self.retries = counter("workqueue_retries", "Keys queued again after a failure.", queue)
+        self.queue_duration = histogram(
+            "workqueue_queue_duration_seconds", "How long keys wait.", queue, buckets=QUEUE_BUCKETS
         )
-        self.queue_duration = Histogram(
-            "workqueue_queue_duration_seconds",
-            "How long keys wait.",
-            queue,
-            buckets=QUEUE_BUCKETS,
-            registry=registry,
+        self.work_duration = histogram(
+            "workqueue_work_duration_seconds", "How long work on a key takes.", queue, buckets=QUEUE_BUCKETS
         )
-        self.work_duration = Histogram(
-            "workqueue_work_duration_seconds",
-            "How long work on a key takes.",
-            queue,
-            buckets=QUEUE_BUCKETS,
-            registry=registry,
+        self.unfinished = gauge(
+            "workqueue_unfinished_work_seconds", "Seconds of work in progress, all keys.", queue
         )
-        self.unfinished = Gauge(
-            "workqueue_unfinished_work_seconds",
-            "Seconds of work in progress, all keys.",
-            queue,
-            registry=registry,
-        )
-        self.longest = Gauge(
-            "workqueue_longest_running_processor_seconds",
-            "Seconds of the longest work in progress.",
-            queue,
-            registry=registry,
+        self.longest = gauge(
+            "workqueue_longest_running_processor_seconds", "Seconds of the longest work in progress.", queue
         )
         controller = ["controller"]
-        self.reconciles = Counter(
-            "controller_runtime_reconcile",
-            "Reconciles by result.",
-            ["controller", "result"],
-            registry=registry,
+        self.reconciles = counter(
+            "controller_runtime_reconcile", "Reconciles by result.", ["controller", "result"]
         )
-        self.reconcile_errors = Counter(
-            "controller_runtime_reconcile_errors", "Reconciles that failed.", controller, registry=registry
+        self.reconcile_errors = counter(
+            "controller_runtime_reconcile_errors", "Reconciles that failed.", controller
         )
-        self.terminal_errors = Counter(
+        self.terminal_errors = counter(
             "controller_runtime_terminal_reconcile_errors",
             "Reconciles that failed and are not tried again.",
             controller,
-            registry=registry,
         )
-        self.panics = Counter(
-            "controller_runtime_reconcile_panics",
-            "Reconciles that failed in an unforeseen way.",
-            controller,
-            registry=registry,
+        self.panics = counter(
+            "controller_runtime_reconcile_panics", "Reconciles that failed in an unforeseen way.", controller
         )
-        self.timeouts = Counter(
-            "controller_runtime_reconcile_timeouts",
-            "Reconciles ended for taking too long.",
-            controller,
-            registry=registry,
+        self.timeouts = counter(
+            "controller_runtime_reconcile_timeouts", "Reconciles ended for taking too long.", controller
         )
-        self.reconcile_time = Histogram(
+        self.reconcile_time = histogram(
             "controller_runtime_reconcile_time_seconds",
             "How long a reconcile takes.",
             controller,
             buckets=RECONCILE_BUCKETS,
-            registry=registry,
         )
-        self.workers = Gauge(
-            "controller_runtime_max_concurrent_reconciles", "Workers.", controller, registry=registry
+        self.workers = gauge("controller_runtime_max_concurrent_reconciles", "Workers.", controller)
+        self.active = gauge("controller_runtime_active_workers", "Workers at work.", controller)
+        self.master = gauge("leader_election_master_status", "1 while this process leads.", ["name"])
+        self.client_requests = counter(
+            "rest_client_requests", "Requests to the API server.", ["code", "method", "host"]
         )
-        self.active = Gauge(
-            "controller_runtime_active_workers", "Workers at work.", controller, registry=registry
-        )
-        self.master = Gauge(
-            "leader_election_master_status", "1 while this process leads.", ["name"], registry=registry
-        )
-        self.client_requests = Counter(
-            "rest_client_requests",
-            "Requests to the API server.",
-            ["code", "method", "host"],
-            registry=registry,
-        )
-        self.client_duration = Histogram(
+        self.client_duration = histogram(
             "rest_client_request_duration_seconds",
             "Until the head of the answer arrived.",
             ["verb", "host"],
             buckets=REQUEST_BUCKETS,
-            registry=registry,
         )
-        self.kind_requests = Counter(
+        self.kind_requests = counter(
             "kube_client_requests",
             "Requests to the API server by verb and kind; code 0 means no answer.",
             ["verb", "resource", "code"],
-            registry=registry,
         )
-        self.watch_failures = Counter(
-            "kube_reflector_failures", "Failed lists and watches.", ["resource", "reason"], registry=registry
+        self.watch_failures = counter(
+            "kube_reflector_failures", "Failed lists and watches.", ["resource", "reason"]
         )
-        self.events = Counter(
-            "kube_events", "Events written, failed or dropped.", ["result"], registry=registry
-        )
+        self.events = counter("kube_events", "Events written, failed or dropped.", ["result"])
 
     def request_done(self, done: RequestDone) -> None:
         """Count a request; give it to `KubeClient` as `observe`."""

@@ -8,6 +8,7 @@ kept.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from datetime import datetime
 from typing import Any, NamedTuple
 
 Object = dict[str, Any]
@@ -118,6 +119,15 @@ def owner_reference(owner: Mapping[str, Any]) -> Object:
 
 def _strings(value: object) -> Mapping[str, str]:
     return value if isinstance(value, dict) else {}
+
+
+def time_of(text: object) -> datetime | None:
+    """Parse a time of the API, which always has a zone; None for anything else."""
+    try:
+        moment = datetime.fromisoformat(str(text))
+    except ValueError:
+        return None
+    return moment if moment.tzinfo else None
 
 
 def condition_of(obj: Mapping[str, Any] | None, kind: str) -> Mapping[str, Any]:

@@ -65,6 +65,11 @@ def address_of(pod: Object) -> str:
     return ip_of(pod) if (pod.get("status") or {}).get("phase") == "Running" else ""
 
 
+def template_of(workload: Object | None) -> Object:
+    """Read the Pod template of a Deployment or Job; empty without one."""
+    return ((workload or {}).get("spec") or {}).get("template") or {}
+
+
 def devices_of(spec: Mapping[str, Any]) -> dict[str, str]:
     """Extended resources that a Pod takes; their names have a domain, unlike those of CPU and memory."""
     limits = (

@@ -11,10 +11,11 @@ from noctaya_api import names
 
 from noctaya_operator.decide.holdings import sharing_group
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
+from noctaya_operator.kube.cache import IndexFunction
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.errors import ApiError
 from noctaya_operator.kube.listwatch import Timing
-from noctaya_operator.kube.objects import Key, Object, labels_of, metadata_of
+from noctaya_operator.kube.objects import Key, Object, annotations_of, labels_of, metadata_of
 from noctaya_operator.kube.reflector import Reflector
 from noctaya_operator.kube.resources import (
     CONFIGMAPS,
@@ -29,6 +30,7 @@ from noctaya_operator.kube.resources import (
     STORAGE_CLASSES,
     Resource,
 )
+from noctaya_operator.observe.pruning import DEFAULT_CLASS
 
 OURS: Final = f"{names.LABEL_MANAGED_BY}={names.MANAGED_BY}"
 BY_SERVICE: Final = "service"
@@ -91,11 +93,11 @@ class Caches:
         }
         self._required = [resource for resource, kind in kinds.items() if not kind.optional]
         for resource in (PODS, ENDPOINT_SLICES):
-            self.reflectors[resource].add_index(BY_SERVICE, _service_index)
-        self.reflectors[PODS].add_index(BY_GATEWAY, _gateway_index)
-        self.reflectors[PODS].add_index(BY_SHARED_DEVICE, lambda pod: filter(None, [sharing_group(pod)]))
+            self.reflectors[resource].add_index(BY_SERVICE, _index(service_of))
+        self.reflectors[PODS].add_index(BY_GATEWAY, _index(gateway_of))
+        self.reflectors[PODS].add_index(BY_SHARED_DEVICE, _index(sharing_group))
         services = self.reflectors[LLM_SERVICES]
-        services.add_index(BY_RUNTIME, _resolved_runtime)
+        services.add_index(BY_RUNTIME, _index(resolved_runtime))
         services.add_index(BY_RUNTIME_SELECTOR, runtime_selectors)
 
     @property
@@ -134,12 +136,8 @@ class Caches:
         reflector = self.reflectors[STORAGE_CLASSES]
         if not reflector.synced.is_set() or reflector.absent:
             return None
-        default = "storageclass.kubernetes.io/is-default-class"
         return {
-            str(metadata_of(storage).get("name")): (metadata_of(storage).get("annotations") or {}).get(
-                default
-            )
-            == "true"
+            str(metadata_of(storage).get("name")): annotations_of(storage).get(DEFAULT_CLASS) == "true"
             for storage in reflector.cache
         }
 
@@ -171,28 +169,20 @@ def runtime_selectors(service: Object) -> Iterator[str]:
         yield f"vendor:{vendor}"
 
 
+def resolved_runtime(service: Object | None) -> str:
+    """Read the runtime that a service's status names; empty for none."""
+    return str(_inside(service or {}, "status").get("resolvedRuntime") or "")
+
+
+def _index(value_of: Callable[[Object], Key | str | None]) -> IndexFunction:
+    """Make an index that has each object under its one value, unless that is empty."""
+    return lambda obj: [str(value)] if (value := value_of(obj)) else []
+
+
 def _inside(obj: Mapping[str, Any], field: str) -> Mapping[str, Any]:
     """A field that ought to be a mapping; empty when it is something else."""
     value = obj.get(field)
     return value if isinstance(value, Mapping) else {}
-
-
-def _service_index(obj: Object) -> Iterator[str]:
-    key = service_of(obj)
-    if key is not None:
-        yield str(key)
-
-
-def _gateway_index(obj: Object) -> Iterator[str]:
-    key = gateway_of(obj)
-    if key is not None:
-        yield str(key)
-
-
-def _resolved_runtime(service: Object) -> Iterator[str]:
-    runtime = _inside(service, "status").get("resolvedRuntime")
-    if runtime:
-        yield str(runtime)
 
 
 class Removals:

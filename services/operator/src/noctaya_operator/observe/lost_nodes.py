@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from noctaya_api.conditions import ObservationReason
 
-from noctaya_operator.decide.lost_node import describe_loss, engine_pods, unreported
+from noctaya_operator.decide.lost_node import describe_loss, unreported
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.objects import Object, annotations_of, condition_of, deleting, metadata_of
 from noctaya_operator.kube.pods import is_ready, node_of
@@ -18,7 +18,7 @@ from noctaya_operator.kube.resources import NODES, PERSISTENT_VOLUMES, PVCS, Res
 from noctaya_operator.observe.pruning import keep_any_node, keep_claim, keep_volume
 from noctaya_operator.observe.read_cache import Entry, Read, ReadCache
 from noctaya_operator.report.conditions import failure_of
-from noctaya_operator.snapshot import LostNode, Snapshot, soonest
+from noctaya_operator.snapshot import LostNode, Snapshot, engines, soonest
 
 RECHECK: Final = 10.0
 """Seconds between two reads of a node."""
@@ -52,7 +52,7 @@ class LostNodes:
     async def _loss(self, name: str, snapshot: Snapshot) -> LostNode | None:
         entry = await self._get(NODES, "", name, keep_any_node, max_age=RECHECK)
         if entry.value is None:
-            silent = any(node_of([pod]) == name and unreported(pod) for pod in engine_pods(snapshot))
+            silent = any(node_of([pod]) == name and unreported(pod) for pod in engines(snapshot.pods))
             return (
                 LostNode(name=name, stays="the operator can't read nodes")
                 if silent and not entry.missing
@@ -97,7 +97,7 @@ class LostNodes:
 
 def _suspects(snapshot: Snapshot) -> Iterator[tuple[str, float]]:
     """Nodes that may be lost, each with the seconds until it is worth a read."""
-    pods, failure = engine_pods(snapshot), failure_of(snapshot.status)
+    pods, failure = engines(snapshot.pods), failure_of(snapshot.status)
     for pod in pods:
         if not deleting(pod) and not is_ready(pod):
             created = metadata_of(pod).get("creationTimestamp") or snapshot.now.isoformat()

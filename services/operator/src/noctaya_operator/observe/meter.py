@@ -19,7 +19,7 @@ from noctaya_api.v1alpha1.llmservice_usage import UsageAmounts, UsageStatus
 
 from noctaya_operator.decide.holdings import placed, sharing_group
 from noctaya_operator.decide.room_claims import device_class_of
-from noctaya_operator.decide.usage import counts_due, has_traffic, last_active, write_due
+from noctaya_operator.decide.usage import counts_due, has_traffic, write_due
 from noctaya_operator.kinds import INFERENCE_RUNTIMES
 from noctaya_operator.kube.objects import Key, Object, deleting, key_of, labels_of, metadata_of, uid_of
 from noctaya_operator.kube.pods import node_of
@@ -29,6 +29,7 @@ from noctaya_operator.observe.caches import BY_SHARED_DEVICE, Caches
 from noctaya_operator.observe.lookups import Lookups
 from noctaya_operator.observe.poller import Fetch, pod_url
 from noctaya_operator.observe.read_cache import RETRY_AFTER
+from noctaya_operator.plan.autoscaling import last_active
 from noctaya_operator.snapshot import FrontendSnapshot, UsageFacts, operations_addresses, soonest
 
 S = TypeVar("S", bound=FrontendSnapshot)

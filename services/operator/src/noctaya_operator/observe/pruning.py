@@ -23,6 +23,7 @@ from noctaya_operator.decide.room_shares import NODE_ANNOTATIONS, POD_ANNOTATION
 from noctaya_operator.kube.objects import Object, annotations_of, condition_of
 from noctaya_operator.plan.keys import CLIENT_KEYS_VOLUME
 
+DEFAULT_CLASS: Final = "storageclass.kubernetes.io/is-default-class"
 _IDENTITY: Final = (
     "name",
     "namespace",
@@ -65,20 +66,20 @@ def keep_pod(obj: Object) -> Object:
     notices = {name: annotations[name] for name in _NOTICES if name in annotations}
     if notices:
         kept["metadata"]["annotations"] = notices
-    spec = obj.get("spec") if isinstance(obj.get("spec"), dict) else {}
+    spec = obj["spec"] if isinstance(obj.get("spec"), dict) else {}
     containers = [
         _container(entry)
         for group in ("initContainers", "containers")
-        for entry in (spec or {}).get(group) or ()
+        for entry in spec.get(group) or ()
         if isinstance(entry, dict)
     ]
-    kept["spec"] = {"nodeName": (spec or {}).get("nodeName"), "containers": containers}
-    volumes = (spec or {}).get("volumes") or ()
+    kept["spec"] = {"nodeName": spec.get("nodeName"), "containers": containers}
+    volumes = spec.get("volumes") or ()
     if keys := [
         entry for entry in volumes if isinstance(entry, dict) and entry.get("name") == CLIENT_KEYS_VOLUME
     ]:
         kept["spec"]["volumes"] = keys
-    if claims := (spec or {}).get("resourceClaims"):
+    if claims := spec.get("resourceClaims"):
         kept["spec"]["resourceClaims"] = claims
     if placement := placement_of(obj):
         kept["spec"] |= placement
@@ -175,8 +176,8 @@ def keep_slice(obj: Object) -> Object:
 def keep_hpa(obj: Object) -> Object:
     """A HorizontalPodAutoscaler: which metrics it has and what it says of itself."""
     kept = _identity(obj)
-    spec = obj.get("spec") if isinstance(obj.get("spec"), dict) else {}
-    metrics = (spec or {}).get("metrics") or ()
+    spec = obj["spec"] if isinstance(obj.get("spec"), dict) else {}
+    metrics = spec.get("metrics") or ()
     kept["spec"] = {"metrics": [{"type": entry.get("type")} for entry in metrics if isinstance(entry, dict)]}
     status = _picked(obj.get("status"), ("conditions",))
     status["conditions"] = [
@@ -193,10 +194,8 @@ def keep_class(obj: Object) -> Object:
     kept = _identity(obj)
     kept["allowVolumeExpansion"] = obj.get("allowVolumeExpansion") is True
     kept["waitsForPod"] = obj.get("volumeBindingMode") == "WaitForFirstConsumer"
-    annotations = (obj.get("metadata") or {}).get("annotations") or {}
-    default = "storageclass.kubernetes.io/is-default-class"
-    if default in annotations:
-        kept["metadata"]["annotations"] = {default: annotations[default]}
+    if default := _picked(annotations_of(obj), (DEFAULT_CLASS,)):
+        kept["metadata"]["annotations"] = default
     return kept
 
 

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Final
 
 from noctaya_api import names
 from noctaya_api._shared.scaling.keep_warm import warm_stay
 
-from noctaya_operator.kube.objects import Object
+from noctaya_operator.kube.objects import Object, time_of
 from noctaya_operator.plan.frontend import FrontendPlan
 
 POLLING_SECONDS: Final = 5
@@ -70,6 +71,11 @@ def usual_autoscaling(plan: FrontendPlan) -> Autoscaling:
         linger=min(polling, cooldown),
         paused_at=0 if plan.override.asleep else None,
     )
+
+
+def last_active(scaled_object: Object | None) -> datetime | None:
+    """Read when KEDA last saw demand."""
+    return time_of(((scaled_object or {}).get("status") or {}).get("lastActiveTime"))
 
 
 def trigger_metadata(scaled_object: Object | None) -> list[Object]:

@@ -28,6 +28,7 @@ from pydantic import ValidationError
 
 from noctaya_operator.defaults import Defaults
 from noctaya_operator.kube.objects import Object, key_of, metadata_of
+from noctaya_operator.kube.pods import template_of
 from noctaya_operator.object_names import ObjectNames, ObjectRef
 from noctaya_operator.plan.frontend import EngineInterface, FrontendPlan, override_of, too_long
 from noctaya_operator.plan.keys import (
@@ -64,7 +65,7 @@ def plan_refused(
     """Never fails. `objects` are the service's own; `document` is the one at an LLMGateway, or empty."""
     key, spec = key_of(service), _mapping(service.get("spec"))
     own = ObjectNames(service=key.name, namespace=key.namespace)
-    gateway, backend = (_template(objects.get(ref)) for ref in (own.gateway, own.backend))
+    gateway, backend = (template_of(objects.get(ref)) for ref in (own.gateway, own.backend))
     former_engine_key = volume_reference(gateway.get("spec", {}), ENGINE_KEY_VOLUME) or file_reference(
         document.get(ENGINE_KEY_FIELD)
     )
@@ -165,10 +166,6 @@ def _running_engine(settings: Object, backend: Object) -> EngineInterface:
         models=tuple(settings.get("models", ())),
         variables={variable: value(variable) for variable in RUNTIME_VARIABLES if value(variable)},
     )
-
-
-def _template(deployment: Object | None) -> Object:
-    return ((deployment or {}).get("spec") or {}).get("template") or {}
 
 
 def _mapping(value: object) -> Mapping[str, Any]:

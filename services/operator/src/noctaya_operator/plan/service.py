@@ -49,8 +49,6 @@ from noctaya_operator.plan.prewarm import (
     way_of,
 )
 
-__all__ = ["PlanError", "ServicePlan", "plan_service"]
-
 
 @dataclass(frozen=True, kw_only=True)
 class ServicePlan(FrontendPlan):

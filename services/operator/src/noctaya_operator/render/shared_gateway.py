@@ -14,6 +14,7 @@ from noctaya_api.v1alpha1 import LLMGateway
 
 from noctaya_operator.defaults import Defaults
 from noctaya_operator.kube.objects import Object
+from noctaya_operator.kube.pods import template_of
 from noctaya_operator.object_names import GatewayNames, ObjectRef, shared_labels, shared_selector
 from noctaya_operator.render import Rendered, security
 from noctaya_operator.render.frontend import POD_UID, Frontend, Mounted, demand_token, trace_headers
@@ -70,7 +71,7 @@ def keys_digest(keys: Iterable[str]) -> str:
 
 def mounted_keys(deployment: Object | None) -> frozenset[str]:
     """The keys of Secrets that a gateway's Deployment has its Pods mount."""
-    spec = (((deployment or {}).get("spec") or {}).get("template") or {}).get("spec") or {}
+    spec = template_of(deployment).get("spec") or {}
     sources = [
         source
         for volume in spec.get("volumes") or ()

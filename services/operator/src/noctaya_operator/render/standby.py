@@ -19,6 +19,7 @@ from noctaya_api._shared.standby.problems import LOCKS_VOLUME, PROGRAM_VOLUME, e
 from noctaya_api.pod_template.merge import container_of
 
 from noctaya_operator.kube.objects import Object, labels_of
+from noctaya_operator.kube.pods import template_of
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import security
@@ -48,7 +49,7 @@ _FROM_MANIFESTS: Final = (
 
 def has_standby_label(obj: Object) -> bool:
     """Whether a Pod, or the Pods of a Deployment, run a supervisor or ask one."""
-    return names.LABEL_STANDBY in labels_of((obj.get("spec") or {}).get("template") or obj)
+    return names.LABEL_STANDBY in labels_of(template_of(obj) or obj)
 
 
 def render_standby_files(plan: FrontendPlan) -> Object:

@@ -16,7 +16,7 @@ from noctaya_api._shared.engine.errors import error_line, known_cause, log_excer
 from noctaya_api.keep import time_text
 from noctaya_api.v1alpha1.llmservice_status import EngineFailure
 
-from noctaya_operator.kube.objects import Key, Object, condition_of, key_of, labels_of
+from noctaya_operator.kube.objects import Key, Object, condition_of, key_of, labels_of, time_of
 from noctaya_operator.kube.pods import container_status, is_ready, state_of
 
 OUT_OF_MEMORY: Final = "OOMKilled"
@@ -51,7 +51,10 @@ def failed_to_start(pod: Object) -> bool:
     """Whether the Pod has not been ready since before the start of an engine that has ended."""
     status = container_status(pod, names.CONTAINER_SERVING)
     end = state_of(status, "terminated") or state_of(status, "terminated", "lastState") or {}
-    began, unready = _time(end.get("startedAt")), _time(condition_of(pod, "Ready").get("lastTransitionTime"))
+    began, unready = (
+        time_of(end.get("startedAt")),
+        time_of(condition_of(pod, "Ready").get("lastTransitionTime")),
+    )
     return not is_ready(pod) and began is not None and unready is not None and unready <= began
 
 
@@ -85,7 +88,7 @@ def last_failure(
         return None
     failed = datetime.fromisoformat(before.time)
     for pod in filter(is_ready, pods):
-        ready = _time(condition_of(pod, "Ready").get("lastTransitionTime"))
+        ready = time_of(condition_of(pod, "Ready").get("lastTransitionTime"))
         if key_of(pod).name == before.pod or ready is None or ready >= failed:
             return None
     return before
@@ -97,7 +100,7 @@ def _crashes(pods: Iterable[Object]) -> Iterator[Crash]:
         current = state_of(status, "terminated")
         end = current or state_of(status, "terminated", "lastState")
         loaded = is_ready(pod) or (engine_started(pod) and current is None)
-        if end and not loaded and (time := _time(end.get("finishedAt"))) is not None:
+        if end and not loaded and (time := time_of(end.get("finishedAt"))) is not None:
             yield Crash(
                 pod=key_of(pod),
                 time=time,
@@ -106,10 +109,3 @@ def _crashes(pods: Iterable[Object]) -> Iterator[Crash]:
                 message=str(end.get("message") or ""),
                 previous=current is None,
             )
-
-
-def _time(text: object) -> datetime | None:
-    try:
-        return datetime.fromisoformat(str(text))
-    except ValueError:
-        return None

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from datetime import datetime, timedelta
+from datetime import timedelta
 
 from noctaya_api import names
 from noctaya_api.conditions import ObservationReason
 from noctaya_api.v1alpha1.llmservice_status import PrewarmStatus, StandbyState, StandbyStatus
 
-from noctaya_operator.kube.objects import Object, condition_holds, deleting, labels_of
-from noctaya_operator.kube.pods import finished
+from noctaya_operator.kube.objects import Object, condition_holds, deleting, time_of
+from noctaya_operator.plan.autoscaling import last_active
 from noctaya_operator.plan.download import JobState, job_state
 from noctaya_operator.report.autoscaling_state import SILENCE, classify_autoscaling, silence_of
 from noctaya_operator.report.conditions import Verdict
@@ -21,7 +21,7 @@ from noctaya_operator.report.outage import diagnose_outage
 from noctaya_operator.report.prewarm import prewarm_status
 from noctaya_operator.report.standby import standby_status
 from noctaya_operator.report.turns import is_queued, missed_turn, warm_limit
-from noctaya_operator.snapshot import FrontendSnapshot, Snapshot, pods_of
+from noctaya_operator.snapshot import FrontendSnapshot, Snapshot, engines, pods_of
 
 UNRESOLVED = "the download did not report the tag's digest; delete the Job to resolve it again"
 STALE_ACTIVE = timedelta(minutes=1)
@@ -106,7 +106,6 @@ def frontend_state(
         scaler = names.shared_scaler_name(plan.placement.gateway.name)
     trouble = image_trouble([*snapshot.gateway_pods, *snapshot.active_pods(names.LABEL_SCALER)])
     paused = held or plan.override.asleep
-    engines = [pod for pod in snapshot.pods if names.LABEL_RUNTIME in labels_of(pod)]
     standby = standby_status(snapshot)
     return ServiceState(
         backend=backend,
@@ -127,7 +126,7 @@ def frontend_state(
         prewarm=None,
         job=job_state(snapshot.job),
         held=held,
-        terminating=[pod for pod in engines if deleting(pod) and not finished(pod)],
+        terminating=list(filter(deleting, engines(snapshot.pods))),
         notes=(trouble,) if trouble and scaled_object is not None else (),
     )
 
@@ -161,10 +160,7 @@ def _is_active(snapshot: FrontendSnapshot, backend: BackendState) -> bool:
         return False
     if backend.desired or last is None or last.ended is None:
         return True
-    try:
-        active_at, ended = map(
-            datetime.fromisoformat, (str(live["status"].get("lastActiveTime")), last.ended)
-        )
-    except ValueError:
+    active_at, ended = last_active(live), time_of(last.ended)
+    if active_at is None or ended is None:
         return True
     return active_at > ended or snapshot.now > ended + STALE_ACTIVE

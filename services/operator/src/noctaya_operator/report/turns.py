@@ -21,11 +21,11 @@ from noctaya_api.keep import time_text
 from noctaya_api.turns import Obstacle
 from noctaya_api.v1alpha1.llmservice_status import TURN_SERVICES, LLMServiceStatus, TurnState, TurnStatus
 
-from noctaya_operator.kube.objects import Key, Object, annotations_of, key_of, labels_of
-from noctaya_operator.kube.pods import finished, ip_of, node_of
+from noctaya_operator.kube.objects import Key, Object, annotations_of, key_of
+from noctaya_operator.kube.pods import ip_of, node_of
 from noctaya_operator.plan.turns import FIRST_TO_STOP, TurnOrders
 from noctaya_operator.report.activation_record import device_seconds, records_of
-from noctaya_operator.snapshot import FrontendSnapshot
+from noctaya_operator.snapshot import FrontendSnapshot, engines
 
 MISSED_TURN: Final = "other services had the accelerators for as long as requests waited"
 """The message of an activation that has `missed_turn`."""
@@ -105,8 +105,7 @@ def deletion_costs(snapshot: FrontendSnapshot) -> dict[Key, dict[str, str | None
 
 def _yielding(snapshot: FrontendSnapshot) -> Sequence[Object]:
     turn = snapshot.turns.draining
-    engines = (pod for pod in snapshot.pods if names.LABEL_RUNTIME in labels_of(pod) and not finished(pod))
-    return [pod for pod in engines if turn is not None and key_of(pod).name in turn.replicas]
+    return [pod for pod in engines(snapshot.pods) if turn is not None and key_of(pod).name in turn.replicas]
 
 
 def _start_seconds(status: LLMServiceStatus) -> float | None:

@@ -83,6 +83,13 @@ def sync_directory(path: Path) -> None:
         os.close(handle)
 
 
+def write_all(handle: int, content: bytes) -> None:
+    """Write all of `content`, however little each call takes. Raises OSError."""
+    view = memoryview(content)
+    while view:
+        view = view[os.write(handle, view) :]
+
+
 def write_synced(path: Path, content: bytes) -> None:
     """Put `content` at `path`, durable and all at once, whatever lay there before.
 
@@ -94,9 +101,7 @@ def write_synced(path: Path, content: bytes) -> None:
     handle = os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o664)
     try:
         try:
-            view = memoryview(content)
-            while view:
-                view = view[os.write(handle, view) :]
+            write_all(handle, content)
             os.fsync(handle)
         finally:
             os.close(handle)

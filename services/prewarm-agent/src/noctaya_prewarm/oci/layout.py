@@ -9,7 +9,9 @@ import os
 from pathlib import Path, PurePosixPath
 from typing import Any, Final
 
+from noctaya_prewarm.cache.digest import new_hasher
 from noctaya_prewarm.cache.tree import Tree
+from noctaya_prewarm.cache.verify import hash_file
 from noctaya_prewarm.errors import IntegrityFault, NotFound
 from noctaya_prewarm.oci.manifest import (
     MAX_MANIFEST,
@@ -26,7 +28,6 @@ PULLED_TAG: Final = "artifact"
 """The name under which the pull container writes what it pulled."""
 _ANNOTATION_NAME: Final = "org.opencontainers.image.ref.name"
 _INDEX: Final = PurePosixPath("index.json")
-_BLOCK: Final = 1 << 20
 _TAR_MAGIC: Final = b"ustar"
 _TAR_MAGIC_AT: Final = 257
 
@@ -93,14 +94,9 @@ class Layout:
         Raises:
             IntegrityFault: the content is not what the manifest says.
         """
-        digest = hashlib.sha256()
-        buffer = memoryview(bytearray(_BLOCK))
-        position = 0
-        while got := os.preadv(handle, [buffer], position):
-            self._run.check()
-            digest.update(buffer[:got])
-            position += got
-        check_digest(digest.hexdigest(), layer.digest, str(layer))
+        hasher = new_hasher(None, size=layer.size)
+        hash_file(self._run, handle, hasher, count=False)
+        check_digest(hasher.digest().value, layer.digest, str(layer))
 
     def _read_document(self, digest: str) -> bytes:
         content = self._read_small(blob_path(digest), f"the manifest sha256:{digest}")

@@ -13,6 +13,7 @@ from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, Final
 
 from noctaya_prewarm.cache.digest import Digest, Kind
+from noctaya_prewarm.cache.disk import write_all
 from noctaya_prewarm.cache.lease import Lease
 from noctaya_prewarm.cache.listing import RemoteFile
 from noctaya_prewarm.cache.marker import MarkedFile
@@ -159,7 +160,7 @@ class Unpacker:
             if not piece:
                 raise IntegrityFault(f"{what} became shorter while it was read")
             digest.update(piece)
-            _write_all(handle, piece)
+            write_all(handle, piece)
             left -= len(piece)
         return digest.hexdigest()
 
@@ -192,9 +193,3 @@ class _Blob(io.RawIOBase):
         self._position += count
         self._run.check()
         self._run.progress.add(count)
-
-
-def _write_all(handle: int, piece: bytes) -> None:
-    view = memoryview(piece)
-    while view:
-        view = view[os.write(handle, view) :]
