@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 from cluster import NAMESPACE, Cluster
-from noctaya_operator.decide.autoscaling import SAFE
+from noctaya_operator.decide.autoscaling import SAFE_COOLDOWN
 from noctaya_operator.kinds import SCALED_OBJECTS
 from noctaya_operator.kube.resources import PODS
 from shared import scalers, shared_gateway
@@ -27,7 +27,7 @@ async def demand(cluster: Cluster, *, active: bool) -> None:
     await cluster.settle(1)
 
 
-@pytest.mark.parametrize(("wanted", "meanwhile"), [("0s", SAFE), ("5s", SAFE), ("1m", 60)])
+@pytest.mark.parametrize(("wanted", "meanwhile"), [("0s", SAFE_COOLDOWN), ("5s", SAFE_COOLDOWN), ("1m", 60)])
 async def test_a_busy_service_outlasts_each_change_of_its_scalers(wanted: str, meanwhile: int) -> None:
     async with Cluster() as cluster:
         await cluster.idle_service(scaling={"scaleDownStabilization": wanted})
@@ -44,7 +44,7 @@ async def test_a_busy_service_outlasts_each_change_of_its_scalers(wanted: str, m
         # KEDA may take it for idle right after the change.
         await demand(cluster, active=False)
         assert cooldown(cluster) == meanwhile
-        await cluster.settle(SAFE)
+        await cluster.settle(SAFE_COOLDOWN)
         await cluster.scale(0)
         assert cooldown(cluster) == own
 
