@@ -19,7 +19,7 @@ from noctaya_kit import until
 
 from ..conftest import is_alive
 from .conftest import Host
-from .test_settings import CHAT, GIB, SHAPE, cards, checkpoint, line
+from .test_settings import CHAT, GIB, SHAPE, cards, checkpoint, gguf, line
 from .test_together import ENCODER, RAM, large_gguf, number, summary
 
 OLD_FLAGS = "--ctx-size --parallel --host --rope-freq-base --jinja --swa-full --list-devices"
@@ -316,6 +316,16 @@ def test_a_build_that_cannot_fit_is_given_its_number_of_layers(host: Host) -> No
     (plan,) = host.plans(large_gguf(host, "large.gguf", 40), env=RAM)
     assert 0.3 < number("--n-gpu-layers", plan) / SHAPE["block_count"] < 24 / 40
     assert "--n-gpu-layers" not in host.command("large.gguf", "--", "-ngl", "3", env=RAM)
+
+
+@pytest.mark.parametrize(("ram", "chat"), [("8Gi", 2), ("12Gi", 5)])
+def test_a_chat_model_stays_beside_an_embedder_with_a_large_vocabulary(
+    host: Host, ram: str, chat: int
+) -> None:
+    llama(host)
+    host.write("bge.gguf", gguf("bert", context_length=8192, pooling_type=2, vocab_size=250_002))
+    said = summary(host, large_gguf(host, "a.gguf", chat), "bge.gguf", env={"NOCTAYA_HOST_MEMORY": ram})
+    assert "a and bge fit together" in said
 
 
 def test_an_encoder_on_vllm_asks_only_for_what_the_desktop_leaves(host: Host) -> None:
