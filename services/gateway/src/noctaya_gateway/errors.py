@@ -291,25 +291,26 @@ class ColdStart(GatewayError):
         super().__init__(message, headers=retry_after(retry_seconds))
 
 
-class Prewarming(GatewayError):
+class _NotYet(GatewayError):
+    """A refusal whose message and `Retry-After` the caller works out."""
+
+    def __init__(self, message: str, *, retry_seconds: int) -> None:
+        super().__init__(message, headers=retry_after(retry_seconds))
+
+
+class Prewarming(_NotYet):
     """No backend is started before its weights are there, and that takes longer than this request waits
     (503)."""
 
     status, code, reason = 503, "prewarming", "prewarming"
     invites_retry = True
 
-    def __init__(self, message: str, *, retry_seconds: int) -> None:
-        super().__init__(message, headers=retry_after(retry_seconds))
 
-
-class Asleep(GatewayError):
+class Asleep(_NotYet):
     """The service is kept asleep, and no demand wakes it before that is over (503)."""
 
     status, code, reason = 503, "asleep", "asleep"
     invites_retry = True
-
-    def __init__(self, message: str, *, retry_seconds: int) -> None:
-        super().__init__(message, headers=retry_after(retry_seconds))
 
 
 class ActivationTimeout(GatewayError):
@@ -334,13 +335,10 @@ class TurnTimeout(GatewayError):
         super().__init__(f"The answer was ended because {why}.", headers=retry_after(retry_seconds))
 
 
-class ActivationFailed(GatewayError):
+class ActivationFailed(_NotYet):
     """The activation is known to have failed, or the next one may not begin yet (503)."""
 
     status, code, reason = 503, "activation_failed", "activation_failed"
-
-    def __init__(self, message: str, *, retry_seconds: int) -> None:
-        super().__init__(message, headers=retry_after(retry_seconds))
 
 
 class BackendUnavailable(GatewayError):

@@ -23,7 +23,6 @@ from noctaya_api.process.telemetry import TracingUnusable, configure_tracing
 
 from noctaya_gateway.errors import Draining
 from noctaya_gateway.reports.tracing import Tracing
-from noctaya_gateway.services.availability import is_stranded
 from noctaya_gateway.services.delivery import Delivery, watch
 from noctaya_gateway.settings import GatewaySettings
 from noctaya_gateway.wiring import Gateway, build_gateway
@@ -134,7 +133,7 @@ async def _refuse_stranded(gateway: Gateway) -> None:
     retries don't come back here."""
     while True:
         for service in gateway.services:
-            if service.line and is_stranded(service):
+            if service.line and service.is_stranded:
                 service.line.fail_all(Draining)
         await asyncio.sleep(STRANDED_INTERVAL)
 

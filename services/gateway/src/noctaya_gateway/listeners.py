@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 from collections.abc import Coroutine
 from typing import Any
 
@@ -11,10 +12,10 @@ from noctaya_api.process.http_server import HttpServer
 from starlette.types import ASGIApp
 
 from noctaya_gateway.client.conversation import Dispatcher
-from noctaya_gateway.client.protocol import model_protocol
+from noctaya_gateway.client.protocol import ModelProtocol
 from noctaya_gateway.client.tunnel import tunnel_protocol
 from noctaya_gateway.exchange.context import ProxyContext
-from noctaya_gateway.exchange.dispatcher import ServiceDispatcher
+from noctaya_gateway.exchange.exchange import ServiceDispatcher
 from noctaya_gateway.keys.web_guard import WebGuard
 from noctaya_gateway.services.service import Service
 from noctaya_gateway.settings import addresses_overlap
@@ -146,3 +147,10 @@ class Listeners:
         task = asyncio.create_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
+
+
+def model_protocol(dispatcher: Dispatcher, *, idle_timeout: float) -> type[ModelProtocol]:
+    """The protocol class for a server whose requests go to `dispatcher`; an idle connection is closed after
+    `idle_timeout` seconds."""
+    bound = {"dispatcher": dispatcher, "idle_age": min(-1, 10 - math.ceil(idle_timeout))}
+    return type("BoundModelProtocol", (ModelProtocol,), bound)

@@ -42,11 +42,15 @@ from noctaya_gateway import __version__
 from noctaya_gateway.client.responses import error_document
 from noctaya_gateway.errors import GatewayError, MethodNotAllowed, PageNotFound
 from noctaya_gateway.exchange.context import ProxyContext
-from noctaya_gateway.reports.activation_list import list_activations
-from noctaya_gateway.reports.activity import report_activity
 from noctaya_gateway.reports.metrics import GatewayMetrics
-from noctaya_gateway.reports.status import Readiness, list_services, readiness
-from noctaya_gateway.reports.usage import report_usage
+from noctaya_gateway.reports.status import (
+    Readiness,
+    list_activations,
+    list_services,
+    readiness,
+    report_activity,
+    report_usage,
+)
 from noctaya_gateway.services.only import Services
 from noctaya_gateway.services.service import Service
 

@@ -21,12 +21,10 @@ from prometheus_client.metrics_core import Metric
 from starlette.types import ASGIApp
 
 from noctaya_gateway.backends.endpoint_files import EndpointFiles
-from noctaya_gateway.backends.pool import UpstreamPool
-from noctaya_gateway.backends.pools import Pools
+from noctaya_gateway.backends.pool import Pools, UpstreamPool
 from noctaya_gateway.client.conversation import Dispatcher
 from noctaya_gateway.exchange.context import ProxyContext
-from noctaya_gateway.exchange.dispatcher import ServiceDispatcher
-from noctaya_gateway.exchange.memory import body_budget
+from noctaya_gateway.exchange.exchange import ServiceDispatcher
 from noctaya_gateway.keys.web_guard import WebGuard
 from noctaya_gateway.listeners import Listeners
 from noctaya_gateway.operations import operations, probes_only
@@ -34,7 +32,7 @@ from noctaya_gateway.reports.access_log import NONE, AccessLog
 from noctaya_gateway.reports.line_writer import LineWriter
 from noctaya_gateway.reports.metrics import PREFIX, GatewayMetrics
 from noctaya_gateway.reports.tracing import Tracing
-from noctaya_gateway.services.budget import BufferBudget, Share
+from noctaya_gateway.services.budget import BufferBudget, Share, body_budget
 from noctaya_gateway.services.only import OnlyService, Services
 from noctaya_gateway.services.service import Service
 from noctaya_gateway.services.settings import ServiceSettings
@@ -44,8 +42,7 @@ if TYPE_CHECKING:
     from noctaya_api.externalscaler.server import ScalerServer, TlsFiles
 
     from noctaya_gateway.documents.document import ServiceDocument
-    from noctaya_gateway.reports.reported import Reported
-    from noctaya_gateway.reports.reporter import Reporter
+    from noctaya_gateway.reports.reporter import Reported, Reporter
     from noctaya_gateway.reports.usage_saver import UsageSaver
 
 
@@ -148,7 +145,7 @@ def _one_service(
     services = OnlyService(service, supervisor, tls=service.pool.tls)
     # Either side brings about 10 MB of libraries that the other has no use for.
     if settings.demand_aggregator_url:
-        from noctaya_gateway.reports.reported import OneService  # noqa: PLC0415
+        from noctaya_gateway.reports.reporter import OneService  # noqa: PLC0415
 
         reporter = _reporter(settings, OneService(service), supervisor)
         return services, ServiceDispatcher(context, service, guard), None, reporter
@@ -170,7 +167,7 @@ def _many_services(
     from noctaya_api.externalscaler.sources import DemandSource  # noqa: PLC0415
 
     from noctaya_gateway.documents.folder import ServiceFolder  # noqa: PLC0415
-    from noctaya_gateway.routing.dispatcher import RoutingDispatcher  # noqa: PLC0415
+    from noctaya_gateway.routing.router import RoutingDispatcher  # noqa: PLC0415
     from noctaya_gateway.routing.table import ServiceTable, model_names  # noqa: PLC0415
 
     files = EndpointFiles(supervisor)
@@ -212,7 +209,7 @@ def _many_services(
     )
     table.on_removed = context.end_for_removal
     if settings.demand_aggregator_url:
-        from noctaya_gateway.reports.reported import ManyServices  # noqa: PLC0415
+        from noctaya_gateway.reports.reporter import ManyServices  # noqa: PLC0415
 
         reporter = _reporter(settings, ManyServices(table, risen=risen), supervisor)
         return table, RoutingDispatcher(context, table, guard), None, reporter

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 
 import pytest
-from noctaya_gateway.client.protocol import model_protocol
+from noctaya_gateway.listeners import model_protocol
 from noctaya_gateway.settings import GatewaySettings
 from noctaya_kit import eventually
 

@@ -8,7 +8,7 @@ import zlib
 
 import httpx
 import pytest
-from noctaya_gateway.bodies.member_readers import reader_for
+from noctaya_gateway.bodies.members import reader_for
 
 JSON = b'{"messages":"' + b"hello " * 50_000 + b'","stream":true}'
 FORM = httpx.Request(

@@ -45,7 +45,7 @@ def test_names_and_labels_of_the_counters() -> None:
     metrics.rejection("queue_full")
     metrics.report("success")
     metrics.upstream_error("connect")
-    metrics.upstream_cut()
+    metrics.upstream_error("cut")
     metrics.disconnect("held")
     metrics.reconnect("probe")
     metrics.activation("ready")

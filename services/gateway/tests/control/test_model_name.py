@@ -12,8 +12,7 @@ import httpx
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from noctaya_gateway.bodies.member_readers import reader_for
-from noctaya_gateway.bodies.members import MEMBER_LIMIT, TOKEN_LIMIT, MemberReader
+from noctaya_gateway.bodies.members import MEMBER_LIMIT, TOKEN_LIMIT, MemberReader, reader_for
 from noctaya_gateway.bodies.model_name import find_model, locate_model, plain_model
 from noctaya_gateway.errors import LISTED_NAMES, ModelRequired
 

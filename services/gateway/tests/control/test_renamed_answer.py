@@ -10,9 +10,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from noctaya_gateway.client.conversation import UNKNOWN
-from noctaya_gateway.exchange import model_scanner
+from noctaya_gateway.exchange import json_scanner
 from noctaya_gateway.exchange.answer import Answer
-from noctaya_gateway.exchange.model_scanner import ModelScanner
+from noctaya_gateway.exchange.json_scanner import ModelScanner
 from noctaya_gateway.exchange.renamed_answer import (
     HELD_LIMIT,
     RenamedAnswer,
@@ -143,7 +143,7 @@ def test_the_scanner_changes_the_outermost_model_and_nothing_else(
     before: dict[str, object], after: dict[str, object], named: bool, sizes: random.Random
 ) -> None:
     text = json.dumps({**before, **({"model": "NAME"} if named else {}), **after}).replace('"NAME"', "NAME")
-    with mock.patch.object(model_scanner, "LOOKAHEAD", 40):
+    with mock.patch.object(json_scanner, "LOOKAHEAD", 40):
         assert sent(ModelScanner(b'"new"'), written(text, OLD), sizes) == written(text, '"new"')
 
 
@@ -157,7 +157,7 @@ def test_little_of_a_large_answer_is_held(form: str, content: str) -> None:
     for begin in range(0, len(data), 5000):
         part = data[begin : begin + 5000]
         held += len(part) - len(answer.feed(part))
-        assert held <= (HELD_LIMIT if kind is RenamedLines else 2 * model_scanner.LOOKAHEAD)
+        assert held <= (HELD_LIMIT if kind is RenamedLines else 2 * json_scanner.LOOKAHEAD)
 
 
 @pytest.mark.parametrize("size", [1, 9, 1000])

@@ -11,8 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from noctaya_gateway.bodies.body import BufferBudget, RequestBody
-from noctaya_gateway.bodies.form_reader import FormReader
-from noctaya_gateway.bodies.members import MemberReader
+from noctaya_gateway.bodies.members import FormReader, MemberReader
 from noctaya_gateway.bodies.model_name import body_fault
 from noctaya_gateway.bodies.renamed_request import PLAIN_LIMIT, inflate, rename_model, rename_request
 from noctaya_gateway.client.request import NOTABLE, Request

@@ -10,10 +10,8 @@ from typing import Any
 
 import pytest
 from noctaya_api.process.token_file import TokenFile
-from noctaya_gateway.reports import reported as reported_module
 from noctaya_gateway.reports import reporter as reporter_module
-from noctaya_gateway.reports.reported import ManyServices, Message
-from noctaya_gateway.reports.reporter import Reporter
+from noctaya_gateway.reports.reporter import ManyServices, Message, Reporter
 from noctaya_gateway.services.activation import Outcome
 from noctaya_gateway.services.delivery import Delivery
 from noctaya_gateway.services.service import Service
@@ -78,7 +76,7 @@ async def test_a_report_has_the_demand_of_all_services_and_names_those_without(r
 async def test_services_without_demand_are_named_from_time_to_time_and_after_a_lost_report(
     rig: Rig, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(reported_module, "COMPLETE", 3600.0)
+    monkeypatch.setattr(reporter_module, "COMPLETE", 3600.0)
     message, _ = rig.compose()
     rig.reported.delivered(message)
     rig.x.admission.admit()
@@ -90,7 +88,7 @@ async def test_services_without_demand_are_named_from_time_to_time_and_after_a_l
     assert (report["services"], report["idle"]) == ({"m/x": 1, "m/y": 1}, ["m/z"])
     rig.reported.delivered(message)
     assert "idle" not in rig.compose()[1]
-    monkeypatch.setattr(reported_module, "COMPLETE", 0.0)
+    monkeypatch.setattr(reporter_module, "COMPLETE", 0.0)
     assert rig.compose()[1]["idle"] == ["m/z"]
 
 

@@ -12,8 +12,7 @@ from noctaya_api.demand.signal import DemandState
 from noctaya_api.process.supervisor import Supervisor
 from noctaya_api.process.token_file import TokenFile
 from noctaya_gateway.reports import reporter as reporter_module
-from noctaya_gateway.reports.reported import OneService
-from noctaya_gateway.reports.reporter import Reporter
+from noctaya_gateway.reports.reporter import OneService, Reporter
 from noctaya_gateway.services.activation import Outcome
 from noctaya_gateway.services.service import Service
 from noctaya_gateway.services.settings import ServiceSettings

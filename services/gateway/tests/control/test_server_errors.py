@@ -1,5 +1,4 @@
 from noctaya_gateway.backends.balancer import Address, Balancer
-from noctaya_gateway.backends.server_errors import note_status, recent_streaks
 
 
 def test_g22_errors_are_listed_for_five_minutes_and_again_with_the_next_one() -> None:
@@ -7,8 +6,8 @@ def test_g22_errors_are_listed_for_five_minutes_and_again_with_the_next_one() ->
     balancer.set_addresses([address])
     balancer.mark(address, ready=True)
     for now in (0, 10, 20):
-        note_status(balancer, address, b"/v1/chat/completions", 500, now)
-    assert recent_streaks(balancer, 319)[address].count == 3
-    assert recent_streaks(balancer, 320) == {}
-    note_status(balancer, address, b"/v1/chat/completions", 500, 1000)
-    assert recent_streaks(balancer, 1000)[address].count == 4
+        balancer.note_status(address, b"/v1/chat/completions", 500, now)
+    assert balancer.recent_streaks(319)[address].count == 3
+    assert balancer.recent_streaks(320) == {}
+    balancer.note_status(address, b"/v1/chat/completions", 500, 1000)
+    assert balancer.recent_streaks(1000)[address].count == 4

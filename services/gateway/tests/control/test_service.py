@@ -1,11 +1,10 @@
 from __future__ import annotations
 
-from dataclasses import dataclass, field
 from pathlib import Path
 
 import pytest
+from noctaya_gateway.client.request import Request
 from noctaya_gateway.errors import ActivationFailed, ActivationTimeout, ColdStart, Prewarming
-from noctaya_gateway.services.availability import is_stranded
 from noctaya_gateway.services.cold import answer_unwoken, cold_error
 from noctaya_gateway.services.models import ModelNames, State
 from noctaya_gateway.services.service import Service
@@ -16,14 +15,6 @@ from .notices import notice
 from .waiters import A, Held, LineRig
 
 TIMEOUT = 100.0
-
-
-@dataclass
-class Query:
-    method: bytes = b"GET"
-    target: bytes = b"/"
-    headers: list[tuple[bytes, bytes]] = field(default_factory=list)
-    upgrade: bytes = b""
 
 
 class Rig(LineRig):
@@ -71,18 +62,18 @@ def test_g8_an_ending_gateway_is_stranded_once_keda_has_left_it() -> None:
     for streams, stranded in ((None, False), (1, False), (0, True), (1, False)):
         if streams is not None:  # before that, KEDA may not be installed at all
             rig.service.delivery.streams(streams)
-        assert not is_stranded(rig.service)
+        assert not rig.service.is_stranded
         rig.timers.advance(10)
-        assert is_stranded(rig.service) is stranded
+        assert rig.service.is_stranded is stranded
 
 
 def test_g8_an_ending_gateway_is_stranded_in_the_pause_after_a_failed_start() -> None:
     rig = Rig()
     rig.hold()
     rig.timers.advance(TIMEOUT + 1)
-    assert is_stranded(rig.service)
+    assert rig.service.is_stranded
     rig.up()
-    assert not is_stranded(rig.service)
+    assert not rig.service.is_stranded
 
 
 def test_a_warm_service_with_a_line_is_not_open() -> None:
@@ -240,9 +231,9 @@ def test_a_backend_lost_while_nobody_waits_begins_nothing() -> None:
 
 def test_g3_safe_requests_on_a_cold_service_are_answered_without_demand() -> None:
     rig = Rig()
-    assert answer_unwoken(rig.service, Query(target=b"/health")).status == 200
+    assert answer_unwoken(rig.service, Request(b"GET", b"/health", [], notable=())).status == 200
     with pytest.raises(ColdStart) as refusal:
-        answer_unwoken(rig.service, Query(target=b"/favicon.ico"))
+        answer_unwoken(rig.service, Request(b"GET", b"/favicon.ico", [], notable=()))
     ((name, seconds),) = refusal.value.headers
     assert (name, int(seconds) in range(9, 12)) == (b"retry-after", True)
     assert rig.service.demand.effective == 0
@@ -258,14 +249,12 @@ def test_the_refusal_says_whether_the_model_is_being_started() -> None:
 
 def test_cors_is_asked_through_the_gate() -> None:
     rig = Rig()
-    preflight = Query(
-        b"OPTIONS", b"/v1/x", [(b"origin", b"https://app"), (b"access-control-request-method", b"POST")]
-    )
+    headers = [(b"origin", b"https://app"), (b"access-control-request-method", b"POST")]
     assert rig.service.cors_enabled
-    reply = rig.service.preflight(preflight)
+    reply = rig.service.cors.preflight(b"OPTIONS", headers)
     assert reply is not None
     assert reply.status == 204
-    assert rig.service.cors_headers(preflight)[0] == (b"access-control-allow-origin", b"https://app")
+    assert rig.service.cors.headers(headers)[0] == (b"access-control-allow-origin", b"https://app")
 
 
 def test_closing_leaves_no_timer() -> None:

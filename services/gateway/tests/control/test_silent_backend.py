@@ -11,9 +11,8 @@ from collections.abc import AsyncIterator
 
 import pytest
 from noctaya_gateway.backends import pool
-from noctaya_gateway.backends.arrival import confirmed_bytes
 from noctaya_gateway.backends.balancer import Address
-from noctaya_gateway.backends.connection import UpstreamConnection
+from noctaya_gateway.backends.connection import UpstreamConnection, confirmed_bytes
 from noctaya_kit import eventually
 
 from .conftest import MakeBackend, MakeStage

@@ -9,8 +9,7 @@ from noctaya_api._shared.keys.key_file import UNLIMITED, ClientKey, KeyLimits, d
 from noctaya_api._shared.usage.gateway_usage import KeyUsage, NotAUsagePage, ServiceUsage, parse_gateway_usage
 from noctaya_gateway.keys.limits import NAMED
 from noctaya_gateway.keys.usage import NO_USAGE, Usage
-from noctaya_gateway.reports.activity import activity_of
-from noctaya_gateway.reports.usage import report_usage
+from noctaya_gateway.reports.status import activity_of, report_usage
 from noctaya_gateway.services.service import Service
 from noctaya_gateway.services.settings import ServiceSettings
 

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from noctaya_gateway.backends.balancer import Address, Balancer
 from noctaya_gateway.errors import ActivationTimeout, GatewayError
-from noctaya_gateway.services.pacing import Pacer
-from noctaya_gateway.services.waiting import WaitingLine
+from noctaya_gateway.services.waiting import Pacer, WaitingLine
 
 from .clock import ManualTimers
 

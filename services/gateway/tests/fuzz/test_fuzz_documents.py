@@ -8,8 +8,8 @@ from typing import Any, NoReturn
 from hypothesis import example, given
 from hypothesis import strategies as st
 from noctaya_api._shared.keys.key_file import parse_keys
+from noctaya_gateway.client.dialects import DONE_EVENT
 from noctaya_gateway.client.responses import (
-    DONE_EVENT,
     render_error,
     render_error_event,
     render_upstream_error_event,

@@ -15,8 +15,8 @@ from noctaya_gateway.client.request import Header, Request
 from noctaya_gateway.documents.contents import Added, Changed, Removed
 from noctaya_gateway.documents.document import ServiceDocument
 from noctaya_gateway.errors import AuthenticationUnavailable, Unauthorized
-from noctaya_gateway.keys import index
-from noctaya_gateway.routing.dispatcher import RoutingDispatcher
+from noctaya_gateway.routing import access as access_module
+from noctaya_gateway.routing.router import RoutingDispatcher
 from noctaya_gateway.routing.table import ServiceTable
 from noctaya_gateway.settings import GatewaySettings
 from noctaya_gateway.wiring import build_gateway
@@ -65,7 +65,7 @@ class Gateway:
 
 @pytest.fixture
 async def gateway(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Gateway]:
-    monkeypatch.setattr(index, "RESCAN_INTERVAL", 1e9)
+    monkeypatch.setattr(access_module, "RESCAN_INTERVAL", 1e9)
     made = Gateway(tmp_path)
     yield made
     await made.table.stop()
@@ -158,7 +158,7 @@ async def test_beside_open_services_little_is_inflated_without_a_key(
 async def test_among_many_files_a_revocation_counts_at_once_and_a_new_key_after_a_scan(
     gateway: Gateway, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    documents = [gateway.add(f"m{number}", f"k{number}") for number in range(index.FEW_FILES + 2)]
+    documents = [gateway.add(f"m{number}", f"k{number}") for number in range(access_module.FEW_FILES + 2)]
 
     def models(key: bytes) -> list[str]:
         return list(gateway.table.access.models(((b"x-api-key", key),)))
@@ -168,7 +168,7 @@ async def test_among_many_files_a_revocation_counts_at_once_and_a_new_key_after_
     with pytest.raises(Unauthorized):
         models(b"sk-k0-0")
     (gateway.folder / "k2").write_text("sk-k1-0\n\n")
-    monkeypatch.setattr(index, "RESCAN_INTERVAL", 0.0)
+    monkeypatch.setattr(access_module, "RESCAN_INTERVAL", 0.0)
     assert models(b"sk-k1-0") == ["m0", "m1", "m2"]
     gateway.table.apply([Removed(documents[1])])
     assert models(b"sk-k1-0") == ["m0", "m2"]

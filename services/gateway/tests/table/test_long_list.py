@@ -11,7 +11,7 @@ import pytest
 from noctaya_gateway.client.request import NOTABLE, Request
 from noctaya_gateway.documents.contents import Added, Removed
 from noctaya_gateway.reports import time_slice
-from noctaya_gateway.routing.dispatcher import RoutingDispatcher
+from noctaya_gateway.routing.router import RoutingDispatcher
 from noctaya_gateway.routing.table import ServiceTable
 from noctaya_gateway.settings import GatewaySettings
 from noctaya_gateway.wiring import build_gateway

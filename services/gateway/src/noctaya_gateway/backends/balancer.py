@@ -19,14 +19,20 @@ from __future__ import annotations
 import hashlib
 import time
 from collections.abc import Callable, Collection, Sequence
+from dataclasses import dataclass
 from typing import Final, NamedTuple
-
-from noctaya_gateway.backends.error_streak import ErrorStreak
 
 LOAD_FACTOR: Final = 1.25
 LOAD_SLACK: Final = 1
 """A replica is overloaded with more requests in flight than LOAD_FACTOR times the mean, plus this. The slack
 keeps conversations in place under light load, where one request is a large share."""
+
+_NOT_IMPLEMENTED: Final = 501
+_UNAVAILABLE: Final = 503
+_HELPER_PATHS: Final = (b"tokenize", b"_tokens", b"/decode", b"/render", b"/apply-template")
+"""Endings of paths that an engine answers without running its model."""
+_STALE_AFTER: Final = 300
+"""Seconds. A success may never come to this gateway: the clients have left, or use another one."""
 
 
 class Address(NamedTuple):
@@ -45,6 +51,17 @@ class Preference(NamedTuple):
     holder: Address | None = None
     """The replica that has stored what it refers to; load does not count against this."""
     conversation: bytes = b""
+
+
+@dataclass(slots=True)
+class ErrorStreak:
+    """The server errors of one replica since its last success."""
+
+    first: float
+    last: float
+    count: int = 0
+    status: int = 0
+    """Of the last one."""
 
 
 class _Entry:
@@ -283,6 +300,25 @@ class Balancer:
             listener(address)
         self.mark(address, ready=False)
         self.doubt()
+
+    def note_status(self, address: Address | None, target: bytes, status: int, now: float) -> None:
+        """Extend or end the streak of a replica that has answered a request for inference with `status`.
+
+        A replica may pass its probes and still answer all such requests with server errors (rule G22).
+        """
+        if address is None or target.partition(b"?")[0].endswith(_HELPER_PATHS):
+            return
+        is_full = status == _UNAVAILABLE and self.in_flight(address) > 1
+        if status < 300:
+            self.error_streaks.pop(address, None)
+        elif status >= 500 and status != _NOT_IMPLEMENTED and not is_full and self.is_ready(address):
+            streak = self.error_streaks.setdefault(address, ErrorStreak(now, now))
+            streak.last, streak.count, streak.status = now, streak.count + 1, status
+
+    def recent_streaks(self, now: float) -> dict[Address, ErrorStreak]:
+        """The streaks whose last error still says something about the replica."""
+        streaks = self.error_streaks.items()
+        return {address: streak for address, streak in streaks if now - streak.last < _STALE_AFTER}
 
     def doubt(self) -> None:
         """A ready address failed a probe. That makes nothing cold, but the addresses may have changed."""

@@ -11,25 +11,20 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Callable
+import errno
+import socket
+import struct
+from collections.abc import Callable, Sequence
+from typing import Protocol
 
 import httptools
 from noctaya_api._shared.process.client_limits import MAX_HEADERS
 
-from noctaya_gateway.backends.arrival import (
-    UNREACHABLE,
-    confirmed_bytes,
-    silent_seconds,
-    was_left_unread,
-    why_lost,
-)
 from noctaya_gateway.backends.balancer import Address
-from noctaya_gateway.backends.receiver import Receiver
-from noctaya_gateway.backends.response_head import response_pattern
+from noctaya_gateway.backends.response_head import FilteredHead, response_pattern
+from noctaya_gateway.client.conversation import Header
 from noctaya_gateway.client.head_pattern import FIRST_PATTERN, NEXT_PATTERN, HeadPattern, UnfitHead
 from noctaya_gateway.client.outbox import Outbox
-
-Header = tuple[bytes, bytes]
 
 _HEAD_LIMIT = 64 * 1024
 """Bytes of a response that are neither whole head nor body, after which the backend is taken to be talking
@@ -38,6 +33,40 @@ nonsense."""
 
 _SMALL = 16 * 1024
 """Bytes up to which a copy costs less than a second buffer for the kernel."""
+
+
+class Receiver(Protocol):
+    """Who gets the response. Calls come in the order below; interim and data any number of times."""
+
+    def upstream_interim(self, status: int, reason: bytes, headers: list[Header]) -> None:
+        """A 1xx response other than 100 and 101."""
+
+    def upstream_head(
+        self, status: int, reason: bytes, headers: list[Header], filtered: FilteredHead | None = None
+    ) -> None:
+        """The final response's head; one that repeats an earlier head comes `filtered` too."""
+
+    def upstream_data(self, data: bytes) -> None:
+        """Body bytes without their transfer coding."""
+
+    def upstream_flush(self) -> None:
+        """Nothing more came with this read, so a head must not wait for its body. Later reads may skip it."""
+
+    def upstream_end(self, trailers: Sequence[Header], *, by_closing: bool = False) -> None:
+        """The response is complete. The connection is no longer the receiver's. `by_closing`: it had no
+        other end than that of the connection."""
+
+    def upstream_lost(self, reason: str, *, arrived: bool) -> None:
+        """The connection is gone. `arrived`: the backend may have got some of the request."""
+
+    def upstream_switched(self, reason: bytes, headers: list[Header]) -> None:
+        """The backend switched protocols (101); from now on bytes come as `upstream_data`."""
+
+    def upstream_blocked(self) -> None:
+        """The backend takes no more bytes for now."""
+
+    def upstream_drained(self) -> None:
+        """The backend takes bytes again."""
 
 
 class UpstreamConnection(asyncio.Protocol):
@@ -404,3 +433,60 @@ class UpstreamConnection(asyncio.Protocol):
     def _retire(self) -> None:
         self._on_gone(self)
         self._transport.abort()
+
+
+# Whether a request can have reached its backend, when the connection broke before any answer.
+#
+# A server that ends an idle connection may do so at the moment at which the next request leaves. The request
+# then meets a socket that is closed and is lost, and may go out again. A server that took it, worked on it
+# and died must not take a second one with it. The difference is known to the kernel: it counts the bytes that
+# the other side has confirmed, and the end of a connection confirms all that came before it.
+#
+# The kernel of a killed server goes on confirming bytes while it frees the server's memory. It then resets
+# each connection that holds unread bytes, and closes the others in order. So a reset tells that the server
+# never had the whole request, provided that no proxy stands between, which may reset for reasons of its own.
+
+_TCP_INFO = struct.Struct("=2xBB52xI60xQ")
+"""`tcpi_retransmits`, `tcpi_probes`, `tcpi_last_ack_recv` and `tcpi_bytes_acked` of Linux's `tcp_info`."""
+_LOOPBACK = ("127.0.0.1", "::1")
+
+UNREACHABLE = "The model server can no longer be reached."
+
+
+def why_lost(error: Exception | None) -> str:
+    """The message for the client of a connection that ended with `error` before the answer did."""
+    if isinstance(error, OSError) and error.errno in (errno.ETIMEDOUT, errno.EHOSTUNREACH, errno.ENETUNREACH):
+        return UNREACHABLE
+    return "The model server closed the connection before its answer ended."
+
+
+def was_left_unread(error: Exception | None, address: Address) -> bool:
+    """Tell whether the server on this machine, reached without a proxy, ended before it read the request."""
+    return isinstance(error, ConnectionResetError) and address.host in _LOOPBACK
+
+
+def confirmed_bytes(transport: asyncio.BaseTransport) -> int | None:
+    """Bytes that the other side has confirmed since the connection began; None if unknown."""
+    info = _tcp_info(transport)
+    return None if info is None else info[3] - 1  # the first one stands for the connection itself
+
+
+def silent_seconds(transport: asyncio.BaseTransport) -> float:
+    """The time since the other side confirmed anything, if the kernel is repeating itself in vain; else 0.
+
+    Keepalive does not cover unconfirmed bytes, which the kernel repeats for 15 minutes. `TCP_USER_TIMEOUT`
+    would, but it also ends a connection whose server is alive and has not read a large request yet.
+    """
+    retransmits, probes, milliseconds, _ = _tcp_info(transport) or (0, 0, 0, 0)
+    return milliseconds / 1000 if retransmits > 1 or probes > 1 else 0.0
+
+
+def _tcp_info(transport: asyncio.BaseTransport) -> tuple[int, ...] | None:
+    sock = transport.get_extra_info("socket")
+    option = getattr(socket, "TCP_INFO", None)
+    if sock is None or option is None or sock.family not in (socket.AF_INET, socket.AF_INET6):
+        return None
+    try:
+        return _TCP_INFO.unpack(sock.getsockopt(socket.IPPROTO_TCP, option, _TCP_INFO.size))
+    except (OSError, struct.error):
+        return None

@@ -8,7 +8,7 @@ the balancer as a backup: while DNS still holds the pod back in a cache, the Ser
 name that doesn't exist means "no pod"; a name server that doesn't answer means nothing, and the addresses
 stay.
 
-Where the operator tells which replicas run (`replicas_file`), one that starts is known before DNS has it,
+Where the operator tells which replicas run (`ReplicasFile`), one that starts is known before DNS has it,
 which names only those that the kubelet calls ready; once it was named there, DNS decides. The Service's own
 address is then used only if somebody waits and none is known, and the name of a sleeping service is seldom
 asked for.
@@ -38,10 +38,8 @@ from urllib.parse import unquote, urlsplit
 
 from noctaya_api.process.supervisor import Supervisor
 
-from noctaya_gateway.backends import replicas_file
 from noctaya_gateway.backends.balancer import Address, Balancer
 from noctaya_gateway.backends.endpoint_files import EndpointFiles
-from noctaya_gateway.backends.replicas_file import ReplicasFile
 from noctaya_gateway.backends.search_domains import absolute
 
 log = logging.getLogger(__name__)
@@ -63,6 +61,15 @@ NO_ENDPOINTS = "none"
 """NOCTAYA_BACKEND_ENDPOINTS of a service that has no backend for now."""
 
 Resolve = Callable[[str, int], Awaitable[Sequence[Address]]]
+
+REPLICAS_INTERVAL = 0.25
+"""Seconds between looks at a `ReplicasFile`; a replica gets SIGTERM two seconds after the operator knows."""
+REPLICAS_FAST_INTERVAL = 0.1
+"""The same while a request waits for a backend, at most."""
+REPLICAS_FAST_SHARE = 0.01
+"""The same for each service of the process that waits, so that one looks often and hundreds cost little."""
+REPLICAS_LIMIT = 64 * 1024
+"""Bytes that are read: the addresses of a thousand replicas."""
 
 
 class Endpoints(NamedTuple):
@@ -125,6 +132,52 @@ async def resolve(host: str, port: int) -> Sequence[Address]:
     except UnicodeError as error:
         raise OSError(f"{host!r} can't be a host name: {error}") from error
     return tuple(dict.fromkeys(Address(str(sockaddr[0]), port) for *_, sockaddr in found))
+
+
+class ReplicasFile:
+    """A file with addresses of backends: the operator tells what it sees at once and DNS says seconds later.
+
+    One file has the replicas that run, ready or not: a kubelet finds out that a replica is ready some time
+    after it is, and only then DNS names it. The other has those that are going away: they look as healthy as
+    ever, and what they are sent in that time they may refuse, or break off.
+
+    `path` is None if there is no such file.
+    """
+
+    def __init__(self, path: Path | None) -> None:
+        self._path = path
+        self._complained = False
+        self.hosts: frozenset[str] = frozenset()
+        """The IP addresses in it."""
+
+    @property
+    def configured(self) -> bool:
+        """Whether there is anything to look at."""
+        return self._path is not None
+
+    def look(self) -> bool:
+        """Read the file; returns whether it says something new."""
+        if self._path is None:
+            return False
+        before, self.hosts = self.hosts, frozenset(self._read(self._path).split())
+        return self.hosts != before
+
+    def _read(self, path: Path) -> str:
+        try:
+            opened = os.open(path, os.O_RDONLY)  # most of a thousand services have none
+            try:
+                return os.read(opened, REPLICAS_LIMIT).decode("ascii", "replace")
+            finally:
+                os.close(opened)
+        except FileNotFoundError:
+            return ""
+        except OSError as error:
+            if not self._complained:
+                self._complained = True
+                log.warning(
+                    "a file with replicas can't be read", extra={"path": str(path), "error": str(error)}
+                )
+            return ""
 
 
 class Discovery:
@@ -279,9 +332,9 @@ class Discovery:
         if self._sleeps:
             return SLEEPING_LOOK if self._alone else math.inf
         if self._running.configured and self._is_urgent():
-            return min(replicas_file.FAST_SHARE * len(self._waiting), replicas_file.FAST_INTERVAL)
+            return min(REPLICAS_FAST_SHARE * len(self._waiting), REPLICAS_FAST_INTERVAL)
         return (
-            replicas_file.INTERVAL
+            REPLICAS_INTERVAL
             if self._running.hosts or (self._leaving.configured and self._found)
             else math.inf
         )

@@ -13,6 +13,7 @@ import socket
 import ssl
 from bisect import bisect_right
 from typing import Protocol
+from weakref import WeakSet
 
 from noctaya_gateway.backends.balancer import Address
 from noctaya_gateway.backends.connection import UpstreamConnection
@@ -79,7 +80,7 @@ class Connecting:
 
 
 class UpstreamPool:
-    """All connections of one gateway.
+    """All connections of one service.
 
     Args:
         tls: context for an https backend, None for http.
@@ -265,3 +266,35 @@ class UpstreamPool:
                 del self._idle[address]
         if self._idle:
             self._sweep = self._loop.call_later(self._idle_seconds / 2, self._drop_aged)
+
+
+class Pools:
+    """The pools of a gateway. Each service has its own, so that no service waits for the connects of another,
+    or loses them with it, also where both have the same backends."""
+
+    def __init__(self) -> None:
+        self._pools: WeakSet[UpstreamPool] = WeakSet()
+        self._tls: ssl.SSLContext | None = None
+
+    @property
+    def tls(self) -> ssl.SSLContext:
+        """For connections to https backends."""
+        if self._tls is None:
+            self._tls = ssl.create_default_context()
+        return self._tls
+
+    def pool(self, hostname: str | None) -> UpstreamPool:
+        """A new one, for backends whose certificate has this name; None for http. It lasts as long as it is
+        used."""
+        pool = UpstreamPool(tls=None if hostname is None else self.tls, server_hostname=hostname)
+        self._pools.add(pool)
+        return pool
+
+    @property
+    def open_connections(self) -> int:
+        """Connections open, busy and idle."""
+        return sum(pool.open_connections for pool in self._pools)
+
+    async def close(self) -> None:
+        """Cut everything."""
+        await asyncio.gather(*(pool.close() for pool in tuple(self._pools)))

@@ -15,6 +15,7 @@ import asyncio
 import enum
 import ssl
 from collections.abc import Iterable
+from typing import NamedTuple
 from urllib.parse import urlsplit
 
 from noctaya_gateway.backends.balancer import Address
@@ -39,6 +40,26 @@ class Outcome(enum.Enum):
     """Connected, but not answered properly."""
     SILENT = "silent"
     """Connected, but not answered in time."""
+
+
+REASONS = {
+    Outcome.REFUSED: "no connection",
+    Outcome.BROKEN: "no answer",
+    Outcome.SILENT: "no answer",
+    Outcome.NOT_READY: "not ready",
+}
+
+
+class Failing(NamedTuple):
+    """A replica that fails its probes, or whose standby supervisor does not answer.
+
+    `seconds` count from the first failure, `outcome` is that of the last.
+    """
+
+    address: Address
+    seconds: float
+    outcome: Outcome
+    answered_before: bool
 
 
 class HttpProbe:

@@ -23,8 +23,7 @@ from typing import ClassVar
 from noctaya_api.process.supervisor import Supervisor
 
 from noctaya_gateway.backends.balancer import Address, Balancer
-from noctaya_gateway.backends.failing import Failing
-from noctaya_gateway.backends.probe import Outcome
+from noctaya_gateway.backends.probe import Failing, Outcome
 
 log = logging.getLogger(__name__)
 

@@ -19,13 +19,20 @@ from collections.abc import Iterable
 from contextlib import suppress
 from typing import Final, NamedTuple, Protocol
 
-from noctaya_api._shared.standby.messages import POLL_SECONDS, REPORT_SECONDS, Reply, Report, SupervisorState
+from noctaya_api._shared.standby.messages import (
+    PATH_WANTED,
+    POLL_SECONDS,
+    REPORT_SECONDS,
+    NotAReply,
+    Reply,
+    Report,
+    SupervisorState,
+    parse_reply,
+)
 
 from noctaya_gateway.backends.balancer import Address
-from noctaya_gateway.backends.failing import Failing
-from noctaya_gateway.backends.json_client import Unreadable
-from noctaya_gateway.backends.probe import Outcome
-from noctaya_gateway.backends.supervisor_client import SupervisorClient
+from noctaya_gateway.backends.json_client import Response, Unreadable, exchange
+from noctaya_gateway.backends.probe import Failing, Outcome, Streams, reach
 
 log = logging.getLogger(__name__)
 
@@ -273,3 +280,44 @@ class SupervisorLink:
         if self._poll is not None and not self._dropped and not self._poll.expired():
             self._dropped = True
             self._poll.reschedule(self._sent_at + (REPORT_GAP if self.permitted else 0.0))
+
+
+class SupervisorClient:
+    """Sends `POST /wanted` on a kept connection: a connect for each poll would be most of a resident's cost.
+
+    It asks one question at a time. Cancelling a question closes the connection, which drops the poll.
+    """
+
+    def __init__(self) -> None:
+        self._streams: Streams | None = None
+        self._address: Address | None = None
+
+    async def ask(self, address: Address, report: Report, lines: Iterable[bytes]) -> Reply:
+        """The reply of the supervisor at `address`; `lines` are further headers. Raises Unreadable."""
+        body = report.to_json().encode()
+        start = f"POST {PATH_WANTED} HTTP/1.1\r\nHost: {address}\r\nContent-Type: application/json".encode()
+        request = b"\r\n".join((start, *lines, b"Content-Length: %d" % len(body), b"", body))
+        try:
+            if self._streams is None or self._address != address or self._streams[0].at_eof():
+                self.close()
+                self._streams, self._address = await reach(address), address
+            return _reply(await exchange(self._streams, PATH_WANTED, request))
+        except (OSError, NotAReply) as error:
+            self.close()
+            raise Unreadable(f"{PATH_WANTED}: {str(error) or type(error).__name__}") from error
+        except (Unreadable, asyncio.CancelledError):
+            self.close()
+            raise
+
+    def close(self) -> None:
+        """Hang up."""
+        if self._streams is not None:
+            self._streams[1].transport.abort()
+            self._streams = None
+
+
+def _reply(response: Response) -> Reply:
+    if response.status != 200:
+        why = f"status {response.status}" if response.status else "the connection was closed"
+        raise Unreadable(f"{PATH_WANTED}: {why}")
+    return parse_reply(bytes(response.body))

@@ -10,8 +10,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterable, Sequence
 
-from noctaya_gateway.bodies.member_readers import reader_for
-from noctaya_gateway.bodies.members import MemberReader
+from noctaya_gateway.bodies.members import MemberReader, reader_for
 from noctaya_gateway.client.conversation import Client
 from noctaya_gateway.errors import RequestTooLarge
 from noctaya_gateway.services.budget import BufferBudget

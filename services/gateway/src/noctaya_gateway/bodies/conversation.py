@@ -8,8 +8,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from noctaya_gateway.bodies.body import MEBIBYTE, RequestBody
-from noctaya_gateway.bodies.member_readers import is_coded
-from noctaya_gateway.bodies.members import BYTE_ORDER_MARK
+from noctaya_gateway.bodies.members import BYTE_ORDER_MARK, is_coded
 from noctaya_gateway.bodies.renamed_request import PLAIN_LIMIT, inflate
 from noctaya_gateway.client.request import Request
 from noctaya_gateway.errors import GatewayError

@@ -1,4 +1,4 @@
-"""The members of a JSON object that the gateway decides by, read while the object arrives.
+"""The members of a body that the gateway decides by, read while it arrives: JSON, compressed JSON or a form.
 
 A body may hold 8 MB of pictures or a million empty lists, so nothing of it is built here, and nothing is done
 byte by byte: strings are taken out, then nested values are skipped by cancelling their brackets against each
@@ -10,8 +10,10 @@ from __future__ import annotations
 
 import functools
 import json
+import math
 import re
-from collections.abc import Collection
+import zlib
+from collections.abc import Collection, Iterable
 from typing import NamedTuple
 
 WANTED = frozenset(("stream",))
@@ -58,6 +60,27 @@ _ESCAPES = ((rb"\\", b"\0\1"), (rb"\"", b"\0\2"))
 
 _NO_PIECES: tuple[int, int, list[bytes]] = (0, 0, [])
 """Of the latest bytes: where they begin, how many strings came before them, and what their quotes part."""
+
+FIELD_LIMIT = 1000
+"""Fields and files of a form; engines take no more either."""
+FIELD_HEAD_LIMIT = 16 * 1024
+"""Bytes of the headers of one field."""
+
+_WANTED_FIELDS = (b"model", b"stream")
+
+_BOUNDARY = re.compile(rb';\s*boundary=(?:"([^"]+)"|([^\s;"]+))', re.IGNORECASE)
+_NAME = re.compile(
+    rb'^content-disposition:[^\r\n]*?;[ \t]*name=(?:"([^"\r\n]*)"|([^\s;"]+))', re.IGNORECASE | re.MULTILINE
+)
+_FILE = re.compile(rb"^content-disposition:[^\r\n]*?;[ \t]*filename\*?=", re.IGNORECASE | re.MULTILINE)
+
+INFLATED_LIMIT = 2 * 1024 * 1024
+"""Bytes that one piece of a compressed body may become; reading more would keep others waiting."""
+INFLATED_PIECE = 256 * 1024
+KEYLESS_RATIO = 32
+"""Times its size that the body of a client without a key may become; text shrinks to about a quarter."""
+
+GZIP_OR_ZLIB = 32 + zlib.MAX_WBITS
 
 
 class NamedModel(NamedTuple):
@@ -295,3 +318,144 @@ def _scalar(token: bytes) -> object:
         return json.loads(token)
     except ValueError:
         return None
+
+
+class FormReader(MemberReader):
+    """Reads the fields `model` and `stream` of a multipart form, between files of any size.
+
+    `content_type` is the form's, with its boundary.
+    """
+
+    __slots__ = ("_begin", "_delimiter", "_fields", "_name", "_rest")
+
+    def __init__(self, content_type: bytes) -> None:
+        super().__init__()
+        self._rest = b"\r\n"  # the first delimiter has no line before it
+        self._begin = -2
+        """Where `_rest` begins in the body."""
+        self._name: bytes | None = b""
+        """Name of the field whose value comes next; empty for one that is skipped, None before its head."""
+        self._fields = 0
+        self._delimiter = b""
+        if boundary := _BOUNDARY.search(content_type):
+            self._delimiter = b"\r\n--" + (boundary[1] or boundary[2])
+        else:
+            self.give_up("The Content-Type of the form has no boundary.")
+
+    def feed(self, data: bytes) -> None:
+        """Take the next bytes of the form."""
+        if self.done:
+            return
+        data = self._rest + data
+        position = 0
+        while not self.done:
+            end = (
+                self._end_of_head(data, position)
+                if self._name is None
+                else self._end_of_value(data, position)
+            )
+            if end < 0:
+                break
+            position = end
+        if self._name == b"":  # only a delimiter that is cut is still of interest
+            position = max(position, len(data) - len(self._delimiter))
+        self._rest = b"" if self.done else data[position:]
+        self._begin += position
+
+    def _end_of_head(self, data: bytes, position: int) -> int:
+        """Read what stands between a delimiter and the value; negative while it is incomplete."""
+        if data.startswith(b"--", position):
+            self.ended = self.done = True
+            return position
+        end = data.find(b"\r\n\r\n", position, position + FIELD_HEAD_LIMIT)
+        if end < 0:
+            if len(data) - position >= FIELD_HEAD_LIMIT:
+                self.give_up(f"A field of the form has more than {FIELD_HEAD_LIMIT:,} bytes of headers.")
+            return -1
+        self._fields += 1
+        if self._fields > FIELD_LIMIT:
+            self.give_up(f"The form has more than {FIELD_LIMIT:,} fields.")
+        head = data[position:end]
+        found = _NAME.search(head)
+        name = (found[1] or found[2]) if found and not _FILE.search(head) else b""
+        self._name = name if name in _WANTED_FIELDS else b""
+        return end + 4
+
+    def _end_of_value(self, data: bytes, position: int) -> int:
+        """Read the value or skip it, up to the delimiter behind it; negative while that has not come."""
+        end = data.find(self._delimiter, position)
+        if end < 0 and (not self._name or len(data) - position <= TOKEN_LIMIT + len(self._delimiter)):
+            return -1
+        value = data[position : end if end >= 0 else None]
+        if self._name == b"stream":
+            self.values["stream"] = value.lower() in (b"true", b"1")
+        elif self._name == b"model":
+            self._take_field(value, self._begin + position)
+        if end < 0:
+            self._name = b""
+            return position
+        self._name = None
+        return end + len(self._delimiter)
+
+    def _take_field(self, value: bytes, begin: int) -> None:
+        self.model, self.fault = None, ""
+        if len(value) > TOKEN_LIMIT:
+            self.fault = f"`model` is longer than {TOKEN_LIMIT} bytes."
+        elif not value:
+            self.fault = "`model` is empty."
+        else:
+            self.model = NamedModel(
+                value.decode("utf-8", "replace"), begin, begin + len(value), escaped=False
+            )
+
+
+class CompressedReader(MemberReader):
+    """Reads JSON that comes with gzip or deflate."""
+
+    __slots__ = ("_allowance", "_inflater")
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._inflater = zlib.decompressobj(GZIP_OR_ZLIB)
+        self._allowance = math.inf
+        """Bytes that may still be inflated."""
+
+    def limit_ratio(self) -> None:
+        """Inflate at most `KEYLESS_RATIO` times what arrives, and a little more; call it before `feed`."""
+        self._allowance = 16 * 1024
+
+    def feed(self, data: bytes) -> None:
+        """Take the next compressed bytes."""
+        inflated, more = 0, bool(data)
+        self._allowance += KEYLESS_RATIO * len(data)
+        while more and not self.done:
+            size = int(min(INFLATED_PIECE, self._allowance))
+            try:
+                piece = self._inflater.decompress(data, size)
+            except zlib.error:
+                self.give_up("The gateway reads gzip and deflate, and the body is neither.")
+                return
+            super().feed(piece)
+            data = self._inflater.unconsumed_tail
+            inflated += len(piece)
+            self._allowance -= len(piece)
+            more = bool(data) or len(piece) == size
+            if more and (inflated >= INFLATED_LIMIT or not self._allowance):
+                self.give_up("The body is compressed so much that reading it would keep others waiting.")
+
+
+def reader_for(headers: Collection[tuple[bytes, bytes]]) -> MemberReader:
+    """The reader for a body with these headers. One that can't be read has no members."""
+    found = {name.lower(): value.strip() for name, value in headers}
+    content_type = found.get(b"content-type", b"")
+    if content_type[:19].lower() == b"multipart/form-data":
+        return FormReader(content_type)
+    return CompressedReader() if is_coded(headers) else MemberReader()
+
+
+def is_coded(headers: Iterable[tuple[bytes, bytes]]) -> bool:
+    """True when a body with these headers is compressed, or in another content coding."""
+    return any(
+        name.lower() == b"content-encoding" and value.strip().lower() not in (b"", b"identity")
+        for name, value in headers
+    )

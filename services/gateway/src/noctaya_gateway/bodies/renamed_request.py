@@ -11,8 +11,7 @@ import zlib
 from collections.abc import Iterable, Sequence
 
 from noctaya_gateway.bodies.body import RequestBody
-from noctaya_gateway.bodies.member_readers import is_coded
-from noctaya_gateway.bodies.members import NamedModel
+from noctaya_gateway.bodies.members import GZIP_OR_ZLIB, NamedModel, is_coded
 from noctaya_gateway.client.request import Request
 from noctaya_gateway.client.wire import without
 from noctaya_gateway.errors import BadRequest, RequestTooLarge
@@ -21,8 +20,6 @@ PLAIN_LIMIT = 1024 * 1024
 """Bytes that a compressed body may have when it is plain; more would keep other requests waiting."""
 PIECE = 256 * 1024
 """Bytes that are inflated at a time."""
-
-_GZIP_OR_ZLIB = 32 + zlib.MAX_WBITS
 
 
 def rename_request(request: Request, body: RequestBody, model: NamedModel, name: str) -> None:
@@ -82,7 +79,7 @@ def inflate(parts: Iterable[bytes], limit: int) -> list[bytes]:
         RequestTooLarge: it has more than `limit` bytes.
         BadRequest: it has neither coding, or ends early.
     """
-    inflater = zlib.decompressobj(_GZIP_OR_ZLIB)
+    inflater = zlib.decompressobj(GZIP_OR_ZLIB)
     plain: list[bytes] = []
     size = 0
     try:

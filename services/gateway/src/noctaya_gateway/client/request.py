@@ -13,6 +13,8 @@ import itertools
 import os
 from collections.abc import Collection
 
+from noctaya_api._shared.process.client_limits import head_size
+
 from noctaya_gateway.client.head_pattern import HeadPattern, UnfitHead
 from noctaya_gateway.client.subprotocols import HEADER as SUBPROTOCOLS
 from noctaya_gateway.client.subprotocols import without_keys
@@ -195,6 +197,10 @@ class Request:
     def has_body(self) -> bool:
         """True when body bytes are to come."""
         return self.chunked or self.content_length > 0
+
+    def size(self, body: list[bytes]) -> int:
+        """Count the bytes that the head and these parts of the body take in memory."""
+        return head_size(self.target, self.headers) + sum(map(len, body))
 
     def refuse(self, why: str) -> None:
         """The request can't be served; what follows it on the connection is not to be trusted either."""

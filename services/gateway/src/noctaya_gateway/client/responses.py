@@ -11,24 +11,8 @@ import json
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
-from noctaya_gateway.client.dialects import DONE_EVENT, OPENAI, Dialect, Members, failed_response
+from noctaya_gateway.client.dialects import OPENAI, Dialect, Members, failed_response
 from noctaya_gateway.errors import INVALID_REQUEST, SERVER, ActivationFailed, GatewayError
-
-__all__ = [
-    "DONE_EVENT",
-    "HEARTBEAT",
-    "STREAM_HEADERS",
-    "UPSTREAM_BODY_LIMIT",
-    "Header",
-    "Reply",
-    "StreamPosition",
-    "error_document",
-    "json_reply",
-    "render_error",
-    "render_error_event",
-    "render_response_failed",
-    "render_upstream_error_event",
-]
 
 Header = tuple[bytes, bytes]
 

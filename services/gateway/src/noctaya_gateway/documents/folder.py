@@ -23,13 +23,11 @@ import os
 import stat
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from pathlib import Path
-from typing import Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple, TypeVar
 
 from noctaya_gateway.documents.contents import Change, Contents
 from noctaya_gateway.documents.document import Problem
-from noctaya_gateway.documents.folder_events import FolderEvents
-from noctaya_gateway.documents.key_mentions import may_ask_for_keys
-from noctaya_gateway.documents.reader import LARGEST_FILE, read_services
+from noctaya_gateway.documents.reader import LARGEST_FILE, may_ask_for_keys, read_services
 from noctaya_gateway.services.settings import ServiceSettings
 from noctaya_gateway.services.volume import SWAPPED, lacks_links, version_of
 
@@ -77,6 +75,41 @@ class _Unread(NamedTuple):
 
     stamp: _Stamp | None
     since: float
+
+
+class FolderEvents:
+    """Calls `on_event` with the name of a file in the watched folder soon after it has changed.
+
+    The events come from the system where the event loop can hear them. uvloop can; it has no public name for
+    it. Without it, and for what the system does not tell of - files on another machine, targets of symbolic
+    links -, whoever asks has to look.
+    """
+
+    def __init__(self, on_event: Callable[[str], None]) -> None:
+        self._on_event = on_event
+        self._handle: asyncio.Handle | None = None
+
+    @property
+    def heard(self) -> bool:
+        """Whether the system tells of changes."""
+        return self._handle is not None
+
+    def watch(self, folder: Path) -> None:
+        """Watch this folder in place of the one before, which may have had the same name."""
+        self.close()
+        monitor = getattr(asyncio.get_running_loop(), "_monitor_fs", None)
+        if monitor is not None:
+            with contextlib.suppress(OSError):  # too many watches, or the folder has just gone
+                self._handle = monitor(str(folder), self._heard)
+
+    def close(self) -> None:
+        """Hear no more."""
+        if self._handle is not None:
+            self._handle.cancel()
+            self._handle = None
+
+    def _heard(self, file: bytes | None, _event: Any) -> None:
+        self._on_event(os.fsdecode(file or b""))
 
 
 class ServiceFolder:

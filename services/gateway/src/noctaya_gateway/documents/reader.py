@@ -7,22 +7,26 @@ as the gateway's own environment has it. Every fault is named by file and line, 
 
 from __future__ import annotations
 
+import codecs
+import contextlib
 import difflib
+import json
 import re
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from datetime import datetime
+from functools import partial
 from typing import Annotated, Any, Final
 
 from noctaya_api import names
+from noctaya_api._shared.process.secret_file import numbered_lines
 from noctaya_api.process.settings import ListenAddress
-from noctaya_api.yaml_documents import YamlError
+from noctaya_api.yaml_documents import YamlError, read_documents
 from pydantic import AfterValidator, BeforeValidator, Field, ValidationError
 from pydantic.alias_generators import to_camel
 
 from noctaya_gateway.backends.discovery import NO_ENDPOINTS
 from noctaya_gateway.documents.document import Problem, ServiceDocument
 from noctaya_gateway.documents.hosts import parse_host
-from noctaya_gateway.documents.text import LineOf, Path, decode, read_values
 from noctaya_gateway.services.patterns import LONGEST_NAME
 from noctaya_gateway.services.settings import Listed, ServiceSettings
 
@@ -32,6 +36,16 @@ MOST_NAMES: Final = 1000
 """Names of one kind that a service may have: an engine with an adapter for each customer."""
 _LABEL: Final = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 _LONGEST_VALUE: Final = 80
+
+Path = tuple[str | int, ...]
+"""The way to a field: `("aliases", 2)`."""
+LineOf = Callable[[Path], int]
+"""The line, from 1, where a field stands."""
+
+_KEYS: Final = re.compile(rb"(?<!engine)(?<!engine[-_])api[-_]?key|client\w{0,9}key|authentication")
+"""The field `clientApiKeyFile` and its likely misspellings, in lower case."""
+_NAME: Final = re.compile(rb"""\bname["']?\s*:\s*["']?([-\w]+)""")
+_NEXT_DOCUMENT: Final = re.compile(rb"^---", re.MULTILINE)
 
 
 def read_services(
@@ -58,6 +72,84 @@ def read_services(
             yield from _read_service(value, line_of, file, defaults)
     except YamlError as error:
         yield Problem(place=f"{file}:{error.line}", message=error.message)
+
+
+def may_ask_for_keys(content: bytes) -> Callable[[str], bool]:
+    """Judge by its text alone which services of an invalid file may have been given keys.
+
+    The test is true for a service's name if its part of the file mentions keys, or if another part does and
+    its own can't be found.
+    """
+    if len(content) > LARGEST_FILE:  # the rest was not read
+        return lambda name: True
+    with_keys: set[bytes] = set()
+    without: set[bytes] = set()
+    text = b"\n".join(line for _, line in numbered_lines(content)).lower()
+    for part in _NEXT_DOCUMENT.split(text):
+        (with_keys if _KEYS.search(part) else without).update(_NAME.findall(part))
+    mentioned = _KEYS.search(text) is not None
+    return lambda name: name.encode() in with_keys or (mentioned and name.encode() not in without)
+
+
+def decode(content: bytes) -> str:
+    """The text of a file as editors save it: UTF-8 or UTF-16, with or without a byte order mark. What was
+    copied from a web page may have blanks that YAML takes for letters.
+
+    Raises:
+        YamlError: it is neither.
+    """
+    if content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        encoding = "utf-16"
+    elif b"\0" in content[:2]:  # the first character is ASCII in any file that could be read
+        encoding = "utf-16-le" if content[1:2] == b"\0" else "utf-16-be"
+    else:
+        encoding = "utf-8-sig"
+    try:
+        return content.decode(encoding).replace("\N{NO-BREAK SPACE}", " ")
+    except UnicodeDecodeError as error:
+        line = content.count(b"\n", 0, error.start) + 1
+        raise YamlError("is not text in UTF-8; save the file in that encoding", line=line) from None
+
+
+def read_values(text: str) -> Iterator[tuple[Any, LineOf]]:
+    """The documents of a file. JSON is twenty times faster to read than YAML, of which it is a part; where
+    something stands in it is looked up when somebody has to be told."""
+    fault = None
+    if text.lstrip()[:1] == "{":
+        try:
+            value = json.loads(text, object_pairs_hook=_unique, parse_constant=_refuse)
+        except json.JSONDecodeError as error:
+            fault = error if error.msg != "Extra data" else None  # that is another document
+        except (ValueError, RecursionError):
+            pass  # the reader of YAML names the line
+        else:
+            yield value, partial(_line_in_json, text)
+            return
+    try:
+        for document in read_documents(text):
+            yield document.value, document.line_of
+    except YamlError:
+        if fault is None:
+            raise
+        raise YamlError(f"is no JSON: {fault.msg}", line=fault.lineno) from None
+
+
+def _line_in_json(text: str, path: Path) -> int:
+    if path:
+        with contextlib.suppress(YamlError, StopIteration):
+            return next(read_documents(text)).line_of(path)
+    return text.count("\n", 0, text.index("{")) + 1
+
+
+def _unique(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    found = dict(pairs)
+    if len(found) < len(pairs):
+        raise ValueError("a field is given twice")
+    return found
+
+
+def _refuse(constant: str) -> None:
+    raise ValueError(f"{constant} is no JSON")
 
 
 def _label(value: str) -> str:

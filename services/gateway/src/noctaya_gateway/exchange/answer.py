@@ -13,19 +13,16 @@ from collections.abc import Collection, Sequence
 from email.utils import formatdate
 
 from noctaya_gateway.backends.response_head import FilteredHead, MalformedResponseError, filter_response_head
-from noctaya_gateway.client.conversation import BODILESS, UNKNOWN, Client
+from noctaya_gateway.client.conversation import BODILESS, UNKNOWN, Client, Header
 from noctaya_gateway.client.dialects import EVENTS, OPENAI, Dialect, dialect_of
 from noctaya_gateway.client.frames import TRY_AGAIN_LATER
 from noctaya_gateway.client.responses import HEARTBEAT, STREAM_HEADERS, Reply, render_error
-from noctaya_gateway.client.wire import without
+from noctaya_gateway.client.wire import lines_of, without
 from noctaya_gateway.errors import BackendInterrupted, BackendUnavailable, GatewayError, TurnTimeout
 from noctaya_gateway.exchange.coding import Inflater
-from noctaya_gateway.exchange.forward import lines_of
 from noctaya_gateway.exchange.renamed_answer import RenamedAnswer, renamed_answer
 from noctaya_gateway.exchange.response_events import ResponseEvents
 from noctaya_gateway.exchange.sse import Reframing, closing_error
-
-Header = tuple[bytes, bytes]
 
 TAIL = 64
 """Bytes of a stream that are kept at least, to see how it ended; its last event fits in."""

@@ -7,11 +7,11 @@ from collections.abc import Iterable
 from typing import Final
 
 from noctaya_gateway.backends.response_head import MalformedResponseError
+from noctaya_gateway.bodies.members import GZIP_OR_ZLIB
 
 PIECE: Final = 64 * 1024
 """Bytes that are inflated at once; a kilobyte of gzip can stand for a megabyte."""
 
-_GZIP_OR_ZLIB = 32 + zlib.MAX_WBITS
 _GZIP_START = b"\x1f"
 
 
@@ -28,7 +28,7 @@ class Inflater:
         codings = [value.strip().lower() for name, value in headers if name.lower() == b"content-encoding"]
         if codings not in ([b"gzip"], [b"deflate"]):
             raise MalformedResponseError("its Content-Encoding is neither gzip nor deflate")
-        self._stream = zlib.decompressobj(_GZIP_OR_ZLIB)
+        self._stream = zlib.decompressobj(GZIP_OR_ZLIB)
         self._coded = b""
         self._ended = False
 
@@ -44,7 +44,7 @@ class Inflater:
                 if not self._coded.startswith(_GZIP_START):
                     self._ended, self._coded = self._ended or bool(self._coded), b""
                     return b""
-                self._stream = zlib.decompressobj(_GZIP_OR_ZLIB)  # gzip may have several members
+                self._stream = zlib.decompressobj(GZIP_OR_ZLIB)  # gzip may have several members
             stream = self._stream
             try:
                 piece = stream.decompress(self._coded, PIECE)

@@ -18,7 +18,10 @@ from typing import TYPE_CHECKING
 
 from noctaya_gateway.backends.response_head import MalformedResponseError
 from noctaya_gateway.bodies.body import MEBIBYTE
-from noctaya_gateway.client.wire import without
+from noctaya_gateway.client.conversation import Client, ModelConversation
+from noctaya_gateway.client.request import Request
+from noctaya_gateway.client.responses import HEARTBEAT
+from noctaya_gateway.client.wire import lines_of, without
 from noctaya_gateway.errors import (
     BackendUnavailable,
     Draining,
@@ -27,29 +30,28 @@ from noctaya_gateway.errors import (
     ServiceRemoved,
     TurnTimeout,
 )
-from noctaya_gateway.exchange.forward import lines_of
-from noctaya_gateway.exchange.heartbeat import send_heartbeat
-from noctaya_gateway.exchange.held_name import correct_held_name
+from noctaya_gateway.exchange.context import ProxyContext
 from noctaya_gateway.exchange.own_answers import answer_open, is_show, own_answer
-from noctaya_gateway.exchange.preparation import Preparation, may_read_whole
-from noctaya_gateway.exchange.sse import may_expect_events
+from noctaya_gateway.exchange.preparation import Preparation, correct_held_name, may_read_whole
+from noctaya_gateway.exchange.sse import expects_events, may_expect_events
 from noctaya_gateway.exchange.standby_routes import check_standby_route
 from noctaya_gateway.exchange.stored import stored_path
+from noctaya_gateway.exchange.transaction import Transaction
 from noctaya_gateway.exchange.upstream import Upstream
 from noctaya_gateway.exchange.usage_request import engine_to_ask
 from noctaya_gateway.keys.admin_routes import refuse_model_change
-from noctaya_gateway.services.cold import answer_unwoken, cold_error, unwoken_error
+from noctaya_gateway.keys.web_guard import WebGuard
+from noctaya_gateway.services.cold import answer_unwoken, cold_error, progress_comment, unwoken_error
+from noctaya_gateway.services.service import Service
 
 if TYPE_CHECKING:
     from noctaya_gateway.backends.balancer import Address
     from noctaya_gateway.backends.connection import UpstreamConnection
     from noctaya_gateway.client.conversation import Header
     from noctaya_gateway.client.responses import Reply
-    from noctaya_gateway.exchange.transaction import Transaction
     from noctaya_gateway.keys.limits import Permit
     from noctaya_gateway.keys.usage import Tally
     from noctaya_gateway.services.admission import Poll, Slot
-    from noctaya_gateway.services.service import Service
     from noctaya_gateway.services.timeline import Moments
     from noctaya_gateway.services.waiting import Ticket
 
@@ -235,10 +237,20 @@ class Exchange:
             service.demand.update()
 
     def heartbeat(self) -> None:
-        """Called once an interval: while this request is held, and until the first byte of its answer."""
-        held_for = self._waited() if self._phase is HELD else None
-        if not send_heartbeat(self.transaction, self.service, self.extra_lines, held_for=held_for):
-            self.service.line.heartbeats.stop(self)
+        """Send a heartbeat if the answer is an event stream (rule G1).
+
+        Called once an interval: while this request is held, and until the first byte of its answer.
+        """
+        request, service = self.request, self.service
+        answer, body = self.transaction.answer, self.transaction.body
+        if not body.whole:
+            return
+        if not answer.awaits_events or not (answer.status or expects_events(request, body)):
+            service.line.heartbeats.stop(self)
+            return
+        wanted = service.progress if request.progress is None else request.progress
+        comment = progress_comment(service, self._waited()) if wanted and self._phase is HELD else HEARTBEAT
+        answer.heartbeat(self.extra_lines(), comment)
 
     def released(self, address: Address) -> bool:
         """Called by the line: it is this request's turn."""
@@ -395,9 +407,40 @@ class Exchange:
         if self._permit is not None:
             lines += self._permit.lines
         if cors and self.service.cors_enabled:
-            lines += lines_of(self.service.cors_headers(self.request))
+            lines += lines_of(self.service.cors.headers(self.request.headers))
         return lines
 
     def _waited(self) -> float:
         ticket, loop = self._ticket, self.transaction.context.loop
         return loop.time() - ticket.arrived if ticket is not None and ticket.held else self.waited
+
+
+class ServiceDispatcher:
+    """The dispatcher of an address whose requests all go to `service`."""
+
+    def __init__(self, context: ProxyContext, service: Service, guard: WebGuard | None = None) -> None:
+        self.loop = context.loop
+        self.outbox = context.outbox
+        self._context = context
+        self._service = service
+        self._guard = guard
+
+    @property
+    def notable(self) -> frozenset[bytes]:
+        """Lower-case names of request headers that are not simply passed on."""
+        return self._service.notable
+
+    def is_draining(self) -> bool:
+        """Whether connections end after the response under way."""
+        return self._context.draining or self._service.leaving
+
+    def open(self, client: Client, request: Request) -> ModelConversation:
+        """The exchange for `request`."""
+        if self._guard is not None:
+            self._guard.check_service(request, self._service)
+        return open_exchange(Transaction(self._context, client, request), self._service)
+
+
+def open_exchange(transaction: Transaction, service: Service) -> Exchange:
+    """The exchange of a request that goes to `service` without routing."""
+    return Exchange(transaction, service, Preparation(renames=True) if service.names.differ else None)

@@ -1,4 +1,4 @@
-"""Finds members of one JSON object of any size and depth, in constant memory and linear time."""
+"""Reads or replaces members of one JSON object of any size and depth, in constant memory and linear time."""
 
 from __future__ import annotations
 
@@ -20,6 +20,10 @@ _ENVELOPES = (b"message", b"response")
 """Members of an event whose own members count as well."""
 
 _decode_start = json.JSONDecoder().raw_decode
+
+STRING = rb'"(?:[^"\\]++|\\.)*+"'
+
+_VALUE = re.compile(STRING, re.DOTALL)
 
 
 class JsonScanner:
@@ -74,6 +78,10 @@ def key_pattern(names: Iterable[str], *, event: bool = True) -> re.Pattern[bytes
     return re.compile(rb'"(%b)"\s*+:\s*+' % b"|".join(keys))
 
 
+_MODEL_KEY = key_pattern(["model"], event=False)
+_EVENT_KEYS = key_pattern(["model"])
+
+
 class MemberScanner(JsonScanner):
     """Reads the outermost members that `keys` names, and those of the outermost `message` or `response`."""
 
@@ -105,3 +113,42 @@ class MemberScanner(JsonScanner):
                 value, end = _decode_start(text)
                 if end < len(text):  # else it may be a number that was cut
                     members[key[1].decode()] = value
+
+
+class ModelScanner(JsonScanner):
+    """Gives the outermost `model` the JSON string `name`; in an `event` also that of `message` or `response`.
+
+    Only the first is replaced. Text that is no JSON object passes unchanged.
+    """
+
+    __slots__ = ("_done", "_name")
+
+    def __init__(self, name: bytes, *, event: bool = False) -> None:
+        super().__init__(_EVENT_KEYS if event else _MODEL_KEY)
+        self._name = name
+        self._done = False
+
+    def feed(self, data: bytes) -> bytes:
+        """Take the next bytes; returns what can be sent, perhaps nothing."""
+        if not (self._done or self._held):
+            if not (first := data.lstrip()[:1]):
+                return data
+            self._done = first != b"{"
+        if self._done:
+            return data
+        self._held += data
+        return self._scan(len(self._held) - LOOKAHEAD) if len(self._held) > 2 * LOOKAHEAD else b""
+
+    def end(self) -> bytes:
+        """The object is complete; returns what is left."""
+        return self._scan(len(self._held))
+
+    def _scan(self, count: int) -> bytes:
+        """Release the first `count` held bytes, or all if the model's key begins among them."""
+        data = bytes(self._held)
+        for key in self._take_keys(data, count):
+            if value := _VALUE.match(data, key.end()):
+                self._done = True
+                self._held.clear()
+                return data[: value.start()] + self._name + data[value.end() :]
+        return data[:count]

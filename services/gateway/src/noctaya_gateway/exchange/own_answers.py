@@ -7,23 +7,21 @@ from typing import Any, Final
 
 from noctaya_gateway.bodies.body import RequestBody
 from noctaya_gateway.bodies.model_name import syntax_error
+from noctaya_gateway.client.request import Request
 from noctaya_gateway.client.responses import Reply
 from noctaya_gateway.errors import BadRequest, GatewayError, ObjectNotFound
 from noctaya_gateway.exchange.stored import may_return, stored_path
 from noctaya_gateway.services import ollama
-from noctaya_gateway.services.inference import ANTHROPIC, OLLAMA, OPENAI
+from noctaya_gateway.services.inference import MAIN_PATHS, OLLAMA, wrong_task
 from noctaya_gateway.services.models import State, answer_check, is_check
 from noctaya_gateway.services.service import Service
-from noctaya_gateway.services.tasks import wrong_task
-from noctaya_gateway.services.views import AdmittedView
 
 _READS: Final = (b"GET", b"HEAD")
-_JSON_PATHS: Final = frozenset(path.encode() for path in (*OPENAI, *ANTHROPIC, *OLLAMA))
 _LIVE_PATHS: Final = (ollama.RUNNING_PATH, ollama.VERSION_PATH)
 """Left to a running engine."""
 
 
-def is_show(request: AdmittedView) -> bool:
+def is_show(request: Request) -> bool:
     """Whether this is Ollama's `POST /api/show`, which only reads."""
     return request.method == b"POST" and request.target.partition(b"?")[0] == ollama.SHOW_PATH
 
@@ -34,9 +32,9 @@ def ollama_request(body: RequestBody) -> dict[str, Any]:
     return ollama.parse_request(b"".join(body.parts)) if small else {}
 
 
-def answer_open(service: Service, request: AdmittedView, *, draining: bool) -> Reply | None:
+def answer_open(service: Service, request: Request, *, draining: bool) -> Reply | None:
     """The answer to a safe request that needs no key: a CORS preflight, or a load balancer's check."""
-    if service.cors_enabled and (preflight := service.preflight(request)) is not None:
+    if service.cors_enabled and (preflight := service.cors.preflight(request.method, request.headers)):
         return preflight
     keyless = service.auth.enabled and not request.credentials
     if (keyless or draining) and not request.upgrade and is_check(request.method, request.target):
@@ -44,7 +42,7 @@ def answer_open(service: Service, request: AdmittedView, *, draining: bool) -> R
     return None
 
 
-def own_answer(service: Service, request: AdmittedView, body: RequestBody) -> Reply | None:
+def own_answer(service: Service, request: Request, body: RequestBody) -> Reply | None:
     """The answer to a request about models that is not for the engine; None for any other request.
 
     Raises:
@@ -73,7 +71,7 @@ def own_answer(service: Service, request: AdmittedView, body: RequestBody) -> Re
     return _about_models(service, request, body)
 
 
-def stand_in(service: Service, request: AdmittedView, body: RequestBody, status: int) -> Reply | None:
+def stand_in(service: Service, request: Request, body: RequestBody, status: int) -> Reply | None:
     """What a sleeping service would answer, if `status` says that the engine lacks the path; else None."""
     if status in (404, 405) and not request.upgrade:
         if is_check(request.method, request.target):
@@ -83,7 +81,7 @@ def stand_in(service: Service, request: AdmittedView, body: RequestBody, status:
     return None
 
 
-def lacks_ollama_api(service: Service, request: AdmittedView) -> bool:
+def lacks_ollama_api(service: Service, request: Request) -> bool:
     """Whether a 404 for this request means that a client of Ollama has chosen a model of another engine."""
     catalogue = service.models.catalogue
     asks_ollama = request.target.partition(b"?")[0].decode("latin-1") in OLLAMA
@@ -94,12 +92,12 @@ def _unloads(path: bytes, body: RequestBody) -> bool:
     return path in ollama.GENERATE_PATHS and ollama.asks_to_unload(ollama_request(body))
 
 
-def _declares_json(request: AdmittedView, path: bytes) -> bool:
+def _declares_json(request: Request, path: bytes) -> bool:
     types = (value.lower() for name, value in request.headers if name.lower() == b"content-type")
-    return request.wakes and path in _JSON_PATHS and next(types, b"").startswith(b"application/json")
+    return request.wakes and path in MAIN_PATHS and next(types, b"").startswith(b"application/json")
 
 
-def _about_models(service: Service, request: AdmittedView, body: RequestBody) -> Reply | None:
+def _about_models(service: Service, request: Request, body: RequestBody) -> Reply | None:
     if is_show(request):
         return service.models.show(ollama.requested_model(ollama_request(body)))
     if request.method in _READS and not request.upgrade:

@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING, Protocol
 
 from noctaya_gateway.backends.balancer import Preference
 from noctaya_gateway.bodies.conversation import LARGEST_BODY, carries_conversation, read_conversation
+from noctaya_gateway.bodies.members import is_coded, reader_for
 from noctaya_gateway.bodies.model_name import body_fault, place_model, whole_model
-from noctaya_gateway.bodies.renamed_request import rename_request
+from noctaya_gateway.bodies.renamed_request import PLAIN_LIMIT, rename_request
 from noctaya_gateway.errors import BadRequest, GatewayError, LookupUnavailable
 from noctaya_gateway.exchange.own_answers import is_show
 from noctaya_gateway.exchange.stored import response_path
@@ -17,7 +18,9 @@ from noctaya_gateway.keys.authenticator import CREDENTIAL_HEADERS
 from noctaya_gateway.services.ollama import DELETE_PATH, MANAGEMENT_PATHS
 
 if TYPE_CHECKING:
+    from noctaya_gateway.bodies.members import NamedModel
     from noctaya_gateway.exchange.transaction import Transaction
+    from noctaya_gateway.services.models import ModelNames
     from noctaya_gateway.services.service import Service
 
 
@@ -114,6 +117,38 @@ class Preparation:
         transaction.answer.rename("" if served == asked else asked)
         if served != named.name:
             rename_request(request, transaction.body, named, served)
+
+
+def correct_held_name(transaction: Transaction, names: ModelNames, *, at_arrival: ModelNames) -> None:
+    """Correct the model of a held request when the engine's names were unknown or have changed (rule G14).
+
+    A small, plain body gets the name that the engine knows now. A name that the service has lost stays.
+
+    Raises:
+        BufferFull: the longer body has no room.
+    """
+    changed = (names.served, names.separator) != (at_arrival.served, at_arrival.separator)
+    guess = names.listed[0] if names.listed and not names.served else names.main
+    if not (changed or guess != names.main) or (model := _named_model(transaction)) is None:
+        return
+    asked = transaction.answer.client_model or model.name
+    if changed and names.knows(asked):
+        served = names.for_engine(asked)
+    else:
+        served = names.main if model.name == guess else model.name
+    if served != model.name:
+        rename_request(transaction.request, transaction.body, model, served)
+        transaction.answer.rename(asked)
+
+
+def _named_model(transaction: Transaction) -> NamedModel | None:
+    request, body = transaction.request, transaction.body
+    if not (body.whole and body.kept) or body.received > PLAIN_LIMIT or is_coded(request.headers):
+        return None
+    reader = reader_for(request.headers)  # the body's own has the places from before an earlier rename
+    for part in body.parts:
+        reader.feed(part)
+    return reader.model
 
 
 def may_read_whole(transaction: Transaction) -> bool:

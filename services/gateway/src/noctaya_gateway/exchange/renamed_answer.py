@@ -15,7 +15,7 @@ import json
 import re
 from typing import Protocol
 
-from noctaya_gateway.exchange.model_scanner import STRING, ModelScanner
+from noctaya_gateway.exchange.json_scanner import STRING, ModelScanner
 
 HELD_LIMIT = 256 * 1024
 """Bytes of an incomplete line that are held; a longer one is sent in parts."""

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 from noctaya_api.process.logs import about
 
 from noctaya_gateway.errors import BackendStalled, GatewayError
-from noctaya_gateway.services.silence import NO_SILENCE, Silence
+from noctaya_gateway.services.counts import NO_SILENCE, Silence
 
 if TYPE_CHECKING:
     from noctaya_gateway.backends.balancer import Address

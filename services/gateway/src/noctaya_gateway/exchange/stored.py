@@ -14,10 +14,10 @@ from typing import Final, NamedTuple
 
 from noctaya_gateway.backends.balancer import Address
 from noctaya_gateway.backends.json_client import Unreadable
+from noctaya_gateway.client.request import Request
 from noctaya_gateway.errors import LookupUnavailable
 from noctaya_gateway.services.inference import inference_paths
 from noctaya_gateway.services.service import Service
-from noctaya_gateway.services.views import RequestView
 
 REMEMBERED: Final = 10_000
 """Objects whose place is remembered; the one that was used longest ago is forgotten first."""
@@ -52,7 +52,7 @@ Candidate = tuple[Service, Sequence[bytes]]
 """A service to ask, and the header lines with the key that its engine needs."""
 
 
-def stored_path(request: RequestView) -> str:
+def stored_path(request: Request) -> str:
     """The path of the stored object that a request's target is about; empty if there is none."""
     found = _OBJECT.fullmatch(request.target)
     if found is None or request.method == b"OPTIONS" or inference_paths().ask(b"POST", request.target):

@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Sequence
 from time import monotonic
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
-from noctaya_gateway.backends import stopping
 from noctaya_gateway.backends.response_head import FilteredHead, MalformedResponseError
-from noctaya_gateway.backends.server_errors import note_status
 from noctaya_gateway.client.conversation import BODILESS, UNKNOWN, Header
-from noctaya_gateway.client.wire import chunk
-from noctaya_gateway.errors import BackendUnavailable, ModelNotFound, UseHttp
+from noctaya_gateway.client.responses import Reply
+from noctaya_gateway.client.wire import chunk, render_request_head
+from noctaya_gateway.errors import BackendUnavailable, GatewayError, ModelNotFound, UseHttp
 from noctaya_gateway.exchange.asked_stream import AskedStream
 from noctaya_gateway.exchange.dialler import Dialler
-from noctaya_gateway.exchange.forward import render_request_head
 from noctaya_gateway.exchange.own_answers import lacks_ollama_api, stand_in
 from noctaya_gateway.exchange.running_counts import with_running_counts
 from noctaya_gateway.exchange.usage_estimate import SAMPLED_ABOVE, is_being_answered, sample_of, with_estimate
@@ -28,12 +27,81 @@ from noctaya_gateway.services.inference import is_responses_socket
 if TYPE_CHECKING:
     from noctaya_gateway.backends.balancer import Address, Preference
     from noctaya_gateway.backends.connection import UpstreamConnection
-    from noctaya_gateway.exchange.owner import Owner
     from noctaya_gateway.exchange.transaction import Transaction
     from noctaya_gateway.services.service import Service
 
 _NO_SUCH_SOCKET = frozenset((400, 403, 404, 405, 501))
 """Statuses with which engines refuse a WebSocket on a path that has none."""
+
+_STOPPING_STATUS: Final = 500
+_STOPPING_LENGTHS: Final = frozenset(b"%d" % length for length in range(1, 257))
+_STOPPING_MESSAGE: Final = "cannot schedule new futures after shutdown"
+"""Python's, of the closed pool of threads in which vLLM would tokenize the prompt."""
+
+
+class Owner(Protocol):
+    """The exchange, as its upstream sees it."""
+
+    @property
+    def was_held(self) -> bool:
+        """Whether the request stood in line."""
+
+    @property
+    def may_wait(self) -> bool:
+        """Whether it stands in line when no replica is ready."""
+
+    @property
+    def beats(self) -> bool:
+        """Whether it gets heartbeats."""
+
+    def extra_lines(self) -> list[bytes]:
+        """Header lines that the gateway adds to the response."""
+
+    def admit(self) -> None:
+        """Find another replica."""
+
+    def unreachable(self, error: Exception, *, final: bool) -> None:
+        """No replica could be connected to."""
+
+    def finish(self, trailers: Sequence[Header]) -> None:
+        """The response is complete."""
+
+    def reply(self, reply: Reply) -> None:
+        """End with this response in place of the engine's."""
+
+    def malformed(self, fault: MalformedResponseError) -> None:
+        """The response can't be passed on."""
+
+    def failed(self, error: GatewayError) -> None:
+        """End with an error."""
+
+
+class WithheldResponse(NamedTuple):
+    """A small 500 that is kept from the client until its body shows whether a stopping vLLM sent it.
+
+    From SIGTERM on, vLLM refuses new requests with this 500 without running them (rule G7), while its
+    `/health` stays 200 until its drain is over. So no probe finds such a replica, and a gateway may learn
+    from DNS only seconds later that it leaves.
+    """
+
+    reason: bytes
+    headers: list[Header]
+    body: bytearray
+
+    @property
+    def is_refusal(self) -> bool:
+        """Whether the complete body is that error, in OpenAI's form or in Anthropic's."""
+        try:
+            return bool(json.loads(self.body)["error"]["message"] == _STOPPING_MESSAGE)
+        except (ValueError, LookupError, TypeError):
+            return False
+
+
+def _may_be_refusal(headers: Sequence[Header]) -> bool:
+    """Whether a 500 with these headers announces a body that is small enough."""
+    return any(
+        name.lower() == b"content-length" and value.strip() in _STOPPING_LENGTHS for name, value in headers
+    )
 
 
 class Upstream:
@@ -53,7 +121,7 @@ class Upstream:
         self.connection: UpstreamConnection | None = None
         self._dialler: Dialler | None = None
         self._conversation = b""
-        self._withheld: stopping.WithheldResponse | None = None
+        self._withheld: WithheldResponse | None = None
         self._asked: UsageReader | None = None
         self._reader: UsageReader | None = None
         self._length = UNKNOWN
@@ -203,8 +271,8 @@ class Upstream:
         self, status: int, reason: bytes, headers: list[Header], filtered: FilteredHead | None = None
     ) -> None:
         """The response begins: from here on nothing can be sent again, unless it is withheld."""
-        if status == stopping.STATUS and self._withheld is None and stopping.may_be_refusal(headers):
-            self._withheld = stopping.WithheldResponse(reason, headers, bytearray())
+        if status == _STOPPING_STATUS and self._withheld is None and _may_be_refusal(headers):
+            self._withheld = WithheldResponse(reason, headers, bytearray())
             return
         transaction, service = self._transaction, self._service
         if status >= 500 or service.balancer.error_streaks:
@@ -232,7 +300,7 @@ class Upstream:
 
     def _note(self, status: int) -> None:
         if (request := self._transaction.request).wakes:
-            note_status(self._service.balancer, self._address, request.target, status, monotonic())
+            self._service.balancer.note_status(self._address, request.target, status, monotonic())
 
     def _replace_refusal(self, status: int) -> bool:
         """End with the gateway's own response where the engine's error would mislead; True if so."""
@@ -317,11 +385,11 @@ class Upstream:
         transaction.usage = reader.usage(ended=ended) or (NO_USAGE if reader.lines else transaction.usage)
         self._lines = reader.lines
 
-    def _end_withheld(self, response: stopping.WithheldResponse) -> None:
+    def _end_withheld(self, response: WithheldResponse) -> None:
         """Send the request elsewhere if a stopping engine refused it; pass any other response on."""
         transaction, service = self._transaction, self._service
         if not response.is_refusal:
-            self.upstream_head(stopping.STATUS, response.reason, response.headers)
+            self.upstream_head(_STOPPING_STATUS, response.reason, response.headers)
             self._withheld = None
             if not transaction.done:
                 self.upstream_data(bytes(response.body))
@@ -357,7 +425,7 @@ class Upstream:
 
     def _cut(self, reason: str) -> None:
         if not self._ended_by_turn():
-            self._service.counts.upstream_cut()
+            self._service.counts.upstream_error("cut")
             self._note(BackendUnavailable.status)
             self._owner.failed(self._answer.lost(reason))
 

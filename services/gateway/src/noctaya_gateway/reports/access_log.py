@@ -18,7 +18,7 @@ from noctaya_gateway.keys.usage import Usage
 from noctaya_gateway.reports.line_writer import LineWriter
 from noctaya_gateway.services.timeline import Moments
 
-ALL, COLD, ERRORS, NONE = "all", "cold", "errors", "none"
+ALL, COLD, NONE = "all", "cold", "none"
 
 PATH_LIMIT: Final = 256
 """Characters of a path that are written."""

@@ -13,18 +13,20 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from itertools import chain
+from itertools import accumulate, chain
 from typing import Any, Final
 
+from noctaya_api._shared.standby.messages import SupervisorState
+from noctaya_api._shared.usage.gateway_usage import NO_KEY, OTHER_KEYS
 from noctaya_api.process.metrics import render
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily
 from prometheus_client.metrics_core import Metric
 from prometheus_client.samples import Exemplar
 
-from noctaya_gateway.reports.key_metrics import key_families, token_families
-from noctaya_gateway.reports.standby_metrics import standby_families
+from noctaya_gateway.keys.limits import NAMED
+from noctaya_gateway.keys.usage import Tally
 from noctaya_gateway.reports.time_slice import TimeSlice
-from noctaya_gateway.services.counts import WAIT_BUCKETS, Counts
+from noctaya_gateway.services.counts import SWAP_BUCKETS, WAIT_BUCKETS, Counts
 from noctaya_gateway.services.service import Service
 
 PREFIX = "noctaya_gateway_"
@@ -231,10 +233,10 @@ def service_families(
         yield counter
     counts = {values: service.counts for values, service in services.items()}
     yield from _labelled_counters({**counts, **unrouted}, labels)
-    yield from key_families(services, labels, PREFIX)
-    yield from token_families(services, labels, PREFIX)
+    yield from _key_families(services, labels)
+    yield from _token_families(services, labels)
     yield _waits(services, labels)
-    yield from standby_families(services, labels, PREFIX)
+    yield from _standby_families(services, labels)
 
 
 def _is_new(service: Service) -> bool:
@@ -268,3 +270,107 @@ def _waits(services: Mapping[Values, Service], labels: Values) -> Metric:
             buckets.append((bound, total) if example is None else (bound, total, Exemplar(*example)))
         family.add_metric(values, buckets, sum_value=counts.wait_sum)
     return family
+
+
+def _token_families(services: Mapping[Values, Service], labels: Values) -> Iterator[Metric]:
+    """Reported and estimated tokens, and the answers that needed an estimate."""
+    tokens = CounterMetricFamily(
+        PREFIX + "tokens",
+        "Tokens that the engine reported, by the name of the request's key; input includes cached ones.",
+        labels=(*labels, "key", "direction"),
+    )
+    estimated = CounterMetricFamily(
+        PREFIX + "estimated_tokens",
+        "An estimate of the tokens that the engine did not report, by the name of the request's key.",
+        labels=(*labels, "key", "direction"),
+    )
+    missing = CounterMetricFamily(
+        PREFIX + "answers_without_usage",
+        "Successful or abandoned answers whose tokens the engine did not report, or only in part.",
+        labels=(*labels, "key"),
+    )
+    for values, service in services.items():
+        for key, tallies in _by_label(service).items():
+            tokens.add_metric((*values, key, "input"), sum(tally.input for tally in tallies))
+            tokens.add_metric((*values, key, "output"), sum(tally.output for tally in tallies))
+            estimated.add_metric((*values, key, "input"), sum(tally.estimated_input for tally in tallies))
+            estimated.add_metric((*values, key, "output"), sum(tally.estimated_output for tally in tallies))
+            missing.add_metric((*values, key), sum(tally.without_usage for tally in tallies))
+    yield from (tokens, estimated, missing)
+
+
+def _by_label(service: Service) -> dict[str, list[Tally]]:
+    """A service's tallies by the value of `key`. Each is there from its first request's arrival on, because
+    `rate()` can't see the first value of a series."""
+    tallies, found = service.limits.tallies(), {}
+    if tallies.pop(NO_KEY, None) or (service.admission.pending and not service.auth.enabled):
+        found[NO_KEY] = [service.limits.keyless]
+    for number, (name, tally) in enumerate(tallies.items()):
+        found.setdefault(name if number < NAMED else OTHER_KEYS, []).append(tally)
+    return found
+
+
+def _key_families(services: Mapping[Values, Service], labels: Values) -> Iterator[Metric]:
+    """Requests by key name, and the state of the key files."""
+    requests = CounterMetricFamily(
+        PREFIX + "key_requests",
+        "Requests by the name of their key and what the key's limits said.",
+        labels=(*labels, "key", "result"),
+    )
+    flying = GaugeMetricFamily(
+        PREFIX + "key_in_flight", "Requests under way by the name of their key.", labels=(*labels, "key")
+    )
+    malformed = GaugeMetricFamily(
+        PREFIX + "key_file_malformed",
+        "1 while a line of the key file is invalid; the other lines apply.",
+        labels=labels,
+    )
+    unavailable = GaugeMetricFamily(
+        PREFIX + "key_file_unavailable",
+        "1 while all requests are refused because a key file can't be read.",
+        labels=labels,
+    )
+    for values, service in services.items():
+        if service.auth.enabled:
+            malformed.add_metric(values, service.auth.malformed)
+        if service.auth.enabled or service.auth.engine is not None:
+            unavailable.add_metric(values, bool(service.auth.look()))
+        for key, (results, in_flight) in service.limits.usage().items():
+            for result, count in results.items():
+                requests.add_metric((*values, key, result), count)
+            flying.add_metric((*values, key), in_flight)
+    yield from (requests, flying, malformed, unavailable)
+
+
+def _standby_families(services: Mapping[Values, Service], labels: Values) -> Iterator[Metric]:
+    """The families of services with standby."""
+    states = GaugeMetricFamily(
+        PREFIX + "standby_state", "1 for the state of the replica's supervisor.", labels=(*labels, "state")
+    )
+    memory = GaugeMetricFamily(
+        PREFIX + "standby_device_memory_bytes",
+        "Memory in use on the whole device, as the supervisor read it last.",
+        labels=(*labels, "device"),
+    )
+    failures = CounterMetricFamily(
+        PREFIX + "standby_failures",
+        "Failed wakes and sleeps of the replica's supervisor.",
+        labels=(*labels, "kind"),
+    )
+    phases = HistogramMetricFamily(
+        PREFIX + "swap_phase_seconds", "Seconds in each phase of a swap.", labels=(*labels, "phase")
+    )
+    bounds = (*map(str, SWAP_BUCKETS), "+Inf")
+    for values, service in services.items():
+        for phase, counts in service.counts.swap_phases.items():
+            buckets = list(zip(bounds, accumulate(counts), strict=True))
+            phases.add_metric((*values, phase), buckets, sum_value=service.counts.swap_sums[phase])
+        if service.standby is None or (reply := service.standby.reply) is None:
+            continue
+        for state in SupervisorState:
+            states.add_metric((*values, state.value), state is reply.state)
+        failures.add_metric((*values, "wake"), reply.failed_wakes)
+        failures.add_metric((*values, "sleep"), reply.failed_sleeps)
+        if reply.device_memory_bytes is not None:
+            memory.add_metric((*values, reply.device), reply.device_memory_bytes)
+    yield from (states, memory, failures, phases)

@@ -2,10 +2,19 @@
 
 from __future__ import annotations
 
+import heapq
 import math
+import os
 import time
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from datetime import UTC, datetime
+from itertools import chain
+from pathlib import Path
+from typing import Final
 
+from noctaya_api._shared.turns.gateways import Activity, ActivityReport
+from noctaya_api._shared.usage.gateway_usage import GatewayUsage, KeyUsage, ServiceUsage
+from noctaya_api.gateway_activations import LISTED, ActivationList, ListedActivation, ListedSwap
 from noctaya_api.gateway_services import (
     FailingReplica,
     ListedService,
@@ -17,14 +26,18 @@ from noctaya_api.gateway_services import (
 from noctaya_api.process.supervisor import Supervisor
 from pydantic import BaseModel, Field
 
-from noctaya_gateway.backends.failing import REASONS
-from noctaya_gateway.backends.server_errors import recent_streaks
+from noctaya_gateway.backends.probe import REASONS
+from noctaya_gateway.keys.usage import Tally
 from noctaya_gateway.reports.time_slice import TimeSlice
 from noctaya_gateway.services.only import Services
 from noctaya_gateway.services.service import Service
+from noctaya_gateway.services.timeline import ActivationTimeline, Moments, Swap
 
 BUSY_SECONDS = 10
 """A replica that has sent a byte within this time is too busy for its probes, and not unresponsive."""
+
+SERVICES_PER_STEP: Final = 50
+"""Services whose notices are read between two checks of the time slice."""
 
 
 class Readiness(BaseModel):
@@ -139,7 +152,7 @@ def _unresponsive(service: Service) -> Iterator[UnresponsiveReplica]:
 
 
 def _failing(service: Service) -> Iterator[FailingReplica]:
-    for address, streak in recent_streaks(service.balancer, time.monotonic()).items():
+    for address, streak in service.balancer.recent_streaks(time.monotonic()).items():
         seconds = int(streak.last - streak.first)
         yield FailingReplica(address=str(address), errors=streak.count, seconds=seconds, status=streak.status)
 
@@ -154,4 +167,145 @@ def _listed_standby(service: Service) -> ListedStandby | None:
         memory_bytes=reply.device_memory_bytes,
         failed_wakes=reply.failed_wakes,
         failed_sleeps=reply.failed_sleeps,
+    )
+
+
+def list_activations(timelines: Sequence[ActivationTimeline]) -> ActivationList:
+    """The document of `/noctaya/activations`, the newest first; of many services the last ones of all."""
+    found = heapq.nlargest(LISTED, chain.from_iterable(timelines), key=lambda moments: moments.requested)
+    now = timelines[0].now if timelines else time.time()
+    return ActivationList(now=_moment(now), activations=[_listed_activation(moments) for moments in found])
+
+
+def _listed_activation(moments: Moments) -> ListedActivation:
+    return ListedActivation(
+        id=moments.id,
+        traceparent=moments.traceparent or None,
+        requested=_moment(moments.requested),
+        told=_maybe(moments.reported),
+        ready=_maybe(moments.ready),
+        first_byte=_maybe(moments.first_byte),
+        ended=_maybe(moments.ended),
+        outcome=moments.outcome,
+        resident=moments.resident,
+        swap=None if moments.swap is None or moments.ready is None else _listed_swap(moments.swap),
+    )
+
+
+def _listed_swap(swap: Swap) -> ListedSwap:
+    return ListedSwap(
+        device_wait_seconds=round(swap.device_wait, 3),
+        other_sleep_seconds=round(swap.other_sleep, 3),
+        wake_seconds=round(swap.wake, 3),
+        other_model=swap.other,
+        full_start=swap.full_start,
+        reason=swap.reason,
+    )
+
+
+def _moment(seconds: float) -> datetime:
+    return datetime.fromtimestamp(seconds, UTC)
+
+
+def _maybe(seconds: float | None) -> datetime | None:
+    return None if seconds is None else _moment(seconds)
+
+
+class _Listings:
+    """Directory listings, each made once: far cheaper than opening a thousand files that are not there."""
+
+    def __init__(self) -> None:
+        self._names: dict[str, frozenset[str] | None] = {}
+
+    def may_exist(self, path: Path | None) -> bool:
+        """False if `path` is known not to exist."""
+        if path is None:
+            return False
+        directory, slash, name = str(path).rpartition("/")
+        if (directory := directory + slash) not in self._names:
+            try:
+                self._names[directory] = frozenset(os.listdir(directory or "."))  # noqa: PTH208  paths are slow
+            except OSError:
+                self._names[directory] = None
+        names = self._names[directory]
+        return names is None or name in names
+
+
+async def report_activity(services: Sequence[Service]) -> bytes:
+    """The document of `/noctaya/activity`, from which turns are decided.
+
+    It has those of `services` that are in use, after each has acted on its current notice.
+    """
+    time_slice, found = TimeSlice(), {}
+    listings = _Listings() if len(services) > SERVICES_PER_STEP else None
+    for index, service in enumerate(services, 1):
+        if listings is None or service.turn.notice or listings.may_exist(service.prewarming.path):
+            service.turn.look()
+        if (activity := activity_of(service)) is not None:
+            found[service.key if service.namespace else ""] = activity
+        if index % SERVICES_PER_STEP == 0:
+            await time_slice.pause()
+    return ActivityReport(services=found).model_dump_json(by_alias=True, exclude_none=True).encode()
+
+
+def activity_of(service: Service) -> Activity | None:
+    """The requests of a service; None if it has none, no ready or resident replica and no turn notice."""
+    admission, activation = service.admission, service.activation
+    retry_expected = activation.awaits_retry
+    busy = admission.demand > 0 or retry_expected
+    standby = service.standby is not None and service.standby.is_dormant
+    if not (busy or standby or service.balancer.ready or service.balancer.withheld or service.turn.notice):
+        return None
+    return Activity(
+        running=admission.demand - len(service.line) + admission.polls,
+        waiting=len(service.line),
+        retry_expected=retry_expected,
+        idle_seconds=None if busy else admission.idle_seconds,
+        drained=service.turn.drained,
+        standby=standby,
+        busy_seconds=round(service.balancer.busy_seconds, 3),
+    )
+
+
+async def report_usage(
+    services: Sequence[Service], *, gateway: str, started: datetime, unused: bool
+) -> bytes:
+    """The document of `/noctaya/usage`, serialized by service; without `unused`, only those with requests."""
+    time_slice, listed = TimeSlice(), []
+    for service in services:
+        if unused or service.limits.tallies() or service.admission.pending or service.demand.activations:
+            entry = _service_usage(service, started)
+            listed.append(entry.model_dump_json(by_alias=True, exclude_none=True).encode())
+            await time_slice.pause()
+    empty = GatewayUsage(gateway=gateway, started=started, now=datetime.now(UTC), services=()).to_json()
+    return empty.removesuffix(b"]}") + b",".join(listed) + b"]}"
+
+
+def _service_usage(service: Service, started: datetime) -> ServiceUsage:
+    admission, idle = service.admission, service.admission.idle_seconds
+    tallies = service.limits.tallies()
+    return ServiceUsage(
+        namespace=service.namespace,
+        name=service.name,
+        since=max(started, datetime.fromtimestamp(service.models.created, UTC)),
+        keys={name: key_usage(tally) for name, tally in tallies.items()},
+        renamed={old: new for old, new in service.auth.renamed.items() if old in tallies} or None,
+        active=admission.demand + admission.polls,
+        idle_seconds=idle and round(idle, 3),
+        busy_seconds=round(service.balancer.busy_seconds, 3),
+    )
+
+
+def key_usage(tally: Tally) -> KeyUsage:
+    """A snapshot of a tally."""
+    return KeyUsage(
+        requests=tally.requests,
+        input_tokens=tally.input,
+        output_tokens=tally.output,
+        estimated_input_tokens=tally.estimated_input,
+        estimated_output_tokens=tally.estimated_output,
+        answers_without_usage=tally.without_usage,
+        waited=tally.waited,
+        wait_seconds=round(tally.wait_seconds, 3),
+        longest_wait_seconds=round(tally.longest_wait, 3),
     )

@@ -12,8 +12,8 @@ from typing import Final
 from noctaya_api._shared.usage.database import EXTREMES, Numbers, RowKey, day_of
 from noctaya_api._shared.usage.writer import UsageWriter
 
+from noctaya_gateway.reports.status import key_usage
 from noctaya_gateway.reports.time_slice import TimeSlice
-from noctaya_gateway.reports.usage import key_usage
 from noctaya_gateway.services.only import Services
 from noctaya_gateway.services.service import Service
 

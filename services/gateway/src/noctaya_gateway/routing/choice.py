@@ -5,7 +5,6 @@ from __future__ import annotations
 import enum
 from collections.abc import Sequence
 
-from noctaya_gateway.services.availability import can_wake, obstacle
 from noctaya_gateway.services.service import Service
 
 
@@ -30,16 +29,16 @@ def choose_target(targets: Sequence[Service]) -> Service:
     """The first target that is awake, else one on standby, else one that is starting, else the first that can
     be started, else the first."""
     for service in targets:
-        if service.balancer.ready and not ((notice := obstacle(service)) is not None and notice.asleep):
+        if service.balancer.ready and not ((notice := service.obstacle) is not None and notice.asleep):
             return service
     return min(targets, key=_availability)
 
 
 def _availability(service: Service) -> _Availability:
     balancer = service.balancer
-    if obstacle(service) is not None or service.leaving or balancer.all_drained or service.activation.paused:
+    if service.obstacle is not None or service.leaving or balancer.all_drained or service.activation.paused:
         return _Availability.UNAVAILABLE
-    if can_wake(service):
+    if service.can_wake:
         return _Availability.WAKING if service.activation.pending else _Availability.STANDBY
     if service.failures.awaits_restart():
         return _Availability.UNAVAILABLE

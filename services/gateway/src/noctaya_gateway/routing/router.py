@@ -10,15 +10,17 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Coroutine, Sequence
 from contextlib import suppress
-from typing import Any, Final
-from urllib.parse import unquote_to_bytes
+from typing import Any
+from urllib.parse import quote, unquote_to_bytes
 
 from noctaya_gateway.bodies.body import MEBIBYTE
 from noctaya_gateway.bodies.conversation import carries_conversation, read_conversation
-from noctaya_gateway.bodies.member_readers import CompressedReader, is_coded
+from noctaya_gateway.bodies.members import CompressedReader, is_coded
 from noctaya_gateway.bodies.model_name import find_model, locate_model, plain_model
+from noctaya_gateway.client.conversation import Client, ModelConversation
+from noctaya_gateway.client.request import NOTABLE, Request
 from noctaya_gateway.client.responses import Reply
-from noctaya_gateway.client.wire import without
+from noctaya_gateway.client.wire import lines_of, without
 from noctaya_gateway.errors import (
     AuthenticationUnavailable,
     Draining,
@@ -28,25 +30,24 @@ from noctaya_gateway.errors import (
     RequestTooLarge,
     UseHttp,
 )
-from noctaya_gateway.exchange.exchange import Exchange
-from noctaya_gateway.exchange.forward import lines_of
+from noctaya_gateway.exchange.context import ProxyContext
+from noctaya_gateway.exchange.exchange import Exchange, open_exchange
 from noctaya_gateway.exchange.own_answers import is_show, ollama_request
 from noctaya_gateway.exchange.preparation import Preparation, may_read_whole
 from noctaya_gateway.exchange.stored import Candidate, may_return, response_path, stored_path
 from noctaya_gateway.exchange.transaction import Transaction
+from noctaya_gateway.keys.authenticator import CREDENTIAL_HEADERS
 from noctaya_gateway.keys.web_guard import WebGuard
 from noctaya_gateway.reports.time_slice import TimeSlice
 from noctaya_gateway.routing.choice import suited_targets
-from noctaya_gateway.routing.query import query_model, with_query_model
 from noctaya_gateway.routing.table import ServiceTable
-from noctaya_gateway.services.availability import can_wake
-from noctaya_gateway.services.inference import ANTHROPIC, OLLAMA, OPENAI, is_responses_socket
+from noctaya_gateway.services.inference import MAIN_PATHS, is_responses_socket
+from noctaya_gateway.services.model_list import model_in_path
 from noctaya_gateway.services.models import LIST_PATH, answer_check, is_check
 from noctaya_gateway.services.ollama import MANAGEMENT_PATHS, older_name
 from noctaya_gateway.services.service import Service
 
-_PLAIN_TARGETS: Final = frozenset(path.encode() for path in (*OPENAI, *ANTHROPIC, *OLLAMA))
-"""Frequent targets that name no model."""
+_MODEL_FIELD = b"model="
 
 
 class Router:
@@ -76,9 +77,9 @@ class Router:
             if service is None and self._guard is not None:
                 self._check_page(self._guard)
             if service is not None:
-                name = query_model(request.target) if service.names.differ else ""
+                name = _query_model(request.target) if service.names.differ else ""
                 self._open_by_head(service, name if name and service.names.knows(name) else "")
-            elif request.target in _PLAIN_TARGETS or not self._route_by_target():
+            elif request.target in MAIN_PATHS or not self._route_by_target():
                 if request.safe:
                     self._answer_here()
                     return
@@ -103,7 +104,7 @@ class Router:
         """Go to the service that the target names, or begin to search for it; False if it names none."""
         request, table = self.request, self._table
         path = request.target.partition(b"?")[0]
-        if name := query_model(request.target):
+        if name := _query_model(request.target):
             if request.credentials not in table.access.known:
                 table.access.require_key(request.credentials)
             targets = table.targets(name, request.credentials)
@@ -113,8 +114,7 @@ class Router:
             else:
                 self._open_by_head(table.by_name(name, request.credentials, path), name)
         elif path.startswith(LIST_PATH + b"/") and not request.safe:
-            name = unquote_to_bytes(path[len(LIST_PATH) + 1 :]).decode("utf-8", "replace")
-            self._open(table.by_name(name, request.credentials))
+            self._open(table.by_name(model_in_path(path), request.credentials))
         else:
             # A body is read first: the path may be an engine's own for inference, such as /v1/videos/edits.
             return (request.safe or not request.has_body) and self._search_everywhere(stored_path(request))
@@ -131,7 +131,7 @@ class Router:
         """Open the exchange of a request whose head named `service`, in the query as `name` if it has one."""
         request = self.request
         if name and (served := service.names.for_engine(name)) != name:
-            request.target = with_query_model(request.target, served)
+            request.target = _with_query_model(request.target, served)
             request.passing = without(request.passing, (b"accept-encoding",))
             self._transaction.answer.rename(name)
         renames = request.has_body and (name or service.names.differ)
@@ -246,7 +246,7 @@ class Router:
         to the first on standby, which has kept what it stored; else to the alias's usual choice."""
         request = self.request
         targets = suited_targets(targets, request.target)
-        service = await self._holder(path, targets) or next(filter(can_wake, targets), None)
+        service = await self._holder(path, targets) or next((each for each in targets if each.can_wake), None)
         self._open_by_body(service or self._table.by_name(alias, request.credentials, request.target))
 
     async def _holder(self, path: str, services: Sequence[Service]) -> Service | None:
@@ -364,6 +364,32 @@ class Router:
         self.failed(Draining())
 
 
+class RoutingDispatcher:
+    """The dispatcher of a shared address: each request goes to the service of `table` that it names."""
+
+    def __init__(self, context: ProxyContext, table: ServiceTable, guard: WebGuard | None = None) -> None:
+        self.loop = context.loop
+        self.outbox = context.outbox
+        self.notable = NOTABLE | CREDENTIAL_HEADERS
+        self._context = context
+        self._table = table
+        self._guard = guard
+
+    def is_draining(self) -> bool:
+        """Whether connections end after the response under way."""
+        return self._context.draining
+
+    def open(self, client: Client, request: Request) -> ModelConversation:
+        """The router for `request`, or its exchange where one service gets every request."""
+        if (service := self._table.catch_all) is not None:
+            if self._guard is not None:
+                self._guard.check_service(request, service)
+            if not service.auth.credential_headers:
+                request.pass_credentials()
+            return open_exchange(Transaction(self._context, client, request), service)
+        return Router(Transaction(self._context, client, request), self._table, self._guard)
+
+
 def _candidates(services: Sequence[Service]) -> list[Candidate]:
     """The services that have a replica. None gets the client's key, which may be meant for another."""
     found: list[Candidate] = []
@@ -372,3 +398,23 @@ def _candidates(services: Sequence[Service]) -> list[Candidate]:
             with suppress(AuthenticationUnavailable):
                 found.append((service, service.auth.engine_lines()))
     return found
+
+
+def _query_model(target: bytes) -> str:
+    """The value of the last parameter `model` in the query of `target`; empty without one."""
+    fields = target.partition(b"?")[2].split(b"&")
+    value = next((field for field in reversed(fields) if field.startswith(_MODEL_FIELD)), _MODEL_FIELD)[
+        len(_MODEL_FIELD) :
+    ]
+    return unquote_to_bytes(value.replace(b"+", b" ")).decode("utf-8", "replace")
+
+
+def _with_query_model(target: bytes, name: str) -> bytes:
+    """`target` with `name` as the value of each parameter `model`; every other byte stays as it is."""
+    path, _, query = target.partition(b"?")
+    renamed = _MODEL_FIELD + quote(name, safe="").encode()
+    return (
+        path
+        + b"?"
+        + b"&".join(renamed if field.startswith(_MODEL_FIELD) else field for field in query.split(b"&"))
+    )

@@ -12,6 +12,7 @@ from typing import Any, Final
 from noctaya_api._shared.keys.key_file import ClientKey
 from noctaya_api.process.supervisor import Supervisor
 
+from noctaya_gateway.client.request import Request
 from noctaya_gateway.client.responses import Reply
 from noctaya_gateway.documents.contents import Change, Removed
 from noctaya_gateway.documents.document import ServiceDocument
@@ -28,7 +29,6 @@ from noctaya_gateway.services.model_list import list_reply, model_in_path
 from noctaya_gateway.services.models import LIST_PATH, ModelNames, text_reply
 from noctaya_gateway.services.service import Service
 from noctaya_gateway.services.settings import ServiceSettings
-from noctaya_gateway.services.views import AdmittedView
 from noctaya_gateway.timers import Timers
 
 log = logging.getLogger(__name__)
@@ -96,9 +96,6 @@ class ServiceTable:
 
     def __len__(self) -> int:
         return len(self._services)
-
-    def __contains__(self, service: object) -> bool:
-        return service in self._services.values()
 
     def get(self, key: str) -> Service | None:
         """The service `namespace/name`."""
@@ -233,12 +230,12 @@ class ServiceTable:
                 allowed.append(self._services[key])
         return tuple(allowed)
 
-    def is_list(self, request: AdmittedView) -> bool:
+    def is_list(self, request: Request) -> bool:
         """Whether a safe request asks for the list of models."""
         path = request.target.partition(b"?")[0]
         return path in _OLLAMA_LISTS or path.rstrip(b"/") == LIST_PATH
 
-    def list_entries(self, request: AdmittedView) -> Iterator[list[str]]:
+    def list_entries(self, request: Request) -> Iterator[list[str]]:
         """The entries of each service for `render_list`, of those that the request's key opens. Services may
         come and go meanwhile. Raises as `Access.services`.
         """
@@ -250,11 +247,11 @@ class ServiceTable:
             listed = not service.leaving and self._services.get(service.key) is service
             yield describe_service(path, service, self._names, targets) if listed else []
 
-    def render_list(self, request: AdmittedView, entries: Iterable[str]) -> Reply:
+    def render_list(self, request: Request, entries: Iterable[str]) -> Reply:
         """The answer to a request for the list."""
         return list_reply(entries) if request.target.startswith(LIST_PATH) else ollama.list_reply(entries)
 
-    def answer(self, request: AdmittedView) -> Reply:
+    def answer(self, request: Request) -> Reply:
         """The answer to a safe request that names no service. Raises its refusal."""
         path, credentials = request.target.partition(b"?")[0], request.credentials
         if name := model_in_path(path):

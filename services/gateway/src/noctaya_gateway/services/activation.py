@@ -18,15 +18,16 @@ from __future__ import annotations
 
 import asyncio
 import enum
+import heapq
 import math
 import random
 import statistics
 from collections import deque
 from collections.abc import Callable
+from typing import Final
 
 from noctaya_gateway.errors import ActivationFailed
 from noctaya_gateway.services.queue_clock import QueueClock
-from noctaya_gateway.services.retries import ExpectedRetries
 from noctaya_gateway.timers import Timer, Timers
 
 BACKOFF_BASE = 15.0
@@ -41,6 +42,11 @@ OBSERVATIONS = 8
 RENEWALS = 2.0
 """A lease ends at the latest this many activation timeouts after its activation began."""
 
+MAX_EXPECTED: Final = 64
+"""Retries that are remembered; of more, those that are due last."""
+EARLY: Final = 1.0
+"""Seconds before its time at which a request already counts as a retry."""
+
 
 class Outcome(enum.StrEnum):
     """How an activation ended; the label `result` of the metric."""
@@ -48,6 +54,36 @@ class Outcome(enum.StrEnum):
     READY = "ready"
     EXPIRED = "expired"
     FAILED = "failed"
+
+
+class ExpectedRetries:
+    """The retries that a service expects from clients that it has refused with a `Retry-After`.
+
+    Clients can't be told apart, so any request that comes when a retry is due is taken for it.
+    """
+
+    __slots__ = ("_clock", "due")
+
+    def __init__(self, clock: Callable[[], float]) -> None:
+        self._clock = clock
+        self.due: list[float] = []
+        """When each retry is due, as a heap."""
+
+    def expect(self, seconds: float) -> None:
+        """A client was asked to come back after so long."""
+        push = heapq.heappush if len(self.due) < MAX_EXPECTED else heapq.heappushpop
+        push(self.due, self._clock() + seconds)
+
+    def arrived(self, *, grace: float) -> None:
+        """A request has come."""
+        if self.outstanding(grace=grace) and self.due[0] <= self._clock() + EARLY:
+            heapq.heappop(self.due)
+
+    def outstanding(self, *, grace: float) -> bool:
+        """Whether a retry has not come yet, and is no more than `grace` seconds late."""
+        while self.due and self.due[0] + grace < self._clock():
+            heapq.heappop(self.due)
+        return bool(self.due)
 
 
 class Activation:

@@ -2,7 +2,15 @@
 
 from __future__ import annotations
 
+from noctaya_api._shared.process.client_limits import MIB
+
 from noctaya_gateway.errors import BufferFull
+
+DEFAULT_BUDGET = 256 * MIB
+"""Bytes without a limit."""
+LEAST_BUDGET = 8 * MIB
+OWN_MEMORY = 96 * MIB
+"""What the process needs for itself, with some thousand connections."""
 
 
 class BufferBudget:
@@ -67,3 +75,13 @@ class SharesBySize:
 
 _ORDERS = 16
 """Each four times the last, up to 1 GiB."""
+
+
+def body_budget(limit: int | None) -> int:
+    """Bytes of bodies that may be held in a container with `limit` bytes, None for no limit: half of what the
+    process does not need itself, since the kernel counts the buffers of connections too.
+
+    Kubernetes ends a container that goes past its limit, and with it every held request, so the budget has to
+    stay below.
+    """
+    return DEFAULT_BUDGET if limit is None else max(LEAST_BUDGET, (limit - OWN_MEMORY) // 2)

@@ -2,15 +2,37 @@
 
 from __future__ import annotations
 
+import json
+from enum import StrEnum
+from typing import Any
+
 from noctaya_api._shared.standby.messages import SupervisorState
 
+from noctaya_gateway.client.request import Request
 from noctaya_gateway.client.responses import Reply
 from noctaya_gateway.errors import ColdStart, GatewayError, PageNotFound
-from noctaya_gateway.services.availability import can_wake, obstacle
 from noctaya_gateway.services.models import answer_check, is_check
-from noctaya_gateway.services.progress import Phase, render_progress
 from noctaya_gateway.services.service import Service
-from noctaya_gateway.services.views import AdmittedView
+
+
+class Phase(StrEnum):
+    """What a held request waits for."""
+
+    PREWARMING = "prewarming"
+    """The weights are being downloaded."""
+    ASLEEP = "asleep"
+    """The service is kept asleep for a while yet."""
+    QUEUED = "queued"
+    """The service waits for accelerators or a device that another one has, or yields its own."""
+    WAKING = "waking"
+    """The model was on standby, and its weights move back to the device."""
+    STARTING = "starting"
+    """No pod of the backend is known: it is being scaled, scheduled, or its image pulled."""
+    LOADING = "loading"
+    """A pod is known and not ready: the model is being loaded."""
+    RELEASING = "releasing"
+    """A backend is ready; the line moves."""
+
 
 _SUPERVISOR_PHASES = {
     SupervisorState.WAITING: Phase.QUEUED,
@@ -21,19 +43,40 @@ _SUPERVISOR_PHASES = {
 }
 
 
+def render_progress(phase: Phase, *, waited: float, left: float | None = None, message: str = "") -> bytes:
+    """Say how far a cold start has come, in a comment of the held stream.
+
+    What is told is what the gateway itself knows: that weights are being downloaded and for about how long,
+    that no pod is there yet, that one is there and not ready, that it is this request's turn soon. One line,
+    no blank line after it: parsers of event streams drop it (rule G1).
+
+    Args:
+        phase: what is waited for.
+        waited: seconds this request has waited.
+        left: seconds until the phase is expected to be over; None if unknown.
+        message: what is known besides, such as how large the weights are.
+    """
+    progress: dict[str, Any] = {"phase": phase.value, "seconds": round(waited, 1)}
+    if left is not None:
+        progress["secondsLeft"] = round(left)
+    if message:
+        progress["message"] = message
+    return b": progress %b\n" % json.dumps(progress).encode("ascii")
+
+
 def cold_error(service: Service) -> GatewayError:
     """The refusal for a request that wants no wait, or may not wake the model."""
-    if (notice := obstacle(service)) is not None:
+    if (notice := service.obstacle) is not None:
         return service.prewarming.refusal(notice)
     service.turn.look(fresh=False)
     if service.turn.notice is not None or (service.activation.pending and service.waits_for):
         message = f"No replica takes requests now: {service.waits_for}."
-    elif can_wake(service) and service.activation.pending:
+    elif service.can_wake and service.activation.pending:
         message = "The model is on standby; it is being woken."
     elif service.activation.pending or service.balancer.withheld:
         message = "The model is not loaded; it is being started."
     else:
-        state, verb = ("on standby", "wake") if can_wake(service) else ("not loaded", "start")
+        state, verb = ("on standby", "wake") if service.can_wake else ("not loaded", "start")
         message = (
             f"The model is {state}, and this request does not {verb} it. One for inference does, such "
             "as POST /v1/chat/completions, unless it has x-noctaya-wake: off or goes to /noctaya/no-wake."
@@ -43,7 +86,7 @@ def cold_error(service: Service) -> GatewayError:
 
 def progress_comment(service: Service, waited: float) -> bytes:
     """The comment that tells a request held for `waited` seconds what it waits for."""
-    notice = obstacle(service)
+    notice = service.obstacle
     balancer, turn = service.balancer, service.turn
     if balancer.ready:
         return render_progress(Phase.RELEASING, waited=waited)
@@ -58,14 +101,14 @@ def progress_comment(service: Service, waited: float) -> bytes:
     return render_progress(phase, waited=waited, left=notice.left, message=notice.message)
 
 
-def unwoken_error(service: Service, request: AdmittedView) -> GatewayError:
+def unwoken_error(service: Service, request: Request) -> GatewayError:
     """The refusal of a request that wakes nothing. No retry mends a base URL with one `/v1` too many."""
     if request.target.startswith(b"/v1/v1/"):
         return PageNotFound("The path has /v1 twice. Give this client its base URL without /v1.")
     return cold_error(service)
 
 
-def answer_unwoken(service: Service, request: AdmittedView) -> Reply:
+def answer_unwoken(service: Service, request: Request) -> Reply:
     """The local answer to a request that wakes nothing on a cold service, or its refusal raised
     (rule G3)."""
     if not request.upgrade and is_check(request.method, request.target):

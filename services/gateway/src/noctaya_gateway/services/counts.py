@@ -6,7 +6,10 @@ import time
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Callable, Mapping
+from types import MappingProxyType
 from typing import NamedTuple
+
+from noctaya_gateway.backends.balancer import Address
 
 WAIT_BUCKETS = (0.01, 0.1, 1.0, 5.0, 15.0, 30.0, 60.0, 120.0, 300.0)
 """Upper bounds in seconds of `noctaya_gateway_activation_wait_seconds`."""
@@ -88,10 +91,6 @@ class Counts:
         """The backend failed a request; kind: connect, cut, protocol, timeout."""
         self.upstream_errors[kind] += 1
 
-    def upstream_cut(self) -> None:
-        """The backend broke off in the middle of a response."""
-        self.upstream_errors["cut"] += 1
-
     def disconnect(self, phase: str) -> None:
         """A client left early; phase: body, held, upstream, response."""
         self.disconnects[phase] += 1
@@ -107,3 +106,17 @@ class Counts:
     def activation(self, result: str) -> None:
         """An activation ended; result: ready, expired, failed."""
         self.activations[result] += 1
+
+
+class Silence(NamedTuple):
+    """The whole seconds for which replicas have kept running requests waiting; `exchange.stalls` measures."""
+
+    stream: int = 0
+    """The longest pause in an answer that has begun."""
+    first_output: int = 0
+    """The longest wait for an answer to begin."""
+    replicas: Mapping[Address, int] = MappingProxyType({})
+    """Since the last byte, for each replica that has running requests and has sent one."""
+
+
+NO_SILENCE = Silence()

@@ -12,6 +12,10 @@ from collections.abc import Iterable
 from functools import cache
 from typing import Final
 
+from noctaya_api.v1alpha1.task import Task
+
+from noctaya_gateway.errors import WrongTask
+
 METHODS: Final = frozenset((b"POST", b"PUT"))
 """Methods of such requests; an upgrade to a WebSocket is a GET."""
 
@@ -30,6 +34,8 @@ OPENAI: Final = (
 ANTHROPIC: Final = ("/v1/messages", "/v1/messages/count_tokens")
 OLLAMA: Final = ("/api/chat", "/api/generate", "/api/embed", "/api/embeddings")
 
+MAIN_PATHS: Final = frozenset(path.encode() for path in (*OPENAI, *ANTHROPIC, *OLLAMA))
+"""The paths that most requests have. None of them names a model or a stored object."""
 APIS: Final[dict[str, tuple[str, ...]]] = {
     "OpenAI": OPENAI,
     "Anthropic": ANTHROPIC,
@@ -56,6 +62,31 @@ APIS: Final[dict[str, tuple[str, ...]]] = {
     ),
 }
 """Paths by the API they belong to; `*` is any text."""
+
+_TASK_PATHS: Final = {
+    Task.GENERATE: (
+        *("/v1/chat/completions", "/v1/chat/completions/batch", "/v1/completions", "/v1/messages"),
+        *("/v1/responses", "/v1/responses/compact", "/api/chat", "/api/generate"),
+        *("/completion", "/infill", "/generate", "/generate_stream", "/inference/v1/generate"),
+    ),
+    Task.EMBED: (
+        *("/v1/embeddings", "/api/embed", "/api/embeddings", "/embedding"),
+        *("/embed", "/embed_all", "/embed_sparse", "/v2/embed"),
+    ),
+    Task.RERANK: ("/v1/rerank", "/v2/rerank", "/v1/reranking"),
+    Task.TRANSCRIBE: ("/v1/audio/transcriptions", "/v1/audio/translations"),
+}
+"""The paths that need a model of one task (rule G21). Those below `/v1` count without it too.
+
+Paths that several kinds of model answer are in no group: tokenizers, `/score`, `/pooling`, `/classify`,
+`/invocations`, and all that the gateway does not know.
+"""
+_ADVICE: Final = {
+    Task.GENERATE: "generates text. Use POST /v1/chat/completions",
+    Task.EMBED: "makes embeddings. Use POST /v1/embeddings",
+    Task.RERANK: "reranks documents. Use POST /v1/rerank (/rerank with Text Embeddings Inference)",
+    Task.TRANSCRIBE: "transcribes audio. Use POST /v1/audio/transcriptions",
+}
 
 
 def is_responses_socket(target: bytes, upgrade: bytes) -> bool:
@@ -92,3 +123,21 @@ class InferencePaths:
     def lists(self, target: bytes) -> bool:
         """True for a path that is given without `*`, and so holds no id of a stored object."""
         return target.partition(b"?")[0] in self._exact
+
+
+@cache
+def refused_paths(tasks: tuple[Task, ...], wake_paths: tuple[str, ...]) -> frozenset[bytes]:
+    """The paths of all other tasks, except those that `wake_paths` lists; empty if no task is known."""
+    if not tasks:
+        return frozenset()
+    # A model that generates text may also take audio.
+    served = {*tasks, Task.TRANSCRIBE} if Task.GENERATE in tasks else set(tasks)
+    paths = {path for task, group in _TASK_PATHS.items() if task not in served for path in group}
+    paths |= {path.removeprefix(VERSION) for path in paths}
+    return frozenset(path.encode() for path in paths.difference(wake_paths))
+
+
+def wrong_task(model: str, task: Task, path: bytes) -> WrongTask:
+    """The error for a request to one of the refused paths."""
+    name = f"The model {model!r}" if model else "This model"
+    return WrongTask(f"{name} does not answer {path.decode()}: it {_ADVICE[task]}, or choose another model.")

@@ -9,10 +9,10 @@ from dataclasses import dataclass
 from functools import cached_property
 from itertools import filterfalse
 
+from noctaya_gateway.client.request import SAFE_METHODS
 from noctaya_gateway.client.responses import Reply, json_reply
 from noctaya_gateway.services.patterns import Patterns, is_pattern
 
-SAFE_METHODS = frozenset({b"GET", b"HEAD", b"OPTIONS"})
 LIST_PATH = b"/v1/models"
 LATEST = ":latest"
 

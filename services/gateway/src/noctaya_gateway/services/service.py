@@ -1,13 +1,13 @@
 """One model as the requests for it see it: all of its state, and what ties that together.
 
 An exchange asks its service everything that is not bytes: may this client in, is there a slot, is a backend
-ready and which, what does a cold service say, how long to wait. How the parts react to each other is in
-`transitions`.
+ready and which, what does a cold service say, how long to wait.
 """
 
 from __future__ import annotations
 
 import logging
+import math
 import random
 import ssl
 import time
@@ -23,35 +23,30 @@ from noctaya_api.process.supervisor import Supervisor
 from noctaya_gateway.backends.balancer import Address, Balancer
 from noctaya_gateway.backends.endpoint_files import EndpointFiles
 from noctaya_gateway.backends.pool import UpstreamPool
-from noctaya_gateway.client.request import NOTABLE
-from noctaya_gateway.client.responses import Header, Reply
+from noctaya_gateway.client.request import NOTABLE, Request
+from noctaya_gateway.errors import ActivationFailed, ActivationTimeout, GatewayError
 from noctaya_gateway.keys.admin_routes import admin_routes
 from noctaya_gateway.keys.authenticator import Authenticator
 from noctaya_gateway.keys.cors import Cors
 from noctaya_gateway.keys.limits import Limiter
 from noctaya_gateway.keys.shared_file import shared_engine_file, shared_key_file
-from noctaya_gateway.services import availability, transitions
-from noctaya_gateway.services.activation import Activation
+from noctaya_gateway.services.activation import RETRY_AFTER_LIMIT, Activation, Outcome
 from noctaya_gateway.services.admission import Admission, Poll, Slot
 from noctaya_gateway.services.budget import BufferBudget
-from noctaya_gateway.services.counts import Counts
+from noctaya_gateway.services.counts import NO_SILENCE, Counts
 from noctaya_gateway.services.delivery import SCALER_SILENCE_LIMIT, Delivery
 from noctaya_gateway.services.demand import DemandMeter, MeterSource
 from noctaya_gateway.services.failure_file import FailureFile
-from noctaya_gateway.services.inference import inference_paths
+from noctaya_gateway.services.inference import inference_paths, refused_paths
 from noctaya_gateway.services.model_list import ModelList
-from noctaya_gateway.services.models import NO_NAMES, SAFE_METHODS, ModelNames, State
-from noctaya_gateway.services.pacing import Pacer
-from noctaya_gateway.services.prewarming import PrewarmingFile
+from noctaya_gateway.services.models import NO_NAMES, ModelNames, State
+from noctaya_gateway.services.prewarming import Notice, PrewarmingFile
 from noctaya_gateway.services.queue_clock import QueueClock
 from noctaya_gateway.services.settings import ServiceSettings
-from noctaya_gateway.services.silence import NO_SILENCE
 from noctaya_gateway.services.standby import Standby
-from noctaya_gateway.services.tasks import refused_paths
 from noctaya_gateway.services.timeline import ActivationTimeline, Origin
 from noctaya_gateway.services.turns import TurnWatch
-from noctaya_gateway.services.views import AdmittedView, RequestView
-from noctaya_gateway.services.waiting import WaitingLine
+from noctaya_gateway.services.waiting import Pacer, WaitingLine
 from noctaya_gateway.services.watch import Watch
 from noctaya_gateway.timers import Timers
 
@@ -60,6 +55,11 @@ log = logging.getLogger(__name__)
 LASTING = 1.0
 """Seconds after which a request on another path than those of inference counts as demand: a scanner's is
 refused at once, and one that takes longer has found work to do."""
+
+LEFTOVER = 1.0
+"""Seconds: a held request whose own deadline is this near when its activation fails is left to time out by
+itself.
+"""
 
 
 class Service:
@@ -153,7 +153,7 @@ class Service:
             pacer=Pacer(settings.release_rate),
             timeout=settings.activation_timeout,
             heartbeat_interval=settings.heartbeat_interval,
-            timeout_error=partial(transitions.timeout_error, self),
+            timeout_error=self._timeout_error,
             queue=queue,
         )
         self.turn = TurnWatch(
@@ -162,9 +162,9 @@ class Service:
             balancer=balancer,
             queue=queue,
             in_use=lambda: self.admission.pending > 0 or self.activation.pending,
-            on_queue=partial(transitions.queue_changed, self),
+            on_queue=self.queue_changed,
             before_release=self._refresh_addresses,
-            on_stop=partial(transitions.stop_requested, self),
+            on_stop=self._stop_requested,
             service=self.log_name,
         )
         self.source = ServiceSource(
@@ -186,13 +186,13 @@ class Service:
         self.activation.subscribe(
             begin=self._activation_begun,
             change=self._demand_changed,
-            end=lambda outcome, why: transitions.activation_ended(self, outcome, why, now=timers.time()),
-            resume=partial(transitions.backoff_ended, self),
+            end=self._activation_ended,
+            resume=self._backoff_ended,
         )
         balancer.subscribe(
-            ready=partial(transitions.backend_ready, self),
-            cold=partial(transitions.backend_cold, self),
-            drain=partial(transitions.drain_changed, self),
+            ready=self._backend_ready,
+            cold=self._backend_cold,
+            drain=self._drain_changed,
             removed=self.line.forget,
         )
 
@@ -257,9 +257,39 @@ class Service:
         return self.balancer.ready and not self.line
 
     @property
+    def can_wake(self) -> bool:
+        """Whether the service has an engine on standby that a request would wake."""
+        return self.standby is not None and self.standby.can_wake and not self.balancer.all_drained
+
+    @property
+    def obstacle(self) -> Notice | None:
+        """The notice that keeps the service from answering. A download does not hold up a wake."""
+        notice = self.prewarming.notice()
+        return None if notice is not None and not notice.asleep and self.can_wake else notice
+
+    @property
     def state(self) -> State:
         """What model listings say about the service."""
-        return availability.state(self)
+        if self.balancer.ready:
+            return State.READY
+        if (notice := self.obstacle) is not None and not notice.failed:
+            return State.ASLEEP if notice.asleep else State.PREWARMING
+        if self.activation.pending:
+            return State.ACTIVATING
+        return State.STANDBY if self.can_wake else State.COLD
+
+    @property
+    def is_stranded(self) -> bool:
+        """Whether a gateway that ends can get no replica for the requests that it holds.
+
+        The files of a terminating Pod change no more, so it never sees a drain end. Another gateway need not
+        sit out its pause after a failed start. A resident wakes without KEDA.
+        """
+        if self.balancer.ready:
+            return False
+        needs_keda = self.standby is None or not self.standby.resident
+        paused = self.activation.paused
+        return self.balancer.all_drained or paused or (needs_keda and self.delivery.has_lost_keda)
 
     @property
     def waits_for(self) -> str:
@@ -276,10 +306,10 @@ class Service:
         """Whether `target` is certain to need a model of another task."""
         return target.partition(b"?")[0] in self.refused_paths and not self.models.has_several
 
-    def admit_without_waking(self, request: AdmittedView, *, polls: bool) -> Slot | Poll | None:
+    def admit_without_waking(self, request: Request, *, polls: bool) -> Slot | Poll | None:
         """A slot for a request that wakes nothing; it counts as demand when it lasts. A safe request needs
         none, and keeps the model awake only if it `polls` an object that a replica holds."""
-        if request.method in SAFE_METHODS and not request.upgrade:
+        if request.safe and not request.upgrade:
             return self.admission.poll() if polls and not request.quiet else None
         slot = self.admission.admit(quiet=True)
         if not request.quiet:
@@ -287,25 +317,35 @@ class Service:
         return slot
 
     def begin_activation(self, origin: Origin | None = None) -> None:
-        """A cold request wants a backend; raises its refusal when it can't have one in time."""
-        availability.begin_activation(self, origin)
+        """A cold request wants a backend; raises its refusal when it can't have one in time.
+
+        An activation that begins here gets the trace id of `origin`, the request's trace, if there is one.
+
+        While there are no weights, or the service sleeps, for longer than a request may wait none is asked
+        for: it could not come.
+        """
+        self.turn.look(fresh=False)
+        notice, timeout = self.obstacle, self.activation.timeout
+        if notice is not None and notice.outlasts(timeout):
+            raise self.prewarming.refusal(notice)
+        with self.timeline.asked_by(origin):
+            if self.activation.failures:
+                self.failures.check_generation()
+            self.activation.begin(max_wait=0.0 if self.reject_cold else timeout)
 
     def retry_after(self) -> int:
         """Whole seconds, 1 to 60, after which a refused client should try again."""
-        return availability.retry_after(self)
-
-    def preflight(self, request: RequestView) -> Reply | None:
-        """The answer to a CORS preflight, given before authentication; None for anything else."""
-        return self.cors.preflight(request.method, request.headers)
+        left = self.turn.seconds_left
+        if left is None and self.standby is not None:
+            left = self.standby.expected_seconds
+        if left is None or self.activation.paused:
+            return self.activation.retry_after()
+        return min(max(math.ceil(left), 1), RETRY_AFTER_LIMIT)
 
     def _use_pool(self, pool: UpstreamPool) -> None:
         self.pool = pool
         # The program that writes a file of addresses has started those servers.
         pool.is_direct = self.settings.endpoints.file is not None
-
-    def cors_headers(self, request: RequestView) -> tuple[Header, ...]:
-        """CORS headers for the response to `request`; `()` when there are none."""
-        return self.cors.headers(request.headers)
 
     def connect(self, *, pool: UpstreamPool, budget: BufferBudget) -> None:
         """Use connections of `pool`, and hold bodies within `budget`; before the first request."""
@@ -399,3 +439,100 @@ class Service:
             self.failures.begin(self.timeline.activation_id)
             if self.watch is not None:
                 self.watch.wake()
+
+    # What happens to held requests and the activation when replicas come, go or drain
+
+    def _backend_ready(self) -> None:
+        """A replica became ready: end the activation and release the line, unless the replica is drained."""
+        self.turn.look()
+        if self.balancer.ready:
+            self.activation.became_ready()
+            self.line.pump()
+
+    def _backend_cold(self) -> None:
+        """The last ready replica was lost or drained: held requests need a start."""
+        if self.balancer.withheld:
+            return
+        with about(self.log_name):
+            log.info("no backend is ready any more", extra={"held": len(self.line)})
+        if not self.line:
+            return
+        notice = self.prewarming.notice(fresh=True)
+        if notice is not None and notice.asleep and notice.outlasts(self.activation.timeout):
+            self.line.fail_all(lambda: self.prewarming.refusal(notice))
+        else:
+            self._activate()
+
+    def _drain_changed(self) -> None:
+        """All replicas were drained, or are not any more. If none is left, whoever waits needs a start."""
+        self.demand.hold(self.balancer.all_drained)
+        if self.balancer.ready or self.balancer.withheld or self.activation.pending:
+            return
+        if not (self.line or self.activation.retry_expected):
+            return
+        notice = self.prewarming.notice()
+        if notice is not None and notice.outlasts(self.activation.timeout):
+            self.activation.forget_retry()
+            self.line.fail_all(lambda: self.prewarming.refusal(notice))
+        else:
+            self._activate()
+
+    def queue_changed(self) -> None:
+        """The service entered or left the queue for accelerators, which moves all deadlines."""
+        self.activation.reschedule()
+        self.line.reschedule()
+
+    def _stop_requested(self) -> None:
+        """The model is being stopped. Demand that no client is behind would start it again."""
+        activation = self.activation
+        if not (self.line or activation.retries.outstanding(grace=activation.grace)):
+            activation.call_off("the model was stopped on request")
+
+    def _backoff_ended(self) -> None:
+        """The pause after a failed start is over."""
+        if self.line:
+            self.activation.begin()
+
+    def _timeout_error(self, waited: float) -> GatewayError:
+        """The error for a request that was held for `waited` seconds in vain."""
+        if (notice := self.prewarming.notice()) is not None:
+            return self.prewarming.refusal(notice, waited=waited)
+        return ActivationTimeout(waited=waited, retry_seconds=self.retry_after(), why=self.why_unready)
+
+    def _activation_ended(self, outcome: Outcome, why: str) -> None:
+        """Count an activation; if it failed, refuse the held requests."""
+        now = self._timers.time()
+        self.failures.end()
+        self.counts.activation(outcome.value)
+        if outcome is Outcome.READY:
+            return
+        self.failures.watch_generation(self.activation.backoff_until)
+        details = {"reason": why, "failures": self.activation.failures, "held": len(self.line)}
+        with about(self.log_name):
+            log.warning("activation failed", extra=details)
+        seconds = self.retry_after()
+        notice = self.prewarming.notice(fresh=True)
+        if notice is not None and outcome is not Outcome.EXPIRED and not notice.asleep:
+            notice = None
+        if outcome is Outcome.EXPIRED and (cause := self.why_unready):
+            why = f"{why}; {cause}"
+
+        why = why.removesuffix(".")  # an engine's last words may end with their own
+
+        def refusal() -> GatewayError:
+            if notice is not None:
+                return self.prewarming.refusal(notice)
+            return ActivationFailed(f"The model could not be started: {why}.", retry_seconds=seconds)
+
+        self.line.fail_all(refusal, deadline_after=now + LEFTOVER if outcome is Outcome.EXPIRED else 0.0)
+
+    def _activate(self) -> None:
+        """Begin an activation for requests that are held already, or refuse them if none may begin."""
+        self.failures.check_generation()
+        try:
+            self.activation.begin(max_wait=self.activation.timeout if self.line else 0.0)
+        except ActivationFailed as error:
+            message, seconds = error.message, self.retry_after()
+            self.line.fail_all(lambda: ActivationFailed(message, retry_seconds=seconds))
+        if not self.activation.pending:
+            self.activation.forget_retry()

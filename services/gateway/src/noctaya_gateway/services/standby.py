@@ -19,17 +19,19 @@ from noctaya_api._shared.standby.messages import Acquisition, Reply, SupervisorS
 from noctaya_api.process.supervisor import Supervisor
 from noctaya_api.process.token_file import TokenFile, TokenUnavailable
 
-from noctaya_gateway.backends.balancer import Address
-from noctaya_gateway.backends.failing import Failing
+from noctaya_gateway.backends.balancer import Address, Balancer
 from noctaya_gateway.backends.json_client import Unreadable
-from noctaya_gateway.backends.probe import Outcome
+from noctaya_gateway.backends.probe import Failing, Outcome
 from noctaya_gateway.backends.readiness import STOPPING_SECONDS, Probe
 from noctaya_gateway.backends.supervisor_link import Contact, Demand, SupervisorLink
-from noctaya_gateway.services import transitions
+from noctaya_gateway.services.activation import Activation
 from noctaya_gateway.services.admission import Admission
+from noctaya_gateway.services.counts import Counts
 from noctaya_gateway.services.queue_clock import QueueClock
 from noctaya_gateway.services.settings import ServiceSettings
-from noctaya_gateway.services.timeline import Swap
+from noctaya_gateway.services.timeline import ActivationTimeline, Swap
+from noctaya_gateway.services.turns import TurnWatch
+from noctaya_gateway.services.waiting import WaitingLine
 
 log = logging.getLogger(__name__)
 
@@ -45,11 +47,20 @@ _NO_ENGINE: Final = frozenset((SupervisorState.STARTING, SupervisorState.DOWN))
 YIELDS: Final = "the model yields its device to another"
 
 
-class StandbyParts(transitions.ServiceParts, Protocol):
+class StandbyParts(Protocol):
     """The parts of a `Service` that standby reads and moves."""
 
+    activation: Activation
     admission: Admission
+    balancer: Balancer
+    counts: Counts
+    line: WaitingLine
     settings: ServiceSettings
+    timeline: ActivationTimeline
+    turn: TurnWatch
+
+    def queue_changed(self) -> None:
+        """Move all deadlines, since the service entered or left the queue for accelerators."""
 
 
 class Standby:
@@ -311,7 +322,7 @@ class Standby:
             if self.reply is not None:
                 log.info("standby state changed", extra={"state": state, "detail": self.reply.message})
             if self._queue.run(state in _UNTIMED, "device"):
-                transitions.queue_changed(self._service)
+                self._service.queue_changed()
 
     def _ask_again(self, address: Address) -> None:
         if (link := self._links.get(address)) is not None:

@@ -15,9 +15,8 @@ from noctaya_api.process.supervisor import Supervisor
 from noctaya_gateway.backends.balancer import Address, Balancer
 from noctaya_gateway.backends.discovery import Discovery
 from noctaya_gateway.backends.endpoint_files import EndpointFiles
-from noctaya_gateway.backends.failing import Failing
 from noctaya_gateway.backends.json_client import Unreadable, has_object, read_json
-from noctaya_gateway.backends.probe import HttpProbe, Outcome
+from noctaya_gateway.backends.probe import Failing, HttpProbe, Outcome
 from noctaya_gateway.backends.readiness import Prober
 from noctaya_gateway.backends.search_domains import machine_search_domains
 from noctaya_gateway.errors import AuthenticationUnavailable
