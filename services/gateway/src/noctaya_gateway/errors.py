@@ -70,9 +70,9 @@ class ModelRequired(GatewayError):
     def __init__(self, fault: str, names: Iterable[str]) -> None:
         listed = list(itertools.islice(names, LISTED_NAMES + 1))
         more = ", and others that GET /v1/models lists" if len(listed) > LISTED_NAMES else ""
-        served = ", ".join(listed[:LISTED_NAMES]) + more if listed else "none so far"
+        served = ", ".join(listed[:LISTED_NAMES]) + more if listed else "none"
         super().__init__(
-            f"{fault} Set `model`, best as the first member, or add ?model=NAME to the URL. Models: {served}."
+            f"{fault} Set `model` in the body, or add ?model=NAME to the URL. Available models: {served}."
         )
 
 
@@ -89,7 +89,7 @@ class HeadTooLarge(GatewayError):
 
     def __init__(self, limit: int, unit: str = "bytes") -> None:
         super().__init__(
-            f"The request head is larger than the {limit} {unit} this gateway accepts.",
+            f"The request's headers exceed the limit of {limit} {unit}.",
             headers=((b"connection", b"close"),),
         )
 
@@ -110,7 +110,7 @@ class AdminRoute(GatewayError):
 
     def __init__(self, request: str) -> None:
         super().__init__(
-            f"{request} could administer the engine, and this key is for inference. Use a key with "
+            f"{request} may reach an admin route of the engine, which needs an admin key. Use a key with "
             "admin=true, or add the path to the runtime's allowedAdminPaths."
         )
 
@@ -122,9 +122,9 @@ class ClosedRoute(GatewayError):
 
     def __init__(self, request: str) -> None:
         super().__init__(
-            f"{request} is not passed on. This model uses standby, which opens its engine's development "
-            "routes, so only inference and reads reach it, whatever the key. Further paths for inference "
-            "go into the runtime's wakePaths."
+            f"{request} is refused. Standby switches on the development routes of this model's engine, "
+            "so only inference and reads are allowed, with any key. To allow another path for inference, "
+            "add it to the runtime's wakePaths."
         )
 
 
@@ -135,7 +135,7 @@ class FixedModel(GatewayError):
 
     def __init__(self, request: str) -> None:
         super().__init__(
-            f"{request} is not passed on, since it would change a model that Noctaya manages. "
+            f"{request} is refused, because it would change a model that Noctaya manages. "
             "Use `noctaya add` or `noctaya remove`, or edit the models file."
         )
 
@@ -146,7 +146,7 @@ class AuthenticationUnavailable(GatewayError):
     status, code, reason = 503, "authentication_unavailable", "authentication_unavailable"
 
     def __init__(
-        self, message: str = "The gateway cannot read its API keys at the moment. Try again shortly."
+        self, message: str = "The API keys cannot be read at the moment. Try again shortly."
     ) -> None:
         super().__init__(message)
 
@@ -179,9 +179,9 @@ class ObjectNotFound(GatewayError):
         why = (
             "This model is on standby, and only a request for inference wakes it."
             if on_standby
-            else "What an engine stores ends with its replica."
+            else "Stored responses and jobs are lost when a model stops."
         )
-        super().__init__(f"No running model that this request may use has {path}. {why}")
+        super().__init__(f"{path} was not found on any running model that this request may use. {why}")
 
 
 class LookupUnavailable(GatewayError):
@@ -232,7 +232,7 @@ class RequestTooLarge(GatewayError):
     status, code, type = 413, "request_too_large", INVALID_REQUEST
 
     def __init__(self, limit: int) -> None:
-        super().__init__(f"The request body is larger than the {limit} bytes this gateway accepts.")
+        super().__init__(f"The request body is larger than the limit of {limit} bytes.")
 
 
 class QueueFull(GatewayError):
@@ -243,7 +243,8 @@ class QueueFull(GatewayError):
 
     def __init__(self, limit: int) -> None:
         super().__init__(
-            f"The service is handling as many requests as it accepts ({limit}).", headers=retry_after(5)
+            f"The model has reached its limit of {limit} running and waiting requests.",
+            headers=retry_after(5),
         )
 
 
@@ -274,7 +275,7 @@ class ConcurrencyLimitExceeded(GatewayError):
 
     def __init__(self, key: str, limit: int, *, retry_seconds: int) -> None:
         super().__init__(
-            f"The key {key} may have {limit} requests under way at a time.",
+            f"The key {key} has reached its limit of {limit} concurrent requests.",
             headers=retry_after(retry_seconds),
         )
 
@@ -376,9 +377,7 @@ class BufferFull(GatewayError):
 
     status, code, reason = 503, "buffer_full", "buffer_full"
 
-    def __init__(
-        self, message: str = "The gateway holds as many request bytes as it may. Try again shortly."
-    ) -> None:
+    def __init__(self, message: str = "The memory for request bodies is full. Try again shortly.") -> None:
         super().__init__(message, headers=retry_after(1))
 
 
@@ -387,5 +386,5 @@ class Draining(GatewayError):
 
     status, code = 503, "draining"
 
-    def __init__(self, message: str = "This gateway is shutting down. Send the request again.") -> None:
+    def __init__(self, message: str = "The server is shutting down. Send the request again.") -> None:
         super().__init__(message, headers=((b"retry-after", b"1"), (b"connection", b"close")))

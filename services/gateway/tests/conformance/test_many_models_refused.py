@@ -35,16 +35,16 @@ BAD: dict[str, tuple[dict[str, Any], tuple[str, int], str]] = {
     "unknown in the query": (post(chat("one"), target=CHAT + b"?model=nix"), UNKNOWN, "'nix'"),
     "unknown in the path": (post(None, target=b"/v1/models/a%2Fb"), UNKNOWN, "'a/b'"),
     "very long": (post(chat("x" * 1000)), UNKNOWN, "x" * 200 + "…"),
-    "no model": (post(b'{"messages":[]}'), REQUIRED, "no `model`"),
-    "no string": (post(b'{"model":7}'), REQUIRED, "`model` is no name"),
-    "null": (post(b'{"model":null}'), REQUIRED, "`model` is no name"),
-    "empty": (post(b'{"model":""}'), REQUIRED, "`model` is no name"),
-    "last one is no string": (post(b'{"model":"one","model":["two"]}'), REQUIRED, "`model` is no name"),
+    "no model": (post(b'{"messages":[]}'), REQUIRED, "The request names no model."),
+    "no string": (post(b'{"model":7}'), REQUIRED, "a non-empty string"),
+    "null": (post(b'{"model":null}'), REQUIRED, "a non-empty string"),
+    "empty": (post(b'{"model":""}'), REQUIRED, "a non-empty string"),
+    "last one is no string": (post(b'{"model":"one","model":["two"]}'), REQUIRED, "a non-empty string"),
     "far too long": (post(chat("x" * 5000)), REQUIRED, "longer than 1024 bytes"),
-    "no JSON": (post(b"{'model': 'one'}"), REQUIRED, "The body is no JSON"),
-    "a list": (post(b'[{"model":"one"}]'), REQUIRED, "no JSON object"),
-    "text": (post(b"model=one"), REQUIRED, "no JSON"),
-    "ends early": (post(b'{"messages":[{"role":"user"'), REQUIRED, "no JSON"),
+    "no JSON": (post(b"{'model': 'one'}"), REQUIRED, "The body is not valid JSON"),
+    "a list": (post(b'[{"model":"one"}]'), REQUIRED, "not a JSON object"),
+    "text": (post(b"model=one"), REQUIRED, "not valid JSON"),
+    "ends early": (post(b'{"messages":[{"role":"user"'), REQUIRED, "not valid JSON"),
     "ends early, large": (post(b'{"messages":["' + b"A" * 3_000_000), REQUIRED, "ends early"),
     "no body": (post(None), REQUIRED, "no body"),
     "empty body": (post(b""), REQUIRED, "no body"),
@@ -88,8 +88,8 @@ async def test_a_body_that_is_broken_after_its_model_wakes_nothing(pair: Service
     await pair.set_healthy(one=False, two=False)
     form = FIELD % (b"model", b"one\r\n") + FIELD % (b"file", b"RIFF")
     for request, reason in (
-        (post(b'{"model":"one","messages":['), "no JSON"),
-        (post(b'{"messages":[oops],"model":"Two-1B"}'), "no JSON"),
+        (post(b'{"model":"one","messages":['), "not valid JSON"),
+        (post(b'{"messages":[oops],"model":"Two-1B"}'), "not valid JSON"),
         (post(b'{"model":"one","messages":["' + b"A" * 3_000_000), "ends early"),
         (post(gzip.compress(b'{"model":"one","messages":['), CODED), "ends early"),
         (post(form, FORM), "ends early"),
@@ -111,7 +111,7 @@ async def test_a_model_behind_more_than_there_is_room_for(serve: Serve) -> None:
     last, first = b'{"x":"%b","model":"one"}' % text, b'{"model":"one","x":"%b"}' % text
     error = (await rig.gateway.ask(body=last)).error
     assert error["code"] == "model_required"
-    assert "MiB of the body name no model. Set `model`, best as the first member, or add" in error["message"]
+    assert "MiB of the body name no model; put `model` first. Set `model` in the body, or" in error["message"]
     assert (await rig.gateway.ask(body=first)).status == 200
     assert (await rig.gateway.ask(body=last, target=CHAT + b"?model=one")).status == 200
 

@@ -92,7 +92,7 @@ async def test_damage_behind_what_the_client_has_read_ends_the_stream_with_an_er
     damaged = gzip.compress(EVENT * 32)[:-8] + b"checksum"
     gateway = await stage(heartbeat_interval=0.01)
     reader, _ = await after_a_heartbeat(gateway, backend(replying(ok(damaged, headers=EVENTS + GZIP))))
-    assert b"does not have its Content-Encoding" in (await rest(reader))[-500:]
+    assert b"does not match its Content-Encoding" in (await rest(reader))[-500:]
 
 
 @given(st.lists(st.integers(0, 200_000), min_size=1, max_size=3), st.lists(st.integers(0, 700), max_size=5))

@@ -52,7 +52,7 @@ def named(data: bytes, headers: Headers | None = None, *, size: int = 256_000) -
 def fault(data: bytes, headers: Headers | None = None) -> str:
     with pytest.raises(ModelRequired) as caught:
         find_model(Body(headers or [], [data] if data else [], whole=True), lambda: ("a", "b"))
-    assert caught.value.message.endswith("Models: a, b.")
+    assert caught.value.message.endswith("Available models: a, b.")
     return caught.value.message.partition(" Set `model`")[0]
 
 
@@ -96,22 +96,25 @@ def test_the_name_is_known_before_the_body_is_whole() -> None:
     ("data", "why"),
     [
         (b"", "The request has no body."),
-        (b"model=a", "The body is no JSON: Expecting value: line 1 column 1 (char 0)."),
-        (b'{"prompt":"', "The body is no JSON: Unterminated string starting at: line 1 column 11 (char 10)."),
+        (b"model=a", "The body is not valid JSON: Expecting value: line 1 column 1 (char 0)."),
+        (
+            b'{"prompt":"',
+            "The body is not valid JSON: Unterminated string starting at: line 1 column 11 (char 10).",
+        ),
         (b'{"prompt":"' + b"x" * 70_000, "The body ends early, before a `model`."),
-        (b'["model"]', "The body is no JSON object."),
-        (b'{"prompt":"x"}', "The body has no `model`."),
-        (b'{"model":null}', "`model` is no name."),
-        (b'{"model":""}', "`model` is no name."),
-        (b'{"model":"a","model":["b"]}', "`model` is no name."),
+        (b'["model"]', "The body is not a JSON object."),
+        (b'{"prompt":"x"}', "The request names no model."),
+        (b'{"model":null}', "`model` must be a non-empty string."),
+        (b'{"model":""}', "`model` must be a non-empty string."),
+        (b'{"model":"a","model":["b"]}', "`model` must be a non-empty string."),
         (b'{"model":"' + b"x" * (TOKEN_LIMIT + 1) + b'"}', f"`model` is longer than {TOKEN_LIMIT} bytes."),
         (
             b"{" + b'"a":0,' * MEMBER_LIMIT + b'"model":"a","b":NaN}',
-            f"The gateway reads {MEMBER_LIMIT} members of a JSON body, and this one has more.",
+            f"The body has too many top-level fields; only the first {MEMBER_LIMIT} are read.",
         ),
         (
             b'{"a":' + b"[" * 100_000 + b"]" * 100_000 + b',"model":"a","b":[[]]}',
-            "The JSON body has more lists within lists than the gateway reads.",
+            "The JSON body is nested too deeply.",
         ),
     ],
 )
@@ -145,7 +148,7 @@ def test_a_form_names_its_model_between_files(size: int) -> None:
 
 def test_a_form_without_a_model_is_told_why() -> None:
     data, headers = form({"prompt": "x"}, {"file": b"model"})
-    assert fault(data, headers) == "The body has no `model`."
+    assert fault(data, headers) == "The request names no model."
     assert fault(data[:-5], headers) == "The body ends early, before a `model`."
     assert fault(data, [(b"Content-Type", b"multipart/form-data")]).endswith("has no boundary.")
     data, headers = form({"model": ""}, {"file": b"model"})
@@ -155,7 +158,9 @@ def test_a_form_without_a_model_is_told_why() -> None:
 def test_a_compressed_body_names_its_model() -> None:
     data = b"{" + PICTURE + b',"model":"qwen"}'
     assert named(gzip.compress(data), [(b"Content-Encoding", b"gzip")], size=1000) == "qwen"
-    assert fault(b"(\xb5/\xfd", [(b"Content-Encoding", b"zstd")]).startswith("The gateway reads gzip")
+    assert fault(b"(\xb5/\xfd", [(b"Content-Encoding", b"zstd")]).startswith(
+        "The compressed body is not valid gzip"
+    )
 
 
 KEYS = st.sampled_from(["model", "messages", "Model", "stream", 'x"model', "a\\", "models"])

@@ -72,7 +72,7 @@ def test_a_compressed_body_becomes_plain(compress: object, length: int) -> None:
 def test_a_body_without_its_coding_is_refused() -> None:
     with pytest.raises(BadRequest, match="Content-Encoding"):
         inflate([b'{"model":"a"}'], 100)
-    with pytest.raises(BadRequest, match="behind its end"):
+    with pytest.raises(BadRequest, match="after its end"):
         inflate([gzip.compress(b"a"), gzip.compress(b"b")], 100)
 
 

@@ -26,7 +26,7 @@ def test_an_unknown_model_is_openais_404_with_what_there_is() -> None:
     assert refusal.status == 404
     assert error_document(refusal)["error"] == {
         "message": "The model 'gpt-4' does not exist. Did you mean 'gpt-4o'? "
-        "There are: Qwen/Qwen2.5, lora, llama.",
+        "Available models: Qwen/Qwen2.5, lora, llama.",
         "type": "invalid_request_error",
         "param": "model",
         "code": "model_not_found",

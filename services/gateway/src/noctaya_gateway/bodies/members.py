@@ -23,7 +23,7 @@ MODEL = b"model"
 NO_STRING = -1
 """Number of a value that is no string."""
 
-NO_OBJECT = "The body is no JSON object."
+NO_OBJECT = "The body is not a JSON object."
 
 NESTING_LIMIT = 100
 MEMBER_LIMIT = 200
@@ -177,7 +177,7 @@ class MemberReader:
                 data, self._cut = data[:-1], b"\\"
         pieces = data.split(b'"', QUOTE_LIMIT)
         if len(pieces) > QUOTE_LIMIT:
-            self.give_up(f"The body has more than {QUOTE_LIMIT:,} quotes in one piece.")
+            self.give_up(f"The body has too many strings: more than {QUOTE_LIMIT:,} quotes arrived at once.")
             return
         if self._open is not None:
             length = len(pieces[0])
@@ -236,7 +236,7 @@ class MemberReader:
             self.values[lower.decode()] = _scalar(scalar) if scalar else text and _text(text)
         self._members += 1
         if self._members >= MEMBER_LIMIT:
-            self.give_up(f"The gateway reads {MEMBER_LIMIT} members of a JSON body, and this one has more.")
+            self.give_up(f"The body has too many top-level fields; only the first {MEMBER_LIMIT} are read.")
         if sign == b'"':
             return used + 2
         self._depth += sign is not None
@@ -248,7 +248,11 @@ class MemberReader:
         name = _text(value)
         self.model = None
         if not name:
-            self.fault = f"`model` is longer than {TOKEN_LIMIT} bytes." if value else "`model` is no name."
+            self.fault = (
+                f"`model` is longer than {TOKEN_LIMIT} bytes."
+                if value
+                else "`model` must be a non-empty string."
+            )
             return
         self.fault = ""
         begin, before, pieces = self._pieces
@@ -295,7 +299,7 @@ class MemberReader:
             if self._brackets > BRACKET_LIMIT:
                 break
             brackets = shorter
-        self.give_up("The JSON body has more lists within lists than the gateway reads.")
+        self.give_up("The JSON body is nested too deeply.")
         return 0, 0
 
 
@@ -433,7 +437,7 @@ class CompressedReader(MemberReader):
             try:
                 piece = self._inflater.decompress(data, size)
             except zlib.error:
-                self.give_up("The gateway reads gzip and deflate, and the body is neither.")
+                self.give_up("The compressed body is not valid gzip or deflate.")
                 return
             super().feed(piece)
             data = self._inflater.unconsumed_tail
@@ -441,7 +445,7 @@ class CompressedReader(MemberReader):
             self._allowance -= len(piece)
             more = bool(data) or len(piece) == size
             if more and (inflated >= INFLATED_LIMIT or not self._allowance):
-                self.give_up("The body is compressed so much that reading it would keep others waiting.")
+                self.give_up("The compressed body expands too much. Send it uncompressed.")
 
 
 def reader_for(headers: Collection[tuple[bytes, bytes]]) -> MemberReader:

@@ -97,7 +97,7 @@ def _fault(body: Body, reader: MemberReader) -> str:
     if not body.parts:
         return "The request has no body."
     if reader.ended:
-        return reader.fault or "The body has no `model`."
+        return reader.fault or "The request names no model."
     return syntax_error(body) or reader.fault or "The body ends early, before a `model`."
 
 
@@ -116,5 +116,5 @@ def syntax_error(body: Body) -> str:
         except RecursionError:
             pass
         except ValueError as error:
-            return f"The body is no JSON: {error}."
+            return f"The body is not valid JSON: {error}."
     return ""

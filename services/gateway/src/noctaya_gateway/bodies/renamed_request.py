@@ -51,7 +51,7 @@ def _plain(body: RequestBody, name: str) -> list[bytes]:
     except RequestTooLarge:
         pass
     raise BadRequest(
-        f"The gateway can't rename the model in a compressed body of more than {PLAIN_LIMIT:,} bytes. "
+        f"A compressed body of more than {PLAIN_LIMIT:,} bytes must use the engine's name for the model. "
         f"Send it uncompressed, or call the model {name}."
     )
 
@@ -92,9 +92,9 @@ def inflate(parts: Iterable[bytes], limit: int) -> list[bytes]:
                     raise RequestTooLarge(limit)
                 piece = inflater.decompress(inflater.unconsumed_tail, PIECE)
     except zlib.error:
-        raise BadRequest("The body does not have its Content-Encoding, gzip or deflate.") from None
+        raise BadRequest("The compressed body is not valid gzip or deflate.") from None
     if inflater.unused_data:
-        raise BadRequest("The compressed body has something behind its end.")
+        raise BadRequest("The compressed body has extra bytes after its end.")
     if not inflater.eof:
         raise BadRequest("The compressed body ends early.")
     return plain

@@ -229,7 +229,7 @@ class ModelProtocol(HeadTimeout, HttpToolsProtocol):
             parser.get_method(), target, headers, dispatcher.notable, version == "1.1", self._peer
         )
         if version not in _VERSIONS:
-            request.refuse("Only HTTP/1.1 and HTTP/1.0 are spoken here.")
+            request.refuse("Only HTTP/1.1 and HTTP/1.0 are supported.")
         elif len(headers) > MAX_HEADERS:
             request.fault = HeadTooLarge(MAX_HEADERS, "headers")
         request.keep_alive = parser.should_keep_alive()
@@ -433,7 +433,7 @@ class ModelProtocol(HeadTimeout, HttpToolsProtocol):
         request = incoming.request
         wanted = b"".join(value for name, value in request.headers if name.lower() == b"upgrade")
         if request.method == b"CONNECT" or self._active is not None or self._queue:
-            request.refuse("The connection can't be turned into a tunnel.")
+            request.refuse("CONNECT is not supported, nor an Upgrade behind unanswered requests.")
         elif wanted.strip().lower() == b"websocket" and self.ws_protocol_class is not None:
             self._hand_over(request, rest)
             return

@@ -251,7 +251,7 @@ class Request:
             self.connection += tuple(token.strip().lower() for token in value.split(b","))
         elif name == b"transfer-encoding":
             if value.strip().lower() != b"chunked" or self.chunked or not self.http11:
-                self.refuse("The only Transfer-Encoding understood is a single chunked.")
+                self.refuse("Only `Transfer-Encoding: chunked` is supported, once and with HTTP/1.1.")
             self.chunked = True
         elif name == b"te":
             self.trailers = self.trailers or b"trailers" in value.lower()
@@ -269,7 +269,7 @@ class Request:
 
     def _note_length(self, value: bytes) -> None:
         if not value.isdigit() or self.content_length >= 0:
-            self.refuse("The Content-Length is not one number.")
+            self.refuse("The Content-Length must be a single number.")
         else:
             self.content_length = int(value)
 

@@ -49,7 +49,7 @@ class Inflater:
             try:
                 piece = stream.decompress(self._coded, PIECE)
             except zlib.error:
-                raise MalformedResponseError("its body does not have its Content-Encoding") from None
+                raise MalformedResponseError("its body does not match its Content-Encoding") from None
             self._coded = stream.unused_data if stream.eof else stream.unconsumed_tail
             if piece or not stream.eof:
                 return piece

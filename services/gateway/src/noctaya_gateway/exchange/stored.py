@@ -128,7 +128,7 @@ class StoredObjects:
             for task in asks:
                 task.cancel()
         if not complete:
-            raise LookupUnavailable(f"A replica that may hold {path} does not answer at the moment.")
+            raise LookupUnavailable(f"A model server that may have {path} does not answer at the moment.")
         return None
 
     def _may_hide(self, service: Service, path: str) -> bool:

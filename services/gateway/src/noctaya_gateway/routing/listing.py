@@ -65,7 +65,7 @@ def there_are(services: Collection[ListedService]) -> str:
         return "There is no model that this request may use."
     more = sum(len(service.ids) for service in services) - len(shown)
     rest = f" and {more} more, which GET /v1/models lists" if more else ""
-    return f"There are: {', '.join(map(_cut, shown))}{rest}."
+    return f"Available models: {', '.join(map(_cut, shown))}{rest}."
 
 
 def _ids(services: Iterable[ListedService]) -> Iterator[str]:

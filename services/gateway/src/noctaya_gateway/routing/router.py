@@ -205,7 +205,7 @@ class Router:
             return
         named = find_model(body, lambda: table.access.models(credentials))
         if named is None:
-            read = f"The first {body.held / MEBIBYTE:.0f} MiB of the body name no model."
+            read = f"The first {body.held / MEBIBYTE:.0f} MiB of the body name no model; put `model` first."
             raise ModelRequired(read, table.access.models(credentials))
         targets = table.targets(named.name, credentials)
         transaction.chosen = bool(targets)
@@ -299,9 +299,7 @@ class Router:
             self._reply(answer_check(None, draining=context.draining))
         elif is_responses_socket(request.target, request.upgrade):
             table.access.require_key(request.credentials)
-            raise UseHttp(
-                "A WebSocket names its model too late for this gateway, unless the URL has ?model=."
-            )
+            raise UseHttp("A WebSocket needs ?model=NAME in its URL to choose a model.")
         elif table.is_list(request):
             self._wait_for(self._list())
         else:

@@ -70,7 +70,7 @@ def cold_error(service: Service) -> GatewayError:
         return service.prewarming.refusal(notice)
     service.turn.look(fresh=False)
     if service.turn.notice is not None or (service.activation.pending and service.waits_for):
-        message = f"No replica takes requests now: {service.waits_for}."
+        message = f"The model takes no requests now: {service.waits_for}."
     elif service.can_wake and service.activation.pending:
         message = "The model is on standby; it is being woken."
     elif service.activation.pending or service.balancer.withheld:
@@ -78,8 +78,9 @@ def cold_error(service: Service) -> GatewayError:
     else:
         state, verb = ("on standby", "wake") if service.can_wake else ("not loaded", "start")
         message = (
-            f"The model is {state}, and this request does not {verb} it. One for inference does, such "
-            "as POST /v1/chat/completions, unless it has x-noctaya-wake: off or goes to /noctaya/no-wake."
+            f"The model is {state}, and this request does not {verb} it. A request for inference does, such "
+            "as POST /v1/chat/completions, unless it has the header `x-noctaya-wake: off` or its path "
+            "begins with /noctaya/no-wake."
         )
     return ColdStart(retry_seconds=service.retry_after(), message=message)
 

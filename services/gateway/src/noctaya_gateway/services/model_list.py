@@ -172,7 +172,7 @@ class ModelList:
             ModelNotFound: it is a model of another service.
         """
         if not name:
-            raise ModelRequired("The body is no JSON object with a `model`.", self.names.ids)
+            raise ModelRequired("The request names no model.", self.names.ids)
         if self.names.served or self.catalogue is not None:  # else any name may be one of the engine's
             self._require(name)
         return ollama.show_reply(self.entry(name), self.created, self.task_of(name))
