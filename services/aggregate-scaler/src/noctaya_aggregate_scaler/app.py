@@ -25,7 +25,7 @@ from noctaya_aggregate_scaler.activations import Activations
 from noctaya_aggregate_scaler.aggregate import Aggregate
 from noctaya_aggregate_scaler.api import ReportsFirst, build_api
 from noctaya_aggregate_scaler.auth import ReportAuthenticator, TokenUnavailable
-from noctaya_aggregate_scaler.metrics import ScalerMetrics, register
+from noctaya_aggregate_scaler.metrics import ScalerCollector, ScalerMetrics
 from noctaya_aggregate_scaler.reports import ReportHandler
 from noctaya_aggregate_scaler.settings import ScalerSettings
 
@@ -71,7 +71,7 @@ class AggregateScaler:
         activations = Activations(tracing)
         self.aggregate = Aggregate(ledger, clock=clock, on_told=activations.told)
         registry = new_registry()
-        register(registry, metrics, self.aggregate)
+        registry.register(ScalerCollector(metrics, self.aggregate))
         self._supervisor = Supervisor()
         metrics.task_failures = self._supervisor.collect
         self.grpc = ScalerServer(

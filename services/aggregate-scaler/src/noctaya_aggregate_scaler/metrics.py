@@ -8,7 +8,6 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from datetime import datetime
 
-from prometheus_client import CollectorRegistry
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 from prometheus_client.metrics_core import Metric
 
@@ -87,11 +86,6 @@ class ScalerCollector:
                 family.add_metric([value], count)
             if counts:
                 yield family
-
-
-def register(registry: CollectorRegistry, metrics: ScalerMetrics, aggregate: Aggregate) -> None:
-    """Add the collector to `registry`."""
-    registry.register(ScalerCollector(metrics, aggregate))
 
 
 def _gauge(name: str, text: str, value: float) -> GaugeMetricFamily:

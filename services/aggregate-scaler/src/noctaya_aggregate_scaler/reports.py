@@ -4,11 +4,13 @@ The order matters: a busy or misconfigured scaler says so before it looks at cre
 credential gets a body read.
 """
 
+import asyncio
 import json
 from typing import Final
 
 from noctaya_api.demand.ledger import Outcome
 from noctaya_api.demand.report import (
+    MAX_SERVICES_BODY_BYTES,
     DemandReport,
     InvalidReport,
     ServicesReport,
@@ -22,18 +24,13 @@ from noctaya_aggregate_scaler.activations import Activations
 from noctaya_aggregate_scaler.aggregate import Aggregate
 from noctaya_aggregate_scaler.auth import ReportAuthenticator, TokenUnavailable
 from noctaya_aggregate_scaler.metrics import ScalerMetrics
-from noctaya_aggregate_scaler.report_body import (
-    DISCARD_LIMIT,
-    READ_TIMEOUT,
-    BodyTooLarge,
-    BodyTooSlow,
-    SenderGone,
-    announced_length,
-    read_body,
-)
 
 MAX_CONCURRENT: Final = 64
 """Reports in progress at once."""
+READ_TIMEOUT: Final = 5.0
+"""Seconds a report may take to arrive."""
+DISCARD_LIMIT: Final = 256 * 1024
+"""Bytes read and thrown away so that a sender who is still sending gets its answer rather than a reset."""
 
 ACTIVATION_ID: Final = HEADER_ACTIVATION_ID.encode()
 
@@ -120,18 +117,7 @@ class ReportHandler:
 
     async def _record(self, request: Request) -> None:
         try:
-            body = await read_body(
-                request.receive,
-                announced=_header(request, b"content-length"),
-                seconds=self._read_timeout,
-            )
-            report = parse_any_report(body)
-        except BodyTooLarge as error:
-            raise Refusal(400, "invalid_report", "the body is too large", unread=True) from error
-        except BodyTooSlow as error:
-            raise Refusal(408, "timeout", "the body did not arrive in time", unread=True) from error
-        except SenderGone as error:
-            raise Refusal(400, "sender_gone", "the sender left", unread=True) from error
+            report = parse_any_report(await _read_body(request, self._read_timeout))
         except InvalidReport as error:
             raise Refusal(400, "invalid_report", str(error)) from error
         self._note_activations(request, report)  # before KEDA can be told of them
@@ -149,6 +135,38 @@ class ReportHandler:
         elif report.demand > 0:
             named, traceparent = _header(request, ACTIVATION_ID), _header(request, b"traceparent")
             self._activations.reported(report.member_id, named, traceparent)
+
+
+async def _read_body(request: Request, seconds: float) -> bytes:
+    """Read the whole body, bounded in bytes and in time so that a slow sender can't hold a place.
+
+    Raises:
+        Refusal: the body is too large or too slow, or its sender left.
+    """
+    if _announced_length(request) > MAX_SERVICES_BODY_BYTES:
+        raise _too_large()
+    body = bytearray()
+    received = 0
+    try:
+        async with asyncio.timeout(seconds):
+            while True:
+                message = await request.receive()
+                if message["type"] != "http.request":
+                    raise Refusal(400, "sender_gone", "the sender left", unread=True)
+                chunk = message.get("body", b"")
+                received += len(chunk)
+                if received <= MAX_SERVICES_BODY_BYTES:
+                    body += chunk
+                elif received > DISCARD_LIMIT or not message.get("more_body", False):
+                    raise _too_large()
+                if not message.get("more_body", False):
+                    return bytes(body)
+    except TimeoutError as error:
+        raise Refusal(408, "timeout", "the body did not arrive in time", unread=True) from error
+
+
+def _too_large() -> Refusal:
+    return Refusal(400, "invalid_report", "the body is too large", unread=True)
 
 
 def render_refusal(refusal: Refusal, *, close: bool) -> Response:
@@ -172,7 +190,13 @@ def _is_long(request: Request) -> bool:
     """
     if _header(request, b"transfer-encoding") is not None:
         return True
-    return announced_length(_header(request, b"content-length")) > DISCARD_LIMIT
+    return _announced_length(request) > DISCARD_LIMIT
+
+
+def _announced_length(request: Request) -> int:
+    """The announced length of a body, from its first 20 digits; 0 when none is announced."""
+    content_length = _header(request, b"content-length")
+    return int(content_length[:20]) if content_length is not None and content_length.isdigit() else 0
 
 
 def _header(request: Request, name: bytes) -> bytes | None:
