@@ -179,7 +179,7 @@ class ModelProtocol(HeadTimeout, HttpToolsProtocol):
         self._incoming, self._parts, self.headers = None, [], []
         self._backlog = self.url = b""
         # The parser points back here; without this every closed connection would wait for the collector.
-        self.parser = None  # type: ignore[assignment, misc]
+        self.parser = None  # type: ignore[assignment]
 
     def pause_writing(self) -> None:
         """The transport holds as much as it may."""
