@@ -92,7 +92,7 @@ def inflate(parts: Iterable[bytes], limit: int) -> list[bytes]:
                     raise RequestTooLarge(limit)
                 piece = inflater.decompress(inflater.unconsumed_tail, PIECE)
     except zlib.error:
-        raise BadRequest("The compressed body is not valid gzip or deflate.") from None
+        raise BadRequest("The body does not match its Content-Encoding, gzip or deflate.") from None
     if inflater.unused_data:
         raise BadRequest("The compressed body has extra bytes after its end.")
     if not inflater.eof:
