@@ -68,6 +68,7 @@ def test_a_model_is_tried_with_the_keyboard_alone(page: Page, folder: Path) -> N
     expect(page.locator("#answer")).to_have_text("".join(MARKUP))
     expect(page.locator("#start")).to_contain_text("first byte")
     expect(row(page, "locked")).to_contain_text(re.compile("awake.*sleeps in"))
+    expect(page.locator("#models thead th", has_text="Last start")).to_have_css("width", "82px")
     expect(page.locator("#usage-keys tbody tr").filter(has_text="ada").locator("td").last).to_have_text("4")
     lane = page.locator("#timeline .lane").filter(has_text="locked")
     expect(lane.get_by_role("img", name=re.compile("^starting for"))).to_be_visible()

@@ -5,8 +5,8 @@ import { UNKNOWN, clock, count, duration, idOf, plural, sum } from "./format.js"
 import { tokens } from "./usage.js";
 
 const COLUMNS = [
-  ["Model", ".name"], ["Task", ".task.spare"], ["State", ".state"], ["Replicas", ".number.spare"], ["Queue", ".number"],
-  ["Last start", ".number.spare"], ["Note", ".note"],
+  ["Model", ".name"], ["Task", ".task.spare"], ["State", ".state"], ["Replicas", ".replicas.number.spare"],
+  ["Queue", ".number"], ["Last start", ".number.spare"], ["Note", ".note"],
 ];
 const UNREACHED = "the numbers can't be read";
 
