@@ -153,3 +153,10 @@ def test_a_named_kubeconfig_that_is_missing_fails(host: Host, monkeypatch: pytes
     for each in (*results, noctaya("doctor")):
         assert (each.exit_code, "there is no kubeconfig" in each.stderr) == (1, True)
     assert noctaya("doctor", "--local", "--context", "a").exit_code == 2
+
+
+def test_an_engine_that_cannot_run_is_a_problem(host: Host) -> None:
+    host.install("llama-server", script="echo error while loading shared libraries >&2; exit 127")
+    (line,) = (each for each in found(code=1).splitlines() if "llama.cpp" in each)
+    assert line.startswith("problem engines: llama.cpp can't run on this machine")
+    assert "exit code 127 (error while loading shared libraries)" in line

@@ -111,7 +111,10 @@ def _check_engines(
     engines: Sequence[EngineReport], cards: Sequence[Device], *, has_run: bool
 ) -> Iterator[Finding]:
     for engine in engines:
-        if (build := engine.build) is not None:
+        if (build := engine.build) is not None and build.crash:
+            yield from (problem("engines", each.text, remedy=each.remedy) for each in engine.problems)
+            continue
+        if build is not None:
             usable = usable_cards(engine.family, build, cards)
             # Only llama.cpp lists its devices; the others are taken to work with those of the machine.
             verb = "runs" if build.devices is not None or not usable else "should run"
@@ -160,9 +163,10 @@ def _check_models(
             yield problem("models", f"{name}: {what}", remedy=remedy.replace("\n", " ") or _CORRECT)
         else:
             served.setdefault(best, []).append(name)
-    yield from (
-        good("models", f"{_title(family)} can load {listed(each)}") for family, each in served.items()
-    )
+    broken = {each.family for each in engines if each.build and each.build.crash}
+    for family, names in served.items():
+        if family not in broken:  # the check of the engines has reported those
+            yield good("models", f"{_title(family)} can load {listed(names)}")
 
 
 def _unavailable(name: str, model: Located, error: ModelUnavailable) -> Finding:

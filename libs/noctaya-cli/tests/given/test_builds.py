@@ -407,3 +407,20 @@ def test_a_builds_problem_is_said_once_for_all_its_models(host: Host) -> None:
     llama(host, build=5000)
     host.write("b.gguf", CHAT)
     assert summary(host, "a.gguf", "b.gguf").count("is older than") == 1
+
+
+@pytest.mark.parametrize(
+    ("script", "how"),
+    [
+        ("echo $0: libcudart.so.12: no such file >&2; exit 127", "exit code 127 (libcudart.so.12: no such"),
+        ('echo "version \\`GLIBC_2.38\' not found"; exit 1', "exit code 1 (version `GLIBC_2.38' not found)"),
+        ("ulimit -c 0; kill -SEGV $$", "was ended by SIGSEGV"),
+        ("exit 132", "was ended by SIGILL"),
+        ("echo unknown argument; exit 1", ""),
+    ],
+)
+def test_an_engine_that_cannot_run_gets_a_warning_and_is_tried(host: Host, script: str, how: str) -> None:
+    host.install("llama-server", script=script)
+    said = summary(host, "a.gguf")
+    assert how in said
+    assert ("warning: llama.cpp can't run on this machine" in said) == bool(how)

@@ -4,13 +4,15 @@ import contextlib
 import hashlib
 import json
 import math
+import re
+import signal
 import subprocess
 import time
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
-from noctaya_cli.models.devices.tools import MAX_OUTPUT, run_until
+from noctaya_cli.models.devices.tools import MAX_OUTPUT, printable, run_until
 from noctaya_cli.models.weights_cache import cache_directory
 
 TIMEOUT: Final = 4.0
@@ -21,6 +23,11 @@ _DECIDING: Final = ("LD_", "DYLD_", "GGML_", "VK_", "CUDA_", "HIP_", "ROCR_", "H
 """The beginnings of the variables that choose a program's libraries and devices."""
 DRIVER_LISTS: Final = tuple(map(Path, ("/etc/ld.so.cache", "/etc/vulkan/icd.d", "/usr/share/vulkan/icd.d")))
 """These change when a driver or a library is installed or removed, which can add or renumber devices."""
+_CRASHES: Final = (signal.SIGSEGV, signal.SIGILL, signal.SIGBUS)
+_NOT_STARTED: Final = (126, 127)
+"""The exit codes of a shell or a loader that could not start a program."""
+_LOADER_ERROR: Final = re.compile(r"version `[\w.]+' not found|Library not loaded")
+"""A loader's errors that come with other exit codes."""
 
 _timeouts: dict[str, float] = {}
 """When each program last ran out of time."""
@@ -40,6 +47,8 @@ class Questions:
         now = time.monotonic()
         others_hang = any(now - when < PAUSE for when in _timeouts.values())
         self._deadline = now + (TIMEOUT / 4 if others_hang else TIMEOUT)
+        self.crash = ""
+        """How the program ended, if a question has shown that it can't run at all."""
 
     @property
     def is_paused(self) -> bool:
@@ -59,9 +68,11 @@ class Questions:
             )
         except subprocess.TimeoutExpired:
             _timeouts[self._command[0]] = time.monotonic()
-        except OSError:
-            pass
+        except OSError as error:
+            self.crash = f"`{self._command[0]}` could not be started ({error.strerror})"
         else:
+            if how := _crash(code, text):
+                self.crash = f"`{' '.join((*self._command, flag))}` {how}"
             return text if code == 0 and len(text) < MAX_OUTPUT else ""
         return ""
 
@@ -75,7 +86,7 @@ class Questions:
         """
         program = Path(self._command[0])
         variables = sorted(each for each in self._environment.items() if each[0].startswith(_DECIDING))
-        fingerprint = _digest(self._command, flag, given, variables, _files(program))
+        fingerprint = _digest(self._command, flag, given, variables, program_files(program))
         if fingerprint in _remembered:
             return _remembered[fingerprint]
         # One file for each question, so that an update of the program leaves nothing behind.
@@ -91,6 +102,20 @@ class Questions:
         return text
 
 
+def _crash(code: int, text: str) -> str:
+    """Say how a program crashed; empty if it worked, or only refused its arguments."""
+    lines = text.strip().splitlines() or [""]
+    loaders = next(filter(_LOADER_ERROR.search, lines), "") if code else ""
+    # A shell reports its child's signal as 128 plus the signal's number.
+    fatal = next((each for each in _CRASHES if code in {-each, 128 + each}), None)
+    if not (fatal or loaders or code in _NOT_STARTED):
+        return ""
+    # The loader's line begins with the program's path, which may be long.
+    line = printable(re.sub(r"^/\S+: ", "", loaders or lines[-1]))
+    how = f"was ended by {fatal.name}" if fatal else f"ended with exit code {code}"
+    return f"{how} ({line})" if line else how
+
+
 def is_wrapper(program: Path) -> bool:
     """Tell whether a program is a script or a shim, which stays the same when the engine is updated."""
     try:
@@ -100,7 +125,7 @@ def is_wrapper(program: Path) -> bool:
         return True
 
 
-def _files(program: Path) -> list[tuple[str, int, int]]:
+def program_files(program: Path) -> list[tuple[str, int, int]]:
     """List the path, size and time of a program, of its own libraries, and of the lists of drivers."""
     real, found = program.resolve(), []
     folders = (real.parent, real.parent.parent / "lib")

@@ -50,7 +50,7 @@ class Problem:
     """Something that is wrong with an installed engine. It does not keep a run from trying the engine."""
 
     code: str
-    """One of `too-old`, `no-accelerator` and `no-answer`."""
+    """One of `crash`, `too-old`, `no-accelerator` and `no-answer`."""
     text: str
     remedy: str
 
@@ -76,7 +76,8 @@ def check_engines(environment: Mapping[str, str], cards: Sequence[Device]) -> li
     for family in PROGRAMS:
         build, install = installed_build(family, environment), install_command(family, cards)
         problems = build_problems(family, build, cards)
-        if build.command and FAMILIES[family].printed_version and not (build.version or build.flags):
+        is_silent = not (build.version or build.flags or build.crash)
+        if build.command and FAMILIES[family].printed_version and is_silent:
             question = " ".join((*build.command, "--version"))
             text = f"`{question}` printed no version within {TIMEOUT:g} s, so the newest is assumed"
             problems += (Problem("no-answer", text, "Run that command to see why."),)
@@ -120,6 +121,8 @@ def installed_build(family: Family, environment: Mapping[str, str], cards: Seque
     own = {name: value.format(address="127.0.0.1:0") for name, value in traits.env.items()}
     questions = Questions(command, {**environment, **own})
     text = questions.recall("--version")
+    if questions.crash:
+        return Build(command=command, crash=questions.crash)
     printed = traits.printed_version.search(text)
     build = Build(command=command, version=tuple(map(int, printed.groups())) if printed else ())
     if not traits.devices_flag:
@@ -167,6 +170,8 @@ def build_problems(family: Family, build: Build, cards: Sequence[Device]) -> tup
     remedy = f"To get a better build: {install_command(family, cards)}"
     if traits.other_command and build.command and Path(build.command[0]).name == PROGRAMS[family]:
         remedy += f" (then remove {build.command[0]} from the PATH, or Noctaya keeps using it)"
+    if build.crash:
+        return (Problem("crash", f"{traits.title} can't run on this machine: {build.crash}", remedy),)
     by_help = traits.version_by_help(" ".join(build.flags)) if traits.version_by_help else ()
     if () < (build.version or by_help) < traits.oldest_version:
         text = (

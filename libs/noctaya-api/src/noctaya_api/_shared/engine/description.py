@@ -140,6 +140,8 @@ class Build:
     """All that its help lists."""
     devices: tuple[Device, ...] | None = None
     """The accelerators that it lists: empty if it runs only on CPUs, and None if that is unknown."""
+    crash: str = ""
+    """How the installed program ended if it can't run at all, as a clause."""
 
 
 @dataclass(frozen=True, kw_only=True)
