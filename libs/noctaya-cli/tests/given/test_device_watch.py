@@ -16,12 +16,14 @@ from noctaya_cli.local.preparation import on_hardware
 from noctaya_cli.local.replicas.accelerators import Accelerators
 from noctaya_cli.local.scaling.rotation import Rotation
 from noctaya_cli.local.session import cancel
+from noctaya_cli.models import hardware
 from noctaya_cli.models.hardware import detect_hardware
 from noctaya_cli.models.size import Memory
 from noctaya_kit import eventually
 
 from ..running import Run, ask
 from .conftest import Host
+from .test_builds import asked, llama
 from .test_models_file import Followed
 from .test_settings import CHAT, GIB, cards, checkpoint
 
@@ -54,7 +56,7 @@ class Watched(Rotation):
             await self.watch.before_decision({})
 
 
-Begin = Callable[[], Awaitable[tuple[Followed, Watched]]]
+Begin = Callable[..., Awaitable[tuple[Followed, Watched]]]
 
 
 @pytest.fixture
@@ -65,8 +67,8 @@ async def begin(host: Host, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Be
     checkpoint(host, "large", 7, max_position_embeddings=32_768)
     tasks = []
 
-    async def started() -> tuple[Followed, Watched]:
-        rotation = Watched(run := Followed(host, TWO))
+    async def started(models: str = TWO) -> tuple[Followed, Watched]:
+        rotation = Watched(run := Followed(host, models))
         tasks.append(asyncio.create_task(rotation.watch.run()))
         return run, rotation
 
@@ -160,6 +162,35 @@ async def test_a_tool_that_hangs_delays_only_one_start(begin: Begin, monkeypatch
         rotation.askers = {name}
         waited.append(await rotation.watch.before_decision({}))
     assert waited == [True, False]
+
+
+async def test_a_start_takes_the_program_that_has_replaced_its_engine(host: Host, begin: Begin) -> None:
+    host.write("a.gguf", CHAT)
+    llama(host)
+    run, rotation = await begin("models: {a: a.gguf}")
+    for old, new in (("llama-server", "llama"), ("llama", "llama-server")):
+        (host.folder / "bin" / old).unlink()
+        llama(host, name=new)
+        await rotation.start("a")
+        assert os.path.basename(run["a"].container.command[0]) == new  # noqa: PTH119
+    await rotation.start("a")
+    assert len(run.applied_at) == 2
+
+
+async def test_a_start_on_cpus_asks_the_engine_only_after_a_device_has_appeared(
+    host: Host, begin: Begin, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(hardware, "DEVICE_FILES", (f"{host.folder}/renderD*",))
+    host.write("a.gguf", CHAT)
+    llama(host)
+    _, rotation = await begin("models: {a: a.gguf}")
+    asked(host)
+    await rotation.start("a")
+    assert asked(host) == []
+    host.write("renderD128")
+    for questions in (["--list-devices"], []):
+        await rotation.start("a")
+        assert asked(host) == questions
 
 
 @pytest.mark.slow

@@ -19,7 +19,9 @@ from noctaya_cli.local.reload.reloader import Reloader
 from noctaya_cli.local.replicas.accelerators import Accelerators
 from noctaya_cli.local.scaling.claim import Claim
 from noctaya_cli.local.scaling.rotation import Rotation
+from noctaya_cli.models.builds import is_replaced
 from noctaya_cli.models.errors import OptionError
+from noctaya_cli.models.hardware import accelerator_signs
 from noctaya_cli.text.sizes import GIB
 
 TIMEOUT: Final = 5.0
@@ -36,7 +38,7 @@ STEP: Final = GIB
 
 
 class DeviceWatch:
-    """Plans the given models anew when the accelerators have changed. A model that runs keeps its plan.
+    """Plans the given models anew when accelerators or engines have changed. A model that runs keeps its plan.
 
     `recounted` is called with the run's options after `rotation` has got further accelerators.
     """
@@ -49,6 +51,8 @@ class DeviceWatch:
         self._askers, self._starting = set[str](), set[str]()
         self._wanted, self._was_read, self._done = asyncio.Event(), asyncio.Event(), asyncio.Event()
         self._hardware, self._read_at = self._lineup.machine.hardware, -math.inf
+        self._signs: tuple[object, ...] | None = ()
+        """Of accelerators, at the last reading that found none."""
         self._tool_hangs = False
         """Whether the last reading was too slow. Starts then don't wait, until a reading is quick again."""
 
@@ -69,7 +73,8 @@ class DeviceWatch:
         self._done.clear()
         self._wanted.set()
         # A model that was planned for empty cards can't get more, so its start doesn't wait for their tool.
-        if self._tool_hangs or not any(map(is_hindered, self._planned_cards(starting))):
+        may_get_more = not self._tool_hangs and any(map(is_hindered, self._planned_cards(starting)))
+        if not (may_get_more or self._has_other_engine(starting)):
             return waited
         with contextlib.suppress(TimeoutError):
             self._tool_hangs = True
@@ -94,6 +99,11 @@ class DeviceWatch:
         models = self._lineup.plan.models
         return [models[name].alone.pool.cards for name in names if name in models]
 
+    def _has_other_engine(self, names: Collection[str]) -> bool:
+        models, path = self._lineup.plan.models, self._lineup.machine.environment["PATH"]
+        placements = (models[name].alone for name in names if name in models)
+        return any(is_replaced(each.family, each.engine.build, path) for each in placements)
+
     async def _look(self, starting: Collection[str]) -> None:
         clock = asyncio.get_running_loop().time
         if (begun := clock()) >= self._read_at + FRESH:
@@ -104,7 +114,8 @@ class DeviceWatch:
         hardware, former = self._hardware, self._reloader.options
         planned = self._planned_cards(starting) if starting else [self._lineup.machine.hardware.cards]
         cards = hardware.cards[: former.asked_accelerators if starting else None]
-        if not any(differ(each, cards) for each in planned):
+        has_other_engine = self._has_other_engine(starting)
+        if not (has_other_engine or any(differ(each, cards) for each in planned)):
             return
         running, counted = set(self._rotation.running()), list[Accelerators]()
         outdated: dict[str, Claim] = {}
@@ -133,11 +144,12 @@ class DeviceWatch:
                     outdated[plan.name] = claim
             return True
 
-        news = (
-            f"found {hardware.description}"
-            if has_new_cards
-            else "the free memory of an accelerator has changed"
-        )
+        if has_new_cards:
+            news = f"found {hardware.description}"
+        elif has_other_engine:
+            news = "an engine's program has changed"
+        else:
+            news = "the free memory of an accelerator has changed"
         await self._reloader.replan(
             change, accepts, note=f"{news}; each model's next start takes that into account"
         )
@@ -150,6 +162,12 @@ class DeviceWatch:
 
     async def _read(self) -> None:
         found = None
+        if not self._hardware.cards:
+            # Asking an engine for its devices would slow each start on a machine that has only CPUs.
+            signs = await asyncio.to_thread(accelerator_signs, self._lineup.machine.environment)
+            if signs is not None and signs == self._signs:
+                return
+            self._signs = signs
         if not self._uses_accelerators():
             try:
                 found = await asyncio.to_thread(self._lineup.machine.detect)

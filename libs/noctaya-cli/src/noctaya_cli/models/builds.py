@@ -105,6 +105,14 @@ def find_command(family: Family, path: str) -> tuple[str, ...]:
     )
 
 
+def is_replaced(family: Family, build: Build, path: str) -> bool:
+    """Tell whether `path` now leads to another program than that of a build. It starts no process."""
+    traits = FAMILIES[family]
+    programs = (shutil.which(name, path=path) for name in (*traits.command[:1], *traits.other_command[:1]))
+    program = next(filter(None, programs), None)
+    return bool(program and build.command) and program != build.command[0]
+
+
 def installed_build(family: Family, environment: Mapping[str, str], cards: Sequence[Device] = ()) -> Build:
     """Ask a family's program what it can do; `Build()` if it is not installed.
 

@@ -1,20 +1,26 @@
 """The accelerators and the memory of this machine, as the vendors' tools and the environment report them."""
 
+import glob
+import os
 import platform
+import shutil
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from operator import attrgetter
+from pathlib import Path
 from typing import Final
 
 from noctaya_api._shared.engine.description import Build, Device
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
 
-from noctaya_cli.models.builds import installed_build, usable_cards
+from noctaya_cli.models.answers import program_files
+from noctaya_cli.models.builds import find_command, installed_build, usable_cards
 from noctaya_cli.models.devices.amd import find_amd, kernel_cards
 from noctaya_cli.models.devices.host import HostMemory, host_memory
 from noctaya_cli.models.devices.nvidia import find_nvidia
-from noctaya_cli.models.devices.tools import Tools
+from noctaya_cli.models.devices.tools import WSL_PROGRAMS, Tools
+from noctaya_cli.models.engines import GGUF_FAMILIES
 from noctaya_cli.models.visibility import (
     BUS_ORDER,
     ORDER_VARIABLE,
@@ -42,6 +48,7 @@ _NAMES: Final = {
     Vendor.INTEL: ("Intel GPU", "xpu-smi"),
 }
 """What each vendor's device and tool are called."""
+DEVICE_FILES: Final = ("/dev/dri/renderD*", "/dev/nvidia*", "/dev/kfd", "/dev/dxg", "/dev/davinci*")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -104,6 +111,25 @@ def detect_hardware(
         cards=tuple(cards),
         host_memory=host.total,
         notes=tuple(notes),
+    )
+
+
+def accelerator_signs(environment: Mapping[str, str]) -> tuple[object, ...] | None:
+    """List what must change before a machine without accelerators can have any.
+
+    Empty if the kernel offers no device, and None if there is a vendor's tool, which alone can tell.
+    """
+    path = environment.get("PATH", "")
+    tools = (*(tool for _, tool in _NAMES.values()), "rocm-smi")
+    if any(shutil.which(tool, path=os.pathsep.join((path, WSL_PROGRAMS))) for tool in tools):
+        return None
+    files = sorted(file for pattern in DEVICE_FILES for file in glob.glob(pattern))  # noqa: PTH207
+    if not files:
+        return ()
+    programs = (each for family in GGUF_FAMILIES for each in find_command(family, path)[:1])
+    return (
+        *((file, os.access(file, os.W_OK)) for file in files),
+        *(program_files(Path(each)) for each in programs),
     )
 
 
