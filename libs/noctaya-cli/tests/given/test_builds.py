@@ -15,6 +15,7 @@ from noctaya_cli.models import answers
 from noctaya_cli.models.builds import check_engines, installed_build, installed_families, listed_devices
 from noctaya_cli.models.devices import amd
 from noctaya_cli.models.hardware import detect_hardware
+from noctaya_cli.text.sizes import size_text
 from noctaya_kit import until
 
 from ..conftest import is_alive
@@ -424,3 +425,23 @@ def test_an_engine_that_cannot_run_gets_a_warning_and_is_tried(host: Host, scrip
     said = summary(host, "a.gguf")
     assert how in said
     assert ("warning: llama.cpp can't run on this machine" in said) == bool(how)
+
+
+def test_the_need_of_a_model_in_ram_is_the_size_that_is_counted(host: Host) -> None:
+    llama(host)
+    host.write("models.yaml", b"models: {a: a.gguf}")
+    (plan,) = make_plans(host.options("models.yaml", env=RAM), path=host.path)
+    needs = next(each.text for each in plan.notes if each.code == "needs")
+    assert plan.turns.size is not None
+    assert needs.startswith(f"{size_text(plan.turns.size.host)} of ")
+    assert " + prompt cache " in needs
+
+
+def test_a_context_beyond_the_models_limit_gets_advice_within_that_limit(host: Host) -> None:
+    llama(host)
+    host.write("models.yaml", b"models: {a: a.gguf, b: {source: a.gguf, context: 999999k}}")
+    options = host.options("models.yaml", env=RAM)
+    said = " ".join(each.text for each in make_plans(options, path=host.path)[1].notes)
+    limit = options.models[1].placement.model.max_context
+    assert f"the model's limit is {limit:,} tokens; a context of {limit:,} tokens would fit" in said
+    assert "--accelerators" not in said

@@ -321,8 +321,10 @@ def fit_warnings(best: Fit) -> Iterator[str]:
     """What a lack of memory does to a fit."""
     layout, estimate, model = best.layout, best.estimate, best.layout.model
     if best.is_tight:
-        shorter = layout.longest_context(best.context, spilling=True)
-        remedy = f"; a context of {shorter:,} tokens would fit" if shorter else ""
+        most = min(best.context, model.max_context or best.context)
+        shorter = layout.longest_context(most, spilling=True)
+        remedy = f"; the model's limit is {most:,} tokens" if most < best.context else ""
+        remedy += f"; a context of {shorter:,} tokens would fit" if shorter else ""
         yield f"it may not fit: {_excess(best)}{remedy}"
     if estimate.spilled:
         yield f"about {size_text(estimate.spilled)} of it stay in host memory, which makes it slower"

@@ -1,5 +1,7 @@
 """The result of `fit`, in the lines that `run` and `deploy` print. Pure."""
 
+from noctaya_api.v1alpha1.vendor import Vendor
+
 from noctaya_cli.models.fit import AGENT_CONTEXT, ContextSource, Fit
 from noctaya_cli.models.refusal import Refusal
 from noctaya_cli.text.sizes import size_text
@@ -7,9 +9,12 @@ from noctaya_cli.text.sizes import size_text
 
 def fit_rows(fit: Fit) -> dict[str, str]:
     """The memory and the context, each under its label."""
-    rows, choice = {"needs": _needs(fit), "context": _context(fit)}, fit.choice
-    if choice.is_bounded and choice.spare_host_memory:
-        rows["prompt cache"] = f"up to {size_text(choice.spare_host_memory)} of RAM"
+    prompts = fit.choice.spare_host_memory * fit.choice.is_bounded
+    # A model in RAM is counted with its prompt cache, so its sum must have that too.
+    is_in_ram = all(each.vendor is Vendor.CPU for each in fit.layout.devices)
+    rows = {"needs": _needs(fit, prompts * is_in_ram), "context": _context(fit)}
+    if prompts and not is_in_ram:
+        rows["prompt cache"] = f"up to {size_text(prompts)} of RAM"
     return rows
 
 
@@ -19,15 +24,17 @@ def refusal_text(label: str, refusal: Refusal) -> str:
     return "\n".join((f"{label}: {refusal.reason}", *remedies))
 
 
-def _needs(fit: Fit) -> str:
+def _needs(fit: Fit, prompts: int) -> str:
     estimate, main, choice = fit.estimate, fit.estimate.main, fit.choice
-    text = size_text(main.total)
+    text = size_text(main.total + prompts)
     if fit.layout.available:
         text += f" of {size_text(fit.layout.available)}"
     text += f": weights {size_text(main.weights)}"
     if main.cache:
         text += f" + KV cache {size_text(main.cache)}"
     text += f" + engine {size_text(main.buffers + main.engine)}"
+    if prompts:
+        text += f" + prompt cache {size_text(prompts)}"
     if estimate.offloaded > fit.layout.model.input_weights:
         text += f"; {size_text(estimate.offloaded)} more in host memory"
     if choice.memory_fraction and not choice.is_bounded and fit.layout.shares_host_memory:

@@ -107,7 +107,7 @@ def start_warnings(plans: Sequence[ServicePlan], options: RunOptions) -> list[st
     given = options.lineup.asked.left_out if options.lineup else options.left_out
     left_out = []
     for name, reason in options.left_out.items():
-        fate = "keeps serving as before" if name in served else "is left out, and will be tried again"
+        fate = "keeps its previous settings" if name in served else "is left out, and will be tried again"
         left_out.append(f"{name} {_UNTIL_RESTART if name in given else fate}: {' '.join(reason.split())}")
     if not (plans or left_out):
         left_out.append(f"{options.models_file} has no model to serve yet; `noctaya add MODEL` adds one")
@@ -166,7 +166,8 @@ def _plan_all(written: Manifests, options: RunOptions, *, path: str) -> list[Ser
         # What is wrong with an engine's build is said once, with its first model.
         plan = replace(plan, notes=tuple(each for each in plan.notes if each not in said_of_engines))
         said_of_engines.update(model.placement.engine.notes)
-        takes_cpus = options.counted is Vendor.CPU and plan.turns.size is None
+        # Where models share the memory by size, the planner has said which of them run alone.
+        takes_cpus = options.counted is Vendor.CPU and options.capacity is None and plan.turns.size is None
         if takes_cpus and len(options.models) > 1 and model is options.models[-1]:
             limited = "in memory" if options.standby is None else "awake"
             said = note("turns", f"one model is {limited} at a time; --accelerators N allows N")
