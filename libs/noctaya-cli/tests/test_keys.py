@@ -121,7 +121,7 @@ def test_simultaneous_additions_lose_no_key(file: Path) -> None:
 @pytest.mark.parametrize(
     ("fields", "message"),
     [
-        ({"key_file": "keys.txt"}, "asks for these keys now"),
+        ({"key_file": "keys.txt"}, "accepts only the keys that are in the key file now"),
         ({"key_file": "other.txt"}, "has other keys"),
         ({"models_file": "models.yaml", "edit_refusal": "why"}, "is still open without a key: why"),
         ({}, "stays open"),

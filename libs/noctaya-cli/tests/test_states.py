@@ -4,6 +4,7 @@ import asyncio
 import json
 import re
 from dataclasses import replace
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -16,6 +17,8 @@ from noctaya_cli.models.size import Size
 from noctaya_cli.text.sizes import GIB, MIB
 from noctaya_cli.ui import views
 from noctaya_cli.views.demand import GatewayNumbers
+from noctaya_cli.views.explain import Explanation, draw_explanation, json_of
+from noctaya_cli.views.hint import DEFAULT
 from noctaya_cli.views.memory import DeviceMemory, Holder
 from noctaya_cli.views.service_view import view_of, with_numbers
 from noctaya_cli.views.state import STATE_OF_PHASE
@@ -119,3 +122,14 @@ def test_a_user_without_a_cluster_hears_of_no_kubeconfig(home: Path, monkeypatch
     for words in (["status"], ["explain", "chat"]):
         assert "running here, and no cluster is set up" in noctaya(*words).stderr
     assert "there is no kubeconfig" in noctaya("status", "-n", "models").stderr
+
+
+@pytest.mark.parametrize("reason", ["ReplicaFailed", "StartFailed"])
+def test_a_failed_start_is_one_finding_with_its_cause(reason: str) -> None:
+    conditions = [objects.condition("Degraded", "True", reason)]
+    view = view_of(
+        objects.llm_service(phase="Degraded", conditions=conditions, lastFailure={"message": "q9"})
+    )
+    found = Explanation(service=view, now=datetime.now(UTC), target=replace(DEFAULT, local=True))
+    assert [line for line in draw_explanation(found, width=80) if "✖" in line] == ["✖ EngineFailed"]
+    assert [each["reason"] for each in json_of(found)["problems"]] == [reason, "EngineFailed"]

@@ -31,7 +31,7 @@ from noctaya_cli.planner.target import Target
 from noctaya_cli.text.sizes import GIB, size_text
 from noctaya_cli.text.words import counted, listed
 from noctaya_cli.validation import validate
-from noctaya_cli.views.service_advice import advice_on
+from noctaya_cli.views.service_advice import advice_on, local_findings
 
 SOURCE_WAIT: Final = 10.0
 """Seconds for the sources of the models that are not downloaded to list their files."""
@@ -214,7 +214,7 @@ def _check_run(control: LocalControl) -> Iterator[Finding]:
         remedy = "Remove the cause and save the models file again, or restart the run."
         yield problem("run", f"{name} is left out: {' '.join(reason.split())}", remedy=remedy)
     for service in services:
-        for each in service.problems:
+        for each in local_findings(service):
             advice = advice_on(each, service, control.target)
             remedy = (
                 advice.action if advice else control.target.hint(f"Run `noctaya explain {service.name}`.")

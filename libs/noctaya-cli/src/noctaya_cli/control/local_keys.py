@@ -86,7 +86,7 @@ class LocalKeys:
     def _state_of(self, run: RunState) -> str:
         if _same(run.key_file, self._path):
             unless = "" if run.models_file else ", unless a manifest says otherwise"
-            return f"asks for these keys now{unless}"
+            return f"accepts only the keys that are in the key file now{unless}"
         if run.key_file:
             return f"has other keys, in {run.key_file}"
         if self._is_behind(run) and not (self.required or self._has_named_file):

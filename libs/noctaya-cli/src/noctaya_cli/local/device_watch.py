@@ -38,7 +38,7 @@ STEP: Final = GIB
 
 
 class DeviceWatch:
-    """Plans the given models anew when accelerators or engines have changed. A model that runs keeps its plan.
+    """Plans the given models anew for other accelerators or engines. A model that runs keeps its plan.
 
     `recounted` is called with the run's options after `rotation` has got further accelerators.
     """

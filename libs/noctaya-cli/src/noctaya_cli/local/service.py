@@ -71,7 +71,7 @@ class LocalService:
         self._directory = machine.directory
         self._timelines, self._usage = timelines, usage
         self._rotation = rotation
-        self._opened = False
+        self._opened = self._closing = False
         self._routed = False
         self._woken = asyncio.Event()
         self._status: ServiceStatus | None = None
@@ -245,7 +245,7 @@ class LocalService:
         """Drain and end all replicas; call it when nothing scales them any more."""
         if self._opened:
             self._timelines.end(self.plan.name, time.monotonic())
-        self._opened = False
+        self._opened, self._closing = False, True
         if self._claim is not None:
             self._claim.retire()
         if not self._gateway.stopping:
@@ -420,7 +420,8 @@ class LocalService:
             self._claim.on_standby = self._watch.is_asleep
             self._claim.stalled = (trouble := self._trouble()) is not None and trouble.stalls
         phase, reason = self._current_phase()
-        if phase is not self._phase and not self._gateway.stopping:
+        # A service that closes is not asleep: its engine may still run, and no request would wake it.
+        if phase is not self._phase and not (self._closing or self._gateway.stopping):
             self._phase = phase
             self._emit(EventKind.PHASE, phase=phase, reason=reason)
 

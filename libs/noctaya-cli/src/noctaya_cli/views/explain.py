@@ -21,7 +21,7 @@ from noctaya_cli.views.gateway_view import GatewayView
 from noctaya_cli.views.hint import DEFAULT, Target
 from noctaya_cli.views.memory import RAM
 from noctaya_cli.views.next_sleep import next_sleep, sleep_sentence
-from noctaya_cli.views.service_advice import advice_on
+from noctaya_cli.views.service_advice import advice_on, local_findings
 from noctaya_cli.views.service_view import Problem, ServiceView
 from noctaya_cli.views.state import State
 from noctaya_cli.views.status import service_json
@@ -230,7 +230,7 @@ def _problems(found: Explanation, *, width: int) -> Iterator[str]:
         yield "Nothing has failed, but it can't start while the other model is kept awake."
     elif not service.problems:
         yield "Nothing is wrong."
-    for each in service.problems:
+    for each in local_findings(service) if found.target.local else service.problems:
         elapsed = _age_of(each.since, found.now)
         since = each.since and (f"{elapsed} ago" if each is service.failure else f"for {elapsed}")
         # Only a cluster has conditions that the user can look up.

@@ -5,8 +5,10 @@ from __future__ import annotations
 import re
 from typing import Final
 
+from noctaya_api.conditions import ObservationReason
+
 from noctaya_cli.views.hint import Target
-from noctaya_cli.views.remedies import LOCAL_REMEDIES, Remedy, remedy
+from noctaya_cli.views.remedies import LOCAL_REMEDIES, REPLICA_FAILED, Remedy, remedy
 from noctaya_cli.views.service_view import ENGINE_FAILED, Problem, ServiceView
 
 _COMMAND: Final = re.compile(r"`((?:kubectl|noctaya) [^`]*\bSERVICE\b[^`]*)`")
@@ -16,6 +18,12 @@ def advice_for(action: str, *, namespace: str, name: str) -> str:
     """The action with the service's name. Its commands work as they stand: they name the namespace."""
     complete = _COMMAND.sub(rf"`\1 -n {namespace}`", action)
     return complete.replace("SERVICE", name)
+
+
+def local_findings(service: ServiceView) -> tuple[Problem, ...]:
+    """List a local service's problems for people. The engine's own error stands for the failed start."""
+    effects = {REPLICA_FAILED, ObservationReason.START_FAILED} if service.failure else set[str]()
+    return tuple(each for each in service.problems if each.reason not in effects)
 
 
 def advice_on(problem: Problem, service: ServiceView, target: Target) -> Remedy | None:

@@ -78,6 +78,7 @@ _FIRST_BUILDS: Final = {
 }
 """Rounded up, for a build whose flags are unknown. If its number is unknown too, it counts as recent."""
 _EVERY_LAYER: Final = 999
+_WHERE: Final = "after `--` or in the model's `args`"
 _PROMPT_CACHE_MIB: Final = 512
 """The most that the estimate, and so a Pod's memory, includes."""
 _DEFAULT_PROMPT_CACHE_MIB: Final = 8192
@@ -174,7 +175,7 @@ def _launch(model: Model, choice: Choice, line: CommandLine, path: FilePath) -> 
         args += line.default(_PROMPT_CACHE, prompts)
     notes = job.notes
     if model.sees_images and not sees and not line.has(_NO_PROJECTOR):
-        notes += ("it reads no images, since llama.cpp needs a projector file for them; pass --mmproj",)
+        notes += (f"it reads no images, since llama.cpp needs a projector file; pass --mmproj FILE {_WHERE}",)
     return Launch(args=args, features=job.features + ("images",) * sees, notes=notes)
 
 
@@ -259,7 +260,9 @@ def _chat(model: Model, choice: Choice, line: CommandLine) -> Launch:
     args = () if _has_option(choice.build, _FIT_CONTEXT) else line.default(_JINJA)
     if any(map(line.has, (*_TEMPLATES, Option("--no-jinja")))):
         return Launch(args=args)
-    notes = template_notes(model, "pass --chat-template-file")
+    notes = template_notes(
+        model, f"name a Jinja template with tools by `--chat-template-file FILE`, {_WHERE}"
+    )
     return Launch(args=args, features=template_features(model), notes=notes)
 
 

@@ -19,7 +19,6 @@ SENTENCES = {
     EventKind.SCALER_LOST: "can't see its requests, so it may wake late: {reason}",
     EventKind.ADDRESS: "all models at {url}",
     EventKind.SERVICE_STARTED: "serving {model} at {url}",
-    EventKind.SERVICE_STOPPED: "stopped",
     EventKind.NOTE: "note: {text}",
     EventKind.WARNING: "warning: {text}",
     EventKind.GATEWAY_EXITED: "the process that takes requests ended ({reason}), and starts again",
