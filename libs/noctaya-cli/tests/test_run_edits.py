@@ -66,6 +66,7 @@ async def test_one_service_becomes_two_and_one_again_while_its_stream_goes_on(
     assert pid_of(await ask(client, url, "one", authorization=f"Bearer {KEY}")) == engine
     assert (await ask(client, url, "one")).status_code == 401
     await eventually(lambda: of(run, "service_stopped", "two"))
+    assert of(run, "phase", "two")[-1]["phase"] == "Ready", "a service that closes is not asleep"
     assert len(of(run, "process_started", "one")) == len(run.events("gateway_started")) == 1
     async with asyncio.timeout(60):
         while (await client.get(url.replace("/v1", "/noctaya/services"))).text.count('"name"') > 1:

@@ -167,12 +167,14 @@ async def test_a_tool_that_hangs_delays_only_one_start(begin: Begin, monkeypatch
 async def test_a_start_takes_the_program_that_has_replaced_its_engine(host: Host, begin: Begin) -> None:
     host.write("a.gguf", CHAT)
     llama(host)
-    run, rotation = await begin("models: {a: a.gguf}")
+    run, rotation = await begin("models: {a: a.gguf, b: a.gguf}")
+    rotation.replicas = {"b": Vendor.CPU}
     for old, new in (("llama-server", "llama"), ("llama", "llama-server")):
         (host.folder / "bin" / old).unlink()
         llama(host, name=new)
         await rotation.start("a")
         assert os.path.basename(run["a"].container.command[0]) == new  # noqa: PTH119
+        rotation.replicas = {}
     await rotation.start("a")
     assert len(run.applied_at) == 2
 

@@ -130,7 +130,9 @@ class DeviceWatch:
 
         def accepts(options: RunOptions, before: Sequence[ServicePlan], after: Sequence[ServicePlan]) -> bool:
             # A model may have started during the planning. Its next start will bring the new plan.
-            engines, now = {plan.name: plan.engine for plan in before}, self._rotation.running()
+            # A model whose program has been replaced can't keep its plan, and restarts as after an edit.
+            engines = {plan.name: plan.engine for plan in before}
+            now = [name for name in self._rotation.running() if not self._has_other_engine([name])]
             if any(plan.name in now and plan.engine != engines.get(plan.name) for plan in after):
                 return False
             if counted and self._uses_accelerators():
