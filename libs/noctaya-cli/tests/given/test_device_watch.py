@@ -173,7 +173,7 @@ async def test_a_start_takes_the_program_that_has_replaced_its_engine(host: Host
         (host.folder / "bin" / old).unlink()
         llama(host, name=new)
         await rotation.start("a")
-        assert os.path.basename(run["a"].container.command[0]) == new  # noqa: PTH119
+        assert run["a"].container.command[0] == new
         rotation.replicas = {}
     await rotation.start("a")
     assert len(run.applied_at) == 2
