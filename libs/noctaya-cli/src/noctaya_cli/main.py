@@ -55,7 +55,12 @@ def noctaya(
     open_standard_streams()
 
 
-_PARSERS = {run: run.RunCommand, add: run.RunCommand, service: service.ServiceCommand}
+_PARSERS = {
+    run: run.RunCommand,
+    add: run.RunCommand,
+    deploy: deploy.DeployCommand,
+    service: service.ServiceCommand,
+}
 _OLLAMA_NAMES = {"add": "pull", "remove": "rm", "list": "ls"}
 _MODULES = (add, run, deploy, listing, remove, service, cache, validate, status, explain, logs, doctor)
 for _module in (*_MODULES, top, usage, ui, override, check_standby):

@@ -59,7 +59,7 @@ def test_no_line_is_wider_than_the_terminal() -> None:
 def test_an_activation_that_goes_on_is_measured_until_now() -> None:
     going_on = picture(outcome="InProgress", ready=None, requested="2026-11-30T09:59:30Z", message="no room")
     lines = list(draw_text(going_on, width=80))
-    assert lines[0] == "models/chat: cold start going on for 30.00 s, 30s ago"
+    assert lines[0] == "models/chat: cold start going on for 30.00 s"
     assert lines[-1] == "  cause: no room"
     assert not going_on.finished
 
@@ -71,7 +71,7 @@ def test_the_phase_that_goes_on_is_drawn_until_now_and_is_the_longest() -> None:
     )
     waterfall = waterfall_of(stuck, service="a/b", now=NOW)
     assert list(draw_text(waterfall, width=60)) == [
-        "a/b: cold start going on for 30.00 s, 30s ago",
+        "a/b: cold start going on for 30.00 s",
         "  autoscaling █▏                                    1.00 s",
         "  scheduling   █▏                                   1.00 s",
         "  on the node   ░░░░░░░░░░░░░░░░░░░░░░░░░░░░░░░░   28.00 s ←",

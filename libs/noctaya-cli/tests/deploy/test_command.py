@@ -179,6 +179,9 @@ def test_a_gateway_is_joined_by_its_own_selector_or_made_with_one(api: Store, de
     [
         (["--accelerator-memory=24"], {}, "give a unit"),
         (["--engine=vlm"], {}, "vllm, sglang"),
+        (["--context-length=4q"], {}, "such as 32768 or 32k"),
+        (["--cache-type-k", "q8_0"], {}, "engine go after --"),
+        (["--sleep-after=5m"], {}, "`sleepAfter` in a models file"),
         (["--name=8b"], {}, "begin with a letter"),
         (["hf://a/second"], {}, "one model at a time"),
         ([], {"HF_ENDPOINT": f"https://user:{TOKEN}@mirror.invalid"}, "without a user"),
@@ -189,7 +192,7 @@ def test_wrong_usage_is_named(deploy: Deploy, words: list[str], variables: dict[
     assert (done.exit_code, said in " ".join(done.stderr.split())) == (2, True), done.stderr
 
 
-def followed(*statuses: Object, timeout: float = 1000) -> list[str]:
+def followed(*statuses: Object, timeout: float = 1000, interval: float = 0) -> list[str]:
     """The lines for a service that has these statuses, ten seconds each; the last one stays."""
     pending, time = list(statuses), [0.0]
     ticks = count(10, 10)
@@ -205,7 +208,12 @@ def followed(*statuses: Object, timeout: float = 1000) -> list[str]:
 
     lines = []
     for _, line in follow_all(
-        {"chat": follow(read, timeout=timeout, clock=lambda: time[0], pause=pause)}, pause
+        {
+            "chat": follow(
+                read, timeout=timeout, clock=lambda: time[0], pause=pause, download_interval=interval
+            )
+        },
+        pause,
     ):
         if isinstance(line, Exception):
             raise line
@@ -242,3 +250,14 @@ def test_following_shows_the_download_and_outlasts_a_short_failure() -> None:
         followed(running, UNREACHABLE)
     with pytest.raises(WaitTimeout, match="keeps trying: downloading 25%"):
         followed(running, timeout=60)
+
+
+def test_progress_is_spaced_out_but_other_news_is_not() -> None:
+    steps = [{"prewarm": {"bytesTotal": 100, "bytesDone": done}} for done in (1, 2, 3)]
+    lines = followed(*steps, {"prewarm": {"state": "Complete"}}, READY, interval=15)
+    assert [line.split()[1] for line in lines] == ["1%", "3%", "and"]
+
+
+def test_the_context_is_written_as_in_a_models_file(deploy: Deploy) -> None:
+    assert "4,096 tokens, as asked" in deploy("--context-length=4k").stdout
+    assert "give --context-length 4k" in deploy("--context=4k").stderr

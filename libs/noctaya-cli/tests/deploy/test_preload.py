@@ -67,3 +67,9 @@ def test_ctrl_c_ends_only_its_own_pin(api: Store, deploy: Deploy, monkeypatch: p
     annotations[ANNOTATION_KEEP] = "asleep"
     assert "is not preloaded" in deploy("--preload").stdout
     assert annotations[ANNOTATION_KEEP] == "asleep"
+
+
+def test_progress_has_the_words_of_status(api: Store, deploy: Deploy) -> None:
+    assert deploy().exit_code == 0
+    api.edit(SERVICE, {"status": {"phase": "Loading"}})
+    assert deploy("--preload", "--timeout=1ms").stdout.endswith(" s  starting\n")

@@ -7,13 +7,14 @@ import time
 import pytest
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_cli.commands import output
+from noctaya_cli.deploy import lookup
 from noctaya_cli.deploy.ownership import ANNOTATION, digest_of
 from noctaya_cli.planner.arguments import merged
 from noctaya_cli.planner.spec import ModelSpec
 from typer.testing import Result
 
 from .conftest import TOKEN, Deploy
-from .samples import NAMES, TOOLS, Object, gpu_node
+from .samples import NAMES, TOOLS, Object, gguf, gpu_node, node
 from .store import GATEWAYS, NODES, SECRET, SECRETS, SERVICE, Store
 from .test_standby import shared_node
 
@@ -220,3 +221,45 @@ def test_an_older_gateway_that_selects_every_service_keeps_it(api: Store, deploy
     done = deploy("--gateway=newer")
     assert "not behind the LLMGateway newer: the older models" in done.stdout
     assert f"is at {SHARED_URL}" in done.stdout
+
+
+@pytest.fixture
+def on_cpus(api: Store, deploy: Deploy, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Deploy a GGUF model on a cluster without accelerators."""
+    monkeypatch.setattr(lookup, "inspect_model", lambda *_args, **_options: gguf())
+    api.collections[NODES] = [node()]
+    assert deploy().exit_code == 0
+
+
+@pytest.mark.usefixtures("on_cpus")
+@pytest.mark.parametrize(
+    ("option", "moves"),
+    [("--context-length=2048", False), ("--accelerators=1", True), ("--image=example.com/cuda:1", True)],
+)
+def test_a_model_leaves_the_cpus_for_a_new_gpu_only_if_asked(
+    api: Store, deploy: Deploy, option: str, *, moves: bool
+) -> None:
+    api.collections[NODES].append(gpu_node())
+    said = deploy(option).stdout
+    assert (api.objects[SERVICE]["spec"]["runtime"]["name"] != "llamacpp-cpu") == moves
+    assert ("can no longer run on node cpu" in said) == moves
+    assert ("`noctaya remove" in said) != moves
+    assert "no accelerator is usable" not in said
+
+
+@pytest.mark.usefixtures("on_cpus")
+def test_a_gguf_model_without_a_gpu_is_not_sent_to_gguf(deploy: Deploy) -> None:
+    assert "on CPUs: the same command without --accelerators\n" in deploy("--accelerators=1").stderr
+
+
+def test_a_dry_run_says_that_the_service_exists(deploy: Deploy) -> None:
+    assert "exists" not in deploy("--dry-run").stderr
+    deploy()
+    assert "exists, but these manifests are for a new one" in deploy("--dry-run").stderr
+
+
+def test_a_dropped_image_that_stays_is_not_called_chosen_anew(deploy: Deploy) -> None:
+    deploy("--image=example.com/vllm:1")
+    done = deploy("--yes")
+    assert "keeps that image" in done.stderr
+    assert "its settings stay as they are" in done.stdout

@@ -204,4 +204,4 @@ def test_an_edited_model_leaves_its_weights_only_if_it_must(
 @pytest.mark.parametrize("options", [(), ("--image=example.org/own:1",)])
 def test_an_image_that_delays_each_turn_gets_a_note(apply: Deploy, options: tuple[str, ...]) -> None:
     said = apply("models: {chat: hf://org/gguf}", *options).stdout
-    assert ("each stop holds the accelerator for 300 s" in said) == bool(options)
+    assert ("always takes 300 s to stop" in said) == bool(options)

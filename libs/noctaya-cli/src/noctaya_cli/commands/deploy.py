@@ -8,6 +8,7 @@ import os
 import re
 import sys
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Final
@@ -15,9 +16,11 @@ from urllib.parse import urlsplit
 
 import typer
 
-from noctaya_cli.cluster.access import NoCluster, connect
+from noctaya_cli.cluster.access import Cluster, ClusterError, NoCluster, connect
 from noctaya_cli.commands.options import Context, Kubeconfig, Namespace, named, parse_seconds
 from noctaya_cli.commands.output import complain, confirm, exit_on_error, show
+from noctaya_cli.commands.run import RunCommand
+from noctaya_cli.text.amounts import tokens_of
 from noctaya_cli.views.hint import Target
 from noctaya_cli.views.naming import namespace_name
 
@@ -31,6 +34,26 @@ _LONGEST_STANDBY: Final = 8760 * 3600
 _PUBLIC_HUB: Final = "https://huggingface.co"
 _ENDPOINT: Final = re.compile(r"https?://[^/?#@\s]+(/[^?#@\s]*)?")
 _SERVICE_NAME: Final = re.compile(r"[a-z]([-a-z0-9]{0,52}[a-z0-9])?")
+
+
+class DeployCommand(RunCommand):
+    """Says where an unknown option belongs."""
+
+    def advice(self, option: str) -> str:
+        """Point to the models file for the option that `run` and `add` have and `deploy` lacks."""
+        if option == "--sleep-after":
+            return "Set `sleepAfter` in a models file, and deploy that file."
+        return "Options for the model's engine go after --, or into `args` in a models file."
+
+
+def _context_length(text: str) -> int:
+    with suppress(ValueError):
+        if 1 <= int(text) <= 1 << 30:
+            return int(text)
+    try:
+        return 0 if text.lower() == "auto" else tokens_of(text)
+    except ValueError as error:
+        raise typer.BadParameter(str(error)) from error
 
 
 def _object_name(flag: str, text: str) -> typer.models.OptionInfo:
@@ -66,7 +89,12 @@ def deploy(  # noqa: PLR0917 - typer turns parameters into options
     ] = "",
     context_length: Annotated[
         int | None,
-        typer.Option("--context-length", min=1, max=1 << 30, metavar="TOKENS", help="Context to serve."),
+        typer.Option(
+            "--context-length",
+            parser=_context_length,
+            metavar="TOKENS",
+            help="Context to serve, such as 32k.",
+        ),
     ] = None,
     storage_class: Annotated[
         str | None, _object_name("--storage-class", "StorageClass of the cache.")
@@ -172,7 +200,7 @@ def deploy(  # noqa: PLR0917 - typer turns parameters into options
                 print_manifests = partial(command.print_manifests, spec)
                 apply = partial(command.deploy, spec)
             try:
-                cluster = connect(kubeconfig, context)
+                cluster = _connect(kubeconfig, context)
             except NoCluster as error:
                 if not dry_run or kubeconfig or keep:
                     raise
@@ -192,6 +220,16 @@ def deploy(  # noqa: PLR0917 - typer turns parameters into options
         except following.WaitTimeout as error:
             complain(str(error))
             raise typer.Exit(TIMED_OUT) from error
+
+
+def _connect(kubeconfig: Path | None, context: str | None) -> Cluster:
+    """Connect, and name the right option if `--context` looks like that of `noctaya add`."""
+    try:
+        return connect(kubeconfig, context)
+    except ClusterError as error:
+        if isinstance(error, NoCluster) or not re.fullmatch(r"\d+[kKmM]?", context or ""):
+            raise
+        raise ClusterError(f"{error}; for the model's context, give --context-length {context}") from error
 
 
 def _approve(drops: list[str], *, keep: bool, yes: bool) -> None:

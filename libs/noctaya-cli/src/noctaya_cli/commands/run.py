@@ -32,6 +32,10 @@ Arguments = Annotated[
 class RunCommand(TyperCommand):
     """Keeps the words after `--` apart, which the parser would add to the positional arguments."""
 
+    def advice(self, _option: str) -> str:
+        """Say what to do with an unknown option."""
+        return f"Options for a model's engine go after --. {PER_MODEL}"
+
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         """Where no argument comes before `--`, it only ends the options, as usual."""
         own = args[: args.index("--")] if "--" in args else args
@@ -40,7 +44,7 @@ class RunCommand(TyperCommand):
         except Exception as error:
             # typer doesn't export the class of the error for an unknown option.
             if hasattr(error, "possibilities") and hasattr(error, "format_message"):
-                ctx.fail(f"{error.format_message()}\nOptions for a model's engine go after --. {PER_MODEL}")
+                ctx.fail(f"{error.format_message()}\n{self.advice(getattr(error, 'option_name', ''))}")
             raise
         if files and "--" in args:
             ctx.meta[ENGINE_ARGUMENTS], args = args[len(own) + 1 :], own

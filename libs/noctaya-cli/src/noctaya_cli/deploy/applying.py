@@ -145,7 +145,7 @@ def apply_plan(
     for obj in created:
         report(f"created {obj['kind']} {obj['metadata']['name']}")
     if patch:
-        report(f"updated LLMService {spec.name}: {', '.join(changed) or 'no field differs'}")
+        report(f"updated LLMService {spec.name}: {', '.join(changed) or 'its settings stay as they are'}")
         cache, planned = service["spec"].get("cache") or {}, model.manifest["spec"]["cache"]
         if unmet := [f"{name} {value}" for name, value in planned.items() if cache.get(name) != value]:
             report(f"note: an existing cache can't be changed, so it does not get {' and '.join(unmet)}")

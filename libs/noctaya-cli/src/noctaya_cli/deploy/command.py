@@ -12,7 +12,14 @@ from noctaya_api.manifests import printable
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
 
-from noctaya_cli.cluster.access import WRITE_ATTEMPTS, Cluster, Outdated, gateways_path, service_path
+from noctaya_cli.cluster.access import (
+    WRITE_ATTEMPTS,
+    Cluster,
+    ClusterError,
+    Outdated,
+    gateways_path,
+    service_path,
+)
 from noctaya_cli.deploy.applying import apply_plan, is_deployed, lacks_token
 from noctaya_cli.deploy.following import WaitTimeout, follow, follow_all, preload, usage
 from noctaya_cli.deploy.gateways import (
@@ -60,6 +67,7 @@ def print_manifests(spec: ModelSpec, target: Target, cluster: Cluster | None, *,
         *explanation(model),
         *(f"note: {each}" for each in target.missing),
         *token_notes(model.spec),
+        *(_existing_notes(cluster, namespace, spec.name) if cluster and not keep else ()),
     ):
         print(printable(line), file=sys.stderr)
     earlier = [essentials(gateway)] if gateway and is_ours(gateway) else []
@@ -121,18 +129,17 @@ def await_services(
             clock=time.monotonic,
             pause=time.sleep,
             gateway_of=lambda service: final_gateway(cluster, service, gateway)[0],
+            download_interval=LOG_SECONDS,
         )
         for name in services
     }
-    begun, logged, errors = time.monotonic(), dict.fromkeys(services, -LOG_SECONDS), {}
+    begun, errors = time.monotonic(), {}
     for name, line in follow_all(followers, time.sleep):
         if isinstance(line, Exception):
             errors[name] = line
             continue
-        elapsed, downloads = time.monotonic() - begun, line.startswith("downloading")
-        if not downloads or elapsed - logged[name] >= LOG_SECONDS:
-            logged[name] = elapsed if downloads else -LOG_SECONDS
-            tell(cluster, f"{elapsed:5.0f} s  {f'{name}: ' if len(services) > 1 else ''}{line}")
+        elapsed = time.monotonic() - begun
+        tell(cluster, f"{elapsed:5.0f} s  {f'{name}: ' if len(services) > 1 else ''}{line}")
     for name in (each for each in preloads if each not in errors):
         try:
             preload(
@@ -175,6 +182,16 @@ def token_notes(spec: ModelSpec) -> Iterator[str]:
         command = f"kubectl create secret generic {token_secret_name(spec.name)}{where}"
         command += " --from-literal=token=TOKEN"
         yield f"note: the model needs your token, which is not printed; store it with `{command}`"
+
+
+def _existing_notes(cluster: Cluster, namespace: str, name: str) -> Iterator[str]:
+    """Tell the user of a dry run if the service exists, since the manifests are those of a new service."""
+    with suppress(ClusterError):  # a dry run needs no right to read services
+        if find(cluster, service_path(namespace, name)):
+            yield (
+                f"note: the LLMService {name} exists, but these manifests are for a new one; "
+                "with --keep, a dry run starts from the existing service"
+            )
 
 
 def earlier_runtime(model: PlannedModel) -> list[Object]:

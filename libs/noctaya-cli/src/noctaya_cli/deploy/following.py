@@ -55,18 +55,22 @@ def follow(
     clock: Callable[[], float],
     pause: Callable[[float], None],
     gateway_of: Callable[[Object], str] = lambda service: view_of(service).gateway,
+    download_interval: float = 0.0,
 ) -> Iterator[str]:
     """A line whenever the service's state changes, until it is ready behind `gateway_of(service)`.
 
-    An empty line ends each look at the service; the caller pauses then. Raises OptionError and WaitTimeout.
+    An empty line ends each look at the service; the caller pauses then. Lines of a download's progress are
+    at least `download_interval` seconds apart. Raises OptionError and WaitTimeout.
     """
-    begun = healthy_at = clock()
+    begun = healthy_at = quiet_until = clock()
     shown = ""
     while True:
         view = view_of(service := read_patiently(read, clock, pause))
         if not (line := _move(view, gateway_of(service)) if is_ready(service) else _progress(view)):
             return
-        if line != shown:
+        downloads = line == _download_text(view.prewarm)
+        if line != shown and not (downloads and clock() < quiet_until):
+            quiet_until = clock() + (download_interval if downloads else 0)
             yield (shown := line)
         problem = view.problem
         if problem is None or (
@@ -188,11 +192,17 @@ def _progress(view: ServiceView) -> str:
         return f"{problem.reason}: {problem.message}"
     if prewarm.get("state") == "Complete":
         return "downloaded and verified; waiting for the gateway and KEDA"
-    if total := value_at(prewarm, "bytesTotal", 0):
-        done, rate = value_at(prewarm, "bytesDone", 0), value_at(prewarm, "bytesPerSecond", 0)
-        pace = f", {size_text(rate)}/s, {age(value_at(prewarm, 'etaSeconds', 0))} left" if rate else ""
-        return f"downloading {100 * done // total}% of {size_text(total)}{pace}"
-    return ": ".join(filter(None, ("waiting for the download to start", str(prewarm.get("message") or ""))))
+    waiting = ("waiting for the download to start", str(prewarm.get("message") or ""))
+    return _download_text(prewarm) or ": ".join(filter(None, waiting))
+
+
+def _download_text(prewarm: Mapping[str, object]) -> str:
+    """Say how far a download is; empty before its size is known."""
+    if not (total := value_at(prewarm, "bytesTotal", 0)):
+        return ""
+    done, rate = value_at(prewarm, "bytesDone", 0), value_at(prewarm, "bytesPerSecond", 0)
+    pace = f", {size_text(rate)}/s, {age(value_at(prewarm, 'etaSeconds', 0))} left" if rate else ""
+    return f"downloading {100 * done // total}% of {size_text(total)}{pace}"
 
 
 def _true_conditions(service: Object) -> set[object]:
@@ -260,7 +270,7 @@ def _await_start(
             healthy_at = now
         elif now - healthy_at >= FAILURE_GRACE:
             raise failure(view, problem)
-        if (line := str(view.turn.get("message") or view.phase)) != shown:
+        if (line := str(view.turn.get("message") or view.state)) != shown:
             say(f"{now - begun:5.0f} s  {(shown := line)}")
         if now - begun >= timeout:
             raise WaitTimeout(f"{view.name} has not started after {age(timeout)}; last seen: {line}")

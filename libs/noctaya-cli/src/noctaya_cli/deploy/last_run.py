@@ -110,7 +110,7 @@ def dropped(last: LastRun, spec: ModelSpec, planned: Object, namespace: str) -> 
         url = names.endpoint_url(gateway, namespace)
         yield f"--gateway {gateway}: the service leaves that gateway, and {url} will answer 404 for it"
     unchanged = {} if last.exact else _choices(planned)
-    for option, consequence in _CONSEQUENCES.items():
+    for option, consequence in (_CONSEQUENCES | _without_effect(last.fields, planned)).items():
         if option in before and option not in now and before[option] != unchanged.get(option):
             value = size_text(before[option]) if option == "accelerator_memory" else before[option]
             yield f"--{option.replace('_', '-')} {value}: {consequence}"
@@ -122,6 +122,18 @@ def dropped(last: LastRun, spec: ModelSpec, planned: Object, namespace: str) -> 
     if lost:
         words = [word for flag in lost for word in flag.masked().words]
         yield f"the engine's arguments {shlex.join(words)}"
+
+
+def _without_effect(before: Object, planned: Object) -> dict[str, str]:
+    """Say of the options whose outcome is chosen again that nothing changes."""
+    old, new, texts = _choices(before), _choices(planned), dict[str, str]()
+    if old["runtime"] == new["runtime"]:
+        text = f"the model stays on the runtime {new['runtime']}, so nothing changes"
+        texts |= dict.fromkeys(("engine", "runtime", "toleration", "runtime_class"), text)
+        texts["image"] = f"the runtime {new['runtime']} keeps that image; to change it, give another --image"
+    if old["accelerators"] == new["accelerators"]:
+        texts["accelerators"] = "the number of accelerators stays the same"
+    return texts
 
 
 def _choices(service: Object) -> dict[str, Any]:

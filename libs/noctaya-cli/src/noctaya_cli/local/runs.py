@@ -118,6 +118,8 @@ class RunState(_Document):
     """The absolute path of the keys that are in force for all its models, if any."""
     left_out: dict[str, str] = {}
     """Why each model can't be had. One that is among `services` may go on serving as before its edit."""
+    pending: tuple[str, ...] = ()
+    """The models of `left_out` whose sources have not answered yet."""
     edit_refusal: str = ""
     """Why the last edit changed nothing; empty if it was applied."""
     edit_time: int | None = None

@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
-from noctaya_api._shared.engine.description import Model
+from noctaya_api._shared.engine.description import Format, Model
 from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api._shared.standby.plan import MAX_MEMORY_SHARE, memory_flag
 from noctaya_api.engine.families import FAMILIES
@@ -18,9 +18,9 @@ from noctaya_cli.models.nodes import Pool, vendor_of
 from noctaya_cli.models.on_disk.ollama_links import parse_lines
 from noctaya_cli.models.refusal import Cause, Refusal, smaller_quantisation
 from noctaya_cli.planner.arguments import check_arguments, divide_arguments
-from noctaya_cli.planner.engines import find_engines, nodes_left, taint_advice
+from noctaya_cli.planner.engines import find_engines, nodes_left, suits_options, taint_advice
 from noctaya_cli.planner.families import either
-from noctaya_cli.planner.notes import hardware_text
+from noctaya_cli.planner.notes import STAYS_ON_CPUS, hardware_text
 from noctaya_cli.planner.placement import Placement, place, placements, room_order
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.standby import awake_share
@@ -107,7 +107,12 @@ def _best_on_cluster(
         for each in candidates
         if not 0 < each.device_memory < spec.memory and not nodes_left(each.engine, former, target)
     ]
-    if (best := _best(staying, list(models)) or _best(candidates, list(models))) is None:
+    best = (
+        _best(staying, list(models))
+        or _staying_on_cpus(spec, models, engines, target, former)
+        or _best(candidates, list(models))
+    )
+    if best is None:
         raise OptionError(_refusal(spec, models, target, engines, candidates))
     if 0 < (room := best.device_memory if best.count else best.pool.memory) < spec.memory:
         where = "an accelerator" if best.count else "the largest node"
@@ -115,6 +120,21 @@ def _best_on_cluster(
     better = () if best.is_roomy else _with_room(best, models, engines, target)
     warnings = (*best.fit.warnings, *(f"with more room: {each}" for each in better))
     return replace(best, result=replace(best.fit, warnings=warnings))
+
+
+def _staying_on_cpus(
+    spec: ModelSpec, models: Mapping[Family, Model], engines: Sequence[Engine], target: Target, former: str
+) -> Placement | None:
+    """Keep a model on CPUs when accelerators have come, unless its options ask for something else."""
+    before = target.engine(former)
+    if before is None or before.resource or not any(each.resource for each in engines):
+        return None
+    wants_accelerator = spec.accelerator_memory or spec.standby or any(_devices_in_arguments(spec, engines))
+    if wants_accelerator or spec.accelerators is not None or not suits_options(before, spec):
+        return None
+    on_cpus = [each for each in engines if not each.resource and each.family is before.family]
+    best = _best(placements(spec, models, on_cpus, target), list(models))
+    return replace(best, notes=(*best.notes, STAYS_ON_CPUS)) if best else None
 
 
 def _best(candidates: Iterable[Placement], families: Sequence[Family]) -> Placement | None:
@@ -259,7 +279,16 @@ def _nowhere(
         yield from taint_advice(spec, target)
         yield f"a runtime for these nodes would work: adapt one of {shipped('examples')} and apply it"
         return
-    yield f"  needs      {size_text(next(iter(models.values())).weights)} for its weights alone"
+    model = next(iter(models.values()))
+    yield f"  needs      {size_text(model.weights)} for its weights alone"
     yield "what would work:"
-    yield "  on CPUs, this model as GGUF: hf://ORG/NAME-GGUF:Q4_K_M"
+    asked = {
+        "--accelerators": spec.accelerators,
+        "--runtime": spec.runtime,
+        spec.option("engine"): spec.engine,
+    }
+    if model.format is not Format.GGUF:
+        yield "  on CPUs, this model as GGUF: hf://ORG/NAME-GGUF:Q4_K_M"
+    elif options := [name for name, value in asked.items() if value and value is not Family.LLAMACPP]:
+        yield f"  on CPUs: the same command without {' and '.join(options)}"
     yield f"  if an autoscaler adds nodes with accelerators: {_MEMORY_OPTION}"

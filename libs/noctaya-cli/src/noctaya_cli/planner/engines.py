@@ -141,15 +141,19 @@ def _named_engine(spec: ModelSpec, target: Target, families: Sequence[Family]) -
     return engine
 
 
+def suits_options(engine: Engine, spec: ModelSpec) -> bool:
+    """Tell whether a runtime has the image, the tolerations and the runtime class that were asked for."""
+    return spec.image in {"", engine.runtime.spec.container.image} and meets_options(engine.runtime, spec)
+
+
 def _is_reusable(engine: Engine, spec: ModelSpec) -> bool:
     """Tell whether a runtime suits the options, and starts its family's program on any service's model."""
     runtime, container = engine.runtime, engine.runtime.spec.container
     conditions = runtime.status.conditions if runtime.status else ()
     is_suitable = (
-        spec.image in {"", container.image}
+        suits_options(engine, spec)
         and engine.takes_flags
         and not any(each.status is ConditionStatus.FALSE for each in conditions)
-        and meets_options(runtime, spec)
         and not _lacking_variables(runtime, spec)
         and (runtime.metadata.labels or {}).get(ENV_LABEL) in {None, short_digest(spec.env, 16)}
     )

@@ -25,6 +25,11 @@ _PURPOSES: Final[Mapping[Task | None, str]] = {
     Task.RERANK: "reranking",
     Task.TRANSCRIBE: "transcription",
 }
+STAYS_ON_CPUS: Final = note(
+    "stays",
+    "the model stays on CPUs, since its weights may be on a node without an accelerator; "
+    "to move it to an accelerator, delete it with `noctaya remove` and deploy it again",
+)
 
 
 def machine_notes(placement: Placement, launch: Launch, target: Target) -> Iterator[Note]:
@@ -169,7 +174,8 @@ def _cluster_choices(placement: Placement, launch: Launch, fields: Object) -> di
     hardware = hardware_text(placement)
     if fit.layout.available:
         hardware = f"{size_text(fit.layout.available)} on {hardware}"
-    if not placement.count and spec.accelerators is None and not spec.runtime:
+    is_chosen = spec.accelerators is not None or spec.runtime or STAYS_ON_CPUS in placement.notes
+    if not (placement.count or is_chosen):
         hardware += "; no accelerator is usable"
     window, warm = scaling["scaleDownStabilization"], "" if spec.standby else scaling.get("keepWarm")
     rows = {

@@ -126,7 +126,7 @@ def _place_all(
             previous.stored.get(spec.name),
             {firsts[spec.name][1].task} if spec.from_file else shared_tasks,
         )
-        former = _runtime_of(stored) if spec.from_file else ""
+        former = _runtime_of(stored)
         try:
             best = choose_placement(spec, choices[spec.name], target, tasks=tasks, former=former)
             best = with_stated_size(best, target)
@@ -294,8 +294,9 @@ def _check_for_cluster(
     elif placement.count and not (drain.watch or drain.finish):
         yield note(
             "drain",
-            f"each stop holds the accelerator for {drain.wait} s, even when idle, while other models wait; "
-            "if the image has a shell, set the runtime's spec.lifecycle.shell: true",
+            f"this engine always takes {drain.wait} s to stop, and no other model can use its accelerator "
+            "meanwhile. To let it stop after its last answer, set spec.lifecycle.shell: true in the runtime "
+            f"{runtime.name}; that needs a shell in the image",
         )
 
 

@@ -109,7 +109,7 @@ def _device_wait(view: ServiceView) -> str:
 def _start(picture: Waterfall, meanings: Mapping[str, str]) -> dict[str, Any]:
     return {
         "id": picture.activation_id,
-        "title": f"{picture.headline}, {picture.age} ago",
+        "title": picture.summary,
         "seconds": picture.total,
         "failed": picture.failed and not picture.called_off,
         "goingOn": picture.going_on,

@@ -183,7 +183,8 @@ def _demand_line(found: Explanation) -> str:
     if found.target.local:
         return numbers.text
     total = f"{numbers.demand} at {counted(numbers.gateways, 'gateway')}"
-    rest = "; the rest is for clients that may come back" if numbers.demand > numbers.pending else ""
+    lingers = numbers.demand > numbers.pending
+    rest = "; recent requests still count, in case their clients try again" if lingers else ""
     return f"{total} ({numbers.text}{rest})" if numbers.demand or numbers.pending else total
 
 

@@ -130,7 +130,12 @@ class Waterfall:
     @property
     def title(self) -> str:
         """Whose start it is, how long it took, and when."""
-        return f"{self.service}: {self.headline}, {self.age} ago"
+        return f"{self.service}: {self.summary}"
+
+    @property
+    def summary(self) -> str:
+        """How long it took, and when. While it goes on, its length says when it began."""
+        return self.headline if self.going_on else f"{self.headline}, {self.age} ago"
 
     @property
     def going_on(self) -> bool:

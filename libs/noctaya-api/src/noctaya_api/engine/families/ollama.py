@@ -83,6 +83,7 @@ def _memory_use(model: Model, _device: Device | None, _build: Build, line: Comma
     return replace(
         ggml_memory(),
         keeps_prompts=not line.has(_PROMPT_CACHE),
+        prompt_cache=_PROMPT_CACHE_MIB << 20,
         spills=not line.value(Option("PARAMETER num_gpu")).isdigit(),
         batch=line.number(_BATCH) or (0 if model.task is Task.EMBED else 512),
         # Whether it is on by default depends on the architecture and the version.

@@ -31,7 +31,6 @@ from noctaya_cli.models.file.arguments import arguments_in, variables_in, with_h
 from noctaya_cli.models.file.editing import Editor, with_model
 from noctaya_cli.models.file.fields import Settings
 from noctaya_cli.models.file.reading import Entry, ModelsFile, path_in, too_like
-from noctaya_cli.models.lookups import PENDING
 from noctaya_cli.models.naming import distinct_label, full_name
 from noctaya_cli.models.on_disk.sources import resolve_source
 from noctaya_cli.models.weights_cache import marked_revision
@@ -229,8 +228,10 @@ def _report_runs(
         return (run.state.url or urls[0]) if all(urls) else ""
 
     def refusal(run: Run) -> str:
-        reasons = (run.state.left_out.get(plan.name, "") for plan in plans)
-        return run.state.edit_refusal or next((r for r in reasons if r and PENDING.message not in r), "")
+        reasons = (
+            run.state.left_out.get(plan.name, "") for plan in plans if plan.name not in run.state.pending
+        )
+        return run.state.edit_refusal or next(filter(None, reasons), "")
 
     known = {"", *map(refusal, earlier)}
     runs = wait_for_runs(path, lambda run: not is_behind(run) and bool(url(run) or refusal(run) not in known))

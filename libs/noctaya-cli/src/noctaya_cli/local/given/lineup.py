@@ -17,7 +17,7 @@ from noctaya_cli.models.companions import config_arguments, read_companions
 from noctaya_cli.models.contents import Contents
 from noctaya_cli.models.errors import ModelUnavailable, OptionError
 from noctaya_cli.models.file.reading import Entry, ModelsFile, read_models_file, settings_here
-from noctaya_cli.models.lookups import Lookups
+from noctaya_cli.models.lookups import PENDING, Lookups
 from noctaya_cli.models.on_disk.sources import EntryModels, Located
 from noctaya_cli.planner.manifests import hub_names, without_services
 from noctaya_cli.planner.planning import Plan
@@ -50,6 +50,8 @@ class Lineup:
     """The place and the reason of each source that names no model."""
     plan: Plan = field(default_factory=Plan)
     left_out: Mapping[str, str] = field(default_factory=dict)
+    pending: tuple[str, ...] = ()
+    """The file's models whose sources have not answered yet."""
     aliases: Targets = field(default_factory=dict)
     lookups: Lookups = field(default_factory=Lookups)
     origins: Mapping[str, tuple[str, Path]] = field(default_factory=dict)
@@ -97,8 +99,15 @@ class Lineup:
                 specs.append(replace(spec, problem=problems[model.name][1]))
             else:
                 specs.append(self._with_contents(spec, model, found))
+        pending = tuple(spec.name for spec, found in zip(specs, listings, strict=True) if found is PENDING)
         lineup = replace(
-            self, file=file, written=written, specs=tuple(specs), sources=sources, problems=problems
+            self,
+            file=file,
+            written=written,
+            specs=tuple(specs),
+            sources=sources,
+            problems=problems,
+            pending=pending,
         )
         return lineup._with_plan(lineup._make_plan(self.plan))
 

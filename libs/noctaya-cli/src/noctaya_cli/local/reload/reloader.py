@@ -204,6 +204,7 @@ class Reloader:
             "left_out": {**self._services.failed_downloads(), **options.left_out}
             if options.models_file
             else {},
+            "pending": options.lineup.pending if options.lineup else (),
             "edit_refusal": self._refusal,
             "edit_time": stamp.modified if stamp else 0,
         }
