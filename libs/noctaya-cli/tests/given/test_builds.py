@@ -434,7 +434,8 @@ def test_the_need_of_a_model_in_ram_is_the_size_that_is_counted(host: Host) -> N
     needs = next(each.text for each in plan.notes if each.code == "needs")
     assert plan.turns.size is not None
     assert needs.startswith(f"{size_text(plan.turns.size.host)} of ")
-    assert " + prompt cache " in needs
+    granted = int(line(plan).partition("--cache-ram ")[2].split()[0])
+    assert f" + prompt cache {size_text(granted << 20)}" in needs
 
 
 def test_a_context_beyond_the_models_limit_gets_advice_within_that_limit(host: Host) -> None:

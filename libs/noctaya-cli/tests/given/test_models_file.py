@@ -217,10 +217,11 @@ async def test_a_slow_hub_delays_no_keys_and_is_asked_once(
     await run.edit(text := ONE + "  far: hf://org/far\nkeys: keys.txt\n")
     assert [plan.endpoint.api_key_file for plan in run.plans] == [host.folder / "keys.txt"]
     assert run.options.aliases == {"org/far": ("far",)}
+    assert run.reloader.state()["pending"] == ("far",)
     answer.set()
     await eventually(lambda: run.options.lineup and run.options.lineup.has_news())
     await run.wait(1)
-    assert len(run.plans) == 2
+    assert (len(run.plans), run.reloader.state()["pending"]) == (2, ())
     await run.edit(text + "aliases: {x: far}")
     assert asked == ["hf://org/far"]
 

@@ -14,7 +14,7 @@ def fit_rows(fit: Fit) -> dict[str, str]:
     is_in_ram = all(each.vendor is Vendor.CPU for each in fit.layout.devices)
     rows = {"needs": _needs(fit, prompts * is_in_ram), "context": _context(fit)}
     if prompts and not is_in_ram:
-        rows["prompt cache"] = f"up to {size_text(prompts)} of RAM"
+        rows["prompt cache"] = f"up to {size_text(fit.layout.use.prompt_cache + prompts)} of RAM"
     return rows
 
 
@@ -32,9 +32,11 @@ def _needs(fit: Fit, prompts: int) -> str:
     text += f": weights {size_text(main.weights)}"
     if main.cache:
         text += f" + KV cache {size_text(main.cache)}"
-    text += f" + engine {size_text(main.buffers + main.engine)}"
+    # The engine's part includes a small prompt cache, to which the spare RAM is added.
+    included = fit.layout.use.prompt_cache if prompts else 0
+    text += f" + engine {size_text(main.buffers + main.engine - included)}"
     if prompts:
-        text += f" + prompt cache {size_text(prompts)}"
+        text += f" + prompt cache {size_text(included + prompts)}"
     if estimate.offloaded > fit.layout.model.input_weights:
         text += f"; {size_text(estimate.offloaded)} more in host memory"
     if choice.memory_fraction and not choice.is_bounded and fit.layout.shares_host_memory:

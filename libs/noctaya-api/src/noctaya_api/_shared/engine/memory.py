@@ -41,7 +41,7 @@ class MemoryUse:
     keeps_prompts: bool = False
     """Whether it can use spare RAM for the caches of earlier prompts."""
     prompt_cache: int = 0
-    """Bytes that those caches get without any spare RAM."""
+    """Bytes of `host_overhead` that those caches get without any spare RAM."""
     sizes_cpu_cache: bool = False
     """Whether the size of the KV cache must be stated on CPUs."""
     whole_windows: bool = False

@@ -299,7 +299,7 @@ def _memory_use(model: Model, _device: Device | None, build: Build, line: Comman
         can_be_bounded=not fills and not line.has(_SPLIT),
         takes_placement=not line.has(_MARGIN),
         keeps_prompts=has_prompt_cache and not line.has(_PROMPT_CACHE),
-        prompt_cache=prompts << 20,
+        prompt_cache=0 if model.is_encoder else prompts << 20,
         # Its fitting never exceeds the model's limit, which several slots would then divide.
         measures_context=can_fit and fits and _contexts(line) == 1,
         spills=spills,
