@@ -150,14 +150,10 @@ def _check_in_own_run(
     subjects: Sequence[str], run_options: Sequence[str], engine_args: Sequence[str], options: Options
 ) -> Report:
     from noctaya_cli.local.given.arguments import locate_arguments  # noqa: PLC0415
-    from noctaya_cli.models.errors import OptionError  # noqa: PLC0415
     from noctaya_cli.standby_check.own_run import own_run  # noqa: PLC0415
     from noctaya_cli.standby_check.swaps import Check  # noqa: PLC0415
 
-    try:
-        _, models = locate_arguments(subjects)
-    except OptionError as error:
-        raise ClusterError(str(error)) from error
+    _, models = locate_arguments(subjects)
     arguments = [*run_options, _STANDBY, *([_SLEEP_AFTER] if models else ()), *subjects]
     with own_run([*arguments, *(("--", *engine_args) if engine_args else ())], _progress) as control:
         found = [service.name for service in control.run.state.services]

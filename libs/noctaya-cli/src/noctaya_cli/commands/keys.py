@@ -12,7 +12,6 @@ import typer
 from noctaya_cli.cluster.access import connect
 from noctaya_cli.commands.options import Context, Format, Kubeconfig, Namespace, Output, named
 from noctaya_cli.commands.output import complain, exit_on_error, fail, note, show, show_json, terminal_width
-from noctaya_cli.models.errors import OptionError
 from noctaya_cli.text.table import draw_table
 from noctaya_cli.views.naming import service_name
 
@@ -178,14 +177,11 @@ def _store(  # noqa: PLR0917 - the options that all three commands share
     if gateway and service:
         raise typer.BadParameter("give either --gateway or --service")
     with exit_on_error(role="noctaya-deployer"):
-        try:
-            if on_cluster:
-                cluster = connect(kubeconfig, context)
-                yield ClusterKeys(cluster, namespace or cluster.namespace, gateway=gateway, service=service)
-            else:
-                yield LocalKeys(models_file=file, key_file=key_file)
-        except OptionError as error:
-            fail(str(error))
+        if on_cluster:
+            cluster = connect(kubeconfig, context)
+            yield ClusterKeys(cluster, namespace or cluster.namespace, gateway=gateway, service=service)
+        else:
+            yield LocalKeys(models_file=file, key_file=key_file)
 
 
 def _report(store: LocalKeys | ClusterKeys, mistakes: list[str], *, changed: bool) -> None:

@@ -21,13 +21,11 @@ from noctaya_cli.commands.output import (
     OBSERVER,
     complain,
     exit_on_error,
-    fail,
     note,
     show,
     show_json,
     terminal_width,
 )
-from noctaya_cli.models.errors import OptionError
 
 if TYPE_CHECKING:
     from noctaya_cli.views.model_list import ModelRow
@@ -47,11 +45,8 @@ def list_models(
     from noctaya_cli.views.model_list import draw_list, list_json, rows_of  # noqa: PLC0415
 
     place = file_place(file, namespace, kubeconfig, context)
-    try:
-        with exit_on_error(role=OBSERVER):
-            rows, hint = (rows_of(place.cluster().fleet()), "") if place.only_cluster else _local_rows(file)
-    except OptionError as error:
-        fail(str(error))
+    with exit_on_error(role=OBSERVER):
+        rows, hint = (rows_of(place.cluster().fleet()), "") if place.only_cluster else _local_rows(file)
     if output is Format.JSON:
         show_json(list_json(rows))
         return

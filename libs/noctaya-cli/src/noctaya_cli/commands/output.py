@@ -14,6 +14,7 @@ import typer
 from noctaya_api._shared.text.printable import printable
 
 from noctaya_cli.cluster.access import ClusterError, NotAllowed
+from noctaya_cli.models.errors import OptionError
 from noctaya_cli.shipped import shipped
 
 MIN_WIDTH = 36
@@ -50,7 +51,7 @@ def show_json(value: object) -> None:
 
 
 class exit_on_error:  # noqa: N801 - a context manager, like contextlib.suppress
-    """Prints a ClusterError as one line and exits with 1; after Ctrl-C it exits silently with 130.
+    """Prints a ClusterError or OptionError and exits with 1; after Ctrl-C it exits silently with 130.
 
     `role` of examples/security/roles is named where it would have helped.
     """
@@ -64,7 +65,7 @@ class exit_on_error:  # noqa: N801 - a context manager, like contextlib.suppress
 
     def __exit__(self, _kind: object, error: BaseException | None, _trace: object) -> None:
         self._signals.__exit__()
-        if isinstance(error, ClusterError):
+        if isinstance(error, ClusterError | OptionError):
             helps = self._role and isinstance(error, NotAllowed)
             roles = shipped("examples/security/roles")
             fail(f"{error}; the role {self._role} grants this ({roles})" if helps else str(error))

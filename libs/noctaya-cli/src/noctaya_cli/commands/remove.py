@@ -14,7 +14,6 @@ from noctaya_cli.cluster.access import ClusterError
 from noctaya_cli.commands.deploy import DEPLOYER
 from noctaya_cli.commands.options import Context, Kubeconfig, ModelsPath, Namespace, file_place
 from noctaya_cli.commands.output import can_ask, confirm, exit_on_error, fail, show
-from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.naming import distinct_label, short_label
 
 if TYPE_CHECKING:
@@ -36,14 +35,11 @@ def remove(
     place = file_place(file, namespace, kubeconfig, context)
     if not all(any(map(str.isalnum, name)) for name in names) and place.only_cluster:
         raise typer.BadParameter("a name needs a letter or a digit")
-    try:
-        with exit_on_error(role=DEPLOYER):
-            if place.only_cluster:
-                _from_cluster(place.cluster(), names)
-            else:
-                _from_file(file, names, place)
-    except OptionError as error:
-        fail(str(error))
+    with exit_on_error(role=DEPLOYER):
+        if place.only_cluster:
+            _from_cluster(place.cluster(), names)
+        else:
+            _from_file(file, names, place)
 
 
 def _from_file(given: Path | None, names: Sequence[str], place: Place) -> None:
