@@ -12,7 +12,7 @@ import re
 import ssl
 import time
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from datetime import UTC, datetime, timedelta
 from email.utils import parsedate_to_datetime
 from pathlib import Path
@@ -361,17 +361,16 @@ def service_path(namespace: str, name: str) -> str:
 
 def services_path(namespace: str | None) -> str:
     """Where the LLMServices are; of all namespaces with None."""
-    inside = f"/namespaces/{quote(namespace, safe='')}" if namespace else ""
-    return f"{SERVICES}{inside}/llmservices"
+    return core_path("llmservices", namespace, group=names.API_VERSION)
 
 
 def gateways_path(namespace: str | None) -> str:
     """Where the LLMGateways are; of all namespaces with None."""
-    return services_path(namespace).removesuffix("llmservices") + "llmgateways"
+    return core_path("llmgateways", namespace, group=names.API_VERSION)
 
 
 def core_path(kind: str, namespace: str | None = None, *, group: str = "") -> str:
-    """A collection of Kubernetes' own API; `group` is `apps/v1` and the like, empty for the core API."""
+    """A collection of objects; `group` is `apps/v1` and the like, empty for the core API."""
     root = f"/apis/{group}" if group else "/api/v1"
     return f"{root}/namespaces/{quote(namespace, safe='')}/{kind}" if namespace else f"{root}/{kind}"
 
@@ -443,22 +442,19 @@ def credential_remark(certificate: str | None, *, now: datetime) -> str:
         certificate: file of the client certificate that was shown, if one was.
         now: what its end is compared with.
     """
-    ends = _end(certificate) if certificate else None
-    if ends is not None and ends < now:
-        days = (now - ends).days
-        ago = f"{days} days ago" if days > 1 else f"at {ends:%Y-%m-%d %H:%M} UTC"
-        return f"its client certificate expired {ago}: get a new kubeconfig, or name another --context"
+    with suppress(OSError, ValueError):  # the server has judged it already, so only a hint is lost
+        if certificate and (ends := end_of(Path(certificate).read_bytes())) < now:
+            days = (now - ends).days
+            ago = f"{days} days ago" if days > 1 else f"at {ends:%Y-%m-%d %H:%M} UTC"
+            return f"its client certificate expired {ago}: get a new kubeconfig, or name another --context"
     return "it may have expired: log in again, or name another --context"
 
 
-def _end(certificate: str) -> datetime | None:
-    from cryptography.x509 import load_pem_x509_certificate  # noqa: PLC0415 - only where something is wrong
+def end_of(certificate: bytes) -> datetime:
+    """Read when a certificate in PEM expires. Raises ValueError."""
+    from cryptography.x509 import load_pem_x509_certificate  # noqa: PLC0415 - only where there is one
 
-    try:
-        return load_pem_x509_certificate(Path(certificate).read_bytes()).not_valid_after_utc
-    except (OSError, ValueError):
-        # The server has judged it already; here it is only about a hint.
-        return None
+    return load_pem_x509_certificate(certificate).not_valid_after_utc
 
 
 def short(error: BaseException) -> str:

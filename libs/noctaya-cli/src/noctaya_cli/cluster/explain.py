@@ -78,11 +78,9 @@ def _hidden_causes(cluster: Reader, service: Object, *, now: datetime) -> Iterat
 def _missing(cluster: Reader, name: str) -> bool:
     try:
         cluster.get(class_path(name))
-    except NotThere:
-        return True
-    except ClusterError:
+    except ClusterError as error:
         # Not everybody may look at StorageClasses; once a Pod waits for it, the operator says so.
-        return False
+        return isinstance(error, NotThere)
     return False
 
 

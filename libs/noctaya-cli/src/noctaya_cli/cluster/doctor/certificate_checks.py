@@ -13,7 +13,7 @@ from typing import Final
 
 from noctaya_api import names
 
-from noctaya_cli.cluster.access import ClusterError, NotAllowed, NotThere, Reader, core_path
+from noctaya_cli.cluster.access import ClusterError, NotAllowed, NotThere, Reader, core_path, end_of
 from noctaya_cli.cluster.doctor.finding import (
     Finding,
     good,
@@ -90,7 +90,7 @@ def _stored(
     """What the Secret says, where the scaler can't."""
     try:
         data = cluster.get(f"{core_path('secrets', namespace)}/{secret}").get("data") or {}
-        ends = _not_after(base64.b64decode(data.get("tls.crt") or ""))
+        ends = end_of(base64.b64decode(data.get("tls.crt") or ""))
     except NotThere:
         yield problem(
             "certificates", f"{where}, doesn't exist", remedy="Create the Secret; KEDA can't connect."
@@ -114,9 +114,3 @@ def _judged(where: str, ends: datetime, now: datetime) -> Finding:
     if days < EXPIRES_SOON:
         return warning("certificates", f"{where}, expires in {days:.0f} days", remedy=_RENEW)
     return good("certificates", f"{where}: good for {days:.0f} days")
-
-
-def _not_after(pem: bytes) -> datetime:
-    from cryptography.x509 import load_pem_x509_certificate  # noqa: PLC0415 - only where there is one
-
-    return load_pem_x509_certificate(pem).not_valid_after_utc
