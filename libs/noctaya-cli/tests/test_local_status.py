@@ -27,6 +27,7 @@ from typer.testing import CliRunner, Result
 
 from .cluster import objects
 from .cluster.fake_api import FakeApi
+from .planned import bare_plan
 
 URL = "http://127.0.0.1:8080/v1"
 IDLE = ListedService(namespace="default", name="chat", state=ServiceState.COLD)
@@ -48,20 +49,14 @@ def status(*words: str) -> Result:
 
 
 def service(
-    name: str, phase: Phase, *, reason: str = "", activation: Activation | None = None
+    name: str, phase: Phase, *, reason: str = "", activation: Activation | None = None, maximum: int = 2
 ) -> ServiceStatus:
     return ServiceStatus(
-        name=name,
-        namespace="default",
+        plan=bare_plan(name, model=f"hf://org/{name}", runtime="llamacpp", maximum=maximum),
         url=f"http://127.0.0.1:8080/{name}",
-        model=f"hf://org/{name}",
-        runtime="llamacpp",
         phase=phase,
         reason=reason,
         ready=int(phase is Phase.READY),
-        replicas=1,
-        maximum=2,
-        leaving=0,
         listed=BUSY if phase in {Phase.READY, Phase.LOADING} else IDLE,
         activation=activation,
     )
@@ -76,15 +71,8 @@ async def start_run(
 ) -> Path:
     """A run of this process that says so much of itself."""
     directory = make_run_directory(state_directory(), stamp=stamp)
-    writing = asyncio.create_task(
-        RunFile(
-            directory,
-            url=lambda: url,
-            statuses=lambda: services,
-            stopping=lambda: stopping,
-            memory=lambda: memory,
-        ).run()
-    )
+    fields = {"url": url, "stopping": stopping, "memory": memory}
+    writing = asyncio.create_task(RunFile(directory, statuses=lambda: services, fields=lambda: fields).run())
     await eventually((directory / "status.json").exists)
     writing.cancel()
     return directory
@@ -123,7 +111,9 @@ async def test_mistakes_in_a_key_file_are_problems_with_advice_for_this_machine(
 
 
 async def test_a_path_that_is_not_utf8_hides_no_service() -> None:
-    await start_run(replace(service("qwen", Phase.READY), model="/models/caf\udce9.gguf"))
+    await start_run(
+        replace(service("qwen", Phase.READY), plan=bare_plan("qwen", model="/models/caf\udce9.gguf"))
+    )
     (found,) = json.loads((await asyncio.to_thread(status, "-o", "json")).stdout)
     assert found["model"] == "/models/caf?.gguf"
 

@@ -17,6 +17,7 @@ from noctaya_cli.local.weights import DownloadProgress
 from noctaya_cli.views.memory import DeviceMemory, Holder
 from rich.console import Console
 
+from .planned import bare_plan
 from .test_machine import service_plan
 from .test_shown import event, status
 
@@ -86,7 +87,7 @@ def test_a_download_has_a_bar() -> None:
 
 
 def test_many_services_fit_the_height() -> None:
-    screen = Screen(*(replace(status(), name=f"model-{number}") for number in range(18)))
+    screen = Screen(*(replace(status(), plan=bare_plan(f"model-{number}")) for number in range(18)))
     for _ in range(6):
         screen.view(event(EventKind.REPLICA_READY))
     lines = screen.lines()
@@ -99,7 +100,7 @@ def test_the_memory_takes_the_room_that_the_services_leave(services: int, bar: i
     names = [f"model-{number}" for number in range(services)]
     held = tuple(Holder(service=name, size=1 << 30) for name in names)
     memory = (DeviceMemory(name="RAM", total=32 << 30, holders=held),)
-    lines = Screen(*(replace(status(), name=name) for name in names), memory=memory).lines()
+    lines = Screen(*(replace(status(), plan=bare_plan(name)) for name in names), memory=memory).lines()
     assert len(lines) < 24
     assert [sum(text in line for line in lines) for text in ("RAM [", "estimated")] == [bar, holders]
 

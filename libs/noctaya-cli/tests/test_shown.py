@@ -18,6 +18,8 @@ from noctaya_cli.local.status import Phase, ServiceStatus
 from noctaya_cli.local.timeline import Activation, Mark, TimelineRecorder
 from rich.console import Console
 
+from .planned import bare_plan
+
 
 def event(kind: EventKind, at: float = 0.0, service: str = "one", **details: object) -> Event:
     return Event(kind, service, at, 1_000_000_000 + at, "one-1", details)
@@ -138,17 +140,11 @@ def test_a_new_activation_starts_a_new_timeline_and_services_have_their_own() ->
 
 def status(phase: Phase = Phase.LOADING, *, demand: int | None = 2, reason: str = "") -> ServiceStatus:
     return ServiceStatus(
-        name="one",
-        namespace="default",
+        plan=bare_plan("one"),
         url="http://127.0.0.1:8080/v1",
-        model="hf://a/b",
-        runtime="engine",
         phase=phase,
         reason=reason,
         ready=0,
-        replicas=1,
-        maximum=3,
-        leaving=1,
         listed=None
         if demand is None
         else ListedService(

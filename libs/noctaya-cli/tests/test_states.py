@@ -24,6 +24,7 @@ from noctaya_cli.views.service_view import view_of, with_numbers
 from noctaya_cli.views.state import STATE_OF_PHASE
 
 from .cluster import objects
+from .planned import bare_plan
 from .test_local_status import home, service, start_run
 from .test_picture import Screen
 from .test_targets import noctaya
@@ -60,17 +61,20 @@ def test_the_state_says_what_the_phase_does_not(status: dict[str, Any], held: in
 def test_every_view_of_one_machine_has_the_same_word_and_none_of_a_cluster() -> None:
     starting = Activation({Mark.REQUESTED: 1.0, Mark.ACTIVATED: 1.1})
     services = {
-        str(STATE_OF_PHASE[phase]): replace(service(f"m{number}", phase, activation=starting), maximum=1)
+        str(STATE_OF_PHASE[phase]): service(f"m{number}", phase, activation=starting, maximum=1)
         for number, phase in enumerate(Phase)
     }
-    services["stopping"] = replace(services["awake"], name="last", stop=StopState.DRAINING)
+    services["stopping"] = replace(
+        services["awake"], plan=bare_plan("last", maximum=1), stop=StopState.DRAINING
+    )
     asyncio.run(start_run(*services.values()))
     tables = [noctaya("status").stdout, noctaya("list").stdout, "\n".join(Screen(*services.values()).lines())]
     page = {each["name"]: each["state"] for each in views.fleet(local_controls(Place())[0])["services"]}
     for word, each in services.items():
-        explained = noctaya("explain", each.name).stdout
-        assert (page[each.name], explained.splitlines()[0]) == (word, f"{each.name} on this machine: {word}")
-        assert all(re.search(rf"{each.name} +(- +)?{word}\b", table) for table in tables), word
+        name = each.plan.name
+        explained = noctaya("explain", name).stdout
+        assert (page[name], explained.splitlines()[0]) == (word, f"{name} on this machine: {word}")
+        assert all(re.search(rf"{name} +(- +)?{word}\b", table) for table in tables), word
         shown = " ".join([*tables, explained]).replace("ReplicaFailed", "").lower()
         assert not re.search("gateway|replica|namespace|keda|autoscal", shown)
 

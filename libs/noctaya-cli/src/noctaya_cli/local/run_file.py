@@ -12,33 +12,24 @@ from typing import Any, Final
 from noctaya_cli.local.machine import ControlFile
 from noctaya_cli.local.runs import FILE, RunState, born
 from noctaya_cli.local.status import ServiceStatus
-from noctaya_cli.views.memory import DeviceMemory
 
 INTERVAL: Final = 0.25
 """Seconds between two looks for something new to write."""
 
 
 class RunFile:
-    """Keeps the file of one run up to date. `edits` gives the fields on its models file and its keys."""
+    """Keeps the file of one run up to date. `fields` gives those of `RunState` that concern the whole run."""
 
     def __init__(
         self,
         directory: Path,
         *,
-        url: Callable[[], str],
         statuses: Callable[[], Sequence[ServiceStatus]],
-        stopping: Callable[[], bool] = lambda: False,
-        operations: str = "",
-        memory: Callable[[], tuple[DeviceMemory, ...]] = tuple,
-        edits: Callable[[], Mapping[str, Any]] = dict,
+        fields: Callable[[], Mapping[str, Any]],
     ) -> None:
         self._file = ControlFile(directory / FILE, failed=lambda error: None)
-        self._url = url
-        self._operations = operations
-        self._stopping = stopping
         self._statuses = statuses
-        self._memory = memory
-        self._edits = edits
+        self._fields = fields
         self._dumps: dict[str, tuple[ServiceStatus, dict[str, Any]]] = {}
 
     async def run(self) -> None:
@@ -46,16 +37,7 @@ class RunFile:
         written, pid = None, os.getpid()
         began = born(pid)
         while True:
-            state = RunState(
-                pid=pid,
-                born=began,
-                url=self._url(),
-                services=(),
-                stopping=self._stopping(),
-                operations=self._operations,
-                memory=self._memory(),
-                **self._edits(),
-            )
+            state = RunState(pid=pid, born=began, services=(), **self._fields())
             document = state.model_dump() | {"services": self._services()}
             if document != written:
                 # A model's path may have bytes that are not UTF-8.
@@ -69,8 +51,8 @@ class RunFile:
         """Dump each service. A service that rests has the same snapshot, which is dumped only once."""
         before, self._dumps = self._dumps, {}
         for status in self._statuses():
-            known = before.get(status.name)
+            known = before.get(status.plan.name)
             if known is None or known[0] is not status:
                 known = status, status.published.model_dump()
-            self._dumps[status.name] = known
+            self._dumps[status.plan.name] = known
         return [dump for _, dump in self._dumps.values()]

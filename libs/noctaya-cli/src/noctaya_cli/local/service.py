@@ -278,22 +278,15 @@ class LocalService:
         name, live, stats = self.plan.name, self._replicas.live, self._watch.stats
         phase, reason = self._current_phase()
         return ServiceStatus(
-            name=name,
-            namespace=self.plan.namespace,
+            plan=self.plan,
             url=self.url,
-            model=self.plan.model,
-            runtime=self.plan.runtime,
             phase=phase,
             reason=reason,
             ready=self._replicas.ready,
-            replicas=len(live),
-            maximum=self.plan.scaling.maximum,
-            leaving=len(self._replicas.replicas) - len(live),
             listed=stats,
             activation=self._timelines.last(name),
             schedule=self._clock.override.schedule_status,
             turn=None if self._claim is None else self._claim.status(),
-            plan=self.plan,
             needs=self._rotation.needs(self._claim) if self._rotation and self._claim else None,
             measured_size=None if self._gauge is None else self._gauge.measured,
             replica_names=tuple(self.logs),

@@ -262,16 +262,16 @@ async def run_plans(
             else:
                 view.line(RUN, "stopping")
 
-        run_file = RunFile(
-            directory,
-            url=lambda: fleet.url,
-            statuses=fleet.statuses,
-            stopping=lambda: gateway.stopping,
-            operations=gateway.operations_url,
-            memory=memory,
-            edits=reloader.state,
-        )
-        background: list[Job] = [run_file.run]
+        def fields() -> dict[str, Any]:
+            return {
+                "url": fleet.url,
+                "stopping": gateway.stopping,
+                "operations": gateway.operations_url,
+                "memory": memory(),
+                **reloader.state(),
+            }
+
+        background: list[Job] = [RunFile(directory, statuses=fleet.statuses, fields=fields).run]
         if isinstance(view, LiveView):
             background.append(view.run)
         if options.logs:

@@ -56,23 +56,16 @@ _RESIDENT_PHASES: dict[str, Phase] = {
 class ServiceStatus:
     """A snapshot of a service."""
 
-    name: str
-    namespace: str
+    plan: ServicePlan
     url: str
-    model: str
-    runtime: str
     phase: Phase
     reason: str
     ready: int
-    replicas: int
-    maximum: int
-    leaving: int
     listed: ListedService | None
     """What the gateway says of it; None while the gateway doesn't answer."""
     activation: Activation | None
     schedule: ScheduleStatus | None = None
     turn: TurnStatus | None = None
-    plan: ServicePlan | None = None
     needs: Needs | None = None
     measured_size: Size | None = None
     """What a replica was seen to take, without any margin; 0 for a part that was not measured."""
@@ -104,8 +97,8 @@ class ServiceStatus:
         """The service as the run's file has it."""
         listed, plan = self.listed, self.plan
         return RunningService(
-            namespace=self.namespace,
-            name=self.name,
+            namespace=plan.namespace,
+            name=plan.name,
             url=self.url,
             object=object_of(self),
             demand=listed.demand if listed else None,
@@ -115,10 +108,10 @@ class ServiceStatus:
             malformed_keys=listed is not None and listed.key_file_malformed,
             needs=self.needs,
             routed=self.routed,
-            planned_size=plan.turns.size if plan else None,
+            planned_size=plan.turns.size,
             measured_size=self.measured_size,
-            vendor=plan.turns.vendor if plan else "",
-            context=plan.context if plan else None,
+            vendor=plan.turns.vendor,
+            context=plan.context,
             replicas=self.replica_names,
             events=tuple(
                 Happening(
@@ -167,30 +160,32 @@ def classify_phase(
 
 def object_of(status: ServiceStatus) -> dict[str, Any]:
     """The fields of an LLMService that commands read. The annotation `keep` is the manifest's."""
-    spec: dict[str, Any] = {"model": {"source": {"uri": status.model}}, "scaling": {"max": status.maximum}}
-    annotations = {}
-    if (plan := status.plan) is not None:
-        if task := stated_task(plan.endpoint.optional):
-            spec["model"]["task"] = task
-        spec["endpoint"] = {"maxQueue": plan.endpoint.max_queue}
-        spec["scaling"] |= {
-            "min": plan.scaling.minimum,
-            "activationTimeout": f"{plan.endpoint.activation_timeout:f}s",
-            "scaleDownStabilization": f"{plan.scaling.stabilization:f}s",
-            "schedules": list(plan.written_schedules),
-        }
-        if plan.scaling.keep_warm:
-            spec["scaling"]["keepWarm"] = format_duration(plan.scaling.keep_warm)
-        if plan.scaling.standby is not None:
-            spec["scaling"]["standby"] = format_duration(plan.scaling.standby)
-        annotations = {names.ANNOTATION_KEEP: plan.keep.text} if plan.keep is not None else {}
+    plan, scaling = status.plan, status.plan.scaling
+    spec = {
+        "model": _present(
+            {"source": {"uri": plan.model}, "task": stated_task(plan.endpoint.optional) or None}
+        ),
+        "scaling": _present(
+            {
+                "max": scaling.maximum,
+                "min": scaling.minimum,
+                "activationTimeout": f"{plan.endpoint.activation_timeout:f}s",
+                "scaleDownStabilization": f"{scaling.stabilization:f}s",
+                "schedules": list(plan.written_schedules),
+                "keepWarm": format_duration(scaling.keep_warm) if scaling.keep_warm else None,
+                "standby": None if scaling.standby is None else format_duration(scaling.standby),
+            }
+        ),
+        "endpoint": {"maxQueue": plan.endpoint.max_queue},
+    }
+    annotations = {names.ANNOTATION_KEEP: plan.keep.text} if plan.keep is not None else {}
     fields = {
         "phase": status.phase,
-        "resolvedRuntime": status.runtime,
+        "resolvedRuntime": plan.runtime,
         "replicas": status.ready,
         "endpointURL": status.url,
         "conditions": list(_conditions(status)),
-        "keep": status.keep and _keep(status.keep, status.maximum),
+        "keep": status.keep and _keep(status.keep, scaling.maximum),
         "prewarm": status.prewarm and status.prewarm.manifest(),
         "schedule": status.schedule and status.schedule.manifest(),
         "turn": status.turn and status.turn.manifest(),
@@ -203,7 +198,7 @@ def object_of(status: ServiceStatus) -> dict[str, Any]:
         "usage": status.usage,
     }
     return {
-        "metadata": {"namespace": status.namespace, "name": status.name, "annotations": annotations},
+        "metadata": {"namespace": plan.namespace, "name": plan.name, "annotations": annotations},
         "spec": spec,
         "status": _present(fields),
     }
@@ -231,10 +226,10 @@ def _kept(status: ServiceStatus, keep: Keep) -> tuple[bool, str, str]:
     """Whether the service is as it is to be kept, with reason and message."""
     until = f" until {time_text(keep.until)}" if keep.until is not None else ""
     if keep.asleep:
-        if status.replicas + status.leaving:
+        if status.replica_names:
             return False, KeepReason.FALLING_ASLEEP, "finishing its requests"
         return True, KeepReason.ASLEEP, f"kept asleep{until}"
-    wanted = min(keep.replicas, status.maximum)
+    wanted = min(keep.replicas, status.plan.scaling.maximum)
     standby = _standby(status)
     if standby is not None and standby["state"] != StandbyState.AWAKE and status.ready:
         waits = standby.get("message") or f"its engine is {standby['state'].lower()}"

@@ -262,10 +262,12 @@ class LiveView:
         parts: list[RenderableType] = []
         downloads, now = self._downloads(), datetime.now(UTC)
         for status in self._statuses()[: self._console.height]:
-            service, download = status.published.view, downloads.get(status.name)
+            service, download = status.published.view, downloads.get(status.plan.name)
             if not brief or service.problems or service.notes(now):
                 parts.append(
-                    render_service(service, now=now, is_open=status.name in self._open, download=download)
+                    render_service(
+                        service, now=now, is_open=status.plan.name in self._open, download=download
+                    )
                 )
             else:
                 parts += [render_state(service), *([] if download is None else [render_download(download)])]

@@ -97,20 +97,6 @@ class Probes:
 
 
 @dataclass(slots=True)
-class Streak:
-    """Equal results in a row."""
-
-    success: bool = False
-    length: int = 0
-
-    def add(self, success: bool) -> int:
-        """Count one more result; returns the length of the current streak."""
-        self.length = self.length + 1 if success == self.success else 1
-        self.success = success
-        return self.length
-
-
-@dataclass(slots=True)
 class Health:
     """What the probes have said about one run of a container so far.
 
@@ -124,7 +110,8 @@ class Health:
     failure: str | None = None
     grace: float | None = None
     """That of the probe that has failed."""
-    _streaks: dict[ProbeKind, Streak] = field(default_factory=dict)
+    _streaks: dict[ProbeKind, tuple[bool, int]] = field(default_factory=dict)
+    """The last result of each probe, and how often it came in a row."""
 
     def __post_init__(self) -> None:
         if self.probes.startup is None:
@@ -141,7 +128,9 @@ class Health:
         probe = self.probes.of(kind)
         if probe is None or not self.runs(kind):
             return
-        count = self._streaks.setdefault(kind, Streak()).add(success)
+        last, count = self._streaks.get(kind, (success, 0))
+        count = count + 1 if success == last else 1
+        self._streaks[kind] = success, count
         if count < (probe.success_threshold if success else probe.failure_threshold):
             return
         if kind is ProbeKind.READINESS:
