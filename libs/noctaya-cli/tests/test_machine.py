@@ -7,7 +7,6 @@ from pathlib import Path
 import pytest
 from noctaya_cli.local.machine import KEPT_RUNS, make_run_directory, state_directory, write_atomically
 from noctaya_cli.local.plan.gateway_plan import (
-    GatewayMissing,
     Route,
     find_gateway,
     plan_gateway,
@@ -16,6 +15,7 @@ from noctaya_cli.local.plan.gateway_plan import (
 from noctaya_cli.local.plan.scaling_policy import ScalingPolicy
 from noctaya_cli.local.plan.service_plan import ContainerPlan, EndpointPlan, ServicePlan
 from noctaya_cli.local.replicas.child import base_environment
+from noctaya_cli.models.errors import OptionError
 
 
 def test_runs_keep_their_logs_and_only_the_newest_stay(tmp_path: Path) -> None:
@@ -66,7 +66,7 @@ def test_children_get_no_stray_settings_and_find_programs_beside_the_interpreter
 def test_the_gateway_beside_the_interpreter_is_taken(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys, "executable", str(tmp_path / "python"))
     monkeypatch.setenv("PATH", "")
-    with pytest.raises(GatewayMissing, match="noctaya-gateway is not installed"):
+    with pytest.raises(OptionError, match="noctaya-gateway is not installed"):
         find_gateway()
     (tmp_path / "noctaya-gateway").touch()
     assert find_gateway() == tmp_path / "noctaya-gateway"

@@ -21,13 +21,13 @@ from rich.console import Console
 from noctaya_cli.local.device_watch import DeviceWatch
 from noctaya_cli.local.display.view import LiveView, PlainLines
 from noctaya_cli.local.events import RUN, EventFile, EventKind, EventLog
-from noctaya_cli.local.gateway.process import Gateway, GatewayFailed, make_gateway
+from noctaya_cli.local.gateway.process import Gateway, make_gateway
 from noctaya_cli.local.machine import Machine, make_run_directory, state_directory
 from noctaya_cli.local.memory.watch import MemoryWatch, make_reader, make_watch
 from noctaya_cli.local.open_files import allow_open_files
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.engine_environment import write_engine_key
-from noctaya_cli.local.plan.gateway_plan import GatewayMissing, find_gateway, operations_address
+from noctaya_cli.local.plan.gateway_plan import find_gateway, operations_address
 from noctaya_cli.local.plan.loading import check_standby_applies, make_plans, start_warnings
 from noctaya_cli.local.plan.ports import PortPool, PortUnavailable, shared_port
 from noctaya_cli.local.plan.service_plan import ServicePlan
@@ -82,7 +82,7 @@ class Embedded:
         self._stop = asyncio.Event()
 
     async def run(self) -> None:
-        """Start, serve, stop. Raises GatewayFailed, and whatever breaks a service.
+        """Start, serve, stop. Raises OptionError, and whatever breaks a service.
 
         Nothing is left running either way.
         """
@@ -174,7 +174,7 @@ def run_session(options: RunOptions) -> None:
             environment |= plan.standby.settings.device.selector_env if plan.standby else {}
         program = find_gateway()
         asyncio.run(run_plans(plans, options, snapshot=snapshot, environment=environment, program=program))
-    except (ManifestError, PortUnavailable, GatewayMissing, GatewayFailed, TooFewVisible) as error:
+    except (ManifestError, PortUnavailable, TooFewVisible) as error:
         raise OptionError(str(error)) from error
     except OSError as error:
         raise OptionError(f"{error.filename or 'noctaya run'}: {error.strerror or error}") from error

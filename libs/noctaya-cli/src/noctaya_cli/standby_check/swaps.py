@@ -392,10 +392,8 @@ def in_the_way(state: RunState, pair: Sequence[str]) -> list[tuple[str, str]]:
 
 
 def _policy_without_size(control: LocalControl, name: str) -> Policy:
-    deadline = time.monotonic() + WHOLE_DEVICE_TIMEOUT
-    while time.monotonic() < deadline:
+    for _ in _attempts(WHOLE_DEVICE_TIMEOUT, INTERVAL):
         policy = Policy.model_validate_json(policy_file(control.run.directory, name).read_bytes())
         if not policy.size and policy.sleep_after <= CHECK_SLEEP_AFTER:
             return policy
-        time.sleep(INTERVAL)
     raise ClusterError(f"the run did not give {name} a whole device within {WHOLE_DEVICE_TIMEOUT:g} s")

@@ -39,6 +39,7 @@ from noctaya_cli.local.plan.service_plan import ContainerPlan, ServicePlan
 from noctaya_cli.local.replicas.log_tail import LogFollower, bound_size, last_line
 from noctaya_cli.local.replicas.replica import Replica, ReplicaHost, ReplicaPhase
 from noctaya_cli.local.usage import usage_settings
+from noctaya_cli.models.errors import OptionError
 
 T = TypeVar("T")
 
@@ -162,10 +163,6 @@ class KeyMessages:
                 self._found[text] = kind
 
 
-class GatewayFailed(Exception):
-    """The gateway ended before it ever served, or doesn't serve all services."""
-
-
 class Listing(NamedTuple):
     """The gateway's services by their names, and when it was asked, in seconds of time.monotonic()."""
 
@@ -274,7 +271,7 @@ class Gateway:
                         self._revision = int(listed.revisions.get(REVISION, 0))
 
     async def start(self) -> None:
-        """Start it and wait until it serves; raises GatewayFailed and OSError."""
+        """Start it and wait until it serves; raises OptionError and OSError."""
         self._documents.write()
         self._revision = self._documents.revision
         self._task = asyncio.create_task(self._process.run(), name=self._process.name)
@@ -282,7 +279,7 @@ class Gateway:
             self._changed.clear()
             await self._changed.wait()
             if self._process.restarts > 0:
-                raise GatewayFailed(
+                raise OptionError(
                     f"the process that takes requests ended at its start ({self._process.reason}): "
                     f"{last_line(self._process.log) or 'it printed nothing'}"
                 )
@@ -352,7 +349,7 @@ class Gateway:
         return None if listed is None else listed.activations
 
     async def _check_documents(self) -> None:
-        """Raise GatewayFailed for a service that the gateway can't serve, if it can be asked."""
+        """Raise OptionError for a service that the gateway can't serve, if it can be asked."""
         if (listing := await self._ask()) is None:
             return
         listed = listing.services
@@ -360,9 +357,9 @@ class Gateway:
             if service not in listed:
                 log = self._process.log
                 reason = problem_of(self._documents.file(service), log) or f"see {log}"
-                raise GatewayFailed(f"{service} can't be served: {reason}")
+                raise OptionError(f"{service} can't be served: {reason}")
             if listed[service].problem and not self._waits_for_keys:
-                raise GatewayFailed(f"{service}: {listed[service].problem}")
+                raise OptionError(f"{service}: {listed[service].problem}")
 
     def _write_documents(self) -> None:
         """A full disk delays a change, and ends no service."""

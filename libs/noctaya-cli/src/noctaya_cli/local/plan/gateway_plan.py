@@ -33,18 +33,14 @@ BACKEND = "http://localhost"
 """The required backend URL: scheme and Host header of probes. The addresses come from the endpoints file."""
 
 
-class GatewayMissing(Exception):
-    """The gateway program isn't installed."""
-
-
 def find_gateway() -> Path:
-    """`noctaya-gateway` next to the running interpreter, else on PATH; raises GatewayMissing."""
+    """`noctaya-gateway` next to the running interpreter, else on PATH; raises OptionError."""
     beside = Path(sys.executable).with_name(PROGRAM)
     if beside.is_file():
         return beside
     found = shutil.which(PROGRAM)
     if found is None:
-        raise GatewayMissing(f"{PROGRAM} is not installed: it is neither in {beside.parent} nor on PATH")
+        raise OptionError(f"{PROGRAM} is not installed: it is neither in {beside.parent} nor on PATH")
     return Path(found)
 
 

@@ -172,7 +172,8 @@ class Reloader:
         events: EventLog,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        self._options = options
+        self.options = options
+        """The options that were applied last."""
         self._planning = asyncio.Lock()
         self._watched = options.watched
         self._services = services
@@ -189,14 +190,9 @@ class Reloader:
         self._refusal = ""
         self._retry_at, self._retry_interval = math.inf, RETRY_INTERVAL
 
-    @property
-    def options(self) -> RunOptions:
-        """The options that were applied last."""
-        return self._options
-
     def state(self) -> dict[str, object]:
         """The fields of `RunState` that edits change."""
-        options = self._options
+        options = self.options
         stamp = self._settled.files.get(options.models_file) if options.models_file else None
         return {
             "models_file": str(options.models_file.absolute()) if options.models_file else "",
@@ -236,7 +232,7 @@ class Reloader:
 
         async with self._planning:
             try:
-                edit = await asyncio.to_thread(plan_change, self._options)
+                edit = await asyncio.to_thread(plan_change, self.options)
             except Exception:  # noqa: BLE001 - no change may end the models that run
                 return
             before = self._services.plans
@@ -244,7 +240,7 @@ class Reloader:
                 return
             if accepts(edit.options, before, edit.plans):
                 self._emit(EventKind.NOTE, text=note)
-                self._options = edit.options
+                self.options = edit.options
                 with suppress(PortUnavailable):  # for a model that was left out, and stays so until an edit
                     self._services.apply(edit.plans, edit.options)
                 await self._take_up()
@@ -276,7 +272,7 @@ class Reloader:
 
     def _retries(self) -> bool:
         """Whether the models that can't be had are due for another attempt, or a source has answered."""
-        options = self._options
+        options = self.options
         if options.models_file is None or options.lineup is None or self._due != math.inf:
             return False
         if options.left_out or self._services.failed_downloads():
@@ -288,18 +284,18 @@ class Reloader:
 
     def _ask_again(self, *, then: float) -> None:
         self._retry_at, self._retry_interval = math.inf, then
-        if self._options.lineup is not None:
-            self._options.lineup.retry()
+        if self.options.lineup is not None:
+            self.options.lineup.retry()
 
     def _plan_edit(self) -> _Edit | str:
         """The plans of the files as they are, or what is wrong with them."""
-        models_file = self._options.models_file
+        models_file = self.options.models_file
         if emptied := self._seen.emptied_since(self._applied):
             remedy = "leave the line `models:`" if emptied[0] == models_file else "delete the file"
             return f"{emptied[0]}: is empty; to remove what it held, {remedy}"
         try:
             manifests = [path for path in self._seen.paths if path != models_file]
-            options = replace(self._options, files=manifests)
+            options = replace(self.options, files=manifests)
             options = options.lineup.after_edit(options) if options.lineup else options
             plans = self._plan(options)
         except (OptionError, ManifestError, OSError) as error:
@@ -312,7 +308,7 @@ class Reloader:
 
     def _takes_away(self, edit: _Edit) -> bool:
         changes = compare(self._services.plans, edit.plans)
-        loses_keys_line = edit.options.keeps_file_keys and not self._options.keeps_file_keys
+        loses_keys_line = edit.options.keeps_file_keys and not self.options.keeps_file_keys
         lost_files = self._applied.files.keys() - self._seen.files.keys()
         return bool(changes.removed or changes.unlocked or loses_keys_line or lost_files)
 
@@ -323,8 +319,8 @@ class Reloader:
         self._refusal = reason
         # The edit may be the one that was to add keys.
         keyless = [plan.name for plan in self._services.plans if plan.endpoint.api_key_file is None]
-        if keyless and not (is_loopback(self._options.host) or self._has_keys_for_all):
-            reason += f"\nstill open on {self._options.host} without a key: {', '.join(keyless)}"
+        if keyless and not (is_loopback(self.options.host) or self._has_keys_for_all):
+            reason += f"\nstill open on {self.options.host} without a key: {', '.join(keyless)}"
         self._emit(EventKind.EDIT_REFUSED, text=reason)
 
     async def _apply(self, options: RunOptions, plans: Sequence[ServicePlan]) -> None:
@@ -339,8 +335,8 @@ class Reloader:
         self._applied, self._due = self._seen, math.inf
         await self._take_up()
         self._services.open()
-        earlier_warnings = {*needs_restart(self._started, before), *start_warnings(before, self._options)}
-        self._options = options
+        earlier_warnings = {*needs_restart(self._started, before), *start_warnings(before, self.options)}
+        self.options = options
         if (changes := compare(before, plans)).summary or not is_retry:
             self._report(changes)
         for text in (*needs_restart(self._started, plans), *start_warnings(plans, options)):
@@ -351,7 +347,7 @@ class Reloader:
     def _report(self, changes: Changes) -> None:
         self._emit(
             EventKind.RELOADED,
-            files="models" if self._options.models_file else "manifests",
+            files="models" if self.options.models_file else "manifests",
             text=changes.summary or "no service has changed",
             added=changes.added,
             changed=changes.changed,
@@ -364,7 +360,7 @@ class Reloader:
 
     @property
     def _has_keys_for_all(self) -> bool:
-        return self._options.key_file is not None
+        return self.options.key_file is not None
 
     def _emit(self, kind: EventKind, **details: object) -> None:
         self._events.emit(kind, details, service=RUN)

@@ -94,6 +94,8 @@ class Replica:
         """Where the output of its current or last process begins in the log."""
         self.hold_reason = ""
         """Why its process has not started the engine yet; empty if it has, or if there is none."""
+        self.was_ready = False
+        """Whether its current or last process has ever been ready."""
         self.has_hold = plan.hold is not None
         self._engine_since: float | None = None
         self._gated = gated
@@ -104,7 +106,6 @@ class Replica:
         self._backoff = RestartBackoff()
         self._stop = asyncio.Event()
         self._kill = asyncio.Event()
-        self._was_ready = False
         self._hopeless = False
         self._drain = plan.drain
         self._drain_asked = False
@@ -117,11 +118,6 @@ class Replica:
         return oom_kills() > self._earlier_oom_kills
 
     @property
-    def was_ready(self) -> bool:
-        """Whether its current or last process has ever been ready."""
-        return self._was_ready
-
-    @property
     def queued(self) -> bool:
         """Whether its next process waits for `admit`."""
         waits = self._gated and not self._admitted.is_set()
@@ -130,7 +126,7 @@ class Replica:
     @property
     def loading(self) -> bool:
         """Whether it was admitted, and its process is neither ready nor gone yet."""
-        return self._admitted.is_set() and (self.pid is None or not self._was_ready)
+        return self._admitted.is_set() and (self.pid is None or not self.was_ready)
 
     @property
     def unresponsive(self) -> str:
@@ -138,7 +134,7 @@ class Replica:
         if self.pid is None:
             return ""
         suspension = self._freeze.suspension(UNRESPONSIVE_AFTER) if self._freeze else ""
-        unready = self._was_ready and self.phase is not ReplicaPhase.READY and not self.stopping
+        unready = self.was_ready and self.phase is not ReplicaPhase.READY and not self.stopping
         return suspension or ("it fails its health checks" if unready else "")
 
     @property
@@ -159,9 +155,7 @@ class Replica:
         """
         if self.stopping or self.pid is None:
             return False
-        return self.phase is ReplicaPhase.READY or (
-            self.phase is ReplicaPhase.LOADING and not self._was_ready
-        )
+        return self.phase is ReplicaPhase.READY or (self.phase is ReplicaPhase.LOADING and not self.was_ready)
 
     @property
     def stopping(self) -> bool:
@@ -248,10 +242,10 @@ class Replica:
                 self._plan.command_line(port=self.port), env=environment, log=self.log
             )
         except (CommandFailed, OSError) as error:  # also what this machine has no room for
-            self._hopeless, self._was_ready, self.hold_reason = True, False, ""
+            self._hopeless, self.was_ready, self.hold_reason = True, False, ""
             return describe(error), 0.0
         self.pid = child.pid
-        self._was_ready = self._hopeless = False
+        self.was_ready = self._hopeless = False
         self._emit(EventKind.PROCESS_STARTED, pid=child.pid, port=self.port)
         self._become(ReplicaPhase.LOADING)
         try:
@@ -331,7 +325,7 @@ class Replica:
         clock = asyncio.get_running_loop().time
         deadline = clock() + self._grace
         probing.cancel()
-        if (self._was_ready or self._drain_asked) and self._drain > 0:
+        if (self.was_ready or self._drain_asked) and self._drain > 0:
             self._become(ReplicaPhase.DRAINING)
             self._emit(EventKind.REPLICA_DRAINING, seconds=self._drain)
             drained = asyncio.ensure_future(self._host.drained())
@@ -381,7 +375,7 @@ class Replica:
             return
         if health.ready and self.phase is not ReplicaPhase.READY:
             self.reason = ""
-            self._was_ready = True
+            self.was_ready = True
             if self._plan.hold is not None:
                 self._plan.hold.clear()
             self._become(ReplicaPhase.READY)
