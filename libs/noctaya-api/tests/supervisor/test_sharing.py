@@ -20,6 +20,7 @@ from .conftest import IDLE_ENGINE, Model, Node, wait
 
 GIB = 2**30
 RELEASE = "5886975e"
+RELEASED_FILE = "libs/noctaya-api/src/noctaya_api/_standby/program/noctaya_supervisor.py"
 """The last one whose supervisor knows no sizes."""
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="entries outlive a supervisor only on Linux")
 
@@ -264,7 +265,7 @@ def test_a_neighbour_that_wakes_during_a_sleep_is_not_taken_for_a_leak(node: Nod
 
 
 def test_a_released_supervisor_and_those_with_sizes_take_turns_in_both_directions(node: Node) -> None:
-    show = ["git", "show", f"{RELEASE}:./{SUPERVISOR_FILE.name}"]
+    show = ["git", "show", f"{RELEASE}:{RELEASED_FILE}"]
     shown = subprocess.run(show, cwd=SUPERVISOR_FILE.parent, capture_output=True, check=False)
     if shown.returncode:
         raise Unavailable(f"this clone lacks the commit {RELEASE}; run git fetch --unshallow")
