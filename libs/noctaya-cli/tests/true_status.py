@@ -49,5 +49,9 @@ def problems(run: Run, name: str) -> list[str]:
     table = "\n".join(draw_fleet(control.fleet(), now=control.now(), everywhere=False, width=None))
     page = "\n".join(draw_explanation(control.explain(name), width=200))
     reasons = [each["reason"] for each in row["problems"]]
-    agree = reasons and reasons[0] in table and f"✖ {reasons[0]}" in page and "Nothing is wrong" not in page
-    return reasons if agree else []
+    if not reasons:
+        return []
+    # In `explain`, the engine's own error stands for a failed start.
+    has_cause = reasons[0] in {"ReplicaFailed", "StartFailed"} and "EngineFailed" in reasons
+    first = "EngineFailed" if has_cause else reasons[0]
+    return reasons if reasons[0] in table and f"✖ {first}" in page and "Nothing is wrong" not in page else []
