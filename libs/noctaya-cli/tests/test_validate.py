@@ -184,7 +184,7 @@ def test_settings_for_the_gateway_must_be_ours() -> None:
 
 
 def test_a_setting_that_no_gateway_has_is_answered_with_the_one_that_is_meant() -> None:
-    with pytest.raises(OptionError, match=r"NOCTAYA_MAXQUEUE: there is no such setting; NOCTAYA_MAX_QUEUE\?"):
+    with pytest.raises(OptionError, match=r"MAXQUEUE: .* no such setting; did you mean NOCTAYA_MAX_QUEUE\?"):
         parse_settings(["NOCTAYA_MAXQUEUE=3"])
     with pytest.raises(OptionError, match="`noctaya-gateway --help` lists them"):
         parse_settings([f"NOCTAYA_{'Q' * 40}=3"])
