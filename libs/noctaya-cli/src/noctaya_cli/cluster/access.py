@@ -54,7 +54,7 @@ SERVICES: Final = f"/apis/{names.API_VERSION}"
 JSON: Final = "application/json"
 MERGE: Final = "application/merge-patch+json"
 _MAX_ERROR_TEXT = 300
-"""Characters of a text that nobody wrote for people."""
+"""Characters to show of a text that was not written for people."""
 
 
 class ClusterError(Exception):

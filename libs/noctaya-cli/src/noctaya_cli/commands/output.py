@@ -80,7 +80,7 @@ def fail(message: str) -> NoReturn:
 
 
 def complain(message: str, *, level: str = "error") -> None:
-    """Print what is wrong, which may hold whatever somebody wrote into a file."""
+    """Print what is wrong, which may quote any text of a file."""
     for line in message.splitlines():
         print(f"{level}: {printable(line)}", file=sys.stderr)
 

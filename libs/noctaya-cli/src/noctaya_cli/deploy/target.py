@@ -165,7 +165,7 @@ def with_virtual_gpus(node: Pool) -> Pool:
         own = _accelerator(node, resource, product.removeprefix("NVIDIA-"), len(gpus))
         # With a gpuMemoryFactor, Volcano would multiply each size.
         if memory > (0.6 * (own.memory or _SMALLEST_GPU) if is_volcano else 0):
-            # HAMi can be told to advertise more memory than there is.
+            # HAMi can be configured to advertise more memory than there is.
             if not (own.memory_source.startswith("label") and own.memory < memory):
                 own = replace(own, memory=memory, memory_source=f"{method}'s annotation")
             own = replace(own, method=method, slots=slots)

@@ -253,7 +253,7 @@ def _new_runtimes(spec: ModelSpec, target: Target, families: Sequence[Family]) -
         for accelerator, nodes in (*hardware, (None, [])):
             if (fields := _new_spec(family, accelerator, spec.image)) is None:
                 continue
-            # A model that can run on CPUs stays there if AMD's labeller has not told the cards' memory.
+            # A model that can run on CPUs stays there if AMD's labeller doesn't state the cards' memory.
             is_unsized = accelerator and not (accelerator.memory or spec.accelerator_memory or spec.image)
             if is_unsized and fields["vendor"] == Vendor.AMD and FAMILIES[family].splits_layers:
                 continue

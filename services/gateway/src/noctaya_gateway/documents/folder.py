@@ -82,7 +82,7 @@ class FolderEvents:
 
     The events come from the system where the event loop can hear them. uvloop can; it has no public name for
     it. Without it, and for what the system does not tell of - files on another machine, targets of symbolic
-    links -, whoever asks has to look.
+    links -, the caller has to look.
     """
 
     def __init__(self, on_event: Callable[[str], None]) -> None:

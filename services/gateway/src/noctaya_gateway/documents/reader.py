@@ -113,7 +113,7 @@ def decode(content: bytes) -> str:
 
 def read_values(text: str) -> Iterator[tuple[Any, LineOf]]:
     """The documents of a file. JSON is twenty times faster to read than YAML, of which it is a part; where
-    something stands in it is looked up when somebody has to be told."""
+    something stands in it is looked up only for an error message."""
     fault = None
     if text.lstrip()[:1] == "{":
         try:

@@ -46,7 +46,7 @@ _SUPERVISOR_PHASES = {
 def render_progress(phase: Phase, *, waited: float, left: float | None = None, message: str = "") -> bytes:
     """Say how far a cold start has come, in a comment of the held stream.
 
-    What is told is what the gateway itself knows: that weights are being downloaded and for about how long,
+    The text says what the gateway itself knows: that weights are being downloaded and for about how long,
     that no pod is there yet, that one is there and not ready, that it is this request's turn soon. One line,
     no blank line after it: parsers of event streams drop it (rule G1).
 

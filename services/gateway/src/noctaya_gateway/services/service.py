@@ -464,7 +464,7 @@ class Service:
             self._activate()
 
     def _drain_changed(self) -> None:
-        """All replicas were drained, or are not any more. If none is left, whoever waits needs a start."""
+        """All replicas were drained, or are not any more. If none is left, waiting requests need a start."""
         self.demand.hold(self.balancer.all_drained)
         if self.balancer.ready or self.balancer.withheld or self.activation.pending:
             return

@@ -113,7 +113,7 @@ class Heartbeats:
         self._due.pop(waiter, None)
 
     def close(self) -> None:
-        """Stop the timer; nobody is called afterwards."""
+        """Stop the timer; no callback runs afterwards."""
         self._due.clear()
         if self._timer is not None:
             self._timer.cancel()

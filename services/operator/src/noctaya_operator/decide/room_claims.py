@@ -309,8 +309,8 @@ class Claims:
     def accounts(self, pools: DevicePools, waiting: Iterable[Object]) -> Accounts:
         """The accounts for these waiting Pods.
 
-        The claim of a replica that is gone counts as free: Kubernetes is about to release it, and nobody
-        else must stop meanwhile.
+        The claim of a replica that is gone counts as free: Kubernetes is about to release it, and no
+        other replica must stop meanwhile.
         """
         left = {
             _place(quota, name): amount

@@ -1,6 +1,6 @@
 """The LLMGateways and InferenceRuntimes of the cluster, parsed once for each change.
 
-A runtime that can't be parsed is set aside with the reason: services pinned to it are told, all others go on.
+A runtime that can't be parsed is set aside with the reason: services pinned to it report that; others go on.
 """
 
 from __future__ import annotations

@@ -3,9 +3,9 @@
 Nothing sets `spec.replicas`: KEDA owns them.
 
 The preStop hook `idle_watch` ends once no client is connected to the engine. That is for an engine that
-breaks its answers off at SIGTERM: whoever waits for an answer has a connection, wherever its request came
+breaks its answers off at SIGTERM: each waiting client has a connection, wherever its request came
 from, so neither gateways nor the operator have to be asked. Gateways close theirs when they learn that the
-replica leaves, and engines those that nobody uses. The kernel's tables of connections are read by a shell:
+replica leaves, and engines those that are idle. The kernel's tables of connections are read by a shell:
 the hook runs in the engine's container, and has only what its image has.
 """
 

@@ -7,7 +7,7 @@ agent then verifies blob by blob. Its login is made by the agent from the pull S
 Secret: all plain forms are understood, a credential helper is refused by name, and the client gets nothing
 but the one entry it needs.
 
-Before the pull the agent fetches the manifest and refuses what it could not use. The client shows nobody how
+Before the pull the agent fetches the manifest and refuses what it could not use. The client doesn't show how
 far it is, so beside the pull a sidecar of the agent compares what has arrived with that manifest.
 """
 

@@ -45,7 +45,7 @@ def member_labels(asked: FileRequest, live: Object | None) -> dict[str, str]:
 
 
 def require_consent(asked: FileRequest, live: Object | None) -> None:
-    """Raises OptionError for somebody else's gateway that merely has the default name."""
+    """Raise OptionError for another owner's gateway that merely has the default name."""
     if live and not (is_ours(live) or asked.options.gateway or recorded_aliases(live)):
         raise OptionError(
             f"the LLMGateway {asked.gateway} was not made by `noctaya deploy`; to give it the file's models, "

@@ -80,7 +80,7 @@ class Documents:
     def __init__(self, directory: Path, *, overrides: Mapping[str, str]) -> None:
         self.folder = directory / "services"
         self.revision = 0
-        """Of what `describe` was told last."""
+        """From the last call of `describe`."""
         self._directory = directory
         self._overrides = overrides
         self._began = datetime.now(UTC)
