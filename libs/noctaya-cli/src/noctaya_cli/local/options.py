@@ -36,6 +36,10 @@ class Editable(Protocol):
     def asked(self) -> RunOptions:
         """The options without the file's models and aliases."""
 
+    @property
+    def pending(self) -> tuple[str, ...]:
+        """The file's models whose sources have not answered yet."""
+
     def after_edit(self, options: RunOptions) -> RunOptions:
         """The options with the file as it is now. Raises OptionError or ManifestError."""
 
