@@ -68,7 +68,7 @@ class ProbeClient:
         )
 
     async def __call__(self, probe: Probe, *, port: int, env: Mapping[str, str]) -> None:
-        """See `Attempt`."""
+        """Probe once, and raise ProbeFailed if that fails or times out."""
         try:
             async with asyncio.timeout(probe.timeout):
                 match probe.action:
