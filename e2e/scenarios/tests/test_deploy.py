@@ -9,6 +9,7 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -22,7 +23,8 @@ from noctaya_scenarios.lab import Lab
 from noctaya_scenarios.release import REPOSITORY
 from noctaya_scenarios.scene import READY_SECONDS, WAKE_SECONDS, Scene
 
-pytestmark = [pytest.mark.long, pytest.mark.release]
+# Both scenarios create and delete the same runtime, and the first begins with a cluster that lacks it.
+pytestmark = [pytest.mark.long, pytest.mark.release, pytest.mark.xdist_group("deploy")]
 
 IMAGE = "noctaya.invalid/noctaya/llamacpp-server:0.8.0"
 MODEL, NAME = "hf://org/SmolLM2-135M-GGUF:Q8_0", "smollm2-135m-q8-0"
@@ -63,6 +65,29 @@ def ask(lab: Lab, output: str, folder: Path, model: str, key: str = "") -> tuple
     print(status, answer.read_text())
     choices = json.loads(answer.read_text()).get("choices", ())
     return status, "".join(each["message"]["content"] for each in choices).strip()
+
+
+def remove_engines(scene: Scene, name: str) -> None:
+    """Free a deleted service's claim. Without a shell, its engines would keep it for the whole drain."""
+
+    def is_free() -> bool:
+        for pod in scene.pods("backend", name):
+            scene.delete_pod(pod["metadata"]["name"], grace=0)
+        return scene.get("v1/persistentvolumeclaims", f"{name}-cache") is None
+
+    scene.until(is_free, within=READY_SECONDS, what=f"the claim of {name} to go")
+
+
+def shorten_drain(scene: Scene, name: str) -> None:
+    """Let an engine without a shell stop soon, and wait for the gateways that this edit replaces."""
+
+    def gateways() -> set[str]:
+        return {pod["metadata"]["name"] for pod in scene.pods("gateway", name)}
+
+    former = gateways()
+    scene.change(name, scaling={"drainTimeout": "2s"})
+    scene.until(lambda: gateways().isdisjoint(former), within=READY_SECONDS, what="new gateways")
+    scene.await_idle(name)
 
 
 def test_deploy_leads_to_an_answer_and_refuses_what_is_too_large(
@@ -155,11 +180,9 @@ def test_deploy_leads_to_an_answer_and_refuses_what_is_too_large(
     scene.until(lambda: NAME not in written() or None, within=READY_SECONDS, what="the pruned service to go")
     assert written()["chat"] == before["chat"]
 
+    remove_engines(scene, NAME)
     assert deploy(MODEL, f"--timeout={2 * READY_SECONDS:.0f}s").returncode == 0
-    # Without a shell in its runtime, the engine takes its whole drainTimeout to stop.
-    scene.kubectl(
-        "patch", "llmservice", NAME, "--type=merge", '--patch={"spec":{"scaling":{"drainTimeout":"2s"}}}'
-    )
+    shorten_drain(scene, NAME)
     argv = [sys.executable, "-m", "noctaya_cli", "check", NAME, "--yes", "-o", "markdown"]
     variables = {**os.environ, "KUBECONFIG": str(lab.cluster.kubeconfig), "NOCTAYA_API_KEY": KEY}
     report = subprocess.check_output([*argv, "-n", scene.namespace], env=variables, text=True)
@@ -192,11 +215,14 @@ def test_a_file_serves_all_three_tasks_whose_models_take_turns_for_ram_and_name_
     client = scene.await_reach("models")
 
     assert client.stream(model="chat", tokens=8).result(WAKE_SECONDS).whole
-    vectors = client.post("/v1/embeddings", model="vectors", input=["A cat", "A dog"])
+    embed = partial(client.post, "/v1/embeddings", model="vectors", input=["A cat", "A dog"])
+    vectors = embed()
     assert vectors.status == 200, vectors
     assert [len(each["embedding"]) for each in vectors.json()["data"]] == [384, 384]
     documents = ["Bananas are yellow.", "Paris is the capital of France."]
-    ranks = client.post("/v1/rerank", model="ranks", query="What is France's capital?", documents=documents)
+    query = "What is France's capital?"
+    rerank = partial(client.post, "/v1/rerank", model="ranks", query=query, documents=documents)
+    ranks = rerank()
     assert ranks.status == 200, ranks
     assert ranks.json()["results"][0]["index"] == 1
     assert sum(map(scene.replicas, sources)) <= len(nodes)
@@ -204,7 +230,8 @@ def test_a_file_serves_all_three_tasks_whose_models_take_turns_for_ram_and_name_
     asleep = min(sources, key=scene.replicas)
     scene.change(asleep, runtime={"argsOverride": ["--a-private-flag"]}, resources={"memory": "512Mi"})
     scene.await_status(lambda _: True, asleep)
-    refused = client.ask(model=asleep)
+    # A request for another task would get 400 without a start.
+    refused = {"chat": partial(client.ask, model="chat"), "vectors": embed, "ranks": rerank}[asleep]()
     assert (refused.status, refused.code) == (503, "activation_failed"), refused
     assert b"the engine refuses an argument" in refused.body
     assert b"a-private-flag" not in refused.body
