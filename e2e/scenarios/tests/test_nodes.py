@@ -57,11 +57,11 @@ def await_failure(scene: Scene, reason: str, name: str) -> str:
 def test_a_node_drain_fails_no_request_and_cuts_no_stream(lab: Lab, scene: Scene, turns: Turns) -> None:
     if len(lab.cluster.nodes) < 2:
         raise Unavailable("a cluster with one node has none to drain to: use one with two")
-    client = scene.deploy(
-        runtime=scene.runtime(**SLOW), scaling={"drainTimeout": "30s", "activationTimeout": "5m"}
-    )
     with turns.alone(), ThreadPoolExecutor() as pool:
-        scene.await_idle()
+        # An upgrade between deployment and turn would replace the gateways twice, and late.
+        client = scene.deploy(
+            runtime=scene.runtime(**SLOW), scaling={"drainTimeout": "30s", "activationTimeout": "5m"}
+        )
         streams = [client.stream(tokens=LONG) for _ in range(6)]
         for stream in streams:
             stream.await_tokens(within=WAKE_SECONDS)

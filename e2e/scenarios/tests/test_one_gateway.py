@@ -19,12 +19,12 @@ ONLY_WITH_TWO = {"deployments/chat-scaler", "secrets/chat-demand-auth", "poddisr
 def test_l4_one_gateway_does_all_that_two_do_and_the_way_there_and_back_fails_nothing(
     lab: Lab, scene: Scene, turns: Turns
 ) -> None:
-    client = scene.deploy(
-        runtime=scene.runtime(**SLOW), scaling={"drainTimeout": "30s", "scaleDownStabilization": "15s"}
-    )
-    uid = scene.await_object("apps/v1/deployments", "chat-gateway")["metadata"]["uid"]
     with turns.alone():
-        scene.await_idle()
+        # An upgrade between deployment and turn would replace the gateways twice, and late.
+        client = scene.deploy(
+            runtime=scene.runtime(**SLOW), scaling={"drainTimeout": "30s", "scaleDownStabilization": "15s"}
+        )
+        uid = scene.await_object("apps/v1/deployments", "chat-gateway")["metadata"]["uid"]
         try:
             stream = client.stream(tokens=LONG)
             stream.await_tokens(within=WAKE_SECONDS)

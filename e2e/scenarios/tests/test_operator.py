@@ -38,11 +38,10 @@ def test_e3_an_operator_killed_at_every_step_of_an_activation_costs_the_client_n
 ) -> None:
     # Up for long enough to be seen ready by an operator that has to wait for the lease first.
     spec = service_spec(scene.runtime(STUB_STARTUP_DELAY="5s"), scaling={"scaleDownStabilization": "2m"})
-    for step in steps(scene):
-        scene.create(step, **spec)
-    for step in steps(scene):
-        scene.await_idle(step)
     with turns.alone():
+        # An upgrade between deployment and turn would replace the gateways twice, and late.
+        for step in steps(scene):
+            scene.create(step, **spec)
         for step in steps(scene):
             scene.await_idle(step)
         killed = lab.await_operators()

@@ -41,13 +41,10 @@ def test_models_and_a_job_share_a_device_by_memory(lab: Lab, scene: Scene) -> No
 def test_a_device_is_shared_although_the_operator_is_killed_at_each_step(
     lab: Lab, scene: Scene, turns: Turns
 ) -> None:
-    with dra_device(lab.cluster, scene) as device:
-        client = create_models(device)
-        with turns.alone():
-            scene.await_members(MEMORY)
-            scene.await_reach("models")
-            share(lab, device, client, kill=partial(kill_operator, lab))
-            lab.await_operators()
+    with dra_device(lab.cluster, scene) as device, turns.alone():
+        # An upgrade between deployment and turn would drop `keepWarm`, which the CRDs of 0.5.0 lack.
+        share(lab, device, create_models(device), kill=partial(kill_operator, lab))
+        lab.await_operators()
 
 
 def create_models(device: DraDevice) -> Client:

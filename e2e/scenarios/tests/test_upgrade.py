@@ -37,11 +37,12 @@ def test_an_upgrade_cuts_no_stream_and_restarts_no_engine(
     lab.cluster.load_image(*released.ensure(commit))
     times = ("activationTimeout", "drainTimeout", "scaleDownStabilization")
     scaling = dict.fromkeys(times, LONGER_THAN_THE_UPGRADE)
-    spec = prewarmed(scene, scene.runtime(**SLOW), scaling=scaling)
     scene.gateways = 1
     with ExitStack() as turn:
         with shared_device(scene, shares=2) as device:
             turn.enter_context(turns.alone())
+            # A drain before the turn could replace the hub, which has its model only in memory.
+            spec = prewarmed(scene, scene.runtime(**SLOW), scaling=scaling)
             turn.callback(restore, lab)
             chart = released.source(commit) / "charts/operator"
             lab.release.helm("upgrade", RELEASE, str(chart), "--reset-values", *OPTIONS)
