@@ -126,7 +126,7 @@ def _restore(
         token = control.request_stop(name, drain=True)
         return lambda: control.stop_progress(name, token)[1]
     if wait_until(lambda: state() not in {State.AWAKE, State.STANDBY}, delay):
-        keeping.change(control, name, keeping.wake(None))
+        keeping.change(control, name, keeping.wake_for_idle_time)
     return None
 
 

@@ -97,6 +97,11 @@ def wake(lasts: float | None) -> Decide:
     return decide
 
 
+def wake_for_idle_time(found: Found) -> Keep:
+    """Keep one replica for as long as the model would stay after an answer."""
+    return wake(_scaling_seconds(found.spec, "scaleDownStabilization"))(found)
+
+
 def pin(replicas: int, lasts: float | None) -> Decide:
     """At least so many replicas, for so many seconds or until it is taken back."""
 
@@ -362,11 +367,12 @@ def _after(now: datetime, seconds: float) -> datetime:
 def _as_a_request(spec: Object) -> float:
     """Seconds a cold request keeps a service up at most, while nobody follows: it may take
     `activationTimeout` to come up, and goes after `scaleDownStabilization`."""
+    return _scaling_seconds(spec, "activationTimeout") + _scaling_seconds(spec, "scaleDownStabilization")
+
+
+def _scaling_seconds(spec: Object, field: str) -> float:
     scaling = spec.get("scaling") or {}
     try:
-        return sum(
-            parse_duration(str(scaling.get(field) or _USUAL))
-            for field in ("activationTimeout", "scaleDownStabilization")
-        )
+        return parse_duration(str(scaling.get(field) or _USUAL))
     except ValueError as error:
         raise ClusterError(f"spec.scaling: {error}; say how long with --for") from error
