@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 
 import pytest
 from noctaya_api import names
-from noctaya_api.keep import Keep, asleep, awake
+from noctaya_api.keep import Keep, asleep, awake, parse_keep
 from noctaya_cli.check import keeping, steps
 from noctaya_cli.check.asking import ask
 from noctaya_cli.check.privacy import Privacy
@@ -245,6 +245,18 @@ def test_a_second_ctrl_c_does_not_lose_the_pin(
     assert (check("--yes").exit_code, kept(cluster)) == (130, awake().text)
 
 
+def test_ctrl_c_after_the_stop_wakes_the_model_only_for_its_idle_time(
+    cluster: Rented, check: Check, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    cluster.service["spec"]["scaling"] |= {"activationTimeout": "60m", "scaleDownStabilization": "10m"}
+    cluster.start()
+    monkeypatch.setattr(steps.Check, "_cold_answer", Mock(side_effect=KeyboardInterrupt))
+    begun = datetime.now(UTC)
+    assert check("--yes").exit_code == 130
+    until = parse_keep(kept(cluster)).until
+    assert begun + timedelta(minutes=9) < until < datetime.now(UTC) + timedelta(minutes=11)
+
+
 def test_a_sleep_that_ends_during_the_check_is_not_put_back(
     cluster: Rented, check: Check, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -272,6 +284,19 @@ def test_a_sleep_is_put_back_after_other_clients_answers(
     monkeypatch.setattr(keeping, "await_idle", wait)
     check("--yes", "--timeout", "1s")
     assert (kept_while_waiting, kept(cluster)) == ([None], asleep().text)
+
+
+def test_a_gateway_that_is_being_replaced_gets_no_request(
+    cluster: Rented, check: Check, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    leaving = objects.gateway_pod()
+    leaving["metadata"] |= {"name": "leaving", "deletionTimestamp": "soon"}
+    cluster.collections[PODS].insert(0, leaving)
+    answer = Mock(wraps=cluster.answer)
+    monkeypatch.setattr(cluster, "answer", answer)
+    assert check("--yes").exit_code == 0
+    asked = [call.args[1] for call in answer.call_args_list if "/v1/completions" in call.args[1]]
+    assert asked and not [target for target in asked if "leaving" in target]
 
 
 def test_a_report_has_no_query_of_the_models_url(cluster: Rented, check: Check) -> None:

@@ -17,7 +17,7 @@ from noctaya_cli.cluster.doctor.node_checks import read_autoscalers, read_node_u
 from noctaya_cli.cluster.doctor.node_keepers import Autoscalers
 from noctaya_cli.cluster.doctor.objects import path_of
 from noctaya_cli.cluster.explain import should_use_accelerators
-from noctaya_cli.cluster.pods import is_ready, name_of
+from noctaya_cli.cluster.pods import name_of, takes_requests
 from noctaya_cli.control.cluster import ClusterControl
 from noctaya_cli.models.autoscaling import autoscaling_of
 from noctaya_cli.models.devices.labels import read_device
@@ -77,9 +77,7 @@ class Nodes:
 
     def engine(self) -> Engine:
         """Read the engine's Pod and its node."""
-        # The Pod of an earlier start is still ready while it drains.
-        staying = (pod for pod in self._pods() if not field(pod, "metadata").get("deletionTimestamp"))
-        self._pod = next(filter(is_ready, staying), {})
+        self._pod = next(filter(takes_requests, self._pods()), {})
         containers = field(self._pod, "spec").get("containers") or ()
         container = next((each for each in containers if each["name"] == names.CONTAINER_SERVING), None)
         if container is None:

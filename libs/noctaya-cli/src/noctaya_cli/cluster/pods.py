@@ -73,9 +73,14 @@ def name_of(pod: Object) -> str:
 
 
 def is_ready(pod: Object) -> bool:
-    """Whether a Pod takes requests."""
+    """Tell whether a Pod or a node has the condition Ready, which a Pod keeps while it drains."""
     conditions = field(pod, "status").get("conditions") or []
     return any(each.get("type") == "Ready" and each.get("status") == "True" for each in conditions)
+
+
+def takes_requests(pod: Object) -> bool:
+    """Tell whether a Pod is ready and is not being deleted."""
+    return is_ready(pod) and not field(pod, "metadata").get("deletionTimestamp")
 
 
 def has_address(pod: Object) -> bool:

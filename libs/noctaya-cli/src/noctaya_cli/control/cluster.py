@@ -17,7 +17,7 @@ from noctaya_cli.cluster.access import Cluster, ClusterError, NotAllowed, NotThe
 from noctaya_cli.cluster.explain import explain
 from noctaya_cli.cluster.gateway_client import SERVICES, GatewayClient, PodGateway
 from noctaya_cli.cluster.logs import read_logs
-from noctaya_cli.cluster.pods import gateway_of, gateway_pods, gateways_of, is_ready
+from noctaya_cli.cluster.pods import gateway_of, gateway_pods, gateways_of, takes_requests
 from noctaya_cli.cluster.status import read_fleet, read_services
 from noctaya_cli.cluster.usage import read_usage
 from noctaya_cli.views.explain import Explanation
@@ -121,14 +121,15 @@ class ClusterControl:
 
     def listing(self) -> list[ListedService]:
         """Ask one ready Pod of each LLMGateway."""
-        pods = {gateway_of(pod): pod for pod in gateway_pods(self.cluster, self.namespace) if is_ready(pod)}
+        serving = filter(takes_requests, gateway_pods(self.cluster, self.namespace))
+        pods = {gateway_of(pod): pod for pod in serving}
         shared = (PodGateway(self.cluster, pod) for gateway, pod in pods.items() if gateway.shared)
         return [service for gateway in shared for service in gateway.read(SERVICES).services]
 
     def gateway(self, service: ServiceView) -> GatewayClient:
         """Find a ready Pod among the service's gateways."""
         own = gateways_of(*service.key, service.gateway)
-        for pod in filter(is_ready, gateway_pods(self.cluster, service.namespace)):
+        for pod in filter(takes_requests, gateway_pods(self.cluster, service.namespace)):
             if (gateway := gateway_of(pod)) in own:
                 return PodGateway(self.cluster, pod, service="/".join(service.key) if gateway.shared else "")
         raise ClusterError(f"no gateway of {service.name} is ready; run `noctaya doctor`")
