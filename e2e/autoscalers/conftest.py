@@ -4,14 +4,12 @@ from collections.abc import Iterator
 
 import pytest
 from noctaya_apiserver.installed import USER
-from noctaya_wake import have_programs
 from noctaya_wake.rented.fleet import RentedFleet
 
 
 @pytest.fixture(scope="session")
 def shared_fleet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RentedFleet]:
-    have_programs("kube-scheduler", "helm", "karpenter", "kwok")
-    with RentedFleet(tmp_path_factory.mktemp("fleet")) as running:
+    with RentedFleet(tmp_path_factory.mktemp("fleet"), "keda-adapter", "kueue") as running:
         yield running
 
 

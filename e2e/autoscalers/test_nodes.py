@@ -8,7 +8,7 @@ import pytest
 from noctaya_api import names
 from noctaya_apiserver.installed import USER
 from noctaya_kit import Object, during, until
-from noctaya_wake import MODELS, have_programs
+from noctaya_wake import MODELS
 from noctaya_wake.rented.fleet import LARGE, PLAIN, SMALL, RentedFleet
 from noctaya_wake.rented.karpenter import GENERAL, GPU_POOLS
 from noctaya_wake.rented.kueue import QUEUE_LABEL, WORKLOADS, running_kueue, set_quota
@@ -190,7 +190,6 @@ def test_consolidation_evicts_only_what_does_not_work(fleet: RentedFleet) -> Non
 
 
 def test_a_request_waits_until_kueue_admits_the_engine(fleet: RentedFleet, tmp_path: Path) -> None:
-    have_programs("kueue")
     with running_kueue(fleet.plane, tmp_path):
         set_quota(fleet.api, gpus=1)
         fleet.deploy({"small": {"source": SMALL, **BRIEFLY}})
@@ -226,7 +225,6 @@ def test_a_request_waits_until_kueue_admits_the_engine(fleet: RentedFleet, tmp_p
 
 
 def test_a_request_for_a_mistyped_kueue_queue_fails_soon(fleet: RentedFleet, tmp_path: Path) -> None:
-    have_programs("kueue")
     with running_kueue(fleet.plane, tmp_path):
         set_quota(fleet.api, gpus=1)
         fleet.deploy({"small": {"source": SMALL, **BRIEFLY}})
@@ -236,5 +234,6 @@ def test_a_request_for_a_mistyped_kueue_queue_fails_soon(fleet: RentedFleet, tmp
 
         answer = fleet.ask("small")
         assert "LocalQueue gpsu doesn't exist" in await_cause(fleet, "small", "QueueUnusable")
-        assert "LocalQueue gpsu doesn't exist" in fleet.noctaya("explain", "small")
+        unwrapped = " ".join(fleet.noctaya("explain", "small").split())
+        assert "LocalQueue gpsu doesn't exist" in unwrapped
         assert "its queue is missing" in answer.result(LONG_SECONDS)

@@ -9,7 +9,6 @@ import pytest
 from noctaya_apiserver.operator_process import metric_in
 from noctaya_kit import during, until
 from noctaya_kit.repetition import repeating
-from noctaya_wake import have_programs
 from noctaya_wake.rented.fleet import SMALL, RentedFleet
 from noctaya_wake.rented.hpa import running_hpa
 
@@ -55,7 +54,6 @@ def busy_engines(fleet: RentedFleet) -> int:
 def test_nodes_follow_a_lasting_load_but_no_spike(
     fleet: RentedFleet, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    have_programs("keda-adapter")
     monkeypatch.setattr(fleet.node, "reachable_engines", True)
     fleet.node.extra[MODEL]["STUB_TOKEN_DELAY"] = "1s"
 

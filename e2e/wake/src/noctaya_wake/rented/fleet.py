@@ -20,13 +20,15 @@ from noctaya_charts.helm import Helm
 from noctaya_kit import Object, beside, free_ports, load_objects, until
 from noctaya_model_hub import Hub, running_hub
 from noctaya_model_hub.content import Hollow
-from noctaya_parts import ensure
+from noctaya_parts import ensure, go_source
+from noctaya_parts.versions import KARPENTER, KUEUE, KWOK
 
-from ..fleet import IMAGE, MODELS, START_SECONDS, Fleet
+from ..fleet import IMAGE, MODELS, START_SECONDS, Fleet, have_programs
 from ..programs import program_path
 from .hpa import aggregation_flags
 from .karpenter import API, FILES, Karpenter
 from .machines import STALL, Kubelets, provision
+from .network import only_loopback
 
 SMALL, LARGE = "hf://org/small", "hf://org/large"
 GIGABYTES: Final = {SMALL: 14, LARGE: 60}
@@ -57,12 +59,18 @@ class RentedFleet(Fleet):
         "persistentvolume-binder-controller",
     )
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, *further_programs: str) -> None:
         super().__init__(folder, gateways={})
+        self._further_programs = further_programs
         # kwok watches from version 0. With this feature on, such a watch fails on etcd before 3.4.31.
         self.plane.extra_flags[API_SERVER] = ["--feature-gates=WatchList=false", *aggregation_flags(folder)]
 
     def _start(self) -> None:
+        # Karpenter and KEDA's adapter serve their metrics on all addresses. No download works after this.
+        have_programs("kube-scheduler", "helm", "karpenter", "kwok", *self._further_programs)
+        for module, version in (("karpenter", KARPENTER), ("kwok", KWOK), ("kueue", KUEUE)):
+            go_source(f"sigs.k8s.io/{module}", version)
+        self._stack.enter_context(only_loopback())
         # This closes last: a request ends at the latest with its gateway.
         self._clients = self._stack.enter_context(ThreadPoolExecutor(8))
         super()._start()
