@@ -251,6 +251,19 @@ def test_following_shows_the_download_and_outlasts_a_short_failure() -> None:
         followed(running, timeout=60)
 
 
+def test_following_outlasts_the_deletion_of_an_earlier_services_claim() -> None:
+    def conflict(message: str) -> Object:
+        return {
+            "conditions": [
+                {"type": "Degraded", "status": "True", "reason": "NameConflict", "message": message}
+            ]
+        }
+
+    assert followed(*[conflict("the claim is being deleted and will be recreated")] * 30, READY)
+    with pytest.raises(OptionError, match="NameConflict"):
+        followed(*[conflict("the claim is there and was not made for this service")] * 30, READY)
+
+
 def test_following_says_why_a_download_has_no_node() -> None:
     wait = {"cause": "NodeComing", "message": "Karpenter is adding l4-x", "download": True}
     failed = [{"type": "Degraded", "status": "True", "reason": "StartFailed", "message": "earlier"}]

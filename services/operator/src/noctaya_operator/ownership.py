@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from noctaya_api import names
+from noctaya_api._shared.cluster.deletion import BEING_RECREATED
 from noctaya_api.conditions import StepReason
 
 from noctaya_operator.kinds import LLM_SERVICES
@@ -18,6 +19,7 @@ from noctaya_operator.kube.objects import (
     annotations_of,
     controlled_by,
     controller_of,
+    deleting,
     key_of,
     labels_of,
     owner_reference,
@@ -43,6 +45,9 @@ def check_ownership(live: Mapping[str, Any] | None, owner: Mapping[str, Any], *,
     """Raises PlanError when `live` has another owner: it is neither changed nor used."""
     if live is None or belongs_to(live, owner, ref=ref):
         return
+    if deleting(live):  # usually a deleted service's claim, whose engine still drains
+        when = "the Pods that use it have ended" if ref.resource == PVCS else "it is gone"
+        raise PlanError(StepReason.NAME_CONFLICT, f"{ref} {BEING_RECREATED} once {when}")
     controller = controller_of(live)
     whose = (
         f"is controlled by {controller.get('kind')} {controller.get('name')}" if controller else "is there"

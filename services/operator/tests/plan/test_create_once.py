@@ -124,6 +124,14 @@ def test_o2_somebody_elses_object_is_refused_by_name(kind: str, whose: str) -> N
     assert refused.value.reason is StepReason.NAME_CONFLICT
 
 
+def test_o2_the_claim_of_a_deleted_namesake_is_only_waited_for() -> None:
+    live = as_created(plan(), CLAIM)
+    live["metadata"]["ownerReferences"] = [{**owner_reference(OWNER), "uid": "of-a-deleted-namesake"}]
+    live["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
+    with pytest.raises(PlanError, match=r"will be recreated once the Pods that use it have ended$"):
+        judged(plan(), CLAIM, live)
+
+
 def test_o2_the_message_says_how_to_hand_a_claim_over() -> None:
     live = as_created(plan(), CLAIM)
     live["metadata"]["ownerReferences"] = []

@@ -8,6 +8,7 @@ from functools import partial
 from typing import Final
 
 from noctaya_api import names
+from noctaya_api._shared.cluster.deletion import BEING_RECREATED
 from noctaya_api.conditions import ConditionStatus, ConditionType, Phase, WaitCause
 from noctaya_api.duration import parse_duration
 from noctaya_api.keep import Keep, KeepError, awake, keep_of
@@ -78,7 +79,7 @@ def follow(
             quiet_until = clock() + (download_interval if downloads else 0)
             yield (shown := line)
         problem = view.problem
-        if problem is None or view.awaits_node or not (view.degraded or problem.reason == "NotReconciled"):
+        if problem is None or not _is_failure(view, problem):
             healthy_at = clock()
         elif clock() - healthy_at >= FAILURE_GRACE:
             raise failure(view, problem)
@@ -91,6 +92,12 @@ def follow(
                 f"{view.name} is not ready after {age(timeout)}, but the cluster keeps trying: {line}"
             )
         yield ""
+
+
+def _is_failure(view: ServiceView, problem: Problem) -> bool:
+    """Tell whether a problem is more than a wait for a node or for the end of a deletion."""
+    passes = view.awaits_node or BEING_RECREATED in problem.message
+    return not passes and bool(view.degraded or problem.reason == "NotReconciled")
 
 
 def _is_download_stuck(view: ServiceView) -> bool:

@@ -301,7 +301,7 @@ REMEDIES: Final[dict[str, Remedy]] = {
     ),
     StepReason.NAME_CONFLICT: Remedy(
         "An object that this service does not own has a name that it needs.",
-        "Rename the service, or remove the object named in the message.",
+        "If the object in the message is being deleted, wait. Otherwise remove it, or rename the service.",
     ),
     StepReason.RUNTIME_RESOLUTION: Remedy(
         "No InferenceRuntime fits `spec.runtime`, or two fit equally well.",

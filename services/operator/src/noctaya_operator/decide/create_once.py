@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from noctaya_api import names
+from noctaya_api._shared.cluster.deletion import BEING_RECREATED
 from noctaya_api.quantity import parse_quantity
 
 from noctaya_operator.kube.objects import Object, annotations_of, deleting
@@ -44,7 +45,7 @@ def judge(
     """
     check_ownership(live, owner, ref=rendered.ref)
     if deleting(live):
-        raise PlanError(rendered.step, f"{rendered.ref} is being deleted and will be recreated")
+        raise PlanError(rendered.step, f"{rendered.ref} {BEING_RECREATED}")
     wanted, found = annotations_of(rendered.object), annotations_of(live)
     other_hash = wanted.get(_HASH) != found.get(_HASH)
     spec: Object = {}

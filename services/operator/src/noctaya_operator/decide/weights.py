@@ -14,6 +14,7 @@ from enum import StrEnum
 from typing import Final
 
 from noctaya_api import names
+from noctaya_api._shared.cluster.deletion import BEING_RECREATED
 from noctaya_api.conditions import ObservationReason, StepReason
 
 from noctaya_operator.decide.create_once import claim_conflicts, job_conflict
@@ -226,7 +227,7 @@ def _claim_replaced(plan: ServicePlan, facts: WeightsFacts) -> Iterator[Replacem
     if facts.claim is None or plan.cache is None or plan.cache.access_mode is None:
         return
     if deleting(facts.claim) and (cache.replace or cache.replace_stranded):
-        yield Replacement(ref=ref, waits=True, note=f"{ref} is being deleted and will be recreated")
+        yield Replacement(ref=ref, waits=True, note=f"{ref} {BEING_RECREATED}")
         return
     if facts.stranded and cache.replace_stranded:
         yield Replacement(ref=ref, waits=False)

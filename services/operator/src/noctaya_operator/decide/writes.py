@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
+from noctaya_api._shared.cluster.deletion import BEING_RECREATED
 from noctaya_api.conditions import StepReason
 
 from noctaya_operator.decide.adoption import keep_running_template
@@ -70,7 +71,7 @@ def apply_if_drifted(
         yield Write(Verb.CREATE_AT_ZERO if backend else Verb.APPLY, ref, rendered.step, desired)
         return
     if deleting(live):
-        raise PlanError(rendered.step, f"{ref} is being deleted and will be recreated")
+        raise PlanError(rendered.step, f"{ref} {BEING_RECREATED}")
     if backend and loses_kueue_label(desired, live):
         yield Write(Verb.DELETE, ref, rendered.step, live)
         return
