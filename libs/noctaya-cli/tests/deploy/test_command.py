@@ -259,7 +259,10 @@ def test_following_outlasts_the_deletion_of_an_earlier_services_claim() -> None:
             ]
         }
 
-    assert followed(*[conflict("the claim is being deleted and will be recreated")] * 30, READY)
+    deleting = conflict("the claim is being deleted and will be recreated")
+    assert followed(*[deleting] * 30, READY)
+    with pytest.raises(OptionError, match="being deleted"):
+        followed(deleting, timeout=3600)
     with pytest.raises(OptionError, match="NameConflict"):
         followed(*[conflict("the claim is there and was not made for this service")] * 30, READY)
 

@@ -45,6 +45,8 @@ FAILURE_GRACE: Final = 30.0
 """Seconds for which a service may be Degraded, or unseen by the operator, before following gives up."""
 NODE_GRACE: Final = 120.0
 """Seconds for which a download may lack a node that is not coming. An autoscaler has answered by then."""
+DELETION_GRACE: Final = 900.0
+"""Seconds for which a deleted object may stay in the way, as a claim does while its engine drains."""
 LOCAL_PORT: Final = 8080
 _PIN_MARGIN: Final = 60
 """Seconds by which the pin outlasts the wait. It has an end in case this process is killed."""
@@ -79,9 +81,11 @@ def follow(
             quiet_until = clock() + (download_interval if downloads else 0)
             yield (shown := line)
         problem = view.problem
-        if problem is None or not _is_failure(view, problem):
+        if problem is None or view.awaits_node or not (view.degraded or problem.reason == "NotReconciled"):
             healthy_at = clock()
-        elif clock() - healthy_at >= FAILURE_GRACE:
+        elif clock() - healthy_at >= (
+            DELETION_GRACE if BEING_RECREATED in problem.message else FAILURE_GRACE
+        ):
             raise failure(view, problem)
         if problem is None or not _is_download_stuck(view):
             placeable_at = clock()
@@ -92,12 +96,6 @@ def follow(
                 f"{view.name} is not ready after {age(timeout)}, but the cluster keeps trying: {line}"
             )
         yield ""
-
-
-def _is_failure(view: ServiceView, problem: Problem) -> bool:
-    """Tell whether a problem is more than a wait for a node or for the end of a deletion."""
-    passes = view.awaits_node or BEING_RECREATED in problem.message
-    return not passes and bool(view.degraded or problem.reason == "NotReconciled")
 
 
 def _is_download_stuck(view: ServiceView) -> bool:

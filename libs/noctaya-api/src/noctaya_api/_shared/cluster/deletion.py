@@ -3,4 +3,4 @@
 from typing import Final
 
 BEING_RECREATED: Final = "is being deleted and will be recreated"
-"""Follows an object's name in a status. `deploy` keeps waiting when it reads this."""
+"""Follows an object's name in a status. `deploy` waits longer when it reads this."""
