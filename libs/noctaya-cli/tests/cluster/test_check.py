@@ -180,8 +180,12 @@ def test_each_task_is_asked_at_its_route_without_a_fallback(task: str, path: str
         ask(gateway, "chat", task, options)
 
 
-def test_a_wrong_key_stops_nothing(cluster: Rented, check: Check) -> None:
+@pytest.mark.parametrize("is_pinned", [False, True])
+def test_a_wrong_key_stops_nothing(cluster: Rented, check: Check, is_pinned: bool) -> None:
     cluster.start()
+    if is_pinned:
+        keep(cluster, awake())
+        cluster.service["status"]["keep"] = {"state": "Awake", "replicas": 1}
     cluster.refusal = f"The key {KEY} is not valid."
     result = check("--yes")
     assert (result.exit_code, cluster.patches) == (1, [])
@@ -297,6 +301,30 @@ def test_a_gateway_that_is_being_replaced_gets_no_request(
     assert check("--yes").exit_code == 0
     asked = [call.args[1] for call in answer.call_args_list if "/v1/completions" in call.args[1]]
     assert asked and not [target for target in asked if "leaving" in target]
+
+
+def test_a_model_that_stays_awake_for_lack_of_numbers_is_reported(
+    cluster: Rented, check: Check, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(keeping, "IDLE_TIMEOUT", 0)
+    monkeypatch.setattr(keeping, "LEAVING_TIMEOUT", 0)
+    cluster.texts.clear()
+    result = check("--yes")
+    assert (result.exit_code, cluster.patches) == (1, [])
+    assert "chat was asleep, and was not put back: the check can't read whether" in said(result)
+    assert "other clients" not in said(result)
+
+
+def test_both_models_are_named_if_neither_is_put_back(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(keeping.keeping, "change", lambda *_: Mock(changed=False))
+    monkeypatch.setattr(keeping, "_restore", Mock(side_effect=ClusterError("no answer")))
+    control, report = Mock(service=lambda _: objects.llm_service()), Report()
+    with (
+        keeping.put_back(control, "chat", report, timeout=1, progress=print),
+        keeping.put_back(control, "coder", report, timeout=1, progress=print),
+    ):
+        pass
+    assert [name in report.verdicts[Step.RESTORE].text for name in ("chat", "coder")] == [True, True]
 
 
 def test_a_report_has_no_query_of_the_models_url(cluster: Rented, check: Check) -> None:

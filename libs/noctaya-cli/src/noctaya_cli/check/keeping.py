@@ -32,20 +32,33 @@ class InUse(ClusterError):
     """A model may have requests of other clients."""
 
 
+class Unreadable(ClusterError):
+    """The number of a model's requests can't be read."""
+
+
 def is_up(view: ServiceView) -> bool:
     """Tell whether a model has an engine, or is getting one."""
     return view.state in _UP or (view.is_running and view.state is not State.STOPPING)
 
 
 def await_idle(control: Control, name: str, seconds: float) -> None:
-    """Wait until a model has no request, since even a draining stop ends a long answer. Raises InUse."""
+    """Wait until a model has no request, since even a draining stop ends a long answer. Raises InUse.
+
+    Raises Unreadable if the gateway never tells how many requests it has.
+    """
+    was_read = False
 
     def is_idle() -> bool:
+        nonlocal was_read
         numbers = control.explain(name).service.numbers
+        was_read |= numbers is not None
         return numbers is not None and not numbers.pending
 
-    if not wait_until(is_idle, seconds, interval=0.5):
+    if wait_until(is_idle, seconds, interval=0.5):
+        return
+    if was_read:
         raise InUse(f"other clients may be using {name}, and the check ends no answer of theirs")
+    raise Unreadable(f"the check can't read whether {name} has requests, so it doesn't stop the model")
 
 
 def stop(control: Control, name: str, *, timeout: float) -> None:
@@ -77,8 +90,10 @@ def put_back(
 
     def note_loss(cause: str) -> None:
         state = f"kept {lifted.text}" if lifted else "awake" if was_up else "asleep"
-        remedy = f"It was {state}; `noctaya pin`, `sleep`, `wake` or `stop` sets that again."
-        report.verdicts[Step.RESTORE] = failed(f"{name} was not put back: {cause}", remedy)
+        text = f"{name} was {state}, and was not put back: {cause}"
+        if other := report.verdicts.get(Step.RESTORE):
+            text = f"{other.text}; {text}"
+        report.verdicts[Step.RESTORE] = failed(text, "`noctaya pin`, `sleep`, `wake` or `stop` does that.")
 
     try:
         if keeping.change(control, name, lift).changed:

@@ -21,7 +21,7 @@ from noctaya_api.keep import KeepState
 
 from noctaya_cli import __version__
 from noctaya_cli.check.asking import TASKS, ask
-from noctaya_cli.check.keeping import IDLE_TIMEOUT, InUse, await_idle, is_up, put_back, stop
+from noctaya_cli.check.keeping import IDLE_TIMEOUT, InUse, Unreadable, await_idle, is_up, put_back, stop
 from noctaya_cli.check.machine import Machine
 from noctaya_cli.check.nodes import Nodes
 from noctaya_cli.check.report import Report, Result, Step, Verdict, failed, not_checked, passed
@@ -46,6 +46,7 @@ BURST: Final = 4
 LOG_LINES: Final = 5000
 NEWS_TIMEOUT: Final = 10.0
 """Seconds in which the status follows a start."""
+NO_ANSWER: Final = "the model has not answered"
 _SLOTS: Final = re.compile(r"\bn_slots = (\d{1,6})")
 """In llama-server's log."""
 
@@ -96,16 +97,28 @@ class Check:
         """Fill the report. Raises ClusterError if the check can't begin."""
         with ExitStack() as stack:
             timeout, progress = self._options.timeout, self._progress
-            for name in self._models:
-                stack.enter_context(
-                    put_back(self._control, name, self.report, timeout=timeout, progress=progress)
-                )
-            reason = self._walk()
+            reason = NO_ANSWER
+            if self._may_lift_pin():
+                for name in self._models:
+                    stack.enter_context(
+                        put_back(self._control, name, self.report, timeout=timeout, progress=progress)
+                    )
+                reason = self._walk()
             if isinstance(self._site, Nodes):
                 self._site.learn_names()
         skipped = {Step.RESTORE, Step.STANDBY, *([Step.NODE] if self._control.target.local else [])}
         for step in set(Step) - skipped | ({Step.STANDBY} if self._models[1:] else set()):
             self.report.verdicts.setdefault(step, not_checked(reason))
+
+    def _may_lift_pin(self) -> bool:
+        """Try the key on a pinned model first, because an idle model stops as soon as its pin is lifted."""
+        view = self._view()
+        if view.keep and not view.asleep and view.is_running:
+            verdict = self._answer_awake("it was pinned")
+            if verdict.result is Result.FAILED:
+                self.report.verdicts[Step.START] = verdict
+                return False
+        return True
 
     def _walk(self) -> str:
         """Take the steps, and return why any were left out."""
@@ -116,7 +129,7 @@ class Check:
             # Otherwise a check that has seen nothing would end as a success.
             start = self.report.verdicts[Step.START] = failed(start.text, "Run the check again later.")
         if start.result is Result.FAILED:
-            return "the model has not answered"
+            return NO_ANSWER
         if not self._view().is_running:
             return "the model has stopped after its answer"
         self._step(Step.ACCELERATOR, self._accelerator)
@@ -247,7 +260,7 @@ class Check:
         begun = time.monotonic()
         try:
             stop(self._control, self._name, timeout=self._options.timeout)
-        except InUse:
+        except (InUse, Unreadable):
             raise
         except ClusterError as error:
             return self._failure(error)

@@ -19,7 +19,7 @@ from noctaya_cli.cluster.access import ClusterError, NotThere, Reader, core_path
 from noctaya_cli.cluster.doctor.certificate_checks import check_certificates
 from noctaya_cli.cluster.doctor.finding import Level
 from noctaya_cli.cluster.doctor.platform_checks import class_path, wanted_class
-from noctaya_cli.cluster.pods import gateway_of, gateway_pods, gateways_of, is_ready
+from noctaya_cli.cluster.pods import gateway_of, gateway_pods, gateways_of, is_ready, takes_requests
 from noctaya_cli.cluster.status import ask_gateways
 from noctaya_cli.models.engines import keeps_weights_in_ram
 from noctaya_cli.views.explain import Explanation
@@ -104,7 +104,7 @@ def cpu_line(cluster: Reader, namespace: str, name: str) -> str:
     path = core_path("pods", namespace)
     pods = cluster.items(path, labels=f"{names.LABEL_LLMSERVICE}={name}")
     query = {"container": names.CONTAINER_SERVING, "limitBytes": str(MAX_LOG)}
-    for pod in [pod for pod in pods if is_ready(pod) and should_use_accelerators(pod)][:LOGS_READ]:
+    for pod in [pod for pod in pods if takes_requests(pod) and should_use_accelerators(pod)][:LOGS_READ]:
         log = cluster.text(f"{path}/{quote(pod['metadata']['name'], safe='')}/log", query=query)
         if line := cpu_only_line(log.rpartition("\n")[0]):  # the last line may be cut
             return line

@@ -62,7 +62,7 @@ def check(  # noqa: PLR0917 - typer turns parameters into options
     ] = "",
     timeout: Annotated[
         str, typer.Option("--timeout", metavar="DURATION", help="Time limit for one start or stop.")
-    ] = "30m",
+    ] = "1h",
     node_wait: Annotated[
         str, typer.Option("--node-wait", metavar="DURATION", help="How long a rented node may take to go.")
     ] = "25m",
