@@ -315,6 +315,16 @@ def test_a_model_that_stays_awake_for_lack_of_numbers_is_reported(
     assert "other clients" not in said(result)
 
 
+def test_a_model_that_never_woke_for_lack_of_a_gateway_is_as_before(
+    cluster: Rented, check: Check, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(keeping, "LEAVING_TIMEOUT", 0)
+    cluster.collections[PODS] = []
+    result = check("--yes")
+    assert (result.exit_code, "no gateway of chat is ready" in said(result)) == (1, True)
+    assert "not put back" not in said(result)
+
+
 def test_both_models_are_named_if_neither_is_put_back(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(keeping.keeping, "change", lambda *_: Mock(changed=False))
     monkeypatch.setattr(keeping, "_restore", Mock(side_effect=ClusterError("no answer")))

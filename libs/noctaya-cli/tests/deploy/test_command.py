@@ -260,7 +260,7 @@ def test_following_outlasts_the_deletion_of_an_earlier_services_claim() -> None:
         }
 
     deleting = conflict("the claim is being deleted and will be recreated")
-    assert followed(*[deleting] * 30, READY)
+    assert followed(*[deleting] * 30, conflict("another object is in the way for a moment"), READY)
     with pytest.raises(OptionError, match="being deleted"):
         followed(deleting, timeout=3600)
     with pytest.raises(OptionError, match="NameConflict"):

@@ -137,7 +137,12 @@ def _restore(
     if view.keep or keeping.restart_cause(view):
         return None
     if not was_up:
-        await_idle(control, name, LEAVING_TIMEOUT)
+        try:
+            await_idle(control, name, LEAVING_TIMEOUT)
+        except Unreadable:
+            if is_up(view_of(control.service(name))):
+                raise
+            return None  # without a gateway, the model never woke
         token = control.request_stop(name, drain=True)
         return lambda: control.stop_progress(name, token)[1]
     if wait_until(lambda: state() not in {State.AWAKE, State.STANDBY}, delay):

@@ -98,7 +98,7 @@ class Check:
         with ExitStack() as stack:
             timeout, progress = self._options.timeout, self._progress
             reason = NO_ANSWER
-            if self._may_lift_pin():
+            if self._may_lift_pins():
                 for name in self._models:
                     stack.enter_context(
                         put_back(self._control, name, self.report, timeout=timeout, progress=progress)
@@ -110,14 +110,16 @@ class Check:
         for step in set(Step) - skipped | ({Step.STANDBY} if self._models[1:] else set()):
             self.report.verdicts.setdefault(step, not_checked(reason))
 
-    def _may_lift_pin(self) -> bool:
+    def _may_lift_pins(self) -> bool:
         """Try the key on a pinned model first, because an idle model stops as soon as its pin is lifted."""
-        view = self._view()
-        if view.keep and not view.asleep and view.is_running:
-            verdict = self._answer_awake("it was pinned")
-            if verdict.result is Result.FAILED:
-                self.report.verdicts[Step.START] = verdict
-                return False
+        views = (view_of(self._control.service(name)) for name in self._models)
+        try:
+            for view in views:
+                if view.keep and not view.asleep and view.is_running:
+                    ask(self._control.gateway(view), view.name, view.task, self._options)
+        except ClusterError as error:
+            self.report.verdicts[Step.START] = self._failure(error)
+            return False
         return True
 
     def _walk(self) -> str:

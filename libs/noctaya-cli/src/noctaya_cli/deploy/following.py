@@ -81,11 +81,11 @@ def follow(
             quiet_until = clock() + (download_interval if downloads else 0)
             yield (shown := line)
         problem = view.problem
-        if problem is None or view.awaits_node or not (view.degraded or problem.reason == "NotReconciled"):
+        awaits_deletion = problem and BEING_RECREATED in problem.message and clock() - begun < DELETION_GRACE
+        passes = view.awaits_node or awaits_deletion
+        if problem is None or passes or not (view.degraded or problem.reason == "NotReconciled"):
             healthy_at = clock()
-        elif clock() - healthy_at >= (
-            DELETION_GRACE if BEING_RECREATED in problem.message else FAILURE_GRACE
-        ):
+        elif clock() - healthy_at >= FAILURE_GRACE:
             raise failure(view, problem)
         if problem is None or not _is_download_stuck(view):
             placeable_at = clock()
