@@ -23,7 +23,7 @@ def main() -> int:
     build.add_argument("--save", type=Path, metavar="DIR", help="put NAME.tar and NAME.cdx.json there")
     build.add_argument("--fresh", action="store_true", help="again, on today's base and packages")
     build.add_argument("--engine", choices=(*PROGRAMS, *ALIASES), help=f"default: {VARIABLE}, or what works")
-    build.add_argument("--released", action="store_true", help="also the last release's, to test an upgrade")
+    build.add_argument("--released", action="store_true", help="also those of the releases to upgrade from")
     build.add_argument("--json", action="store_true", help="print the images as JSON")
     return exit_code("noctaya_engine", lambda: build_images(parser.parse_args()))
 
@@ -40,7 +40,9 @@ def build_images(options: argparse.Namespace) -> None:
             tar = shutil.copyfile(image.tar, options.save / f"{name}.tar")
         rows.append(asdict(image) | {"tar": tar})
     if options.released:
-        released.ensure(report=say)
+        # Beside a busy cluster, a build would take longer than the scenario that needs it may last.
+        for commit in released.VERSIONS if os.environ.get("NOCTAYA_TEST_RELEASE") else [released.COMMIT]:
+            released.ensure(commit, report=say)
     lines = (f"{row['name']:<17} {row['reference']:<48} {row['tar']}" for row in rows)
     print(json.dumps(rows, indent=1, default=str) if options.json else "\n".join(lines))
 
