@@ -76,20 +76,17 @@ async def test_a_stream_in_flight_ends_well_when_it_is_interrupted(
 @pytest.mark.release
 @pytest.mark.slow
 async def test_g8_scale_in_cuts_no_stream(run: Run, client: httpx.AsyncClient) -> None:
-    run.add("one", maximum=2)
+    run.add("one", maximum=2, scaling="min: 2")
     (url,) = await run.start()
-    others = [await stream(client, url, tokens=600) for _ in range(2)]
     await eventually(lambda: len(run.events("replica_ready")) == 2)
-    pids = {event["replica"]: event["pid"] for event in run.events("process_started")}
-    reply, lines = await stream(client, url, tokens=150)
-    while pid_of(reply) != pids["one-2"]:  # the younger one, which has to go first
-        others.append((reply, lines))
+    streams = {}
+    while len(streams) < 2:  # an idle replica would go first
         reply, lines = await stream(client, url, tokens=150)
-    for other, _ in others:
-        await other.aclose()
+        streams[pid_of(reply)] = lines
+    await run.edit(run.manifests.replace("max: 2", "max: 1").replace("min: 2", "min: 1"))
     await eventually(lambda: len(run.events("replica_draining")) == 1)
-    assert run.events("replica_draining")[0]["replica"] == "one-2"
-    assert "data: [DONE]" in [line async for line in lines]
+    for lines in streams.values():
+        assert "data: [DONE]" in [line async for line in lines]
     assert run.end(signal.SIGTERM) == 0
 
 
