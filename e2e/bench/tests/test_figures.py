@@ -60,9 +60,10 @@ def test_the_start_of_a_pod_is_put_together_from_news_in_any_order() -> None:
     news(1.1, "deployments", "chat", spec={"replicas": 1})
     news(1.2, "pods", "chat-1")
     news(1.3, "pods", "chat-1", spec={"nodeName": "node"})
-    news(1.5, "pods", "chat-0", status=ready)
+    news(1.5, "pods", "chat-0", status=ready | {"podIP": "10.0.0.1"})
+    news(1.55, "pods", "chat-1", status={"podIP": "10.0.0.2"})
     news(1.6, "pods", "chat-1", status=ready)
-    moments = {"written": 1.1, "scheduled": 1.3, "started": 1.4, "ready": 1.6}
+    moments = {"written": 1.1, "scheduled": 1.3, "started": 1.4, "address": 1.55, "ready": 1.6}
     assert history.pod_start("chat", after=1.0) == moments
 
 

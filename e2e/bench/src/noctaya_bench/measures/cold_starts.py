@@ -31,8 +31,13 @@ PHASES: Final = (
     ("replica written to Pod scheduled", "Kubernetes", "written", "scheduled"),
     ("Pod scheduled to container started", "Kubernetes", "scheduled", "started"),
     ("container started to Ready", "Kubernetes", "started", "ready"),
-    ("container started to first byte", "all", "started", "first byte"),
+    ("container started to address reported", "Kubernetes", "started", "address"),
+    ("address reported to first byte", "all", "address", "first byte"),
 )
+KUBELET_PAUSE: Final = 1.0
+"""Seconds between the kubelet's looks at its containers."""
+REST: Final = 3.0
+"""Seconds in which the kubelet finishes with the gateway's annotations of the last stop."""
 Moments = dict[str, float]
 
 
@@ -81,9 +86,13 @@ def series(lab: Lab, scene: Scene, gateways: int) -> None:
     starts, plain, others = [], [], []
     address = "{}:{}".format(*scene.scaler_address(SERVICE))
     with beside(scaler_stream(address, scene.namespace)) as keda, History().record(scene) as history:
-        for _ in range(lab.pick(quick=3, full=12)):
-            time.sleep(1)
+        rounds = lab.pick(quick=3, full=12)
+        for number in range(rounds):
+            # With equal pauses, every start would meet the kubelet's next look at the same point.
+            offset = KUBELET_PAUSE * number / rounds
+            time.sleep(REST + offset)
             starts.append(cold_start(scene, history, keda))
+            time.sleep(offset)
             plain.append(plain_start(scene, history))
             if lab.another:
                 others.append(lab.another.cold_start(scene.api))
@@ -172,4 +181,13 @@ class History:
             "pods": lambda obj: obj["metadata"]["name"] == name and conditions_of(obj).get("Ready") == "True",
         }
         written, started, ready = (self.first(kind, after, matches)[0] for kind, matches in steps.items())
-        return {"written": written, "scheduled": scheduled, "started": started, "ready": ready}
+        address, _ = self.first(
+            "pods", after, lambda obj: obj["metadata"]["name"] == name and obj["status"].get("podIP")
+        )
+        return {
+            "written": written,
+            "scheduled": scheduled,
+            "started": started,
+            "address": address,
+            "ready": ready,
+        }
