@@ -97,6 +97,7 @@ def test_a_release_installs_from_the_registry_it_was_pushed_to(
     pushed = dict(reversed(line.split("  ")) for line in (dist / "IMAGES.sha256").read_text().splitlines())
     helm = [noctaya_parts.ensure("helm")["helm"], "template", "noctaya", "--plain-http"]
     chart = [f"oci://{registry}/somebody/charts/noctaya", f"--version={VERSION}"]
+    assert " ".join(chart) in capsys.readouterr().out.splitlines()
     rendered = subprocess.run([*helm, *chart], capture_output=True, text=True, check=True).stdout
     named = {name for name in re.findall(r"[\w.:-]+/[\w./-]+:[\w.]+", rendered) if name.startswith(registry)}
     assert named == {f"{registry}/somebody/{short_name(name)}:{VERSION}" for name in OURS}

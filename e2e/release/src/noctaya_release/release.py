@@ -86,7 +86,8 @@ def upload(folder: Path, repository: Repository, registry: Registry) -> None:
     (folder / IMAGES).write_text("".join(lines))
     for archive in _required(folder.glob("noctaya*.tgz"), "chart", folder):
         registry.push_chart(archive)
-        print(f"{registry.destination.charts}/{archive.stem}", flush=True)
+        chart = archive.stem.removesuffix(f"-{VERSION}")
+        print(f"{registry.destination.charts}/{chart} --version={VERSION}", flush=True)
 
 
 def _required(found: Iterable[Path], what: str, folder: Path) -> list[Path]:
