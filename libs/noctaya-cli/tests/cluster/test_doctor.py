@@ -32,6 +32,12 @@ def test_a_healthy_cluster_has_nothing_wrong(cluster: Cluster) -> None:
     assert summary(found) == "nothing wrong was found"
 
 
+def test_missing_crds_are_not_taken_for_missing_rights(api: FakeApi, cluster: Cluster) -> None:
+    del api.objects[f"{objects.CRDS}/llmservices.serving.noctaya.io"]
+    del api.collections[objects.ALL_SERVICES]
+    assert summary(examine(cluster, now=NOW)) == "1 problem, 0 warnings"
+
+
 def test_a_build_of_the_same_version_is_no_version_skew(api: FakeApi, cluster: Cluster) -> None:
     image = "r.example.com/team/noctaya:0.8.0-0123456789ab"
     deployments(objects.operator(image=image), objects.keda())(api)

@@ -97,8 +97,8 @@ def wake(lasts: float | None) -> Decide:
     return decide
 
 
-def wake_for_idle_time(found: Found) -> Keep:
-    """Keep one replica for as long as the model would stay after an answer."""
+def wake_for_idle_time(found: Found) -> Keep | None:
+    """Keep one replica for as long as the model is sure to stay after an answer."""
     return wake(_scaling_seconds(found.spec, "scaleDownStabilization"))(found)
 
 

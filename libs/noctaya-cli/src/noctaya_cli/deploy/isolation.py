@@ -21,7 +21,7 @@ def isolation_notes(services: Iterable[Object], *, gateway_has_keys: bool, from_
         remedy = "set `isolateEngine: true` under `defaults`" if from_file else "add --isolate-engine"
         yield (
             f"warning: keys guard only the gateway, and other Pods can call the engine of {listed(exposed)} "
-            f"directly; to refuse them with a NetworkPolicy, {remedy}"
+            f"directly; unless a NetworkPolicy of yours refuses them, {remedy}"
         )
     if isolated:
         yield f"note: a NetworkPolicy admits only the gateway to the engine of {listed(isolated)}"

@@ -50,6 +50,8 @@ def examine(cluster: Reviewer, *, now: datetime) -> Iterator[Finding]:
     yield from look("rights", lambda: check_rights(cluster))
     try:
         services: list[Object] = cluster.items(services_path(None))
+    except NotThere:
+        return  # check_crds says so
     except ClusterError as error:
         yield unknown("services", f"could not look: {error}")
         return
