@@ -32,7 +32,7 @@ class InUse(ClusterError):
     """A model may have requests of other clients."""
 
 
-class Unreadable(ClusterError):
+class RequestsUnknown(ClusterError):
     """The number of a model's requests can't be read."""
 
 
@@ -42,9 +42,9 @@ def is_up(view: ServiceView) -> bool:
 
 
 def await_idle(control: Control, name: str, seconds: float) -> None:
-    """Wait until a model has no request, since even a draining stop ends a long answer. Raises InUse.
+    """Wait until a model has no request, since even a draining stop ends a long answer.
 
-    Raises Unreadable if the gateway never tells how many requests it has.
+    Raises InUse if requests remain, and RequestsUnknown if their number could never be read.
     """
     was_read = False
 
@@ -58,7 +58,7 @@ def await_idle(control: Control, name: str, seconds: float) -> None:
         return
     if was_read:
         raise InUse(f"other clients may be using {name}, and the check ends no answer of theirs")
-    raise Unreadable(f"the check can't read whether {name} has requests, so it doesn't stop the model")
+    raise RequestsUnknown(f"the check can't read whether {name} has requests, so it doesn't stop the model")
 
 
 def stop(control: Control, name: str, *, timeout: float) -> None:
@@ -93,7 +93,8 @@ def put_back(
         text = f"{name} was {state}, and was not put back: {cause}"
         if other := report.verdicts.get(Step.RESTORE):
             text = f"{other.text}; {text}"
-        report.verdicts[Step.RESTORE] = failed(text, "`noctaya pin`, `sleep`, `wake` or `stop` does that.")
+        remedy = "Set the former state with `noctaya pin`, `sleep`, `wake` or `stop`."
+        report.verdicts[Step.RESTORE] = failed(text, remedy)
 
     try:
         if keeping.change(control, name, lift).changed:
@@ -139,7 +140,7 @@ def _restore(
     if not was_up:
         try:
             await_idle(control, name, LEAVING_TIMEOUT)
-        except Unreadable:
+        except RequestsUnknown:
             if is_up(view_of(control.service(name))):
                 raise
             return None  # without a gateway, the model never woke

@@ -21,7 +21,7 @@ from noctaya_api.keep import KeepState
 
 from noctaya_cli import __version__
 from noctaya_cli.check.asking import TASKS, ask
-from noctaya_cli.check.keeping import IDLE_TIMEOUT, InUse, Unreadable, await_idle, is_up, put_back, stop
+from noctaya_cli.check.keeping import IDLE_TIMEOUT, InUse, RequestsUnknown, await_idle, is_up, put_back, stop
 from noctaya_cli.check.machine import Machine
 from noctaya_cli.check.nodes import Nodes
 from noctaya_cli.check.report import Report, Result, Step, Verdict, failed, not_checked, passed
@@ -111,7 +111,10 @@ class Check:
             self.report.verdicts.setdefault(step, not_checked(reason))
 
     def _may_lift_pins(self) -> bool:
-        """Try the key on a pinned model first, because an idle model stops as soon as its pin is lifted."""
+        """Tell whether each pinned model answers with this key, and record the failure if not.
+
+        An idle model stops as soon as its pin is lifted, so a wrong key would cost the model its engine.
+        """
         views = (view_of(self._control.service(name)) for name in self._models)
         try:
             for view in views:
@@ -262,7 +265,7 @@ class Check:
         begun = time.monotonic()
         try:
             stop(self._control, self._name, timeout=self._options.timeout)
-        except (InUse, Unreadable):
+        except (InUse, RequestsUnknown):
             raise
         except ClusterError as error:
             return self._failure(error)
