@@ -267,6 +267,15 @@ def test_following_outlasts_the_deletion_of_an_earlier_services_claim() -> None:
         followed(*[conflict("the claim is there and was not made for this service")] * 30, READY)
 
 
+@pytest.mark.parametrize(("condition", "before"), [("Degraded", ""), ("AutoscalingReady", "KEDA is ready; ")])
+def test_following_names_the_deleted_claim_that_it_waits_for(condition: str, before: str) -> None:
+    note = "PersistentVolumeClaim chat-cache is being deleted and will be recreated"
+    status = {
+        "conditions": [{"type": condition, "status": "True", "reason": "Any", "message": before + note}]
+    }
+    assert followed(status, status, READY) == [f"waiting: {note}"]
+
+
 def test_following_says_why_a_download_has_no_node() -> None:
     wait = {"cause": "NodeComing", "message": "Karpenter is adding l4-x", "download": True}
     failed = [{"type": "Degraded", "status": "True", "reason": "StartFailed", "message": "earlier"}]

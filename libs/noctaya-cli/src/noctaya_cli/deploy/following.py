@@ -207,8 +207,8 @@ def _progress(service: Object) -> str:
     prewarm, problem = view.prewarm, view.problem
     if view.stale or (problem and problem.reason == "NotReconciled"):
         return "waiting for the operator"
-    if view.node_text:
-        return view.node_text
+    if wait := view.node_text or _deletion_text(service):
+        return wait
     if problem and problem.condition == ConditionType.DEGRADED:
         return f"{problem.reason}: {problem.message}"
     if cache_strategy(service) == CacheStrategy.PER_REPLICA:  # only a replica downloads
@@ -219,6 +219,13 @@ def _progress(service: Object) -> str:
         return "downloaded and verified; waiting for the gateway and KEDA"
     waiting = ("waiting for the download to start", str(prewarm.get("message") or ""))
     return _download_text(prewarm) or ": ".join(filter(None, waiting))
+
+
+def _deletion_text(service: Object) -> str:
+    """Say which deleted object the operator waits for; empty if there is none."""
+    conditions = value_at(service, "status.conditions", list[Object]())
+    notes = (note for each in conditions for note in str(each.get("message")).split("; "))
+    return next((f"waiting: {note}" for note in notes if BEING_RECREATED in note), "")
 
 
 def _download_text(prewarm: Mapping[str, object]) -> str:
