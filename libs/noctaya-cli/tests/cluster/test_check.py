@@ -43,7 +43,8 @@ class Rented(FakeApi):
         self.said, self.refusal = ON_GPU, ""
         self.objects[f"{objects.OWN_SERVICES}/chat"] = self.service
         self.collections[objects.OWN_SERVICES] = [self.service]
-        self.collections[PODS] = [objects.gateway_pod()]
+        self.gateways = [objects.gateway_pod()]
+        self.collections[PODS] = [*self.gateways]
         self.texts[objects.metrics_path(objects.gateway_pod())] = (
             objects.metrics() + "noctaya_gateway_room 4\n"
         )
@@ -78,14 +79,14 @@ class Rented(FakeApi):
         labels = {"karpenter.sh/nodepool": "gpus", "nvidia.com/gpu.product": "NVIDIA-L4"}
         self.objects[f"/api/v1/nodes/{NODE}"] = {"metadata": {"name": NODE, "labels": labels}}
         draining = {**pod, "metadata": {**pod["metadata"], "name": "chat-0", "deletionTimestamp": "soon"}}
-        self.collections[PODS] = [objects.gateway_pod(), draining, pod]
+        self.collections[PODS] = [*self.gateways, draining, pod]
         self.service["status"] |= {"phase": "Ready", "replicas": 1}
 
     def _stop(self, service: Object) -> None:
         request = service["metadata"]["annotations"].get(names.ANNOTATION_STOP)
         stop = {"request": request, "state": "Stopped", "message": "stopped"}
         service["status"] |= {"phase": "ScaledToZero", "replicas": 0, "lastStop": stop}
-        self.collections[PODS] = [objects.gateway_pod()]
+        self.collections[PODS] = [*self.gateways]
         self.collections["/api/v1/pods"] = self.others
         if not self.others:
             self.objects.pop(f"/api/v1/nodes/{NODE}", None)
@@ -256,7 +257,8 @@ def test_ctrl_c_after_the_stop_wakes_the_model_only_for_its_idle_time(
     cluster.start()
     monkeypatch.setattr(steps.Check, "_cold_answer", Mock(side_effect=KeyboardInterrupt))
     begun = datetime.now(UTC)
-    assert check("--yes").exit_code == 130
+    result = check("--yes")
+    assert (result.exit_code, "chat is kept awake until" in result.stderr) == (130, True)
     until = parse_keep(kept(cluster)).until
     assert begun + timedelta(minutes=9) < until < datetime.now(UTC) + timedelta(minutes=11)
 
@@ -294,7 +296,7 @@ def test_a_gateway_that_is_being_replaced_gets_no_request(
     cluster: Rented, check: Check, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     leaving = objects.gateway_pod()
-    leaving["metadata"] |= {"name": "leaving", "deletionTimestamp": "soon"}
+    leaving["metadata"] |= {"name": "leaving", "deletionTimestamp": "2020-01-01T00:00:00Z"}
     cluster.collections[PODS].insert(0, leaving)
     answer = Mock(wraps=cluster.answer)
     monkeypatch.setattr(cluster, "answer", answer)
@@ -335,6 +337,28 @@ def test_both_models_are_named_if_neither_is_put_back(monkeypatch: pytest.Monkey
     ):
         pass
     assert [name in report.verdicts[Step.RESTORE].text for name in ("chat", "coder")] == [True, True]
+
+
+def test_a_gateway_that_is_being_deleted_gets_the_request_if_it_is_the_only_one(
+    cluster: Rented, check: Check
+) -> None:
+    cluster.gateways[0]["metadata"]["deletionTimestamp"] = "2020-01-01T00:00:00Z"
+    assert "start passed: it answered from sleep" in said(check("--yes"))
+
+
+@pytest.mark.parametrize(("service", "is_stopped"), [("chat", False), ("other", True)])
+def test_a_model_is_not_stopped_while_one_of_its_gateways_drains(
+    cluster: Rented, check: Check, monkeypatch: pytest.MonkeyPatch, service: str, is_stopped: bool
+) -> None:
+    monkeypatch.setattr(keeping, "IDLE_TIMEOUT", 0)
+    monkeypatch.setattr(keeping, "LEAVING_TIMEOUT", 0)
+    draining, grace_end = objects.gateway_pod(), datetime.now(UTC) + timedelta(hours=1)
+    draining["metadata"] |= {"name": "draining", "deletionTimestamp": grace_end.isoformat()}
+    draining["metadata"]["labels"][names.LABEL_GATEWAY] = service
+    cluster.gateways.append(draining)
+    result = check("--yes")
+    assert (result.exit_code == 0, bool(cluster.patches)) == (is_stopped, is_stopped)
+    assert ("was not put back: a gateway of chat is shutting down" in said(result)) is not is_stopped
 
 
 def test_a_report_has_no_query_of_the_models_url(cluster: Rented, check: Check) -> None:

@@ -161,5 +161,8 @@ def test_explain_reads_whether_an_engine_uses_its_gpu(
     pod["spec"]["containers"][0]["args"] = ["-ngl", "0"]
     assert "RunsOnCpu" not in reasons(), "the user has asked for the CPU"
     del pod["spec"]["containers"][0]["args"]
+    pod["metadata"]["deletionTimestamp"] = "soon"
+    assert "RunsOnCpu" not in reasons(), "this engine is being replaced"
+    del pod["metadata"]["deletionTimestamp"]
     api.forbidden.add("/log")
     assert "RunsOnCpu" not in reasons()

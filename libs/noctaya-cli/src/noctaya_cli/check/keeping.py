@@ -44,21 +44,28 @@ def is_up(view: ServiceView) -> bool:
 def await_idle(control: Control, name: str, seconds: float) -> None:
     """Wait until a model has no request, since even a draining stop ends a long answer.
 
-    Raises InUse if requests remain, and RequestsUnknown if their number could never be read.
+    Raises InUse if requests remain, and RequestsUnknown if a gateway drains or they could never be counted.
     """
-    was_read = False
+    obstacle: ClusterError = RequestsUnknown(
+        f"the check can't read whether {name} has requests, so it doesn't stop the model"
+    )
 
     def is_idle() -> bool:
-        nonlocal was_read
-        numbers = control.explain(name).service.numbers
-        was_read |= numbers is not None
-        return numbers is not None and not numbers.pending
+        nonlocal obstacle
+        view = control.explain(name).service
+        if view.numbers is None:
+            return False
+        if view.numbers.pending:
+            obstacle = InUse(f"other clients may be using {name}, and the check ends no answer of theirs")
+            return False
+        with suppress(ClusterError):
+            if not control.has_draining_gateway(view):
+                return True
+            obstacle = RequestsUnknown(f"a gateway of {name} is shutting down, and may still be answering")
+        return False
 
-    if wait_until(is_idle, seconds, interval=0.5):
-        return
-    if was_read:
-        raise InUse(f"other clients may be using {name}, and the check ends no answer of theirs")
-    raise RequestsUnknown(f"the check can't read whether {name} has requests, so it doesn't stop the model")
+    if not wait_until(is_idle, seconds, interval=0.5):
+        raise obstacle
 
 
 def stop(control: Control, name: str, *, timeout: float) -> None:
@@ -88,6 +95,10 @@ def put_back(
         lifted = found.keep
         return None
 
+    def say(line: str) -> None:
+        with suppress(OSError):  # the terminal may be gone
+            progress(line)
+
     def note_loss(cause: str) -> None:
         state = f"kept {lifted.text}" if lifted else "awake" if was_up else "asleep"
         text = f"{name} was {state}, and was not put back: {cause}"
@@ -105,14 +116,13 @@ def put_back(
         try:
             try:
                 if lifted and lifted.asleep:  # the sleep would end the answers of clients that came meanwhile
-                    with suppress(OSError):  # the terminal may be gone
-                        progress(f"putting {name} back to sleep once it is idle; Ctrl-C does it now")
+                    say(f"putting {name} back to sleep once it is idle; Ctrl-C does it now")
                     with suppress(ClusterError):
                         await_idle(control, name, IDLE_TIMEOUT)
             finally:
                 with _signals_deferred():
                     delay = 0 if has_ended else STOP_DELAY
-                    is_done = _restore(control, name, lifted, was_up=was_up, delay=delay)
+                    is_done = _restore(control, name, lifted, was_up=was_up, delay=delay, say=say)
             # After Ctrl-C the run or the operator finishes the stop alone.
             if has_ended and is_done and not wait_until(is_done, timeout):
                 note_loss(f"it has not stopped within {timeout:g} s")
@@ -123,7 +133,13 @@ def put_back(
 
 
 def _restore(
-    control: Control, name: str, lifted: Keep | None, *, was_up: bool, delay: float
+    control: Control,
+    name: str,
+    lifted: Keep | None,
+    *,
+    was_up: bool,
+    delay: float,
+    say: Callable[[str], None],
 ) -> Callable[[], bool] | None:
     """Request the former state. If that needs a stop, return a test for the stop's end."""
 
@@ -147,7 +163,7 @@ def _restore(
         token = control.request_stop(name, drain=True)
         return lambda: control.stop_progress(name, token)[1]
     if wait_until(lambda: state() not in {State.AWAKE, State.STANDBY}, delay):
-        keeping.change(control, name, keeping.wake_for_idle_time)
+        say(keeping.sentence(keeping.change(control, name, keeping.wake_for_idle_time), control.target))
     return None
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime
 from typing import Final, NamedTuple, TypeVar
 
 from noctaya_api import names
@@ -81,6 +82,12 @@ def is_ready(pod: Object) -> bool:
 def takes_requests(pod: Object) -> bool:
     """Tell whether a Pod is ready and is not being deleted."""
     return is_ready(pod) and not field(pod, "metadata").get("deletionTimestamp")
+
+
+def is_draining(pod: Object, now: datetime) -> bool:
+    """Tell whether a Pod was deleted and is in its grace period. A lost node's Pod is listed longer."""
+    grace_end = field(pod, "metadata").get("deletionTimestamp")
+    return bool(grace_end) and now < datetime.fromisoformat(str(grace_end))
 
 
 def has_address(pod: Object) -> bool:

@@ -17,7 +17,14 @@ from noctaya_cli.cluster.access import Cluster, ClusterError, NotAllowed, NotThe
 from noctaya_cli.cluster.explain import explain
 from noctaya_cli.cluster.gateway_client import SERVICES, GatewayClient, PodGateway
 from noctaya_cli.cluster.logs import read_logs
-from noctaya_cli.cluster.pods import gateway_of, gateway_pods, gateways_of, takes_requests
+from noctaya_cli.cluster.pods import (
+    gateway_of,
+    gateway_pods,
+    gateways_of,
+    is_draining,
+    is_ready,
+    takes_requests,
+)
 from noctaya_cli.cluster.status import read_fleet, read_services
 from noctaya_cli.cluster.usage import read_usage
 from noctaya_cli.views.explain import Explanation
@@ -127,12 +134,19 @@ class ClusterControl:
         return [service for gateway in shared for service in gateway.read(SERVICES).services]
 
     def gateway(self, service: ServiceView) -> GatewayClient:
-        """Find a ready Pod among the service's gateways."""
+        """Find a ready Pod among the service's gateways, if possible one that is not being deleted."""
+        pod = max(filter(is_ready, self._gateway_pods(service)), key=takes_requests, default=None)
+        if pod is None:
+            raise ClusterError(f"no gateway of {service.name} is ready; run `noctaya doctor`")
+        return PodGateway(self.cluster, pod, service="/".join(service.key) if gateway_of(pod).shared else "")
+
+    def has_draining_gateway(self, service: ServiceView) -> bool:
+        """Look for a deleted Pod among the service's gateways that may still be answering."""
+        return any(is_draining(pod, self.now()) for pod in self._gateway_pods(service))
+
+    def _gateway_pods(self, service: ServiceView) -> list[Object]:
         own = gateways_of(*service.key, service.gateway)
-        for pod in filter(takes_requests, gateway_pods(self.cluster, service.namespace)):
-            if (gateway := gateway_of(pod)) in own:
-                return PodGateway(self.cluster, pod, service="/".join(service.key) if gateway.shared else "")
-        raise ClusterError(f"no gateway of {service.name} is ready; run `noctaya doctor`")
+        return [pod for pod in gateway_pods(self.cluster, service.namespace) if gateway_of(pod) in own]
 
     def _patch_metadata(self, name: str, change: Object) -> None:
         try:

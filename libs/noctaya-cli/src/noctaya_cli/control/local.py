@@ -125,6 +125,10 @@ class LocalControl:
                 return
             time.sleep(INTERVAL)
 
+    def has_draining_gateway(self, service: ServiceView) -> bool:
+        """Deny it, since a run's gateway ends only with the run."""
+        return False
+
     def crowding(self, name: str) -> str:
         """A warning if keeping `name` awake lacks room, or leaves none for another service; else empty."""
         from noctaya_cli.control.crowding import crowding  # noqa: PLC0415
