@@ -346,16 +346,30 @@ def test_a_gateway_that_is_being_deleted_gets_the_request_if_it_is_the_only_one(
     assert "start passed: it answered from sleep" in said(check("--yes"))
 
 
+def draining_gateway(service: str) -> Object:
+    pod, grace_end = objects.gateway_pod(), datetime.now(UTC) + timedelta(hours=1)
+    pod["metadata"] |= {"name": "draining", "deletionTimestamp": grace_end.isoformat()}
+    pod["metadata"]["labels"][names.LABEL_GATEWAY] = service
+    return pod
+
+
+def test_a_check_does_not_begin_while_a_gateway_drains(
+    cluster: Rented, check: Check, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(keeping, "IDLE_TIMEOUT", 0)
+    cluster.collections[PODS].append(draining_gateway("chat"))
+    result = check("--yes")
+    assert (result.exit_code, cluster.patches, cluster.service["status"]["phase"]) == (1, [], "ScaledToZero")
+    assert "nothing was changed, since a gateway of chat is still shutting down" in result.stderr
+
+
 @pytest.mark.parametrize(("service", "is_stopped"), [("chat", False), ("other", True)])
 def test_a_model_is_not_stopped_while_one_of_its_gateways_drains(
     cluster: Rented, check: Check, monkeypatch: pytest.MonkeyPatch, service: str, is_stopped: bool
 ) -> None:
     monkeypatch.setattr(keeping, "IDLE_TIMEOUT", 0)
     monkeypatch.setattr(keeping, "LEAVING_TIMEOUT", 0)
-    draining, grace_end = objects.gateway_pod(), datetime.now(UTC) + timedelta(hours=1)
-    draining["metadata"] |= {"name": "draining", "deletionTimestamp": grace_end.isoformat()}
-    draining["metadata"]["labels"][names.LABEL_GATEWAY] = service
-    cluster.gateways.append(draining)
+    cluster.gateways.append(draining_gateway(service))  # listed from the model's start on
     result = check("--yes")
     assert (result.exit_code == 0, bool(cluster.patches)) == (is_stopped, is_stopped)
     assert ("was not put back: a gateway of chat is shutting down" in said(result)) is not is_stopped

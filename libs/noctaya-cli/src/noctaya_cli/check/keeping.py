@@ -68,6 +68,24 @@ def await_idle(control: Control, name: str, seconds: float) -> None:
         raise obstacle
 
 
+def await_gateways(control: Control, name: str, progress: Callable[[str], None]) -> None:
+    """Wait until none of a model's gateways drains, since the model couldn't be stopped before then.
+
+    Raises RequestsUnknown if one still drains.
+    """
+    view = view_of(control.service(name))
+
+    def is_settled() -> bool:
+        with suppress(ClusterError):  # the first request reports Pods that can't be listed
+            return not control.has_draining_gateway(view)
+        return True
+
+    if not is_settled():
+        progress(f"waiting for a gateway of {name} to shut down")
+        if not wait_until(is_settled, IDLE_TIMEOUT, interval=0.5):
+            raise RequestsUnknown(f"nothing was changed, since a gateway of {name} is still shutting down")
+
+
 def stop(control: Control, name: str, *, timeout: float) -> None:
     """Stop a model once it is idle, and wait for its end. Raises ClusterError."""
     await_idle(control, name, IDLE_TIMEOUT)

@@ -21,7 +21,16 @@ from noctaya_api.keep import KeepState
 
 from noctaya_cli import __version__
 from noctaya_cli.check.asking import TASKS, ask
-from noctaya_cli.check.keeping import IDLE_TIMEOUT, InUse, RequestsUnknown, await_idle, is_up, put_back, stop
+from noctaya_cli.check.keeping import (
+    IDLE_TIMEOUT,
+    InUse,
+    RequestsUnknown,
+    await_gateways,
+    await_idle,
+    is_up,
+    put_back,
+    stop,
+)
 from noctaya_cli.check.machine import Machine
 from noctaya_cli.check.nodes import Nodes
 from noctaya_cli.check.report import Report, Result, Step, Verdict, failed, not_checked, passed
@@ -95,6 +104,8 @@ class Check:
 
     def run(self) -> None:
         """Fill the report. Raises ClusterError if the check can't begin."""
+        for name in self._models:
+            await_gateways(self._control, name, self._progress)
         with ExitStack() as stack:
             timeout, progress = self._options.timeout, self._progress
             reason = NO_ANSWER
