@@ -54,7 +54,7 @@ def engine_parameters(options: Namespace) -> Any:
     parameters.cpuparams_batch.n_threads = options.threads
     parameters.endpoint_metrics = True
     parameters.ui = False
-    parameters.verbosity = 2  # warnings and errors
+    parameters.verbosity = 3  # llama-server's default, at which it logs its slots
     parameters.embedding = options.embeddings or options.reranking
     if pooling := "rank" if options.reranking else options.pooling:
         parameters.pooling_type = xllamacpp.llama_pooling_type[f"LLAMA_POOLING_TYPE_{pooling.upper()}"]
