@@ -360,7 +360,7 @@ def test_a_check_does_not_begin_while_a_gateway_drains(
     cluster.collections[PODS].append(draining_gateway("chat"))
     result = check("--yes")
     assert (result.exit_code, cluster.patches, cluster.service["status"]["phase"]) == (1, [], "ScaledToZero")
-    assert "nothing was changed, since a gateway of chat is still shutting down" in result.stderr
+    assert "nothing was changed: a gateway of chat is shutting down" in result.stderr
 
 
 @pytest.mark.parametrize(("service", "is_stopped"), [("chat", False), ("other", True)])
@@ -373,6 +373,18 @@ def test_a_model_is_not_stopped_while_one_of_its_gateways_drains(
     result = check("--yes")
     assert (result.exit_code == 0, bool(cluster.patches)) == (is_stopped, is_stopped)
     assert ("was not put back: a gateway of chat is shutting down" in said(result)) is not is_stopped
+
+
+def test_a_model_is_not_stopped_while_one_of_its_gateways_gives_no_numbers(
+    cluster: Rented, check: Check, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(keeping, "IDLE_TIMEOUT", 0)
+    silent = objects.gateway_pod()
+    silent["metadata"]["name"] = "silent"
+    cluster.gateways.append(silent)
+    cluster.start()
+    assert "a gateway of chat doesn't say whether it has requests" in said(check("--yes"))
+    assert cluster.patches == []
 
 
 def test_a_report_has_no_query_of_the_models_url(cluster: Rented, check: Check) -> None:

@@ -7,6 +7,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from typing import Final
 
 from noctaya_api.keep import Keep
@@ -44,28 +45,19 @@ def is_up(view: ServiceView) -> bool:
 def await_idle(control: Control, name: str, seconds: float) -> None:
     """Wait until a model has no request, since even a draining stop ends a long answer.
 
-    Raises InUse if requests remain, and RequestsUnknown if a gateway drains or they could never be counted.
+    Raises InUse if requests remain, and RequestsUnknown if they can't all be counted.
     """
-    obstacle: ClusterError = RequestsUnknown(
-        f"the check can't read whether {name} has requests, so it doesn't stop the model"
-    )
+    _await_none(partial(_obstacle_to_stop, control, name), seconds)
 
-    def is_idle() -> bool:
-        nonlocal obstacle
-        view = control.explain(name).service
-        if view.numbers is None:
-            return False
-        if view.numbers.pending:
-            obstacle = InUse(f"other clients may be using {name}, and the check ends no answer of theirs")
-            return False
+
+def _obstacle_to_stop(control: Control, name: str) -> ClusterError | None:
+    view = control.explain(name).service
+    if view.numbers and view.numbers.pending:
+        return InUse(f"other clients may be using {name}, and the check ends no answer of theirs")
+    if view.numbers:
         with suppress(ClusterError):
-            if not control.has_draining_gateway(view):
-                return True
-            obstacle = RequestsUnknown(f"a gateway of {name} is shutting down, and may still be answering")
-        return False
-
-    if not wait_until(is_idle, seconds, interval=0.5):
-        raise obstacle
+            return RequestsUnknown(gap) if (gap := control.gap_in_demand(view)) else None
+    return RequestsUnknown(f"the check can't read whether {name} has requests, so it doesn't stop the model")
 
 
 def await_gateways(control: Control, name: str, progress: Callable[[str], None]) -> None:
@@ -75,15 +67,24 @@ def await_gateways(control: Control, name: str, progress: Callable[[str], None])
     """
     view = view_of(control.service(name))
 
-    def is_settled() -> bool:
+    def obstacle() -> ClusterError | None:
         with suppress(ClusterError):  # the first request reports Pods that can't be listed
-            return not control.has_draining_gateway(view)
-        return True
+            if gap := control.gap_in_demand(view):
+                return RequestsUnknown(f"nothing was changed: {gap}")
+        return None
 
-    if not is_settled():
+    if obstacle():
         progress(f"waiting for a gateway of {name} to shut down")
-        if not wait_until(is_settled, IDLE_TIMEOUT, interval=0.5):
-            raise RequestsUnknown(f"nothing was changed, since a gateway of {name} is still shutting down")
+        _await_none(obstacle, IDLE_TIMEOUT)
+
+
+def _await_none(find_obstacle: Callable[[], ClusterError | None], seconds: float) -> None:
+    """Wait until no obstacle is found, and raise the last one if the time runs out."""
+    deadline = time.monotonic() + seconds
+    while obstacle := find_obstacle():
+        if time.monotonic() >= deadline:
+            raise obstacle
+        time.sleep(0.5)
 
 
 def stop(control: Control, name: str, *, timeout: float) -> None:

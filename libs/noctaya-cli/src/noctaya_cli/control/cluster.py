@@ -140,9 +140,14 @@ class ClusterControl:
             raise ClusterError(f"no gateway of {service.name} is ready; run `noctaya doctor`")
         return PodGateway(self.cluster, pod, service="/".join(service.key) if gateway_of(pod).shared else "")
 
-    def has_draining_gateway(self, service: ServiceView) -> bool:
-        """Look for a deleted Pod among the service's gateways that may still be answering."""
-        return any(is_draining(pod, self.now()) for pod in self._gateway_pods(service))
+    def gap_in_demand(self, service: ServiceView) -> str:
+        """Look for a gateway Pod that drains, or that is ready and is missing from the service's numbers."""
+        pods, numbers = self._gateway_pods(service), service.numbers
+        if any(is_draining(pod, self.now()) for pod in pods):
+            return f"a gateway of {service.name} is shutting down, and may still be answering"
+        if numbers and numbers.gateways + numbers.unaware < sum(map(takes_requests, pods)):
+            return f"a gateway of {service.name} doesn't say whether it has requests"
+        return ""
 
     def _gateway_pods(self, service: ServiceView) -> list[Object]:
         own = gateways_of(*service.key, service.gateway)

@@ -72,8 +72,8 @@ class Control(Protocol):
     def crowding(self, name: str) -> str:
         """Warn if keeping `name` awake lacks room, or leaves none for another service; else empty."""
 
-    def has_draining_gateway(self, service: ServiceView) -> bool:
-        """Tell whether a gateway of the service is shutting down, so that its requests can't be counted."""
+    def gap_in_demand(self, service: ServiceView) -> str:
+        """Say why the service may have more requests than its gateways report; else empty."""
 
     def listing(self) -> list[ListedService]:
         """List the services that are routed by name, with the names that clients may use."""

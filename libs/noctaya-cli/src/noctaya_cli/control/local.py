@@ -125,9 +125,9 @@ class LocalControl:
                 return
             time.sleep(INTERVAL)
 
-    def has_draining_gateway(self, service: ServiceView) -> bool:
-        """Deny it, since a run's gateway ends only with the run."""
-        return False
+    def gap_in_demand(self, service: ServiceView) -> str:
+        """Name no gap, since a run has one gateway, which ends only with the run."""
+        return ""
 
     def crowding(self, name: str) -> str:
         """A warning if keeping `name` awake lacks room, or leaves none for another service; else empty."""
