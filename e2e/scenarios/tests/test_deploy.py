@@ -186,7 +186,8 @@ def test_deploy_leads_to_an_answer_and_refuses_what_is_too_large(
     argv = [sys.executable, "-m", "noctaya_cli", "check", NAME, "--yes", "-o", "markdown"]
     variables = {**os.environ, "KUBECONFIG": str(lab.cluster.kubeconfig), "NOCTAYA_API_KEY": KEY}
     report = subprocess.check_output([*argv, "-n", scene.namespace], env=variables, text=True)
-    assert all(f"✔ {step}" in report for step in ("start", "burst", "sleep", "memory free", "second start"))
+    steps = ("start", "burst", "room", "sleep", "memory free", "second start")
+    assert all(f"✔ {step}" in report for step in steps), report
     assert not any(private in report for private in (KEY, TOKEN, *lab.cluster.nodes)), report
 
 

@@ -361,6 +361,8 @@ def test_a_check_does_not_begin_while_a_gateway_drains(
     result = check("--yes")
     assert (result.exit_code, cluster.patches, cluster.service["status"]["phase"]) == (1, [], "ScaledToZero")
     assert "nothing was changed: a gateway of chat is shutting down" in result.stderr
+    cluster.service["spec"]["scaling"]["min"] = 1
+    assert check("--yes").exit_code == 0, "a model that is never stopped needs no wait"
 
 
 @pytest.mark.parametrize(("service", "is_stopped"), [("chat", False), ("other", True)])

@@ -104,8 +104,9 @@ class Check:
 
     def run(self) -> None:
         """Fill the report. Raises ClusterError if the check can't begin."""
-        for name in self._models:
-            await_gateways(self._control, name, self._progress)
+        for view in self._found:
+            if not _held_up_by(view):
+                await_gateways(self._control, view.name, self._progress)
         with ExitStack() as stack:
             timeout, progress = self._options.timeout, self._progress
             reason = NO_ANSWER
