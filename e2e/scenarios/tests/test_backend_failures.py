@@ -48,7 +48,9 @@ def test_e9_e14_g23_a_backlog_survives_an_images_repair_a_killed_replica_and_a_r
     # The old replica's answers outlast its drain, and the new replica answers all that wait.
     scene.runtime(**{**engine, "STUB_TOKEN_DELAY": "1ms"})
     failed = [seen for seen in [stream.result(WAKE_SECONDS) for stream in backlog] if not seen.whole]
-    assert len(failed) == sum(peaks), failed
+    # A Pod that is deleted by force runs for a moment more, and the Service's address still leads to it.
+    # The gateways take that address for another replica, so they may fill its room once more.
+    assert sum(peaks) <= len(failed) <= sum(peaks) + ROOM, failed
     for seen in begun:
         assert (seen.status, seen.done, seen.failure) == (200, True, ""), seen
         assert [error["code"] for error in seen.errors] == ["backend_interrupted"]
