@@ -59,7 +59,10 @@ def assert_keda_listens_to_the_scaler(scene: Scene) -> None:
     """E2."""
     (trigger,) = scene.scaled_object()["spec"]["triggers"]
     assert trigger["type"] == "external-push"
-    assert trigger["metadata"]["scalerAddress"] == f"chat-scaler.{scene.namespace}.svc:9090"
+    # The operator appends the Service's uid if KEDA's first poll came before the Service was reachable.
+    address = f"chat-scaler.{scene.namespace}.svc:9090"
+    uid = scene.await_object("v1/services", "chat-scaler")["metadata"]["uid"]
+    assert trigger["metadata"]["scalerAddress"] in {address, f"{address}?uid={uid}"}
     scene.until(lambda: scene.streams() == 1, within=60, what="KEDA listens once")
     scene.until(
         lambda: (
