@@ -37,7 +37,9 @@ def test_e9_e14_g23_a_backlog_survives_an_images_repair_a_killed_replica_and_a_r
 
     await_answers(ROOM)
     killed = scene.replica()
-    peaks = [scene.stub(killed)["peak"]]
+    # A Pod that is deleted by force runs for a moment more, and the Service's address still leads to it.
+    # While it passes its health check, the gateways take it for another replica.
+    peaks = [scene.stub(killed, healthy=False)["peak"]]
     scene.delete_pod(killed, grace=0)
     old = scene.await_another("backend", killed)
     begun = await_answers(2 * ROOM)
@@ -48,9 +50,7 @@ def test_e9_e14_g23_a_backlog_survives_an_images_repair_a_killed_replica_and_a_r
     # The old replica's answers outlast its drain, and the new replica answers all that wait.
     scene.runtime(**{**engine, "STUB_TOKEN_DELAY": "1ms"})
     failed = [seen for seen in [stream.result(WAKE_SECONDS) for stream in backlog] if not seen.whole]
-    # A Pod that is deleted by force runs for a moment more, and the Service's address still leads to it.
-    # The gateways take that address for another replica, so they may fill its room once more.
-    assert sum(peaks) <= len(failed) <= sum(peaks) + ROOM, failed
+    assert len(failed) == sum(peaks), failed
     for seen in begun:
         assert (seen.status, seen.done, seen.failure) == (200, True, ""), seen
         assert [error["code"] for error in seen.errors] == ["backend_interrupted"]
