@@ -56,7 +56,7 @@ def _obstacle_to_stop(control: Control, name: str) -> ClusterError | None:
         return InUse(f"other clients may be using {name}, and the check ends no answer of theirs")
     if view.numbers:
         with suppress(ClusterError):
-            return RequestsUnknown(gap) if (gap := control.gap_in_demand(view)) else None
+            return RequestsUnknown(cause) if (cause := control.why_uncounted(view)) else None
     return RequestsUnknown(f"the check can't read whether {name} has requests, so it doesn't stop the model")
 
 
@@ -69,8 +69,8 @@ def await_gateways(control: Control, name: str, progress: Callable[[str], None])
 
     def obstacle() -> ClusterError | None:
         with suppress(ClusterError):  # the first request reports Pods that can't be listed
-            if gap := control.gap_in_demand(view):
-                return RequestsUnknown(f"nothing was changed: {gap}")
+            if cause := control.why_uncounted(view):
+                return RequestsUnknown(f"nothing was changed: {cause}")
         return None
 
     if obstacle():

@@ -19,7 +19,7 @@ from noctaya_cli.cluster.access import ClusterError, NotThere, Reader, core_path
 from noctaya_cli.cluster.doctor.certificate_checks import check_certificates
 from noctaya_cli.cluster.doctor.finding import Level
 from noctaya_cli.cluster.doctor.platform_checks import class_path, wanted_class
-from noctaya_cli.cluster.pods import gateway_of, gateway_pods, gateways_of, is_ready, takes_requests
+from noctaya_cli.cluster.pods import gateway_pods_of, is_ready, takes_requests
 from noctaya_cli.cluster.status import ask_gateways
 from noctaya_cli.models.engines import keeps_weights_in_ram
 from noctaya_cli.views.explain import Explanation
@@ -40,8 +40,7 @@ def explain(cluster: Reader, raw: Object, *, now: datetime) -> Explanation:
     service = view_of(raw)
     namespace, remarks, hindrance = service.namespace, list[str](), ""
     try:
-        own = gateways_of(*service.key, service.gateway)
-        pods = [pod for pod in gateway_pods(cluster, namespace) if gateway_of(pod) in own]
+        pods = gateway_pods_of(cluster, service)
         unreached: list[str] = []
         (service,) = ask_gateways(
             cluster,

@@ -11,6 +11,7 @@ from noctaya_api import names
 
 from noctaya_cli.cluster.access import Reader, core_path
 from noctaya_cli.views.objects import Object, field, key_of
+from noctaya_cli.views.service_view import ServiceView
 
 T = TypeVar("T")
 
@@ -56,6 +57,12 @@ def gateways_of(namespace: str, service: str, llmgateway: str) -> tuple[Gateway,
     """Those that a service's requests may go through: it keeps its own while it moves to an LLMGateway."""
     own = Gateway(namespace, service, shared=False)
     return (own, Gateway(namespace, llmgateway, shared=True)) if llmgateway else (own,)
+
+
+def gateway_pods_of(cluster: Reader, service: ServiceView) -> list[Object]:
+    """List the Pods of the gateways that a service's requests may go through."""
+    own = gateways_of(*service.key, service.gateway)
+    return [pod for pod in gateway_pods(cluster, service.namespace) if gateway_of(pod) in own]
 
 
 def pods_by_service(pods: list[Object]) -> dict[tuple[str, str], list[Object]]:

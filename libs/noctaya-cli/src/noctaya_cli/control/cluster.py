@@ -20,7 +20,7 @@ from noctaya_cli.cluster.logs import read_logs
 from noctaya_cli.cluster.pods import (
     gateway_of,
     gateway_pods,
-    gateways_of,
+    gateway_pods_of,
     is_draining,
     is_ready,
     takes_requests,
@@ -135,23 +135,19 @@ class ClusterControl:
 
     def gateway(self, service: ServiceView) -> GatewayClient:
         """Find a ready Pod among the service's gateways, if possible one that is not being deleted."""
-        pod = max(filter(is_ready, self._gateway_pods(service)), key=takes_requests, default=None)
+        pod = max(filter(is_ready, gateway_pods_of(self.cluster, service)), key=takes_requests, default=None)
         if pod is None:
             raise ClusterError(f"no gateway of {service.name} is ready; run `noctaya doctor`")
         return PodGateway(self.cluster, pod, service="/".join(service.key) if gateway_of(pod).shared else "")
 
-    def gap_in_demand(self, service: ServiceView) -> str:
+    def why_uncounted(self, service: ServiceView) -> str:
         """Look for a gateway Pod that drains, or that is ready and is missing from the service's numbers."""
-        pods, numbers = self._gateway_pods(service), service.numbers
+        pods, numbers = gateway_pods_of(self.cluster, service), service.numbers
         if any(is_draining(pod, self.now()) for pod in pods):
             return f"a gateway of {service.name} is shutting down, and may still be answering"
         if numbers and numbers.gateways + numbers.unaware < sum(map(takes_requests, pods)):
             return f"a gateway of {service.name} doesn't say whether it has requests"
         return ""
-
-    def _gateway_pods(self, service: ServiceView) -> list[Object]:
-        own = gateways_of(*service.key, service.gateway)
-        return [pod for pod in gateway_pods(self.cluster, service.namespace) if gateway_of(pod) in own]
 
     def _patch_metadata(self, name: str, change: Object) -> None:
         try:

@@ -72,7 +72,7 @@ class Control(Protocol):
     def crowding(self, name: str) -> str:
         """Warn if keeping `name` awake lacks room, or leaves none for another service; else empty."""
 
-    def gap_in_demand(self, service: ServiceView) -> str:
+    def why_uncounted(self, service: ServiceView) -> str:
         """Say why the service may have more requests than its gateways report; else empty."""
 
     def listing(self) -> list[ListedService]:

@@ -125,8 +125,8 @@ class LocalControl:
                 return
             time.sleep(INTERVAL)
 
-    def gap_in_demand(self, service: ServiceView) -> str:
-        """Name no gap, since a run has one gateway, which ends only with the run."""
+    def why_uncounted(self, service: ServiceView) -> str:
+        """Give no cause, since a run has one gateway, which ends only with the run."""
         return ""
 
     def crowding(self, name: str) -> str:
