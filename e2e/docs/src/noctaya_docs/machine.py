@@ -5,6 +5,7 @@ The tests have no GPU and download no GGUF repository, so these are substituted,
 - Hugging Face: a stand-in has SmolLM2-135M and all-MiniLM-L6-v2 under the names in REPOSITORIES.
 - The reader's files: `~/gguf` holds links to FILES, and real Ollama creates OLLAMA_MODEL from SmolLM2-135M.
 - The engines run one thread and write at most ANSWER_TOKENS tokens, which saves time.
+- No llama-server starts during an example in which a fallback answers, since our small models load too fast.
 - The ports 8080 and 11434 are free ones, and `--host 0.0.0.0` is loopback.
 - `noctaya run` goes on in the background, as in a second terminal, until a page starts another run.
 - The commands in SKIPPED are not run.
@@ -62,6 +63,7 @@ REPORTS: Final = tuple(f"noctaya {word}" for word in ("ps", "status", "explain",
 """These commands change nothing, and show what a run has last written down."""
 LAG: Final = 60
 """Seconds by which a report may be behind on a busy machine."""
+FALLBACK_HEADER: Final = "x-noctaya-fallback: starting"
 SHOWN_HOME: Final = "/home/you"
 _TERMINAL_CODES: Final = re.compile(r"\x1b\[[\d?;]*[A-Za-z]|[⠀-⣿]")
 """The `ollama` command draws a spinner even into a pipe."""
@@ -76,10 +78,15 @@ class Machine:
         self._home = home
         self._run: tuple[Example, Child] | None = None
         self._events = home / ".events"
+        self._hold = home / ".hold"
+        """While this file exists, a new llama-server waits."""
         self._ports = dict(zip(("8080", "11434"), map(str, free_ports(2)), strict=True))
         (home / "bin").mkdir()
         for name, program in noctaya_parts.ensure(*engines).items():
-            (home / "bin" / name).symlink_to(program)
+            if name == "llama-server":
+                _write_launcher(home / "bin" / name, program, hold=self._hold)
+            else:
+                (home / "bin" / name).symlink_to(program)
         for path, model in FILES.items():
             (home / path).parent.mkdir(parents=True, exist_ok=True)
             (home / path).symlink_to(ensure_model(model) / GGUF)
@@ -108,6 +115,8 @@ class Machine:
                     self._start_run(example)
                 elif example.command.startswith(REPORTS):
                     self._read_report(example)
+                elif FALLBACK_HEADER in example.shown:
+                    self._execute_before_engines_start(example)
                 elif not example.command.startswith(tuple(SKIPPED)):
                     self._execute_and_await_reload(example)
                 if woken := re.fullmatch(r"noctaya wake (\S+) --wait", example.command):
@@ -175,6 +184,13 @@ class Machine:
         except NotYet:
             self._execute(example)  # to fail for its exit code; `differences` names the lines
 
+    def _execute_before_engines_start(self, example: Example) -> None:
+        self._hold.touch()
+        try:
+            self._execute(example)
+        finally:
+            self._hold.unlink()
+
     def _execute_and_await_reload(self, example: Example) -> None:
         """Run a command. If it has edited the models file during a run, wait until the run has the edit."""
         if self._run is None:
@@ -241,6 +257,13 @@ class Machine:
         for shown, real in self._ports.items():
             printed = printed.replace(f":{real}", f":{shown}")
         return printed
+
+
+def _write_launcher(launcher: Path, program: Path, *, hold: Path) -> None:
+    """Write a script that becomes `program` as soon as the file `hold` does not exist."""
+    wait = f"while [ -e {shlex.quote(str(hold))} ]; do sleep 0.1; done"
+    launcher.write_text(f'#!/bin/sh\n{wait}\nexec {shlex.quote(str(program))} "$@"\n', encoding="utf-8")
+    launcher.chmod(0o755)
 
 
 @cache
