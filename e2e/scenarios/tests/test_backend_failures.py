@@ -49,6 +49,14 @@ def test_e9_e14_g23_a_backlog_survives_an_images_repair_a_killed_replica_and_a_r
 
     # The old replica's answers outlast its drain, and the new replica answers all that wait.
     scene.runtime(**{**engine, "STUB_TOKEN_DELAY": "1ms"})
+
+    def has_old_ended() -> bool:
+        if old not in scene.running_pods("backend"):
+            return True
+        peaks[-1] = scene.stub(old)["peak"]  # such a stall may also come during the rollout
+        return False
+
+    scene.until(has_old_ended, within=WAKE_SECONDS, what="the old replica has ended")
     failed = [seen for seen in [stream.result(WAKE_SECONDS) for stream in backlog] if not seen.whole]
     assert len(failed) == sum(peaks), failed
     for seen in begun:
