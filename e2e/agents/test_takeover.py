@@ -1,6 +1,7 @@
 """Real Codex begins a session at a provider, and goes on with the model once that is ready."""
 
 import json
+import shlex
 from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
@@ -56,10 +57,18 @@ def is_ready(url: str, service: str) -> bool:
 def test_codex_begins_at_the_fallback_and_goes_on_with_the_model(
     tmp_path: Path, proxy: str, family: str
 ) -> None:
+    gate = tmp_path / "gate"
+
+    def model_is_ready() -> bool:
+        gate.touch()  # a model that is ready before the provider's first item would take the request back
+        return is_ready(noctaya.url, SERVICE)
+
     with ExitStack() as cleanup:
-        provider = LocalServer(provider_that_ends(lambda: is_ready(noctaya.url, SERVICE)))
+        provider = LocalServer(provider_that_ends(model_is_ready))
         objects: list[Any] = manifests(family, keys=True, heartbeat=NO_HEARTBEAT, fails=False)
-        *_, service, gateway = objects
+        runtime, *_, service, gateway = objects
+        command = runtime["spec"]["container"]["command"]
+        command[2] = f"until [ -e {shlex.quote(str(gate))} ]; do sleep 0.1; done; {command[2]}"
         service["spec"]["endpoint"] = {"fallback": "hosted"}
         gateway["spec"]["remoteModels"] = {"hosted": {"url": cleanup.enter_context(provider).url}}
         noctaya = Noctaya(tmp_path / "noctaya", objects, cleanup)
