@@ -264,6 +264,8 @@ def _write_launcher(launcher: Path, program: Path, *, hold: Path) -> None:
     wait = f"while [ -e {shlex.quote(str(hold))} ]; do sleep 0.1; done"
     launcher.write_text(f'#!/bin/sh\n{wait}\nexec {shlex.quote(str(program))} "$@"\n', encoding="utf-8")
     launcher.chmod(0o755)
+    # Noctaya reads the version of a conda build from the package records beside its `bin`.
+    (launcher.parents[1] / "conda-meta").symlink_to(program.resolve().parents[1] / "conda-meta")
 
 
 @cache
