@@ -1,7 +1,6 @@
 """Real Codex begins a session at a provider, and goes on with the model once that is ready."""
 
 import json
-import shlex
 from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
@@ -9,7 +8,7 @@ from typing import Any
 
 import httpx
 import pytest
-from noctaya_kit import Handler, LocalServer, until
+from noctaya_kit import Handler, Hold, LocalServer, until
 
 from .noctaya import NO_HEARTBEAT, SERVICE, Noctaya, manifests
 from .page import KEY
@@ -57,18 +56,18 @@ def is_ready(url: str, service: str) -> bool:
 def test_codex_begins_at_the_fallback_and_goes_on_with_the_model(
     tmp_path: Path, proxy: str, family: str
 ) -> None:
-    gate = tmp_path / "gate"
+    hold = Hold(tmp_path / "hold")
 
     def model_is_ready() -> bool:
-        gate.touch()  # a model that is ready before the provider's first item would take the request back
+        hold.release()  # a model that is ready before the provider's first item would take the request back
         return is_ready(noctaya.url, SERVICE)
 
-    with ExitStack() as cleanup:
+    with hold.held(), ExitStack() as cleanup:
         provider = LocalServer(provider_that_ends(model_is_ready))
         objects: list[Any] = manifests(family, keys=True, heartbeat=NO_HEARTBEAT, fails=False)
         runtime, *_, service, gateway = objects
         command = runtime["spec"]["container"]["command"]
-        command[2] = f"until [ -e {shlex.quote(str(gate))} ]; do sleep 0.1; done; {command[2]}"
+        command[2] = f"{hold.shell_wait}; {command[2]}"
         service["spec"]["endpoint"] = {"fallback": "hosted"}
         gateway["spec"]["remoteModels"] = {"hosted": {"url": cleanup.enter_context(provider).url}}
         noctaya = Noctaya(tmp_path / "noctaya", objects, cleanup)

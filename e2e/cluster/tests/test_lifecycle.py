@@ -74,7 +74,7 @@ def test_the_kubeconfig_of_a_cluster_is_enough_to_use_it(
 
 def test_the_bridge_does_not_take_its_address_from_a_node(cluster: Cluster) -> None:
     if not isinstance(cluster, HostCluster):
-        pytest.skip("of provider host alone")
+        raise Unavailable("needs the provider host; set NOCTAYA_E2E_CLUSTER=host")
     pid = (cluster.kubeconfig.parent / "pid").read_text().strip()
     command = ["nsenter", f"--target={pid}", "--mount", "ip", "-netns", "control", "-brief", "link"]
     links = {name: address for name, _, address, _ in map(str.split, run(*command).splitlines())}
@@ -91,7 +91,7 @@ with HostCluster(pathlib.Path(sys.argv[1])).pause_component("coredns"):
 
 def test_a_pause_ends_with_its_caller_and_a_dead_component_is_reported(cluster: Cluster) -> None:
     if not isinstance(cluster, HostCluster):
-        pytest.skip("of provider host alone")
+        raise Unavailable("needs the provider host; set NOCTAYA_E2E_CLUSTER=host")
     state = cluster.kubeconfig.parent
     children = psutil.Process(int((state / "pid").read_text())).children(recursive=True)
     (dns,) = (p for p in psutil.process_iter(["name"]) if p.info["name"] == "coredns" and p in children)
@@ -109,7 +109,7 @@ def test_the_end_of_the_first_process_is_the_end_of_everything(
     cluster: Cluster, kernel: dict[str, str]
 ) -> None:
     if not isinstance(cluster, HostCluster):
-        pytest.skip("of provider host alone")
+        raise Unavailable("needs the provider host; set NOCTAYA_E2E_CLUSTER=host")
     state = cluster.kubeconfig.parent
     assert processes(cluster)
 

@@ -53,7 +53,7 @@ def test_e9_e14_g23_a_backlog_survives_an_images_repair_a_killed_replica_and_a_r
     def has_old_ended() -> bool:
         if old not in scene.running_pods("backend"):
             return True
-        peaks[-1] = scene.stub(old)["peak"]  # such a stall may also come during the rollout
+        peaks[-1] = scene.stub(old)["peak"]  # a gateway that stalls can still raise the peak
         return False
 
     scene.until(has_old_ended, within=WAKE_SECONDS, what="the old replica has ended")

@@ -25,7 +25,7 @@ from typing import Final
 import httpx
 import noctaya_parts
 from noctaya_engine_contract.weights import EMBEDDER, GGUF, MAIN, MODELS, NEIGHBOUR, ensure_model
-from noctaya_kit import Child, NotYet, beside, free_ports, json_lines, until
+from noctaya_kit import Child, Hold, NotYet, beside, free_ports, json_lines, until
 from noctaya_model_hub import Hub, running_hub
 from noctaya_model_hub.content import Content
 
@@ -78,8 +78,7 @@ class Machine:
         self._home = home
         self._run: tuple[Example, Child] | None = None
         self._events = home / ".events"
-        self._hold = home / ".hold"
-        """While this file exists, a new llama-server waits."""
+        self._hold = Hold(home / ".hold")
         self._ports = dict(zip(("8080", "11434"), map(str, free_ports(2)), strict=True))
         (home / "bin").mkdir()
         for name, program in noctaya_parts.ensure(*engines).items():
@@ -116,7 +115,8 @@ class Machine:
                 elif example.command.startswith(REPORTS):
                     self._read_report(example)
                 elif FALLBACK_HEADER in example.shown:
-                    self._execute_before_engines_start(example)
+                    with self._hold.held():
+                        self._execute(example)
                 elif not example.command.startswith(tuple(SKIPPED)):
                     self._execute_and_await_reload(example)
                 if woken := re.fullmatch(r"noctaya wake (\S+) --wait", example.command):
@@ -183,13 +183,6 @@ class Machine:
             until(agrees, within=LAG, every=2)
         except NotYet:
             self._execute(example)  # to fail for its exit code; `differences` names the lines
-
-    def _execute_before_engines_start(self, example: Example) -> None:
-        self._hold.touch()
-        try:
-            self._execute(example)
-        finally:
-            self._hold.unlink()
 
     def _execute_and_await_reload(self, example: Example) -> None:
         """Run a command. If it has edited the models file during a run, wait until the run has the edit."""
@@ -259,10 +252,10 @@ class Machine:
         return printed
 
 
-def _write_launcher(launcher: Path, program: Path, *, hold: Path) -> None:
-    """Write a script that becomes `program` as soon as the file `hold` does not exist."""
-    wait = f"while [ -e {shlex.quote(str(hold))} ]; do sleep 0.1; done"
-    launcher.write_text(f'#!/bin/sh\n{wait}\nexec {shlex.quote(str(program))} "$@"\n', encoding="utf-8")
+def _write_launcher(launcher: Path, program: Path, *, hold: Hold) -> None:
+    """Write a script that waits for the end of `hold`, and then becomes `program`."""
+    script = f'#!/bin/sh\n{hold.shell_wait}\nexec {shlex.quote(str(program))} "$@"\n'
+    launcher.write_text(script, encoding="utf-8")
     launcher.chmod(0o755)
     # Noctaya reads the version of a conda build from the package records beside its `bin`.
     (launcher.parents[1] / "conda-meta").symlink_to(program.resolve().parents[1] / "conda-meta")

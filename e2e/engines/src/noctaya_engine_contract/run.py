@@ -2,15 +2,14 @@
 
 import shlex
 import sys
-from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager
 from os import get_exec_path, pathsep
 from pathlib import Path
 from typing import Any
 
 import httpx
 import yaml
-from noctaya_kit import Child, json_lines, until
+from noctaya_kit import Child, Hold, json_lines, until
 from noctaya_parts import ensure
 from noctaya_parts.cache import user_cache
 
@@ -38,7 +37,7 @@ class Run:
         self.process: Child | None = None
         # vLLM closes a connection after a 500 without saying so.
         self.http = httpx.Client(timeout=TIMEOUT, trust_env=False, headers={"connection": "close"})
-        self._hold = folder / "hold"
+        self._hold = Hold(folder / "hold")
         self._write_weights(stub=stub)
         self._write_program(stub=stub, stub_neighbour=stub_neighbour)
         self.manifests = manifests(family, folder / "adapter")
@@ -59,7 +58,7 @@ class Run:
         name = self.family.program
         imitation = f"env STUB_FAMILY={self.family.name} STUB_TOKEN_DELAY=20ms noctaya-model-stub"
         program = imitation if stub else shlex.quote(str(ensure(name)[name]))
-        lines = ["#!/bin/sh", f"while [ -e {shlex.quote(str(self._hold))} ]; do sleep 0.1; done"]
+        lines = ["#!/bin/sh", self._hold.shell_wait]
         if stub_neighbour:
             lines.append(f'case "$*" in */models/{NEIGHBOUR}*) exec {imitation} "$@" ;; esac')
         script = self.folder / "bin" / name
@@ -103,14 +102,9 @@ class Run:
         """The output of `noctaya run`, its gateway and its engines."""
         return self.folder / "log"
 
-    @contextmanager
-    def starts_held(self) -> Iterator[None]:
+    def starts_held(self) -> AbstractContextManager[None]:
         """No engine gets past its start while the block runs."""
-        self._hold.touch()
-        try:
-            yield
-        finally:
-            self._hold.unlink()
+        return self._hold.held()
 
     def events(self, kind: str, service: str = "") -> list[dict[str, Any]]:
         events = json_lines(self.folder / "events")
