@@ -71,7 +71,7 @@ def test_the_console_script_tells_its_version(installed: Installed) -> None:
     script = venv / "bin" / PACKAGES[name][0]
     done = subprocess.run([script, "--version"], capture_output=True, text=True, timeout=60, check=False)
     assert (done.returncode, done.stderr) == (0, "")
-    assert re.search(r"\b0\.8\.0\b", done.stdout)
+    assert re.search(r"\b0\.9\.0\b", done.stdout)
 
 
 def test_nothing_undeclared_or_foreign_is_installed(installed: Installed) -> None:
