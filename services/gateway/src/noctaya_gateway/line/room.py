@@ -74,6 +74,7 @@ class Work:
         "client",
         "client_id",
         "is_answered",
+        "is_heavy",
         "preference",
         "replica",
         "starting",
@@ -90,6 +91,8 @@ class Work:
         self.starting = 0
         """The bytes of its prompt that count as pending, until its first token."""
         self.is_answered = False
+        self.is_heavy = False
+        """Whether an engine with priorities should take other requests first. `Room.begin` sets it."""
 
 
 class Room:
@@ -100,6 +103,8 @@ class Room:
         self._clock = clock
         self.concurrency = 0
         """The owner's limit for each replica; 0 for the engine's own."""
+        self.has_priorities = False
+        """Whether the engine orders its own queue by the priority that the gateway sends."""
         self.clients: Clients[Any] = Clients()
         self.running = 0
         self.answered_at = -math.inf
@@ -278,6 +283,8 @@ class Room:
             self._leave(work, work.replica)
         load = work.replica = self._loads.get(address) or self._load_at(address)
         client = work.client = self.clients.start_running(work.client_id)
+        own = client.running - 1
+        work.is_heavy = own > 0 and own * len(self.clients.open) >= self.running
         load.running += 1
         self.running += 1
         load.turn = self._turn = self._turn + 1
