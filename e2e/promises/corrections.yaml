@@ -186,3 +186,5 @@ b89481d3:
       as in 0.6.0.
     now:
     - chat has context 8192, not 32768
+
+3134a243: {}
