@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Final, Generic, Protocol, TypeVar
 
 if TYPE_CHECKING:
-    from noctaya_gateway.backends.balancer import Address
+    from noctaya_gateway.line.room import Work
 
 ACTIVE_SECONDS: Final = 30.0
 """How long a client counts as active after its last request: a person reads an answer, and asks again."""
@@ -64,8 +64,8 @@ class Client(Generic[Place]):
         """When it last had no request left."""
         self.running = 0
         self.waiting: OrderedDict[Place, None] = OrderedDict()
-        self.starting: dict[Address, int] = {}
-        """For each replica, the bytes of its prompts there that have no first token yet."""
+        self.starting: dict[Work, None] = {}
+        """Its streams that have no first token yet, the oldest first."""
 
 
 class _Ranking(Generic[Place]):
@@ -124,11 +124,12 @@ class Clients(Generic[Place]):
         """Tell whether a client is active."""
         return next(self.active(now), None) is not None
 
-    def active(self, now: float) -> Iterator[ClientId]:
-        """List the active clients. One may be listed twice."""
-        yield from self.open
-        recent = (self._last, self._before_last)
-        yield from (each.id for each in recent if now - each.left_at < ACTIVE_SECONDS)
+    def active(self, now: float) -> Iterator[Client[Place]]:
+        """List the active clients."""
+        yield from self.open.values()
+        for client in (self._last, self._before_last):
+            if now - client.left_at < ACTIVE_SECONDS and client.id not in self.open:
+                yield client
 
     def start_running(self, client_id: ClientId) -> Client[Place]:
         """Count a request that goes to a replica."""

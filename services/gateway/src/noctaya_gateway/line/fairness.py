@@ -1,36 +1,28 @@
 """How much of a model's room one client, and one gateway, may take. Pure.
 
 Clients take turns, the one with the fewest running requests first (`Clients.in_turn`). That alone is not
-enough, since a running answer can't be interrupted. So the rules here apply while another client is active.
+enough, since a running answer can't be interrupted. So a heavy client also spares a little for light clients.
 """
 
 from __future__ import annotations
 
-import math
 from collections.abc import Mapping
 from typing import Final
 
-RESERVED_PART: Final = 16
-"""One slot in so many is kept for light clients."""
-SMALLEST_RESERVING_ROOM: Final = 4
-"""With fewer slots, a free one would cost too much of the engine's time."""
-STARTING_BYTES: Final = 4096
-"""About a thousand tokens. An engine reads prompts in order, so these delay everybody's first token."""
+SPARED_PART: Final = 20
+"""A heavy client gives up one part in so many, which leaves it 0.95 of the engine. A room with fewer slots has
+nothing to spare."""
+AHEAD_SECONDS: Final = 0.1
+"""A replica gets the work for this time in advance. Else an engine with short requests would idle while each
+answer and the next request travel."""
 
 
-def may_take_slot(*, own: int, running: int, room: int, clients: int) -> bool:
-    """Tell whether a client with `own` of the `running` requests may have another slot of `room`.
+def is_heavy(*, own: int, running: int, clients: int) -> bool:
+    """Tell whether a client with `own` of the `running` requests has about an even share of them, or more.
 
-    A client is heavy if it has as many slots as each would get with one more than the active `clients`.
+    The share is computed for one client more, so that two batches of similar size are both heavy.
     """
-    is_heavy = own > 0 and own * (clients + 1) >= room
-    reserved = math.ceil(room / RESERVED_PART) if is_heavy and room >= SMALLEST_RESERVING_ROOM else 0
-    return running < room - reserved
-
-
-def may_start_prompt(*, starting: int, gateways: int) -> bool:
-    """Tell whether a client may send a replica another prompt, beside `starting` bytes without a token."""
-    return starting * gateways < STARTING_BYTES
+    return own > 0 and own * (clients + 1) >= running
 
 
 def share_of(room: int, gateway: str, wanted: Mapping[str, int]) -> int:

@@ -16,36 +16,37 @@ from typing import Any, Final
 from noctaya_api._shared.gateway.loads import Load
 
 from noctaya_gateway.backends.balancer import Address, Balancer
+from noctaya_gateway.line.bursts import Bursts
 from noctaya_gateway.line.clients import Client, ClientId, Clients
-from noctaya_gateway.line.fairness import may_start_prompt, may_take_slot, share_of
-from noctaya_gateway.line.replica_choice import Preference, Replica, choose_replica
+from noctaya_gateway.line.fairness import AHEAD_SECONDS, SPARED_PART, is_heavy, share_of
+from noctaya_gateway.line.replica_choice import READ_BYTES_A_SECOND, Preference, Replica, choose_replica
 
-AHEAD_SECONDS: Final = 0.1
-"""A replica gets as many requests beyond its limit as it finishes in this time. Else an engine with short
-requests would idle while each answer and the next request travel."""
 _MOST_AHEAD: Final = 16
-"""A replica with a smaller limit gets at most so many, since the next requests may be long."""
+"""A replica with a smaller limit gets at most so many requests beyond it, since the next ones may be long."""
+OVERTAKING_SECONDS: Final = 5.0
+"""How long light requests may keep an engine from all heavy ones. An engine's priorities don't age."""
 
 _STREAM: Final = re.compile(rb'"stream"\s*:\s*true')
-_FIRST_TOKEN_SECONDS: Final = 2.0
-_SLOW_BYTES_A_SECOND: Final = 10_000
-"""These two bound the wait for a stream's first token, since an engine may hold back a tool call."""
-_FAST_BYTES_A_SECOND: Final = 200_000
-_PACE_MARGIN: Final = 1.5
-"""An answer that is not streamed shows no first token. Such prompts may start this much faster than answers
-end at a full replica, which spreads them and can't leave the engine idle."""
-_NEWEST_WEIGHT: Final = 0.05
 _NO_PREFERENCE: Final = Preference()
 
 
 class _ReplicaLoad:
     """This gateway's requests at one replica."""
 
-    __slots__ = ("address", "counted_since", "finished", "finished_before", "pending", "running", "turn")
+    __slots__ = (
+        "address", "counted_since", "finished", "finished_before", "heavy", "overtaking", "overtaking_since",
+        "pending", "running", "turn",
+    )  # fmt: skip
 
     def __init__(self, address: Address) -> None:
         self.address = address
         self.running = 0
+        self.heavy = 0
+        """How many of the running requests have the low priority."""
+        self.overtaking: set[Work] = set()
+        """The light requests that came after a heavy one, and have no first token yet."""
+        self.overtaking_since = 0.0
+        """Since when there have been such requests, and no heavy one has got a first token."""
         self.pending = 0
         self.turn = 0
         self.finished = 0
@@ -59,6 +60,9 @@ class _ReplicaLoad:
             self.finished = 0
             self.counted_since = now
         self.finished += 1
+
+    def may_overtake(self, now: float) -> bool:
+        return not (self.heavy and self.overtaking) or now - self.overtaking_since < OVERTAKING_SECONDS
 
     def ahead(self, limit: int, now: float) -> int:
         rate = max(self.finished, self.finished_before) if now - self.counted_since < 2 else 0
@@ -114,7 +118,7 @@ class Room:
         self._loads: dict[Address, _ReplicaLoad] = {}
         self._first_token_due: list[tuple[float, int, Work]] = []
         self._turn = 0
-        self._answer_seconds = 0.0
+        self._bursts = Bursts()
         self._gateway = ""
         self._peers: Mapping[str, Load] = {}
         balancer.subscribe(removed=self._forget)
@@ -169,12 +173,10 @@ class Room:
 
     def load(self, *, waiting: int) -> Load:
         """Describe this gateway's load for the others."""
-        now, clients = self._clock(), dict[str, None]()
+        now = self._clock()
         self._end_overdue_prompts(now)
-        for client_id in self.clients.active(now):
-            clients[_digest(client_id)] = None
-            if len(clients) == 2:
-                break
+        heaviest = heapq.nlargest(2, self.clients.active(now), key=lambda client: client.running)
+        clients = [_digest(client.id) for client in heaviest]
         busy = [(str(address), load) for address, load in self._loads.items() if load.running]
         running = {name: load.running for name, load in busy}
         return Load(waiting, tuple(clients), running, {name: load.pending for name, load in busy})
@@ -206,17 +208,20 @@ class Room:
         return choice.address
 
     def has_free_slot(self, addresses: Collection[Address]) -> bool:
-        """Tell whether this gateway leaves a slot free. If not, no client need be asked."""
+        """Tell whether this gateway leaves a slot free, or the next client may pass the room."""
         now = self._clock()
+        if (client := next(self.clients.in_turn(), None)) and self._may_pass(client):
+            return True
         return any(self.running_at(address) < self._capacity(address, now) for address in addresses)
 
     def _describe(self, client_id: ClientId, addresses: Sequence[Address], now: float) -> list[Replica]:
         """Describe the replicas, each with whether it has room for this client."""
         client = self.clients.open.get(client_id)
-        is_shared = self._has_other_client(client_id, now)
         busy_peers = sum(peer.waiting > 0 for peer in self._peers.values())
         capacities = [self._capacity(address, now) for address in addresses]
-        may_take, is_squeezed = self._may_take(client, addresses, sum(capacities), is_shared=is_shared)
+        may_take, is_squeezed = self._may_take(client, addresses, sum(capacities), now)
+        may_pass = self._may_pass(client)
+        is_paced = client is not None and self._is_paced(client, gateways=busy_peers + 1, now=now)
         replicas = []
         for address, capacity in zip(addresses, capacities, strict=True):
             load, limit = self._load_at(address), self.limit_of(address)
@@ -225,17 +230,17 @@ class Room:
             heeds_peers = busy_peers and not is_squeezed and capacity == limit
             taken = load.running + (running if heeds_peers else 0)
             has_room = may_take and taken < capacity
-            if has_room and is_shared and limit is not None and client is not None:
-                starting = client.starting.get(address, 0)
-                has_room = may_start_prompt(starting=starting, gateways=busy_peers + 1)
+            if may_pass and not has_room and load.may_overtake(now):
+                # It passes only heavy requests. Light ones that fill the room take turns here.
+                has_room = load.running - load.heavy < (limit or math.inf) / (busy_peers + 1)
             running, pending = load.running + running, load.pending + pending
             if running >= capacity:  # it would stand in the engine's own queue
-                pending += running * _FAST_BYTES_A_SECOND
-            replicas.append(Replica(address, running, pending, limit, has_room, load.turn))
+                pending += running * READ_BYTES_A_SECOND
+            replicas.append(Replica(address, running, pending, limit, has_room and not is_paced, load.turn))
         return replicas
 
     def _may_take(
-        self, client: Client[Any] | None, addresses: Sequence[Address], total: float, *, is_shared: bool
+        self, client: Client[Any] | None, addresses: Sequence[Address], total: float, now: float
     ) -> tuple[bool, bool]:
         """Tell whether a client may have one more of `total` slots, and whether there are fewer slots than
         gateways that want one. Each gateway then sends one request, so that none starves."""
@@ -249,21 +254,41 @@ class Room:
         slots = sum(self.limit_of(address) or 0 for address in addresses)
         is_squeezed = slots <= sum(map(bool, wanted.values()))
         # What a gateway sends ahead follows its own answers, and needs no sharing.
-        share = max(share_of(slots, self._gateway, wanted), 1) + int(total) - slots
-        running = sum(map(self.running_at, addresses))
-        own = client.running if client is not None and is_shared else 0
-        clients = max(len(self.clients.open), 2)
-        return may_take_slot(own=own, running=running, room=share, clients=clients), is_squeezed
+        share = max(share_of(slots, self._gateway, wanted), 1)
+        free = share + int(total) - slots - sum(map(self.running_at, addresses))
+        if 0 < free <= share // SPARED_PART and client is not None and self._is_heavy(client):
+            return not self._has_light_client(client, now), is_squeezed
+        return free > 0, is_squeezed
+
+    def _may_pass(self, client: Client[Any] | None) -> bool:
+        """Tell whether a client may pass the room. An owner's `concurrency` holds for all."""
+        return self.has_priorities and not self.concurrency and not (client and self._is_heavy(client))
+
+    def _is_paced(self, client: Client[Any], *, gateways: int, now: float) -> bool:
+        if not client.starting or self.of_one < SPARED_PART:
+            return False
+        # Each replica has a prompt to read, and the next one at hand.
+        least = 2 * max(len(self._balancer.trusted), 1) / gateways
+        is_shared = self.clients.has_other_than(client.id, now) or self._peers_have_other_than(client)
+        return is_shared and self._bursts.holds(client, least=least, now=now)
+
+    def _is_heavy(self, client: Client[Any]) -> bool:
+        # A gateway that names this client among its heaviest probably has the same mix as this gateway.
+        others = [peer for peer in self._peers.values() if _digest(client.id) not in peer.clients]
+        running = self.running + sum(sum(peer.running.values()) for peer in others)
+        return is_heavy(own=client.running, running=running, clients=len(self.clients.open) + len(others))
+
+    def _has_light_client(self, heavy: Client[Any], now: float) -> bool:
+        """Tell whether a light client is active. Any other client of another gateway may be one."""
+        return self._peers_have_other_than(heavy) or not all(map(self._is_heavy, self.clients.active(now)))
 
     def _capacity(self, address: Address, now: float) -> float:
         if (limit := self.limit_of(address)) is None:
             return math.inf
         return limit if self.concurrency else limit + self._load_at(address).ahead(limit, now)
 
-    def _has_other_client(self, client_id: ClientId, now: float) -> bool:
-        if self.clients.has_other_than(client_id, now):
-            return True
-        own = _digest(client_id) if self._peers else ""
+    def _peers_have_other_than(self, client: Client[Any]) -> bool:
+        own = _digest(client.id) if self._peers else ""
         return any(other != own for peer in self._peers.values() for other in peer.clients)
 
     def _peers_at(self, address: Address) -> tuple[int, int]:
@@ -282,13 +307,13 @@ class Room:
         if work.replica is not None:
             self._leave(work, work.replica)
         load = work.replica = self._loads.get(address) or self._load_at(address)
+        now = work.began_at = self._clock()
+        if self.has_priorities:
+            self._set_priority(work, load, now)
         client = work.client = self.clients.start_running(work.client_id)
-        own = client.running - 1
-        work.is_heavy = own > 0 and own * len(self.clients.open) >= self.running
         load.running += 1
         self.running += 1
         load.turn = self._turn = self._turn + 1
-        now = work.began_at = self._clock()
         if self._balancer.streaks.open:
             self._balancer.streaks.note_trial(address, now)
         # A lone client at the only replica has no choice to make, and delays no other client.
@@ -296,18 +321,30 @@ class Room:
             self._end_overdue_prompts(now)
             work.starting = size = max(sum(map(len, body)) - work.cached, 1)
             load.pending += size
-            client.starting[address] = client.starting.get(address, 0) + size
-            due = now + self._seconds_to_first_token(address, body, size)
-            heapq.heappush(self._first_token_due, (due, self._turn, work))
+            if any(map(_STREAM.search, body)):
+                client.starting[work] = None
+            else:  # its answer shows no first token
+                heapq.heappush(self._first_token_due, (now + size / READ_BYTES_A_SECOND, self._turn, work))
 
-    def _seconds_to_first_token(self, address: Address, body: Sequence[bytes], size: int) -> float:
-        if any(map(_STREAM.search, body)):
-            return _FIRST_TOKEN_SECONDS + size / _SLOW_BYTES_A_SECOND
-        pace = self._answer_seconds / (self.limit_of(address) or math.inf) * (len(self._peers) + 1)
-        return max(size / _FAST_BYTES_A_SECOND, pace / _PACE_MARGIN)
+    def _set_priority(self, work: Work, load: _ReplicaLoad, now: float) -> None:
+        client = self.clients.open.get(work.client_id)
+        work.is_heavy = (client is not None and self._is_heavy(client)) or not load.may_overtake(now)
+        if work.is_heavy:
+            load.heavy += 1
+        elif load.heavy:
+            if not load.overtaking:
+                load.overtaking_since = now
+            load.overtaking.add(work)
 
     def first_token(self, work: Work) -> None:
         """Note that the engine has read the request's prompt."""
+        if (load := work.replica) is None:
+            return
+        now = self._clock()
+        load.overtaking.discard(work)
+        if work.is_heavy:
+            load.overtaking_since = now
+        self._bursts.note_first_token(work.client_id, now)
         self._end_prompt(work)
         self.on_change(False)
 
@@ -319,8 +356,6 @@ class Room:
         if work.is_answered:
             self.answered_at = now
             load.count_answer(now)
-            seconds, mean = now - work.began_at, self._answer_seconds
-            self._answer_seconds = mean + _NEWEST_WEIGHT * (seconds - mean)
         self.on_change(has_moved)
 
     def _leave(self, work: Work, load: _ReplicaLoad) -> float:
@@ -330,6 +365,10 @@ class Room:
             self._end_prompt(work)
         self.clients.stop_running(work.client, now)
         work.replica = work.client = None
+        load.overtaking.discard(work)
+        if work.is_heavy:
+            work.is_heavy = False
+            load.heavy -= 1
         load.running -= 1
         self.running -= 1
         if not self.running:
@@ -341,9 +380,7 @@ class Room:
     def _end_prompt(self, work: Work) -> None:
         if work.starting and work.replica is not None and work.client is not None:
             work.replica.pending -= work.starting
-            work.client.starting[work.replica.address] -= work.starting
-            if not work.client.starting[work.replica.address]:
-                del work.client.starting[work.replica.address]
+            work.client.starting.pop(work, None)
             work.starting = 0
 
     def _end_overdue_prompts(self, now: float) -> None:

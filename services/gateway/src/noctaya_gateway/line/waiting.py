@@ -22,10 +22,8 @@ from noctaya_gateway.line.queue_clock import QueueClock
 from noctaya_gateway.line.room import Room, Work
 from noctaya_gateway.timers import Timer, Timers
 
-CROWDED_SECONDS: Final = 0.005
-"""Until the line looks again whether more requests may connect."""
 LOOK_SECONDS: Final = 0.01
-"""Until it looks again at a slot that is free, but that no waiting request may take yet."""
+"""Until the line looks again at a slot that is free, but that no waiting request may take yet."""
 
 
 class Waiter(Protocol):
@@ -210,7 +208,7 @@ class WaitingLine:
         """Find the next request and its replica. If time alone may bring one, look again later."""
         now, pause = self._timers.time(), math.inf
         if self.crowded():
-            pause = CROWDED_SECONDS
+            pause = LOOK_SECONDS
         else:
             for ticket in self._candidates():
                 addresses, pacing = self._paced(ticket, now)
@@ -232,7 +230,7 @@ class WaitingLine:
         if self._room.has_free_slot(self._balancer.trusted):
             for client in self._room.clients.in_turn():
                 yield next(iter(client.waiting))
-                # Only its own prompts can keep a client from room that a later client may take.
+                # Only its own burst can keep a client from room that a later client may take.
                 if not client.starting:
                     return
 
