@@ -42,7 +42,7 @@ def models_file(host: Host, fields: str, weights: bytes = CHAT) -> str:
 def test_llama_server(host: Host, weights: bytes, fields: str, flags: str, concurrency: str | None) -> None:
     plan = host.plans(models_file(host, f"context: 4096, {fields}", weights))[0]
     assert flags in line(plan)
-    assert limits(plan) == (concurrency, None)
+    assert limits(plan) == (concurrency, "1" if "--kv-unified" in flags else None)
 
 
 @pytest.mark.parametrize(("env", "room"), [("", "3"), ("env: {OLLAMA_NUM_PARALLEL: 2}", "2")])

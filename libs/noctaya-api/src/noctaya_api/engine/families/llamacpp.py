@@ -217,6 +217,11 @@ def _prompt_cache(model: Model) -> int:
     return _PROMPT_CACHE_MIB if has_states or not whole else min(_PROMPT_CACHE_MIB, -(-whole >> 20))
 
 
+def _stated_room(line: CommandLine) -> int:
+    """Return 1 for the spare slots of `_launch`. Slots that the owner asked for are all meant to be used."""
+    return 1 if line.is_on(_SHARED_CACHE) and line.value(_SLOT_SIMILARITY) == _ANY_SIMILARITY else 0
+
+
 def _has_option(build: Build, option: Option) -> bool:
     if build.flags:
         return option.flags[0] in build.flags
@@ -434,6 +439,7 @@ TRAITS: Final = EngineTraits(
     splits_layers=True,
     model_option=_MODEL,
     sizing=_SIZING,
+    stated_room=_stated_room,
     read_more=_read_more,
     memory_use=_memory_use,
     launch=_launch,
