@@ -109,6 +109,23 @@ def test_ollama_has_no_limit_with_several_models() -> None:
 
 
 @pytest.mark.parametrize(
+    ("family", "capability", "room"),
+    [("llama", "completion", 4), ("qwen35", "completion", 1), ("bert", "embedding", 1)],
+)
+def test_ollama_gives_some_models_one_slot(family: str, capability: str, room: int) -> None:
+    shown = json.dumps({"details": {"family": family}, "capabilities": [capability]})
+    models = ModelList(created=0)
+    models.learn(Catalogue({"a:1": Entry(shown=shown)}, ollama_version="0.24.0"))
+    assert source_of(models, 4) == Source("ollama", room)
+
+
+def test_the_rust_front_end_is_vllm() -> None:
+    models = ModelList(created=0)
+    models.learn(Catalogue({"a": Entry({"owned_by": "vllm-frontend-rs"})}))
+    assert source_of(models, 64) == Source("vllm", 64)
+
+
+@pytest.mark.parametrize(
     ("engine", "stated", "limit"),
     [("vllm", 64, 64), ("vllm", 0, 1024), ("ollama", 2, 2), ("ollama", 0, None), ("tgi", 8, None)],
 )
@@ -154,7 +171,7 @@ async def test_vllm_without_metrics_has_only_its_stated_limit(
 ) -> None:
     rig.source, rig.running = Source("vllm", stated), 14
     await rig.start()
-    await eventually(lambda: rig.limits == {A: 10})
+    await eventually(lambda: rig.limits == {A: 12})
     del rig.bodies["/metrics"]
     await eventually(lambda: rig.limits == {A: limit})
 
@@ -167,6 +184,6 @@ async def test_a_sleeping_engine_has_no_task_and_is_followed_again_after_standby
     await eventually(lambda: not has_task())
     rig.running = 14
     rig.balancer.mark(A, ready=True)
-    await eventually(lambda: rig.limits == {A: 10})
+    await eventually(lambda: rig.limits == {A: 12})
     rig.running = 0
     await eventually(lambda: rig.limits == {A: 64})

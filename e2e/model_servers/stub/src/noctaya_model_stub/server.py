@@ -80,14 +80,18 @@ class Stub(Generator):
         return self._management.respond(request)
 
     def _metrics(self) -> str:
-        label = f'{{model_name="{self.settings.model}"}}'
         series = [
             *self._family.metrics(),
             ("gauge", "stub_peak_requests", self.peak),
             ("counter", "stub_completed_requests_total", self.completed),
             ("counter", "stub_broken_requests_total", self.broken),
         ]
-        return "".join(f"# TYPE {name} {kind}\n{name}{label} {value}\n" for kind, name, value in series)
+        lines = []
+        for kind, sample, value in series:
+            name, *own = sample.split()
+            labels = ",".join((f'model_name="{self.settings.model}"', *own))
+            lines.append(f"# TYPE {name} {kind}\n{name}{{{labels}}} {value}\n")
+        return "".join(lines)
 
     def _control(self, changes: dict[str, Any]) -> dict[str, object]:
         changed = replace(self.behaviour)  # a copy, so that a bad field changes nothing

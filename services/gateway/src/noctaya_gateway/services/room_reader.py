@@ -10,7 +10,7 @@ import logging
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
-from functools import partial
+from functools import lru_cache, partial
 from typing import Final, NamedTuple, Protocol
 
 from noctaya_api.process.supervisor import Supervisor
@@ -18,6 +18,7 @@ from pydantic_core import from_json
 
 from noctaya_gateway.backends.balancer import Address, Balancer
 from noctaya_gateway.backends.json_client import Unreadable
+from noctaya_gateway.services.catalogue import Catalogue
 from noctaya_gateway.services.catalogue_reader import SHORTEST_INTERVAL
 from noctaya_gateway.services.model_list import ModelList
 from noctaya_gateway.services.vllm_room import Estimate, after_reading, after_rest, parse_load
@@ -32,6 +33,20 @@ IDLE_ATTEMPTS: Final = 3
 """Failed reads after which only a busy replica is asked again."""
 FEW_SLOTS: Final = 4
 MOST_SLOTS: Final = 1 << 16
+_SERIAL_IN_OLLAMA: Final = (
+    "lfm2",
+    "lfm2moe",
+    "mllama",
+    "nemotron_h",
+    "nemotron_h_moe",
+    "nemotron_h_omni",
+    "qwen35",
+    "qwen35moe",
+    "qwen3next",
+    "qwen3vl",
+    "qwen3vlmoe",
+)
+"""The architectures that Ollama's `server/sched.go` limits to one request. No route shows that limit."""
 
 Read = Callable[[Address, str], Awaitable[bytes]]
 """Returns the body at a path; raises Unreadable."""
@@ -57,10 +72,30 @@ class Source(NamedTuple):
 def source_of(models: ModelList, stated: int) -> Source:
     """Name the source for what is known of the engine, and the room that its command line states."""
     catalogue = models.catalogue
-    engine = models.description.engine if catalogue is None else catalogue.engine
+    if catalogue is None:
+        return Source(models.description.engine, stated)
+    if catalogue.ollama_version:
+        return Source("ollama", _ollama_room(catalogue, stated))
+    # vLLM's Rust front end has the same scheduler and metrics.
+    return Source("vllm" if catalogue.engine == "vllm-frontend-rs" else catalogue.engine, stated)
+
+
+def _ollama_room(catalogue: Catalogue, stated: int) -> int:
     # OLLAMA_NUM_PARALLEL is for each model. Only Ollama's own list tells copies from other models.
-    has_several = catalogue is not None and bool(catalogue.ollama_version) and catalogue.has_several_models
-    return Source(engine, 0 if has_several else stated)
+    if catalogue.has_several_models:
+        return 0
+    is_serial = any(_is_serial(entry.shown) for entry in catalogue.entries.values() if entry.shown)
+    return min(stated, 1) if is_serial else stated
+
+
+@lru_cache
+def _is_serial(shown: str) -> bool:
+    """Tell from `/api/show` whether Ollama gives a model one slot, whatever OLLAMA_NUM_PARALLEL says."""
+    document = from_json(shown)
+    capabilities = _member(document, "capabilities")
+    if isinstance(capabilities, list) and "completion" not in capabilities:
+        return True
+    return _member(_member(document, "details"), "family") in _SERIAL_IN_OLLAMA
 
 
 def llamacpp_slots(props: bytes) -> int:
@@ -224,9 +259,9 @@ class RoomReader:
         running = self._room.running_at(address)
         # Under a low limit, one request may be this gateway's whole share.
         if running > 1 or (running and replica.estimate.limit <= FEW_SLOTS):
-            metrics = await self._read(address, "/metrics")
-            load = parse_load(metrics, asyncio.get_running_loop().time())
-            replica.estimate = after_reading(replica.estimate, load)
+            load = parse_load(await self._read(address, "/metrics"))
+            sent = min(running, self._room.running_at(address))
+            replica.estimate = after_reading(replica.estimate, load, sent=sent)
             replica.failures = 0
         elif replica.failures:
             return

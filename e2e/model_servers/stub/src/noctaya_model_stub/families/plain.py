@@ -71,10 +71,11 @@ class Plain:
         return self.not_found(request)
 
     def metrics(self) -> list[tuple[str, str, float]]:
-        """The engine's own series, each as its type, name and value."""
+        """The engine's own series, each as its type, name and value. Labels follow the name after spaces."""
         return [
             ("gauge", "vllm:num_requests_running", self.generator.working),
             ("gauge", "vllm:num_requests_waiting", self.generator.waiting),
+            ("gauge", 'vllm:num_requests_waiting_by_reason reason="capacity"', self.generator.waiting),
             ("gauge", "vllm:kv_cache_usage_perc", self.generator.scheduler.cache.usage),
             ("counter", "vllm:prefix_cache_queries_total", self.generator.scheduler.prompt_tokens),
             ("counter", "vllm:prefix_cache_hits_total", self.generator.scheduler.cached_tokens),
