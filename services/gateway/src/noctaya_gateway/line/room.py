@@ -20,6 +20,7 @@ from noctaya_gateway.line.bursts import Bursts
 from noctaya_gateway.line.clients import Client, ClientId, Clients
 from noctaya_gateway.line.fairness import AHEAD_SECONDS, SPARED_PART, is_heavy, share_of
 from noctaya_gateway.line.replica_choice import READ_BYTES_A_SECOND, Preference, Replica, choose_replica
+from noctaya_gateway.line.shared_context import UNKNOWN_NEED, SharedContext, fits_beside
 
 _MOST_AHEAD: Final = 16
 """A replica with a smaller limit gets at most so many requests beyond it, since the next ones may be long."""
@@ -35,12 +36,14 @@ class _ReplicaLoad:
 
     __slots__ = (
         "address", "counted_since", "finished", "finished_before", "heavy", "overtaking", "overtaking_since",
-        "pending", "running", "turn",
+        "pending", "running", "sharing", "turn",
     )  # fmt: skip
 
     def __init__(self, address: Address) -> None:
         self.address = address
         self.running = 0
+        self.sharing: set[Work] = set()
+        """The running requests, if others may join them in a shared context."""
         self.heavy = 0
         """How many of the running requests have the low priority."""
         self.overtaking: set[Work] = set()
@@ -79,6 +82,7 @@ class Work:
         "client_id",
         "is_answered",
         "is_heavy",
+        "need",
         "preference",
         "replica",
         "starting",
@@ -87,6 +91,7 @@ class Work:
     def __init__(self, client_id: ClientId, preference: Preference | None = None) -> None:
         self.client_id = client_id
         self.preference = preference
+        self.need = UNKNOWN_NEED
         self.client: Client[Any] | None = None
         self.replica: _ReplicaLoad | None = None
         """Both are set while it runs."""
@@ -114,6 +119,8 @@ class Room:
         self.answered_at = -math.inf
         self.on_change: Callable[[bool], None] = lambda has_moved: None
         """Its argument is True if a replica has dealt with a request."""
+        self.contexts: dict[Address, SharedContext] = {}
+        """The context of each replica whose spare slots share one."""
         self._limits: dict[Address, int] = {}
         self._loads: dict[Address, _ReplicaLoad] = {}
         self._first_token_due: list[tuple[float, int, Work]] = []
@@ -145,6 +152,13 @@ class Room:
     def running_at(self, address: Address) -> int:
         """Return this gateway's running requests at a replica."""
         return self._loads[address].running if address in self._loads else 0
+
+    @property
+    def in_spare_slots(self) -> int:
+        """The running requests that take no room, since they have joined another in its context."""
+        if not self.contexts:
+            return 0
+        return sum(len(load.sharing) - 1 for load in self._loads.values() if load.sharing)
 
     @property
     def total(self) -> int | None:
@@ -198,7 +212,7 @@ class Room:
         preference = work.preference or _NO_PREFERENCE
         if (holder := preference.holder) and holder in addresses and holder not in (*usable, *resting):
             resting = (*resting, holder)  # it is avoided, but no other replica has the stored response
-        replicas = self._describe(work.client_id, (*usable, *resting), now)
+        replicas = self._describe(work, (*usable, *resting), now)
         choice = choose_replica(replicas[: len(usable)], preference, waited=waited)
         if resting and (choice is None or preference.holder in resting):
             choice = choose_replica(replicas, preference, waited=waited)
@@ -212,11 +226,13 @@ class Room:
         now = self._clock()
         if (client := next(self.clients.in_turn(), None)) and self._may_pass(client):
             return True
+        if client and any(self._may_join(next(iter(client.waiting)).work, each) for each in self.contexts):
+            return True
         return any(self.running_at(address) < self._capacity(address, now) for address in addresses)
 
-    def _describe(self, client_id: ClientId, addresses: Sequence[Address], now: float) -> list[Replica]:
-        """Describe the replicas, each with whether it has room for this client."""
-        client = self.clients.open.get(client_id)
+    def _describe(self, work: Work, addresses: Sequence[Address], now: float) -> list[Replica]:
+        """Describe the replicas, each with whether it has room for this request."""
+        client = self.clients.open.get(work.client_id)
         busy_peers = sum(peer.waiting > 0 for peer in self._peers.values())
         capacities = [self._capacity(address, now) for address in addresses]
         may_take, is_squeezed = self._may_take(client, addresses, sum(capacities), now)
@@ -229,7 +245,7 @@ class Room:
             # With short requests or without a backlog, the others' numbers are out of date too soon.
             heeds_peers = busy_peers and not is_squeezed and capacity == limit
             taken = load.running + (running if heeds_peers else 0)
-            has_room = may_take and taken < capacity
+            has_room = (may_take and taken < capacity) or self._may_join(work, address)
             if may_pass and not has_room and load.may_overtake(now):
                 # It passes only heavy requests. Light ones that fill the room take turns here.
                 has_room = load.running - load.heavy < (limit or math.inf) / (busy_peers + 1)
@@ -255,7 +271,7 @@ class Room:
         is_squeezed = slots <= sum(map(bool, wanted.values()))
         # What a gateway sends ahead follows its own answers, and needs no sharing.
         share = max(share_of(slots, self._gateway, wanted), 1)
-        free = share + int(total) - slots - sum(map(self.running_at, addresses))
+        free = share + int(total) - slots - sum(map(self.running_at, addresses)) + self.in_spare_slots
         if 0 < free <= share // SPARED_PART and client is not None and self._is_heavy(client):
             return not self._has_light_client(client, now), is_squeezed
         return free > 0, is_squeezed
@@ -263,6 +279,15 @@ class Room:
     def _may_pass(self, client: Client[Any] | None) -> bool:
         """Tell whether a client may pass the room. An owner's `concurrency` holds for all."""
         return self.has_priorities and not self.concurrency and not (client and self._is_heavy(client))
+
+    def _may_join(self, work: Work, address: Address) -> bool:
+        """Tell whether a request may take a spare slot. The sizes of other gateways' requests are unknown."""
+        context, load = self.contexts.get(address), self._loads.get(address)
+        if context is None or load is None or self.concurrency or not 0 < len(load.sharing) == load.running:
+            return False
+        if self._peers_at(address)[0] or any(peer.waiting for peer in self._peers.values()):
+            return False
+        return fits_beside(work.need, [each.need for each in load.sharing], context)
 
     def _is_paced(self, client: Client[Any], *, gateways: int, now: float) -> bool:
         if not client.starting or self.of_one < SPARED_PART:
@@ -285,7 +310,8 @@ class Room:
     def _capacity(self, address: Address, now: float) -> float:
         if (limit := self.limit_of(address)) is None:
             return math.inf
-        return limit if self.concurrency else limit + self._load_at(address).ahead(limit, now)
+        is_strict = self.concurrency or address in self.contexts
+        return limit if is_strict else limit + self._load_at(address).ahead(limit, now)
 
     def _peers_have_other_than(self, client: Client[Any]) -> bool:
         own = _digest(client.id) if self._peers else ""
@@ -311,6 +337,8 @@ class Room:
         if self.has_priorities:
             self._set_priority(work, load, now)
         client = work.client = self.clients.start_running(work.client_id)
+        if address in self.contexts and not self.concurrency:
+            load.sharing.add(work)
         load.running += 1
         self.running += 1
         load.turn = self._turn = self._turn + 1
@@ -369,6 +397,7 @@ class Room:
         if work.is_heavy:
             work.is_heavy = False
             load.heavy -= 1
+        load.sharing.discard(work)
         load.running -= 1
         self.running -= 1
         if not self.running:
@@ -395,6 +424,7 @@ class Room:
 
     def _forget(self, address: Address) -> None:
         self._limits.pop(address, None)
+        self.contexts.pop(address, None)
         if not self.running_at(address):
             self._loads.pop(address, None)
 
