@@ -3,10 +3,10 @@
 Start: addresses and probes first, then the scaler's port, then the HTTP port, so that the first request
 finds everything in place. Stop, on SIGTERM or SIGINT: `/readyz` fails while requests are still accepted
 (lame duck, for load balancers to notice); the listeners close; KEDA's streams end cleanly, so that it hears
-of new requests from the gateway that takes over; requests in flight, held ones too, get the drain budget and
-keep counting in the demand report, which is withdrawn last. Held ones for which no replica can come are
-refused at once. A further SIGINT, a person at a terminal, ends the waiting; a further SIGTERM does not, since
-a kubelet that restarts repeats it. Exit code 0.
+of new requests from the gateway that takes over; waiting requests get the backlog timeout to reach a replica;
+all requests then get the drain budget. They keep counting in the demand report, which is withdrawn last. Held
+ones for which no replica can come are refused at once. A further SIGINT, a person at a terminal, ends the
+waiting; a further SIGTERM does not, since a kubelet that restarts repeats it. Exit code 0.
 """
 
 from __future__ import annotations
@@ -41,8 +41,8 @@ FAREWELL = 0.5
 """Seconds beyond the drain budget for those to read it who were told at its end."""
 SCALER_GRACE = 2.0
 """Seconds KEDA's streams have to end after they were told."""
-STRANDED_INTERVAL = 0.25
-"""Seconds between looks for held requests that wait in vain."""
+LINE_INTERVAL = 0.25
+"""Seconds between looks at the waiting requests."""
 
 
 async def serve(
@@ -90,7 +90,7 @@ def _deliveries(gateway: Gateway) -> list[Delivery]:
 
 
 async def drain(settings: GatewaySettings, gateway: Gateway) -> None:
-    """Stop accepting, finish, then cut: lame duck, then the drain budget; a SIGINT meanwhile shortens both.
+    """Stop accepting, finish, then cut: lame duck, backlog, drain budget; a SIGINT shortens all three.
 
     Who is held until near the budget's end gets an error, who is in flight at its end too, and whose protocol
     allows none is cut. Time to read it counts from then on: were both ends fixed before, a process that the
@@ -115,6 +115,7 @@ async def drain(settings: GatewaySettings, gateway: Gateway) -> None:
     listeners.close_listeners()
     handing_over = asyncio.create_task(_hand_over(gateway))
     refusing = asyncio.create_task(_refuse_stranded(gateway))
+    await _unless(hurry, _serve_backlog(gateway, settings.backlog_timeout))
     budget = settings.drain_timeout
     if not await _unless(hurry, listeners.settle(max(0.0, budget - GOODBYE))):
         for service in services:
@@ -128,6 +129,15 @@ async def drain(settings: GatewaySettings, gateway: Gateway) -> None:
     await asyncio.wait({handing_over, refusing})
 
 
+async def _serve_backlog(gateway: Gateway, seconds: float) -> None:
+    """Wait up to `seconds` until no request is in a line, so that each answer gets the whole drain budget."""
+    clock = asyncio.get_running_loop().time
+    deadline = clock() + seconds
+    while clock() < deadline and any(service.line for service in gateway.services):
+        if await gateway.listeners.settle(LINE_INTERVAL):
+            return
+
+
 async def _refuse_stranded(gateway: Gateway) -> None:
     """Refuse the held requests that only another gateway can serve. The listeners are closed by now, so their
     retries don't come back here."""
@@ -135,18 +145,19 @@ async def _refuse_stranded(gateway: Gateway) -> None:
         for service in gateway.services:
             if service.line and service.is_stranded:
                 service.line.fail_all(Draining)
-        await asyncio.sleep(STRANDED_INTERVAL)
+        await asyncio.sleep(LINE_INTERVAL)
 
 
 async def _hand_over(gateway: Gateway) -> None:
     """Let KEDA go to the gateway that takes over.
 
-    While a model is being started for requests held here it stays: the other gateway knows of no demand, and
-    KEDA would stop the model before it is ready. Requests held there get the same one.
+    KEDA stays while a model starts or requests wait here. The other gateway knows nothing of that demand, so
+    KEDA would stop the model too early. Requests at the other gateway get the same replicas.
     """
     if gateway.scaler is None:
         return
-    await asyncio.gather(*(service.activation.settled() for service in gateway.services))
+    while any(service.line or service.activation.pending for service in gateway.services):  # noqa: ASYNC110
+        await asyncio.sleep(LINE_INTERVAL)
     for service in gateway.services:
         service.delivery.hand_over()
     await gateway.scaler.stop(SCALER_GRACE)

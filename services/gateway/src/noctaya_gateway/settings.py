@@ -110,6 +110,7 @@ class GatewaySettings(BaseSettings, ServiceSettings):
     )
 
     lame_duck: NotNegative = Field(5.0, description="after SIGTERM: unready but still accepting")
+    backlog_timeout: NotNegative = Field(0.0, description="then: time for waiting requests to get a replica")
     drain_timeout: NotNegative = Field(20.0, description="then: time for requests in flight")
 
     scaler_listen_addr: ListenAddress = Field(":9090", description="ExternalScaler gRPC, without aggregator")

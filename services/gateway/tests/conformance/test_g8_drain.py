@@ -9,6 +9,7 @@ from pathlib import Path
 
 import grpc
 import pytest
+from noctaya_gateway.lifecycle import LINE_INTERVAL
 from noctaya_kit import eventually
 from noctaya_kit.keda import Keda
 
@@ -132,6 +133,44 @@ async def test_g8_keda_is_kept_while_a_model_starts_for_held_requests(start: Sta
         call.reply()
         assert (await client.reply()).status == 200
     assert await rig.gateway.exit_code() == 0
+
+
+async def test_g8_a_backlog_outlasts_the_drain_budget_and_a_restart_of_the_engine(start: Start) -> None:
+    """An edit of a model replaces its gateway and its engine at the same time."""
+    rig = await start(
+        NOCTAYA_CONCURRENCY="1", NOCTAYA_BACKLOG_TIMEOUT="10m", NOCTAYA_DRAIN_TIMEOUT="0s", **COLD
+    )
+    rig.backend.script = hold
+    clients = [await open_client(rig.gateway.port) for _ in range(4)]
+    for count, client in enumerate(clients, 1):
+        client.request()
+        await rig.holds(count)
+    async with Keda(rig.gateway.scaler_address) as keda:
+        keda.watch()
+        await keda.said(True)
+        rig.gateway.terminate()
+        await keda.said(True, after=time.monotonic() + 1)
+        rig.gateway.lines.clear()
+        rig.backend.set_healthy(False)
+        await eventually(lambda: "no backend is ready any more" in str(rig.gateway.lines))
+        await keda.said(True, after=time.monotonic() + 2 * LINE_INTERVAL)
+        rig.backend.set_healthy(True)
+        for number, client in enumerate(clients[:-1], 1):
+            call = await rig.backend.call(number)
+            call.reply()
+            call.finish()
+            assert (await client.reply()).status == 200
+    assert (await clients[-1].reply()).error["code"] == "draining", "a running answer has only the budget"
+    assert await rig.gateway.exit_code() == 0
+
+
+async def test_g8_the_backlog_timeout_is_a_bound(start: Start) -> None:
+    rig = await start(healthy=False, NOCTAYA_BACKLOG_TIMEOUT="300ms", NOCTAYA_DRAIN_TIMEOUT="0s", **COLD)
+    async with connected(rig.gateway.port) as client:
+        client.request()
+        await rig.holds(1)
+        rig.gateway.terminate()
+        assert (await client.reply()).error["code"] == "draining"
 
 
 async def test_g8_a_new_gateway_counts_a_running_model_as_used_until_the_old_one_is_gone(

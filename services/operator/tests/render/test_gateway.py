@@ -296,7 +296,8 @@ def test_g8_where_keda_is_quicker_than_a_drain_a_new_gateway_keeps_the_model_for
 def test_g8_a_pod_gets_the_time_its_drain_needs(drain: str, told: str, grace: int) -> None:
     deployment = gateway(plan(service(scaling={"drainTimeout": drain})))
     assert env_of(container(deployment))["NOCTAYA_DRAIN_TIMEOUT"] == told
-    assert pod_of(deployment)["terminationGracePeriodSeconds"] == grace
+    assert env_of(container(deployment))["NOCTAYA_BACKLOG_TIMEOUT"] == "900s"
+    assert pod_of(deployment)["terminationGracePeriodSeconds"] == 900 + grace
 
 
 def test_g8_a_rollout_is_never_without_a_gateway() -> None:

@@ -16,7 +16,6 @@ clients don't return together. No I/O here: time comes from `Timers`, chance fro
 
 from __future__ import annotations
 
-import asyncio
 import enum
 import heapq
 import math
@@ -305,13 +304,6 @@ class Activation:
             self._changed()
         else:
             self._end(Outcome.FAILED, why)
-
-    async def settled(self) -> None:
-        """Returns once no activation is pending."""
-        if self.pending:
-            ended = asyncio.Event()
-            self.subscribe(end=lambda outcome, why: ended.set())
-            await ended.wait()
 
     @property
     def typical_seconds(self) -> float:

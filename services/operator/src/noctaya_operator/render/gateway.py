@@ -33,6 +33,8 @@ from noctaya_operator.render.standby import STANDBY_LABELS
 
 REPLACED: Final = 30
 """Seconds within which an old Pod is told to end after the new one has started."""
+BACKLOG_SECONDS: Final = 600
+"""How long a replaced gateway may serve its waiting requests, beyond the time for the new engine's start."""
 
 
 def frontend_of(plan: FrontendPlan) -> Frontend:
@@ -56,7 +58,11 @@ def render_gateway(plan: FrontendPlan, frontend: Frontend, *, stop_old_pods: boo
     env, mounted = gateway_settings(plan, frontend)
     # The kubelet would expand `$$` and `$(NAME)` in a model's name.
     env |= {name: text.replace("$", "$$") for name, text in model_environment(plan.engine.models).items()}
+    # Many edits of a model change these variables, and so replace the gateway in which its requests wait.
+    backlog = math.ceil(plan.scaling.activation_timeout.seconds) + BACKLOG_SECONDS
+    env[names.ENV_BACKLOG_TIMEOUT] = f"{backlog}s"
     deployment = frontend.gateway(env, mounted, plan.endpoint.resources, plan.scaling.drain_timeout)
+    deployment["spec"]["template"]["spec"]["terminationGracePeriodSeconds"] += backlog
     if (keys := plan.keys.authentication) is not None and keys.inherited_from:
         record = json.dumps(keys.manifest(), separators=(",", ":"))
         deployment["metadata"]["annotations"] = {names.ANNOTATION_INHERITED_KEYS: record}

@@ -136,6 +136,8 @@ spec:
           value: /var/run/noctaya/client-auth/api-key
         - name: NOCTAYA_DEMAND_AUTH_TOKEN_FILE
           value: /var/run/noctaya/demand-auth/token
+        - name: NOCTAYA_BACKLOG_TIMEOUT
+          value: 1200s
         ports:
         - name: http
           containerPort: 8080
@@ -179,7 +181,7 @@ spec:
         - name: demand-auth
           mountPath: /var/run/noctaya/demand-auth
           readOnly: true
-      terminationGracePeriodSeconds: 30
+      terminationGracePeriodSeconds: 1230
       volumes:
       - name: activation-failure
         downwardAPI:

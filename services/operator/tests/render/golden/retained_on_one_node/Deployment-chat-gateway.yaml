@@ -106,6 +106,8 @@ spec:
           value: /var/run/noctaya/activation/leaving-replicas
         - name: NOCTAYA_RUNNING_REPLICAS_FILE
           value: /var/run/noctaya/activation/running-replicas
+        - name: NOCTAYA_BACKLOG_TIMEOUT
+          value: 900s
         ports:
         - name: http
           containerPort: 8080
@@ -148,7 +150,7 @@ spec:
         - name: activation-failure
           mountPath: /var/run/noctaya/activation
           readOnly: true
-      terminationGracePeriodSeconds: 130
+      terminationGracePeriodSeconds: 1030
       volumes:
       - name: activation-failure
         downwardAPI:
