@@ -98,3 +98,16 @@ async def test_a_replicas_room_waits_until_no_gateway_of_an_earlier_release_is_l
         await cluster.user.delete(PODS, NAMESPACE, "models-llmgateway-1")
         await cluster.settle(10)
         assert room() == ([None, None] if pinned else ["3", "8"])
+
+
+@pytest.mark.parametrize(("release", "engine"), [("0.8.0", None), ("0.9.0", "vllm")])
+async def test_only_a_gateway_that_knows_priorities_gets_them(release: str, engine: str | None) -> None:
+    service, image = raw_service(), f"example.com/gateway:{release}"
+    service["spec"]["runtime"]["argsOverride"] = ["--scheduling-policy=priority"]
+    async with Cluster(images=replace(IMAGES, gateway=image)) as cluster:
+        await shared_gateway(cluster)
+        await cluster.user.create(service, field_manager="user")
+        await cluster.settle(10)
+        written = document(cluster)
+        assert written
+        assert written.get("enginePriorities") == engine

@@ -97,6 +97,7 @@ def test_every_setting_that_a_runtime_gives_a_gateway_is_recovered() -> None:
         *adapter_environment(":"),
         "NOCTAYA_TASKS",
         "NOCTAYA_ENGINE_ROOM",
+        "NOCTAYA_ENGINE_PRIORITIES",
         "NOCTAYA_MODEL_DESCRIPTION",
     ) == RUNTIME_VARIABLES
 

@@ -29,6 +29,8 @@ _PLANNED_FLAGS: Final = frozenset(
         *("--model", "--ctx-size", "--parallel", "--kv-unified", "--cache-ram", "--jinja"),
         *("--fit-ctx", "--fit-target", "--n-gpu-layers", "--max-model-len", "--gpu-memory-utilization"),
         *("--kv-cache-memory-bytes", "--slot-prompt-similarity", "PARAMETER num_ctx"),
+        *("--scheduling-policy", "--enable-priority-scheduling"),
+        *("--default-priority-value", "--disable-priority-preemption"),
     }
 )
 """Noctaya may choose these anew in each release, unless the user has written them."""

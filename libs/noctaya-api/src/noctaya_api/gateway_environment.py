@@ -23,6 +23,7 @@ SERVICE_VARIABLES: Final = frozenset(
         names.ENV_MAX_QUEUE,
         names.ENV_CONCURRENCY,
         names.ENV_ENGINE_ROOM,
+        names.ENV_ENGINE_PRIORITIES,
         names.ENV_ACTIVATION_TIMEOUT,
         names.ENV_ACTIVATION_FAILURE_FILE,
         names.ENV_PREWARMING_FILE,

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from noctaya_api._shared.engine.description import Format, Launch
+from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api._shared.gateway.model_description import LONGEST_PARAMETERS, ModelDescription
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
@@ -60,6 +61,7 @@ def describe_placement(
         flagged=() if is_complete else tuple(each for each in found if each != "completion"),
         parameters=_parameters(placement),
         source_names=source_names,
+        ignores_client_priorities=placement.traits.has_priorities(CommandLine(launch.args), model.task),
     )
 
 

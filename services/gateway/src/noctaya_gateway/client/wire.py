@@ -54,7 +54,12 @@ def lines_of(headers: Iterable[Header]) -> list[bytes]:
 
 
 def render_request_head(
-    request: Request, length: int, traceparent: bytes = b"", identity_coding: bool = False
+    request: Request,
+    length: int,
+    traceparent: bytes = b"",
+    identity_coding: bool = False,
+    *,
+    lines: list[bytes] | None = None,
 ) -> bytes:
     """Render the head to send to the backend.
 
@@ -68,8 +73,9 @@ def render_request_head(
             the client's framing.
         traceparent: replaces the client's own when not empty.
         identity_coding: ask for an uncompressed answer, because the gateway adds to it or takes from it.
+        lines: the header lines to pass on, if they are not the request's.
     """
-    passing = request.passing
+    passing = request.passing if lines is None else lines
     if traceparent:
         passing = without(passing, (b"traceparent",))
     if identity_coding:

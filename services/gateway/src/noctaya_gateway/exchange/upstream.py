@@ -17,6 +17,7 @@ from noctaya_gateway.client.wire import chunk, render_request_head
 from noctaya_gateway.errors import BackendUnavailable, GatewayError, InputTooLong, UseHttp
 from noctaya_gateway.exchange.dialler import Dialler
 from noctaya_gateway.exchange.own_answers import stand_in
+from noctaya_gateway.exchange.priority import with_priority
 from noctaya_gateway.exchange.tokens.asked_stream import AskedStream
 from noctaya_gateway.exchange.tokens.estimate import (
     SAMPLED_ABOVE,
@@ -227,23 +228,30 @@ class Upstream:
             parts, self._asked = with_running_counts(
                 parts, self._asked, service=self._service, target=request.target, address=connection.address
             )
+        lines = request.passing
+        if self._service.room.has_priorities and (work := transaction.work) is not None:
+            lines, parts = with_priority(transaction, parts, self._service, is_heavy=work.is_heavy)
         if parts is not body.parts:
             length, identity_coding = sum(map(len, parts)), True
         if body.held > SAMPLED_ABOVE:
             self._sample = sample_of(body.parts, body.held)
-        head = render_request_head(request, length, traceparent, identity_coding)
+        head = render_request_head(request, length, traceparent, identity_coding, lines=lines)
         if body.whole and len(parts) == 1:
             connection.send_whole(head, parts[0], transaction.context.outbox)
         elif body.whole:
             connection.send(head, *parts, last=True)
         else:
-            if owner.beats:
-                body.members()
-            connection.send(head, last=False)
-            for part in body.let_go():
-                self.send_more(part)
-            if not connection.blocked:
-                self.upstream_drained()
+            self._begin_upload(connection, head)
+
+    def _begin_upload(self, connection: UpstreamConnection, head: bytes) -> None:
+        body = self._transaction.body
+        if self._owner.beats:
+            body.members()
+        connection.send(head, last=False)
+        for part in body.let_go():
+            self.send_more(part)
+        if not connection.blocked:
+            self.upstream_drained()
 
     def send_more(self, data: bytes) -> None:
         """Send further body bytes."""

@@ -231,6 +231,7 @@ class Service:
     def _use(self, settings: ServiceSettings, models: ModelNames) -> None:
         self.settings = settings
         self.room.concurrency = settings.concurrency
+        self.room.has_priorities = bool(settings.engine_priorities)
         if (self.standby is not None) != bool(settings.standby_port):
             self.standby = Standby(self, self._queue) if settings.standby_port else None
         if settings.fallback:
@@ -259,7 +260,6 @@ class Service:
             self.limits.share(self.auth.file.quotas)
         self.admin_routes = admin_routes(settings.allowed_admin_paths)
         self.notable = NOTABLE | self.auth.credential_headers
-        """Lower-case names of request headers that are not simply passed on."""
         self.inference = inference_paths(settings.wake_paths)
         self.refused_paths = refused_paths(settings.tasks, settings.wake_paths)
         self.models.task = settings.tasks[0] if settings.tasks else None

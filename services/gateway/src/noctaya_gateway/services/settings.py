@@ -121,6 +121,9 @@ class ServiceSettings(BaseModel):
     engine_room: int = Field(
         0, ge=0, le=100_000, description="requests at once by the engine's own flags; 0 = unknown"
     )
+    engine_priorities: Literal["", "vllm", "sglang"] = Field(
+        "", description="the engine, if it was started to order its queue by priority"
+    )
     activation_timeout: Positive = Field(300.0, description="longest cold wait, and length of the lease")
     coldstart_mode: Literal["keepalive", "reject"] = Field(
         "keepalive", description="hold cold requests, or refuse them at once"

@@ -17,10 +17,12 @@ from datetime import datetime
 from typing import Final, NamedTuple
 
 from noctaya_api._shared.engine.described import description_environment
+from noctaya_api._shared.engine.priorities import priority_environment
 from noctaya_api._shared.engine.room import room_environment
 from noctaya_api._shared.engine.tasks import command_line, task_environment
 from noctaya_api._shared.scaling.override import Override, override_at
 from noctaya_api.conditions import StepReason
+from noctaya_api.engine.families import FAMILIES
 from noctaya_api.engine.plan import EnginePlan
 from noctaya_api.engine.probes import gateway_judges, health_path
 from noctaya_api.gateway_environment import adapter_environment, optional_environment
@@ -84,6 +86,12 @@ class EngineInterface:
             | adapter_environment(serving.adapter_separator)
             | task_environment(service.spec.model.task, runtime.spec.family, line)
             | room_environment(runtime.spec.family, line)
+            | priority_environment(
+                service.spec.model.task,
+                runtime.spec.family,
+                line,
+                lambda: FAMILIES[runtime.spec.family].version_of(runtime.spec.container.image),
+            )
             | description_environment(service, runtime.spec.family, line),
             ready_by_probe=gateway_judges(runtime),
             supervised=serving.standby is not None,

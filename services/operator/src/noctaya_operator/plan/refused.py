@@ -46,6 +46,7 @@ RUNTIME_VARIABLES: Final = (
     names.ENV_ADAPTER_SEPARATOR,
     names.ENV_TASKS,
     names.ENV_ENGINE_ROOM,
+    names.ENV_ENGINE_PRIORITIES,
     names.ENV_MODEL_DESCRIPTION,
 )
 """The gateway's settings that describe the engine."""

@@ -25,6 +25,7 @@ LINE_FIELDS = tuple(
         dict.fromkeys((names.ENV_CONCURRENCY, names.ENV_ENGINE_ROOM, names.ENV_OVERFLOW_AFTER), "")
     )
 )
+(PRIORITIES_FIELD,) = document_settings({names.ENV_ENGINE_PRIORITIES: ""})
 (_URL_FIELD,) = document_settings({names.ENV_REMOTE_URL: ""})
 (_CA_FIELD,) = document_settings({names.ENV_REMOTE_CA_FILE: ""})
 _KEY_FIELDS = (CLIENT_KEYS_FIELD, ENGINE_KEY_FIELD, _CA_FIELD)
@@ -46,6 +47,7 @@ def render_files(
     with_fallback: bool = False,
     with_description: bool = False,
     with_line: bool = False,
+    with_priorities: bool = False,
 ) -> shards.Files:
     """The document, the list of its keys, and the notices that are not empty.
 
@@ -60,6 +62,8 @@ def render_files(
         document |= document_settings(fallback_environment(plan.endpoint))
     if not with_line:
         document = {field: value for field, value in document.items() if field not in LINE_FIELDS}
+    if not with_priorities:
+        document.pop(PRIORITIES_FIELD, None)
     before = json.loads((former or {}).get(shards.DOCUMENT) or "{}")
     document |= {name: before[name] for name in (CLIENT_KEYS_FIELD, ENGINE_KEY_FIELD) if name in before}
     return _files(document, key_files(plan), notices)

@@ -57,6 +57,8 @@ class ModelDescription(BaseModel):
     """Seconds for which an idle model stays loaded."""
     pinned_until: Annotated[int, Field(ge=0, le=NO_END)] = 0
     """Unix seconds at which a pin ends."""
+    ignores_client_priorities: bool = False
+    """True if the planner, and not the owner, has turned the engine's priorities on."""
 
     def text(self) -> str:
         """Write the known members as JSON, without a `$` that the kubelet would expand."""

@@ -185,6 +185,10 @@ class EngineTraits:
     sizing: Sizing = field(default_factory=Sizing)
     stated_room: Callable[[CommandLine], int] = lambda _line: 0
     """Requests at once by the command line, for an engine that doesn't report that number; 0 if unknown."""
+    has_priorities: Callable[[CommandLine, Task | None], bool] = lambda *_: False
+    """Whether a command line makes it order a task's requests by the priorities that a gateway sends."""
+    priorities_since: tuple[int, ...] = ()
+    """The first version that reads them."""
     auto_context_since: tuple[int, ...] = ()
     """The first version that takes the example's `auto` for a context."""
     model_option: Option = field(default_factory=Option)

@@ -32,6 +32,16 @@ _SIZING: Final = Sizing(
 )
 _EMBEDDING: Final = Option("--is-embedding")
 _CACHE_TOKENS: Final = Option(*abbreviations("--max-total-tokens", "--max-total"))
+_PRIORITIES: Final = Option(*abbreviations("--enable-priority-scheduling", "--enable-prio"))
+_DEFAULT_PRIORITY: Final = Option(*abbreviations("--default-priority-value", "--default-prio"))
+_LOW_FIRST: Final = Option(*abbreviations("--schedule-low-priority-values-first", "--schedule-l"))
+_OWN_ORDER: Final = Option(
+    *abbreviations("--schedule-policy", "--schedule-p"),  # most policies refuse priorities
+    *abbreviations("--max-queued-requests", "--max-q"),  # a light request would evict a waiting one
+    "--abort-on-priority-when-disabled",
+)
+_SAFE_PRIORITIES_SINCE: Final = (1, 0, 1)
+"""The first release whose priorities were read."""
 _CHECKED: Final = (1, 0, 1)
 """The release whose source was read. An unknown version counts as this one."""
 _TOOLS_SINCE: Final[dict[tuple[int, ...], str]] = {
@@ -121,7 +131,23 @@ def _launch(model: Model, choice: Choice, line: CommandLine, _path: FilePath) ->
         cache = line.default(_CACHE_TOKENS, tokens)
         choice = replace(choice, memory_fraction=memory.FREE_SHARE)
     size = Launch(args=_pytorch.sizing_args(_SIZING, model, choice, line) + cache)
-    return _pytorch.unless_configured(_pytorch.joined(size, task), line)
+    order = Launch(args=_priority_args(model, choice.build, line))
+    return _pytorch.unless_configured(_pytorch.joined(size, task, order), line)
+
+
+def _priority_args(model: Model, build: Build, line: CommandLine) -> tuple[str, ...]:
+    is_ordered = any(map(line.has, (_PRIORITIES, _DEFAULT_PRIORITY, _LOW_FIRST, _OWN_ORDER)))
+    if build.version < _SAFE_PRIORITIES_SINCE or is_ordered or model.task in {Task.RERANK, Task.TRANSCRIBE}:
+        return ()
+    # Preemption discards work, and some kinds of cache refuse it.
+    no_preemption = line.default(Option("--disable-priority-preemption"))
+    return line.default(_PRIORITIES) + line.default(_DEFAULT_PRIORITY, 0) + no_preemption
+
+
+def _has_priorities(line: CommandLine, task: Task | None) -> bool:
+    # Without a default, requests on routes that take no priority would wait behind all others.
+    is_usual = line.value(_DEFAULT_PRIORITY) == "0" and not line.has(_LOW_FIRST)
+    return line.has(_PRIORITIES) and is_usual and task not in {Task.RERANK, Task.TRANSCRIBE}
 
 
 def _memory_use(model: Model, _device: Device | None, _build: Build, line: CommandLine) -> MemoryUse:
@@ -233,6 +259,7 @@ TRAITS: Final = EngineTraits(
     oldest_version=(0, 5, 8),
     ranks={Format.TRANSFORMERS: {Task.GENERATE: 20, Task.EMBED: 30, Task.RERANK: 30}},
     sizing=_SIZING,
+    has_priorities=_has_priorities,
     read_more=_read_more,
     memory_use=_memory_use,
     obstacle=_obstacle,

@@ -53,6 +53,11 @@ _RUNNER: Final = Option("--runner")
 _POOLING_TASKS: Final = frozenset({"embed", "embedding", "classify", "score", "reward"})
 _MOVES_WEIGHTS: Final = Option("--offload-group-size", "--language-model-only")
 _OVERRIDES: Final = Option("--hf-overrides")
+_POLICY: Final = Option(*abbreviations("--scheduling-policy", "--scheduli"))
+_OWN_ORDER: Final = Option("--scheduler-cls", "--cache-aware-admission-window")
+"""Other ways to order the queue, which may need the default policy."""
+_SAFE_PRIORITIES_SINCE: Final = (0, 35)
+"""The first release whose preemption by priority was read. That of some earlier releases crashes."""
 _CHECKED: Final = (0, 35)
 """The release that the tests run. An unknown version counts as this one."""
 _CUDA_13_SINCE: Final = (0, 20)
@@ -173,7 +178,19 @@ def _launch(model: Model, choice: Choice, line: CommandLine, _path: FilePath) ->
     elif _pytorch.may_generate(model) and not _read_more(line, Settings()).tasks:
         task = _chat(model, version, line)
     layout = Launch(args=tuple(_mistral_layout(line)) if model.format is Format.MISTRAL else ())
-    return _pytorch.unless_configured(_pytorch.joined(_size(model, choice, line), layout, task), line)
+    order = Launch(args=_priority_args(model, choice.build, line))
+    return _pytorch.unless_configured(_pytorch.joined(_size(model, choice, line), layout, task, order), line)
+
+
+def _priority_args(model: Model, build: Build, line: CommandLine) -> tuple[str, ...]:
+    if build.version < _SAFE_PRIORITIES_SINCE or line.has(_OWN_ORDER) or model.task is Task.TRANSCRIBE:
+        return ()
+    # With this policy, vLLM turns off a shortcut for DeepSeek V4.1's long prompts.
+    return () if model.architecture.startswith("DeepseekV41") else line.default(_POLICY, "priority")
+
+
+def _has_priorities(line: CommandLine, task: Task | None) -> bool:
+    return line.value(_POLICY) == "priority" and task is not Task.TRANSCRIBE
 
 
 def _size(model: Model, choice: Choice, line: CommandLine) -> Launch:
@@ -422,6 +439,8 @@ TRAITS: Final = EngineTraits(
     },
     sizing=_SIZING,
     stated_room=_stated_room,
+    has_priorities=_has_priorities,
+    priorities_since=(0, 28),
     auto_context_since=_AUTO_CONTEXT_SINCE,
     read_more=_read_more,
     memory_use=_memory_use,

@@ -14,6 +14,7 @@ from pathlib import Path
 
 from noctaya_api._shared.engine.described import description_environment, with_idle_time
 from noctaya_api._shared.engine.options import options
+from noctaya_api._shared.engine.priorities import priority_environment
 from noctaya_api._shared.engine.room import room_environment
 from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api._shared.engine.tasks import command_line, task_environment
@@ -77,7 +78,7 @@ from noctaya_cli.manifests.rendering import (
     resolve_source,
     subject_of,
 )
-from noctaya_cli.models.builds import find_command
+from noctaya_cli.models.builds import find_command, installed_build
 from noctaya_cli.models.size import Capacity, Size
 from noctaya_cli.text.notes import Note, note, warning
 from noctaya_cli.text.sizes import size_text
@@ -337,6 +338,7 @@ def plan_endpoint(
     """What the gateway of the service is told; raises PlanError."""
     endpoint, scaling = service.spec.endpoint, service.spec.scaling
     client_keys = endpoint.authentication.secret_ref if endpoint.authentication is not None else None
+    family = runtime.spec.family
     return EndpointPlan(
         max_queue=endpoint.max_queue,
         cold_start_mode=endpoint.cold_start.mode,
@@ -344,6 +346,9 @@ def plan_endpoint(
         | fallback_environment(endpoint)
         | concurrency_environment(scaling)
         | room_environment(runtime.spec.family, replace(line, env={**os.environ, **line.env}))
+        | priority_environment(
+            service.spec.model.task, family, line, lambda: installed_build(family, os.environ).version
+        )
         | model_environment(engine.models)
         | adapter_environment(engine.adapter_separator)
         | with_idle_time(description_environment(service, runtime.spec.family, line), scaling)
