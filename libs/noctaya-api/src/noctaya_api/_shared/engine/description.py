@@ -162,6 +162,8 @@ class Choice:
     """Whether an engine that measures its memory may serve more than `context`."""
     shares_context: bool = False
     """Whether the engine's slots share one context, since there is no room for one each."""
+    slots: int = 0
+    """Slots that spare memory gives a context each; 0 if it gives none."""
     memory_fraction: float = 0
     """The part of each device that the engine may take; 0 for no cap."""
     cache: int = 0

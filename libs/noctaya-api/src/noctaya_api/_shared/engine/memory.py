@@ -7,6 +7,8 @@ from noctaya_api._shared.engine.description import Model
 
 CHECKPOINTS: Final = 8
 """Copies of a sequence's windows and states that llama.cpp keeps on the host after a few requests."""
+DEFAULT_PROMPT_CACHE: Final = 8 << 30
+"""Bytes of RAM in which llama-server keeps earlier prompts, unless it is given a size."""
 FREE_SHARE: Final = 0.95
 """The fraction for an engine that `counts_tokens`. It is high, so that the number of tokens decides."""
 _GIB: Final = 1 << 30
@@ -48,6 +50,10 @@ class MemoryUse:
     """Whether sliding-window layers keep the whole context too."""
     slots: int = 1
     """Sequences that each get a window and a recurrent state at the start."""
+    own_slots: tuple[int, ...] = ()
+    """The numbers of slots, in rising order, that spare memory may give a context each."""
+    checkpoints: int = CHECKPOINTS
+    """Of all slots together."""
     can_share_context: bool = False
     """Whether slots that would each get a context can be told to share one."""
     max_sequences: int = 0

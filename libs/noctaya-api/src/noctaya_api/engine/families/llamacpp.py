@@ -92,8 +92,8 @@ _FIRST_BUILDS: Final = {
 _EVERY_LAYER: Final = 999
 _WHERE: Final = "after `--` or in the model's `args`"
 _PROMPT_CACHE_MIB: Final = 512
-"""The most that the estimate, and so a Pod's memory, includes."""
-_DEFAULT_PROMPT_CACHE_MIB: Final = 8192
+"""The most that the estimate includes. Spare memory adds to it."""
+_DEFAULT_PROMPT_CACHE_MIB: Final = memory.DEFAULT_PROMPT_CACHE >> 20
 _AUTO_SLOTS: Final = 4
 """What `--parallel -1` gives. These slots share one context."""
 _LEAN_ENCODERS: Final = (11600,)
@@ -181,14 +181,18 @@ def _launch(model: Model, choice: Choice, line: CommandLine, path: FilePath) -> 
     args += _device_args(choice, line) + _layer_args(model, choice, line)
     args += parameter_args(model.stored_parameters, line, context=choice.context or model.max_context)
     # Slots that share a context all fail when they fill it together, so one request runs at a time.
-    has_spare_slots = _gets_spare_slots(model, choice.build, line)
+    has_spare_slots = not choice.slots and _gets_spare_slots(model, choice.build, line)
     if has_spare_slots:
         args += line.default(_SIZING.max_sequences, _AUTO_SLOTS) + line.default(_SHARED_CACHE)
         args += line.default(_SLOT_SIMILARITY, _ANY_SIMILARITY)
     elif not model.is_encoder:
-        args += line.default(_SIZING.max_sequences, 1)
+        args += line.default(_SIZING.max_sequences, choice.slots or 1)
     prompts = _prompt_cache(model) + (choice.spare_host_memory >> 20)
-    if prompts < _DEFAULT_PROMPT_CACHE_MIB and _has_option(choice.build, _PROMPT_CACHE):
+    if _task(model, line) is not Task.GENERATE:
+        prompts = min(prompts, _DEFAULT_PROMPT_CACHE_MIB)
+    if (choice.is_bounded or prompts != _DEFAULT_PROMPT_CACHE_MIB) and _has_option(
+        choice.build, _PROMPT_CACHE
+    ):
         args += line.default(_PROMPT_CACHE, prompts)
     notes = job.notes
     if model.sees_images and not sees and not line.has(_NO_PROJECTOR):
@@ -199,10 +203,23 @@ def _launch(model: Model, choice: Choice, line: CommandLine, path: FilePath) -> 
 
 def _gets_spare_slots(model: Model, build: Build, line: CommandLine) -> bool:
     """Tell whether further slots cost no memory. A request with `n` needs a slot for each choice."""
+    # Each slot has a window or a recurrent state of its own.
+    return {each.kind for each in model.layers} == {CacheKind.FULL} and _may_add_slots(model, build, line)
+
+
+def _own_slots(model: Model, build: Build, line: CommandLine) -> tuple[int, ...]:
+    """List the numbers of slots that may get a context each."""
+    is_stated = any(map(line.has, (_SIZING.context, _FIT_CONTEXT, _SHARED_CACHE, _CHECKPOINTS)))
+    if is_stated or not _may_add_slots(model, build, line):
+        return ()
+    # Fewer slots than the spare ones would refuse an `n` that those serve.
+    least = _AUTO_SLOTS if _gets_spare_slots(model, build, line) else 2
+    return tuple(range(least, _AUTO_SLOTS + 1))
+
+
+def _may_add_slots(model: Model, build: Build, line: CommandLine) -> bool:
     return (
         _task(model, line) is Task.GENERATE
-        # Each slot has a window or a recurrent state of its own.
-        and {each.kind for each in model.layers} == {CacheKind.FULL}
         # `n`, and the clearing of idle slots for a long prompt, came shortly before the engine could fit.
         and _has_option(build, _FIT_CONTEXT)
         and _has_option(build, _SHARED_CACHE)
@@ -245,7 +262,7 @@ def _context_args(choice: Choice, line: CommandLine) -> tuple[str, ...]:
     is_capped = choice.memory_fraction or any(device.shares_host_memory for device in choice.devices)
     if can_fit and (line.has(_FIT_CONTEXT) or (choice.context_is_minimum and not is_capped)):
         return line.default(_FIT_CONTEXT, choice.context)
-    return line.default(_SIZING.context, choice.context * _contexts(line))
+    return line.default(_SIZING.context, choice.context * (choice.slots or _contexts(line)))
 
 
 def _device_args(choice: Choice, line: CommandLine) -> tuple[str, ...]:
@@ -276,13 +293,13 @@ def _layer_args(model: Model, choice: Choice, line: CommandLine) -> tuple[str, .
 
 
 def _bounds(model: Model, choice: Choice, line: CommandLine) -> tuple[str, ...]:
-    """Beside other models, its use of memory must not depend on what is free at its start."""
-    if not choice.is_bounded:
+    """Keep the engine within its estimate, beside other models or with slots that use up spare memory."""
+    if not (choice.is_bounded or choice.slots):
         return ()
     args: tuple[str, ...] = ()
     if choice.margin and _has_option(choice.build, _MARGIN):
         args += line.default(_MARGIN, choice.margin >> 20)
-    if len(choice.devices) > 1:
+    if choice.is_bounded and len(choice.devices) > 1:
         args += line.default(_SPLIT, ",".join("1" * len(choice.devices)))
     has_checkpoints = any(each.kind in {CacheKind.WINDOW, CacheKind.RECURRENT} for each in model.layers)
     if has_checkpoints and _has_option(choice.build, _CHECKPOINTS):
@@ -343,6 +360,7 @@ def _memory_use(model: Model, _device: Device | None, build: Build, line: Comman
         spills=spills,
         host_overhead=_PROCESS + (0 if model.is_encoder else prompts << 20),
         slots=_slots(line),
+        own_slots=_own_slots(model, build, line),
         can_share_context=_has_option(build, _SHARED_CACHE) and not line.has(_OWN_CACHES),
         batch=_pass_size(model, line),
         scores_all_tokens=_task(model, line) is not Task.GENERATE
