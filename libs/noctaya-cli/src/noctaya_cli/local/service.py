@@ -193,8 +193,24 @@ class LocalService:
         """Whether its engines can go on running under another plan."""
         return self.plan.engine == plan.engine
 
+    @property
+    def is_rolling(self) -> bool:
+        """Whether replicas from before an edit still get requests."""
+        return bool(self._replicas.outdated)
+
+    @property
+    def can_roll(self) -> bool:
+        """Whether a replica would serve while another is replaced."""
+        return self._replicas.ready > 0 and (len(self._replicas.live) > 1 or self.is_rolling)
+
     def update(self, plan: ServicePlan) -> None:
-        """Follow a plan for which `can_update` holds."""
+        """Follow a plan. Unless `can_update` holds, its replicas are replaced one after the other."""
+        if not self.can_update(plan):
+            self.forget_failures()
+            for replica in self._replicas.replicas:
+                replica.is_outdated = True
+            if self._claim is not None:
+                self._claim.keep_sizes()
         if plan.keep != self.plan.keep:
             self._requests.forget_keep()
         if plan != self.plan:
@@ -516,6 +532,13 @@ class LocalService:
             for task in polls:
                 task.cancel()
 
+    def _roll(self) -> None:
+        """Replace the next outdated replica. A successor that has no room needs that replica's room too."""
+        self._scale(self._scaling.replicas)
+        claim, rotation = self._claim, self._rotation
+        has_room = claim and rotation and claim.without_room and rotation.free_node(claim) is not None
+        self._replicas.stop_outdated(awaits_replica=bool(has_room))
+
     async def _look(self) -> None:
         await self._watch.look()
         if (stats := self._watch.stats) is not None:
@@ -528,4 +551,6 @@ class LocalService:
         (self._supervision or self._holds).retry()
         if self._gauge is not None:
             self._gauge.look(self._watch.standby)
+        if self.is_rolling and not (self._drains() or self._gateway.stopping):
+            self._roll()
         self._publish_phase()

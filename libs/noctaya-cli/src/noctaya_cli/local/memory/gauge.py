@@ -54,7 +54,7 @@ class RunParts:
 
 def _is_typical(replica: Replica) -> bool:
     """Tell whether a replica's memory predicts that of the next, which may have its accelerators again."""
-    return replica.phase is ReplicaPhase.READY and not replica.cpu_line
+    return replica.phase is ReplicaPhase.READY and not (replica.cpu_line or replica.is_outdated)
 
 
 class Gauge:
@@ -99,6 +99,12 @@ class Gauge:
             if replica.pid is not None
         ]
 
+    def size_of(self, engine: Engine) -> Size | None:
+        """Return what a process is counted with. An outdated replica keeps its size."""
+        claim = self.claim
+        needs = (claim.holdings[each.name].need for each in claim.replicas.replicas if each.pid == engine.pid)
+        return next(needs, claim.need).size
+
     def look(self, standby: ListedStandby | None) -> None:
         """Follow the plan, the processes and their supervisor. A change asks for a reading."""
         before, self._standby = self._standby, standby
@@ -122,7 +128,7 @@ class Gauge:
     def _retries(self, replica: Replica, ending: str) -> bool:
         """Whether a failed replica ran out of memory beside others. If so, it is replaced by one alone."""
         size = self.claim.need.size
-        if size is None or replica.stopping:
+        if size is None or replica.stopping or replica.is_outdated:
             return False
         output = read_end(replica.log, start=replica.log_start, limit=LOG_BYTES)
         lack = find_lack(

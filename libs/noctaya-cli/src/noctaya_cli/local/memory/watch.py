@@ -110,7 +110,7 @@ class MemoryWatch:
             for gauge, engines in steady.items():
                 gauge.take(reading, engines, after_failure=before[gauge][1])
             uses = [
-                (engine, gauge.claim.need.size, engine in steady.get(gauge, ()) and bool(engine.state))
+                (engine, gauge.size_of(engine), engine in steady.get(gauge, ()) and bool(engine.state))
                 for gauge in self._gauges
                 for engine in {e.pid: e for e in (*before.get(gauge, ([],))[0], *gauge.engines)}.values()
             ]

@@ -296,7 +296,8 @@ class Fleet:
     def _service_event(self, event: Event) -> None:
         if (slot := self._slots.get(event.service)) is not None:
             slot.service.notice(event.kind)
-            if slot.service.keep != self._keeps.get(slot.name):
+            may_end_rollout = slot.former is not None and event.kind is EventKind.REPLICA_GONE
+            if may_end_rollout or slot.service.keep != self._keeps.get(slot.name):
                 self._slot_changed()
         if event.kind in {EventKind.REPLICA_STARTING, EventKind.REPLICA_EXITED}:
             # Not at once: the service is in the middle of changing its replicas.

@@ -12,6 +12,7 @@ from noctaya_cli.local.events import EventKind, EventLog, note_event
 from noctaya_cli.local.plan.remote import without_fallback
 from noctaya_cli.local.plan.service_plan import Download, ServicePlan
 from noctaya_cli.local.reload.reloader import with_engine_of
+from noctaya_cli.local.reload.rollout import can_serve_together, during_rollout
 from noctaya_cli.local.service import LocalService
 from noctaya_cli.local.status import Phase, ServiceStatus
 from noctaya_cli.local.weights import Downloads, Transfer, describe_location
@@ -43,7 +44,8 @@ class Slot:
     """Brings one service to its `wanted` plan.
 
     A plan with the same engine applies at once. For another engine, the service goes on until the new weights
-    are there, and is then drained and replaced. The gateway holds its requests meanwhile.
+    are there, and is then drained and replaced. The gateway holds its requests meanwhile. A service with
+    several replicas replaces them one after the other, if both engines can serve together.
     """
 
     def __init__(self, plan: ServicePlan, *, url: str, host: SlotHost) -> None:
@@ -52,6 +54,8 @@ class Slot:
         """None once it is removed. Call `follow` after a change."""
         self.transfer: Transfer | None = None
         """The download that `wanted` waits for."""
+        self.former: ServicePlan | None = None
+        """What the gateway knew when the last rollout began."""
         self._url = url
         self._host = host
         self._reported_at = 0.0
@@ -69,7 +73,9 @@ class Slot:
         if wanted is None:
             return without_fallback(running)  # or the fallback would get the requests that it refuses
         if not self._ending.is_set():
-            return running
+            return (
+                during_rollout(self.former, running) if self.former and self.service.is_rolling else running
+            )
         # For the gateway, another namespace is another service, and it would forget the running answers.
         return wanted if wanted.namespace == running.namespace else with_engine_of(running, wanted)
 
@@ -95,6 +101,9 @@ class Slot:
         if wanted is None or self._ending.is_set():
             self._ending.set()
             return
+        if not service.can_update(wanted) and service.can_roll and can_serve_together(service.plan, wanted):
+            self.former = self.plan
+            self._update(wanted)
         same_engine = service.can_update(wanted) and wanted.weights == service.plan.weights
         if (plan := wanted if same_engine else with_engine_of(service.plan, wanted)) != service.plan:
             self._update(plan)

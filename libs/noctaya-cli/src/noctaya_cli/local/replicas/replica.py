@@ -103,6 +103,8 @@ class Replica:
         """Whether its current or last process has ever been ready."""
         self.cpu_line = ""
         """The line in which its process says that it serves from the CPU in place of its accelerators."""
+        self.is_outdated = False
+        """Whether an edit has changed the engine since this replica was made."""
         self.has_hold = plan.hold is not None
         self._engine_since: float | None = None
         self._gated = gated

@@ -92,7 +92,12 @@ class ReplicaSet:
     @property
     def in_stop_order(self) -> list[Replica]:
         """The live replicas, beginning with the replica that a scale-in takes first."""
-        return sorted(self.live, key=lambda replica: (self._loss(replica), -replica.number))
+        return sorted(self.live, key=lambda each: (self._loss(each), not each.is_outdated, -each.number))
+
+    @property
+    def outdated(self) -> list[Replica]:
+        """The live replicas that are still to be replaced after an edit, in that order."""
+        return [replica for replica in self.in_stop_order if replica.is_outdated]
 
     @property
     def ready(self) -> int:
@@ -114,10 +119,17 @@ class ReplicaSet:
         return [replica.address for replica in self._running if replica.name in names]
 
     def update(self, plan: ContainerPlan) -> None:
-        """Take a plan for the same process, also for the replicas that run."""
+        """Take a plan for new replicas. Those that run take only its drain and grace."""
         self._plan = plan
         for replica in self._running:
             replica.update(plan)
+
+    def stop_outdated(self, *, awaits_replica: bool) -> None:
+        """Stop the outdated replicas that don't serve, or the next once the last replacement is over."""
+        for replica in self.outdated:
+            is_settled = self.ready == len(self._running) and not awaits_replica
+            if is_settled or replica.phase is not ReplicaPhase.READY:
+                replica.stop(drain=self._drain_timeout())
 
     def stop_drained(self, replicas: Collection[Replica]) -> None:
         """Stop live replicas at once, since the gateway has confirmed that they have no requests."""

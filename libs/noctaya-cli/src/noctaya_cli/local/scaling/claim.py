@@ -110,6 +110,8 @@ class Claim:
         self.replicas = replicas
         self._policy = policy
         self._size = policy.size
+        self._former_needs: dict[str, Need] = {}
+        """What each outdated replica takes, by its name."""
         self._wake: Option | None = None
         """What its resident lacks to wake."""
         self._options: Sequence[Option] = ()
@@ -152,7 +154,7 @@ class Claim:
         need, devices = self.need, self.replicas.devices
         return {
             replica.name: Holding(
-                need=need,
+                need=self._former_needs.get(replica.name, need),
                 devices=devices[replica.name],
                 pinned=self.pinned,
                 kept=self.keeper is not None and not need.resident,
@@ -252,7 +254,8 @@ class Claim:
 
     def scale(self, wanted: int) -> None:
         """Take KEDA's count: surplus replicas stop at once, and missing ones wait for room."""
-        self.wanted = wanted = min(wanted, max(self.live, self._scaling.needed, 1))
+        least = 2 if self.replicas.outdated else 1  # the last outdated replica needs a successor beside it
+        self.wanted = wanted = min(wanted, max(self.live, self._scaling.needed, least))
         if wanted < self.live:
             self.replicas.scale(wanted)
         if wanted != self.live or self.needs_polling:
@@ -264,6 +267,10 @@ class Claim:
             self._size = policy.size
         self._policy = policy
         self._changed()
+
+    def keep_sizes(self) -> None:
+        """Count the present replicas as now until they are gone, whatever size the next replicas have."""
+        self._former_needs = {name: holding.need for name, holding in self.holdings.items()}
 
     def resize(self, size: Size) -> None:
         """Count its replicas with another size than the manifest's, until that is edited."""
