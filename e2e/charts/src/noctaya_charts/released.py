@@ -10,7 +10,8 @@ from noctaya_charts.generated import REPOSITORY
 from noctaya_charts.helm import Helm
 
 RELEASED: Final = REPOSITORY / "e2e/charts/released"
-FOLDERS: Final = (RELEASED, *(RELEASED / name for name in ("70e6642a", "5886975e", "a277aef9", "b89481d3")))
+_COMMITS: Final = ("70e6642a", "5886975e", "a277aef9", "b89481d3", "3134a243")
+FOLDERS: Final = (RELEASED, *(RELEASED / commit for commit in _COMMITS))
 """The folders of the archives, oldest first."""
 
 

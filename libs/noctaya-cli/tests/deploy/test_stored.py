@@ -13,11 +13,12 @@ from noctaya_cli.models.errors import ModelUnavailable
 from noctaya_cli.models.node_pools import NODE_POOLS
 
 from .conftest import Deploy
-from .samples import TOOLS, node
+from .samples import TOOLS, checkpoint, gguf, gpu_node, node
 from .store import GATEWAYS, NODES, OWN_SERVICES, RUNTIMES, SECRETS, SERVICE, Store
 from .test_pools import CARD, GKE_POOL, GPU, TYPE, node_pool
 
 STORED = Path(__file__).parents[4] / "e2e/promises/stored/deployed.yaml"
+WITH_REPLICAS = STORED.with_name("3134a243")
 COLLECTIONS = {
     "InferenceRuntime": RUNTIMES,
     "LLMGateway": GATEWAYS,
@@ -126,3 +127,43 @@ def test_a_file_and_a_model_with_many_options_change_no_setting_of_a277aef9(
     assert specs(api) == before
     single = described(api, "single")
     assert ("tools" in (single.capabilities or ()), single.sleep_after) == (True, 600)
+
+
+@pytest.fixture
+def both_engines(api: Store, deploy: Deploy, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Set up the hub and the node of 3134a243's objects. The node has memory for larger caches."""
+    monkeypatch.setattr(lookup, "inspect_model", lambda uri, **_: gguf() if "GGUF" in uri else checkpoint())
+    api.collections[NODES] = [gpu_node(count=8, ram="256Gi")]
+
+
+@pytest.mark.usefixtures("both_engines")
+def test_a_file_with_concurrency_and_replicas_changes_nothing_of_3134a243(api: Store, deploy: Deploy) -> None:
+    hold_only(api, WITH_REPLICAS / "deployed.yaml")
+    done = deploy("--prune", uri=str(WITH_REPLICAS / "deployed-models.yaml"))
+    assert (done.exit_code, api.writes) == (0, []), done.output
+    assert "unchanged: chat, code, plain-vllm, plain-llama" in done.stdout
+
+
+@pytest.mark.usefixtures("both_engines")
+def test_an_edit_of_one_model_leaves_the_others_of_3134a243_alone(api: Store, apply: Deploy) -> None:
+    hold_only(api, WITH_REPLICAS / "deployed.yaml")
+    text = (WITH_REPLICAS / "deployed-models.yaml").read_text()
+    apply(text.replace("concurrency: 8", "concurrency: 16").replace("keys.txt", f"{WITH_REPLICAS}/keys.txt"))
+    assert api.writes == [("PATCH", f"{OWN_SERVICES}/chat")]
+
+
+@pytest.mark.usefixtures("both_engines")
+@pytest.mark.parametrize(
+    "command",
+    [
+        "hf://org/a --concurrency=2 --max-replicas=2",
+        "hf://org/b-GGUF --concurrency=2 --max-replicas=2",
+        "hf://org/c",
+        "hf://org/d-GGUF",
+    ],
+)
+def test_the_same_command_changes_nothing_of_3134a243(api: Store, deploy: Deploy, command: str) -> None:
+    hold_only(api, WITH_REPLICAS / "deployed-singly.yaml")
+    uri, *words = command.split()
+    done = deploy(*words, uri=uri)
+    assert (done.exit_code, "already deployed" in done.stdout, api.writes) == (0, True, []), done.output
