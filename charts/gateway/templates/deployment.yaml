@@ -141,6 +141,9 @@ spec:
             - name: NOCTAYA_CORS_ORIGINS
               value: {{ join "," . | quote }}
             {{- end }}
+            {{- $backlog := add 600 (include "noctaya-gateway.seconds" $gateway.activationTimeout | int64) }}
+            - name: NOCTAYA_BACKLOG_TIMEOUT
+              value: {{ $backlog }}s
             {{- with $gateway.operationsPort }}
             - name: NOCTAYA_OPERATIONS_LISTEN_ADDR
               value: ":{{ int64 . }}"
@@ -210,8 +213,8 @@ spec:
             {{- with include "noctaya-gateway.tracesMount" . }}
             {{- . | nindent 12 }}
             {{- end }}
-      # Lame duck, drain budget, and a margin before SIGKILL.
-      terminationGracePeriodSeconds: {{ max 30 (add 5 (include "noctaya-gateway.seconds" $gateway.drainTimeout | int64) 5) }}
+      # Lame duck, backlog, drain budget, and a margin before SIGKILL.
+      terminationGracePeriodSeconds: {{ max 30 (add 5 (include "noctaya-gateway.seconds" $gateway.drainTimeout | int64) 5) | add $backlog }}
       volumes:
         - name: activation-failure
           downwardAPI:

@@ -37,3 +37,18 @@ def test_g8_fifty_streams_survive_the_end_of_their_gateways_then_of_their_backen
         ended = [stream.result(120) for stream in streams]
         traffic.stop_and_check(at_least=20)
     assert [seen for seen in ended if not (seen.whole and seen.tokens == LONG)] == []
+
+
+@pytest.mark.long
+@pytest.mark.release
+def test_g8_an_edit_that_replaces_gateways_and_engine_loses_no_waiting_request(scene: Scene) -> None:
+    scaling = {"max": 1, "concurrency": 1, "drainTimeout": "15s"}
+    client = scene.deploy(runtime=scene.runtime(**SLOW), scaling=scaling)
+    scene.await_answer()
+    before = set(scene.ready_pods("gateway"))
+    backlog = [client.stream(tokens=3) for _ in range(STREAMS)]
+    scene.change(scaling=scaling | {"concurrency": 2})
+    scene.runtime(STUB_TOKEN_DELAY="1900ms")
+    scene.until(lambda: not before & set(scene.ready_pods("gateway")), within=240, what="new gateways")
+    assert any(stream.running for stream in backlog), "the backlog ended before the rollout did"
+    assert [seen for stream in backlog if not (seen := stream.result(420)).whole] == []

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import os
 import signal
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -14,7 +15,7 @@ from noctaya_kit import eventually
 from typer.testing import CliRunner, Result
 
 from .conftest import is_alive
-from .running import Run, ask, stream
+from .running import MESSAGES, Run, ask, manifests_of, stream, until_listed
 from .true_status import check_status
 
 pytestmark = pytest.mark.slow
@@ -68,6 +69,49 @@ async def test_stop_lets_an_answer_finish_frees_the_process_and_the_next_request
     assert (explained["phase"], explained["problems"]) == ("ScaledToZero", [])
     assert [each["outcome"] for each in explained["recentActivations"]] == ["Succeeded"]
     assert explained["phases"]["load"] > 0
+
+
+@pytest.mark.parametrize(
+    "action",
+    [
+        "stop",
+        "sleep",
+        *(pytest.param(each, marks=pytest.mark.release) for each in ("now", "remove", "unload", "interrupt")),
+    ],
+)
+async def test_requests_that_wait_for_room_end_as_running_ones_do_and_start_no_engine(
+    run: Run, client: httpx.AsyncClient, action: str
+) -> None:
+    run.add("chat", idle="300s", scaling="concurrency: 1")
+    run.add("other")
+    url, _ = await run.start()
+    running, _lines = await stream(client, url, tokens=100_000, model="chat")
+    await eventually(lambda: shown("chat").get("phase") == "Ready")
+    body = {"model": "chat", "max_tokens": 2, "messages": MESSAGES}
+    waiting = asyncio.gather(*(client.post(f"{url}/chat/completions", json=body) for _ in range(7)))
+    await until_listed(client, url, "chat", lambda listed: listed.get("waiting") == 7)
+
+    if action == "stop":
+        command = asyncio.create_task(noctaya("stop", "chat"))
+        await until_listed(client, url, "chat", lambda listed: listed.get("turn"))
+    elif action == "now":
+        await noctaya("stop", "chat", "--now")
+    elif action == "unload":
+        await client.post(url.replace("/v1", "/api/generate"), json={"model": "chat", "keep_alive": 0})
+    elif action == "interrupt":
+        assert run.process is not None
+        os.kill(run.process.pid, signal.SIGINT)
+    else:
+        await (noctaya("sleep", "chat") if action == "sleep" else run.edit(manifests_of("other")))
+        await eventually(lambda: run.events("replica_draining"))
+    await running.aclose()
+
+    codes = {reply.json().get("error", {}).get("code") for reply in await waiting}
+    assert codes == {"turn_timeout" if action == "now" else None}
+    if action == "stop":
+        assert "the next request wakes it" in (await command).stdout
+    (engine,) = run.events("process_started")
+    await eventually(lambda: not is_alive(engine["pid"]))
 
 
 async def test_stop_now_ends_the_drain_of_an_edit(run: Run, client: httpx.AsyncClient) -> None:

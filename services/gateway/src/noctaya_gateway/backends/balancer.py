@@ -90,6 +90,8 @@ class Balancer:
         """True while a drain leaves no replica."""
         self.withheld = False
         """True while no address may be picked only because of a drain, so that no start is called for."""
+        self.keep_addresses: Callable[[], bool] = lambda: False
+        """Discovery asks this before it changes the addresses, and if so, asks again at its next look."""
         self._drain: frozenset[str] | None = None
         self._announced_drain = (False, False)
         self._turn = 0

@@ -365,6 +365,8 @@ class Discovery:
             self._failing = True
             return
         self._failing = False
+        if self._balancer.keep_addresses():
+            return
         self._found, self._stamp = found, stamp
         if frozenset(found) != frozenset(self._balancer.addresses):
             log.info("backend addresses changed", extra={"addresses": [str(address) for address in found]})
@@ -389,7 +391,7 @@ class Discovery:
         """Give the balancer what the name has and what starts, without the backends that leave."""
         assert self._name is not None
         found, backup = self._usable(self._name)
-        if frozenset(self._balancer.addresses) == {*found, *backup}:
+        if frozenset(self._balancer.addresses) == {*found, *backup} or self._balancer.keep_addresses():
             return
         log.info("backend addresses changed", extra={"addresses": [str(address) for address in found]})
         self._balancer.set_addresses(found, backup=backup)

@@ -158,6 +158,10 @@ class UpstreamPool:
         connecting.task.add_done_callback(lambda _: self._connecting.discard(connecting))
         return connecting
 
+    def is_connecting(self, addresses: tuple[Address, ...]) -> bool:
+        """Tell whether a request is connecting to one of `addresses`."""
+        return any(connecting.address in addresses for connecting in self._connecting)
+
     def drop(self, address: Address) -> None:
         """The address left: its idle connections and connects go now, those in use when their exchange ends.
 

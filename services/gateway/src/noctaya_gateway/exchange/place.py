@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 
 from noctaya_gateway.errors import GatewayError, ServiceRemoved
 from noctaya_gateway.services.entry import replica_for, take_slot
+from noctaya_gateway.services.stopping import long_sleep
 
 if TYPE_CHECKING:
     from noctaya_gateway.backends.balancer import Address
@@ -62,6 +63,9 @@ class Place:
         self.address = replica_for(service, work, service.balancer.trusted)
         if self.address is None and service.removed:
             raise ServiceRemoved(service.name)
+        joins_backlog = self.address is None and self._ticket is None and service.waiting
+        if joins_backlog and (notice := long_sleep(service)) is not None:
+            raise service.prewarming.refusal(notice)
         if not service.balancer.trusted:
             service.begin_activation(origin)
 

@@ -88,6 +88,8 @@ class WaitingLine:
         self._without_work: OrderedDict[Ticket, None] = OrderedDict()
         self.length = 0
         self.arrivals = 0
+        self.cutoff = math.inf
+        """Requests that have arrived at this time or later get no room."""
         self._renewal = (-math.inf, 0.0)
         """The `deadline` and `queued_before` of a request that arrived when the line last moved."""
         self._deadline_timer: Timer | None = None
@@ -191,6 +193,17 @@ class WaitingLine:
 
     # Who is next
 
+    def cut_off(self, when: float) -> None:
+        """Set `cutoff`; infinity lets all requests have room again."""
+        if when > self.cutoff:
+            self._schedule_release(self._timers.time())
+        self.cutoff = when
+
+    @property
+    def has_request_before_cutoff(self) -> bool:
+        """Whether a request waits that may still get room."""
+        return bool(self._tickets) and next(iter(self._tickets)).arrived < self.cutoff
+
     def pump(self) -> None:
         """Release requests as long as a replica has room for the next."""
         if self._pumping:
@@ -229,7 +242,9 @@ class WaitingLine:
             yield next(iter(self._without_work))
         if self._room.has_free_slot(self._balancer.trusted):
             for client in self._room.clients.in_turn():
-                yield next(iter(client.waiting))
+                if (first := next(iter(client.waiting))).arrived >= self.cutoff:
+                    continue
+                yield first
                 # Only its own burst can keep a client from room that a later client may take.
                 if not client.starting:
                     return

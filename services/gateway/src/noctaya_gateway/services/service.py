@@ -52,6 +52,7 @@ from noctaya_gateway.services.prewarming import Notice, PrewarmingFile
 from noctaya_gateway.services.provider import Provider
 from noctaya_gateway.services.settings import ServiceSettings
 from noctaya_gateway.services.standby import Standby
+from noctaya_gateway.services.stopping import drain_in_force, drop_demand, keep_replicas, long_sleep
 from noctaya_gateway.services.timeline import ActivationTimeline, Origin
 from noctaya_gateway.services.turns import TurnWatch
 from noctaya_gateway.services.unloading import Unloading
@@ -176,7 +177,8 @@ class Service:
             in_use=lambda: self.admission.pending > 0 or self.activation.pending,
             on_queue=self.queue_changed,
             before_release=self._refresh_addresses,
-            on_stop=self._stop_requested,
+            on_stop=partial(drop_demand, self),
+            in_force=lambda drain: drain_in_force(self, drain, timers.time()),
             service=self.log_name,
         )
         self.source = ServiceSource(
@@ -396,6 +398,7 @@ class Service:
         self._use_pool(pool)
         self.budget = budget
         self.balancer.subscribe(removed=self._backend_left)
+        self.balancer.keep_addresses = partial(keep_replicas, self)
         self.line.crowded = lambda: self.pool.crowded
 
     def start(
@@ -517,8 +520,7 @@ class Service:
             log.info("no backend is ready any more", extra={"held": len(self.line)})
         if not self.line:
             return
-        notice = self.prewarming.notice(fresh=True)
-        if notice is not None and notice.asleep and notice.outlasts(self.activation.timeout):
+        if (notice := long_sleep(self, fresh=True)) is not None:
             self.line.fail_all(lambda: self.prewarming.refusal(notice))
         else:
             self._activate()
@@ -541,14 +543,6 @@ class Service:
         """The service entered or left the queue for accelerators, which moves all deadlines."""
         self.activation.reschedule()
         self.line.reschedule()
-
-    def _stop_requested(self) -> None:
-        """The model is being stopped. Demand that no client is behind would start it again."""
-        activation = self.activation
-        if self.fallback is not None:
-            self.fallback.drop_demand()
-        if not (self.line or activation.retries.outstanding(grace=activation.grace)):
-            activation.call_off("the model was stopped on request")
 
     def _backoff_ended(self) -> None:
         """The pause after a failed start is over."""

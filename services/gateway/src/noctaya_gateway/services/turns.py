@@ -44,6 +44,7 @@ class TurnWatch:
         on_queue: called after `queue` was started or stopped.
         before_release: called before drained replicas may get requests again.
         on_stop: called at each look while a stop on request drains the replicas.
+        in_force: returns the notice's drain, or None if that must not begin yet.
         service: `namespace/name` for the log; empty where there is one service.
     """
 
@@ -58,6 +59,7 @@ class TurnWatch:
         on_queue: Callable[[], None],
         before_release: Callable[[], None],
         on_stop: Callable[[], None] = _nothing,
+        in_force: Callable[[Drain | None], Drain | None] = lambda drain: drain,
         service: str = "",
     ) -> None:
         self._file = file
@@ -68,6 +70,7 @@ class TurnWatch:
         self._on_queue = on_queue
         self._before_release = before_release
         self._on_stop = on_stop
+        self._in_force = in_force
         self._service = service
         self._text = ""
         self._stale_at = 0.0
@@ -121,7 +124,7 @@ class TurnWatch:
         live = self.notice if self.notice is not None and self._timers.time() < self._stale_at else None
         if self._queue.run(live is not None and live.queued):
             self._on_queue()
-        self._apply(None if live is None else live.drain)
+        self._apply(self._in_force(None if live is None else live.drain))
         if self._timer is None and self._file.path is not None and (live or self._awake):
             self._timer = self._timers.call_at(self._timers.time() + INTERVAL, self._tick)
 

@@ -142,6 +142,8 @@ class Slot:
                 running = group.create_task(self.service.run(), name=self.name)
                 await self._ending.wait()
                 running.cancel()
+            if self.wanted is None and not self._stopped and self.service.status().ready:
+                await self._host.take_up()  # the gateway then lets this engine answer the waiting requests
             if self.wanted is not None and not self._stopped:
                 self.service.forget_failures()  # now, since the former engine may take long to end
             await self.service.close()
