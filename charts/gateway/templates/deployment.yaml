@@ -101,6 +101,9 @@ spec:
             {{- end }}
             - name: NOCTAYA_HEALTH_PATH
               value: {{ $backend.healthPath | quote }}
+            {{- $backlog := add 600 (include "noctaya-gateway.seconds" $gateway.activationTimeout | int64) }}
+            - name: NOCTAYA_BACKLOG_TIMEOUT
+              value: {{ $backlog }}s
             - name: NOCTAYA_DRAIN_TIMEOUT
               value: {{ $gateway.drainTimeout }}
             {{- $before := add 35 (include "noctaya-gateway.seconds" $gateway.drainTimeout | int64) }}
@@ -141,9 +144,6 @@ spec:
             - name: NOCTAYA_CORS_ORIGINS
               value: {{ join "," . | quote }}
             {{- end }}
-            {{- $backlog := add 600 (include "noctaya-gateway.seconds" $gateway.activationTimeout | int64) }}
-            - name: NOCTAYA_BACKLOG_TIMEOUT
-              value: {{ $backlog }}s
             {{- with $gateway.operationsPort }}
             - name: NOCTAYA_OPERATIONS_LISTEN_ADDR
               value: ":{{ int64 . }}"

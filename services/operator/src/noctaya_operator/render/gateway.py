@@ -58,11 +58,8 @@ def render_gateway(plan: FrontendPlan, frontend: Frontend, *, stop_old_pods: boo
     env, mounted = gateway_settings(plan, frontend)
     # The kubelet would expand `$$` and `$(NAME)` in a model's name.
     env |= {name: text.replace("$", "$$") for name, text in model_environment(plan.engine.models).items()}
-    # Many edits of a model change these variables, and so replace the gateway in which its requests wait.
-    backlog = math.ceil(plan.scaling.activation_timeout.seconds) + BACKLOG_SECONDS
-    env[names.ENV_BACKLOG_TIMEOUT] = f"{backlog}s"
     deployment = frontend.gateway(env, mounted, plan.endpoint.resources, plan.scaling.drain_timeout)
-    deployment["spec"]["template"]["spec"]["terminationGracePeriodSeconds"] += backlog
+    deployment["spec"]["template"]["spec"]["terminationGracePeriodSeconds"] += _backlog_timeout(plan)
     if (keys := plan.keys.authentication) is not None and keys.inherited_from:
         record = json.dumps(keys.manifest(), separators=(",", ":"))
         deployment["metadata"]["annotations"] = {names.ANNOTATION_INHERITED_KEYS: record}
@@ -95,6 +92,7 @@ def gateway_settings(plan: FrontendPlan, frontend: Frontend) -> tuple[Object, li
         names.ENV_SERVICE_NAME: refs.service,
         **({names.ENV_BACKEND_ENDPOINTS: engine.endpoints} if engine.endpoints else {}),
         **({names.ENV_HEALTH_PATH: engine.health_path} if engine.health_path else {}),
+        names.ENV_BACKLOG_TIMEOUT: f"{_backlog_timeout(plan)}s",
         names.ENV_DRAIN_TIMEOUT: format_duration_ns(scaling.drain_timeout.nanoseconds),
     }
     if engine.supervised:
@@ -108,6 +106,11 @@ def gateway_settings(plan: FrontendPlan, frontend: Frontend) -> tuple[Object, li
         env[names.ENV_WAIT_FOR_KEYS] = "true"
     mounted = list(_mounted(plan))
     return env | model_environment(engine.models) | frontend.common_env(mounted), mounted
+
+
+def _backlog_timeout(plan: FrontendPlan) -> int:
+    """Return the seconds for waiting requests, since many edits of a model replace its gateway."""
+    return math.ceil(plan.scaling.activation_timeout.seconds) + BACKLOG_SECONDS
 
 
 def _mounted(plan: FrontendPlan) -> Iterator[Mounted]:

@@ -122,6 +122,8 @@ spec:
           value: dns://chat-pods.team.svc:9000
         - name: NOCTAYA_HEALTH_PATH
           value: /ready
+        - name: NOCTAYA_BACKLOG_TIMEOUT
+          value: 1200s
         - name: NOCTAYA_DRAIN_TIMEOUT
           value: 1.5s
         - name: NOCTAYA_ACTIVATION_FAILURE_FILE
@@ -136,8 +138,6 @@ spec:
           value: /var/run/noctaya/client-auth/api-key
         - name: NOCTAYA_DEMAND_AUTH_TOKEN_FILE
           value: /var/run/noctaya/demand-auth/token
-        - name: NOCTAYA_BACKLOG_TIMEOUT
-          value: 1200s
         ports:
         - name: http
           containerPort: 8080

@@ -96,6 +96,8 @@ spec:
           value: dns://chat-pods.team.svc:8000
         - name: NOCTAYA_HEALTH_PATH
           value: /health
+        - name: NOCTAYA_BACKLOG_TIMEOUT
+          value: 900s
         - name: NOCTAYA_DRAIN_TIMEOUT
           value: 2m0s
         - name: NOCTAYA_ACTIVATION_FAILURE_FILE
@@ -106,8 +108,6 @@ spec:
           value: /var/run/noctaya/activation/leaving-replicas
         - name: NOCTAYA_RUNNING_REPLICAS_FILE
           value: /var/run/noctaya/activation/running-replicas
-        - name: NOCTAYA_BACKLOG_TIMEOUT
-          value: 900s
         ports:
         - name: http
           containerPort: 8080
