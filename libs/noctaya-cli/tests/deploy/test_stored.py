@@ -69,6 +69,7 @@ def test_another_option_changes_the_service_in_place(api: Store, deploy: Deploy)
         "--max-model-len",
         "4096",
         *TOOLS,
+        *("--scheduling-policy", "priority"),
         "--enforce-eager",
     ]
     assert service["metadata"]["labels"]["gateway"] == "models"

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from dataclasses import replace
+from typing import Final
 
 from noctaya_api import names
 from noctaya_api._shared.gateway.model_description import parse_description
@@ -15,6 +16,12 @@ from noctaya_cli.planner.planning import Plan, plan
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Target, engine_args_of, value_at
 from noctaya_cli.views.objects import Object
+
+_QUEUE_FLAGS: Final = {
+    *("--scheduling-policy", "--enable-priority-scheduling", "--default-priority-value"),
+    *("--disable-priority-preemption", "--kv-unified", "--slot-prompt-similarity"),
+}
+"""The planner's flags that only order and place requests. A model can do as much without them."""
 
 
 def add_description(cluster: Cluster, spec: ModelSpec, live: Object, target: Target) -> Iterator[str]:
@@ -52,6 +59,6 @@ def _as_deployed(planned: Object, live: Object) -> str:
     runtimes = {value_at(each, "spec.runtime.name", "") for each in (planned, live)}
     if len(runtimes) > 1:
         description = description.model_copy(update={"memory": 0, "device_memory": 0})
-    if len(runtimes) > 1 or not new <= old:  # the operator then reads the engine's flags
+    if len(runtimes) > 1 or new - old - _QUEUE_FLAGS:  # the operator then reads the engine's flags
         description = description.model_copy(update={"capabilities": None, "flagged": (), "context": 0})
     return description.text()
