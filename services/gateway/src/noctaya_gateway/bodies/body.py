@@ -159,7 +159,7 @@ class RequestBody:
 
     def charge(self, budget: BufferBudget) -> None:
         """Count what is held, and what is still to come, in another budget. Raises BufferFull."""
-        if self.held:
+        if self.held and budget is not self._budget:
             budget.take(self.held)
             self._budget.give(self.held)
         self._budget = budget

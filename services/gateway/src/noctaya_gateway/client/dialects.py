@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-from noctaya_gateway.errors import ActivationFailed
+from noctaya_gateway.errors import INVALID_REQUEST, SERVER, ActivationFailed
 
 Members = Mapping[str, Any]
 """Members of an error of OpenAI's, perhaps with the `status` that the HTTP head can't tell any more."""
@@ -99,6 +99,9 @@ def _anthropic(status: int, error: Members) -> dict[str, Any]:
     found: dict[str, Any] = {"type": kind, "message": error["message"]}
     if isinstance(error.get("code"), str):
         found["details"] = {"error_code": error["code"]}
+    elif isinstance(error.get("type"), str) and error["type"] not in (kind, INVALID_REQUEST, SERVER):
+        # llama-server and vLLM have the status as their code, and name the error in its type.
+        found["details"] = {"error_code": error["type"]}
     return {"type": "error", "error": found}
 
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Protocol
 from noctaya_gateway.client.outbox import Outbox
 from noctaya_gateway.exchange.stalls import StallWatch, Watched
 from noctaya_gateway.exchange.stored import StoredObjects
+from noctaya_gateway.exchange.uploads import Uploads
 from noctaya_gateway.services.budget import BufferBudget, SharesBySize
 from noctaya_gateway.services.counts import Counts
 
@@ -78,6 +79,7 @@ class ProxyContext:
         self.unrouted = Counts()
         """Of the requests that ended without a service."""
         self.unrouted_budgets = SharesBySize(budget)
+        self.uploads = Uploads(budget)
         self.stored = StoredObjects()
         self.loop = asyncio.get_running_loop()
         self.outbox = Outbox(self.loop, self.exchanges)

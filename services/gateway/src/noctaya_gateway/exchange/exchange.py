@@ -15,6 +15,7 @@ Every step is a callback of the event loop, and only the wait is a coroutine. No
 from __future__ import annotations
 
 from collections.abc import Sequence
+from time import monotonic
 from typing import TYPE_CHECKING
 
 from noctaya_gateway.backends.response_head import MalformedResponseError
@@ -31,7 +32,7 @@ from noctaya_gateway.errors import (
     TurnTimeout,
     Unreachable,
 )
-from noctaya_gateway.exchange.context import ProxyContext
+from noctaya_gateway.exchange.context import SILENCE, ProxyContext
 from noctaya_gateway.exchange.own_answers import answer_open, is_show, own_answer
 from noctaya_gateway.exchange.preparation import Preparation, correct_held_name, may_read_whole
 from noctaya_gateway.exchange.sse import expects_events, may_expect_events
@@ -168,6 +169,9 @@ class Exchange:
             body.arrived(data, whole, not sending)
             if not whole or body.received < self.request.content_length:
                 transaction.check_body(self.failed)
+            uploads = transaction.context.uploads
+            if uploads.claims and self._phase is BODY and uploads.defers(transaction, self.service.budget):
+                return
         except GatewayError as error:
             self.failed(error)
             return
@@ -254,6 +258,8 @@ class Exchange:
             self.reply(answer_unwoken(self.service, self.request))
             return
         self._phase = UPSTREAM
+        if (uploads := self.transaction.context.uploads).claims:
+            uploads.leave(self.transaction)
         if self._upstream is None:
             self._upstream = open_upstream(self, self.transaction, self.service)
         self._upstream.forward(address)
@@ -287,6 +293,10 @@ class Exchange:
         transaction = self.transaction
         self._phase = UPSTREAM if is_sent else HELD
         self.was_held = True
+        if is_sent:
+            transaction.context.uploads.leave(transaction)
+        else:
+            transaction.context.uploads.note_wait(transaction, self.service)
         if not transaction.body.whole:
             transaction.body.pause(transaction.client)
         if self.beats:
@@ -321,7 +331,7 @@ class Exchange:
         """
         request, service = self.request, self.service
         answer, body = self.transaction.answer, self.transaction.body
-        if not body.whole:
+        if not body.whole or self._keeps_status():
             return
         if not answer.awaits_events or not (answer.status or expects_events(request, body)):
             service.heartbeats.stop(self)
@@ -335,6 +345,16 @@ class Exchange:
         if self.may_divert and self.connection is None:
             self.transaction.chosen = False  # a head that goes out now can't name what will answer
         answer.heartbeat(self.extra_lines(), comment)
+
+    def _keeps_status(self) -> bool:
+        """Tell whether to skip a heartbeat, so that a busy engine can still answer with its own status.
+
+        The first two are skipped, unless the silence would last longer than that of a request in the engine.
+        """
+        if not self.was_held or self.transaction.answer.status or not self.service.ready:
+            return False
+        interval, seconds = self.service.heartbeats.interval, monotonic() - self.transaction.started
+        return self._waited() < 0 and seconds < 3 * interval and round(seconds + interval) <= 2 * SILENCE
 
     # Its ends
 

@@ -204,6 +204,8 @@ class Transaction:
     def _close(self, status: int | None) -> None:
         self.done = True
         self.body.close()
+        if self.context.uploads.claims:
+            self.context.uploads.leave(self)
         if self.task is not None:
             self.task.cancel()
             self.task = None

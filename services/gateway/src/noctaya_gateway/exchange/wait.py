@@ -11,6 +11,7 @@ from noctaya_api._shared.usage.gateway_usage import FallbackReason
 from noctaya_gateway.bodies.conversation import LARGEST_BODY, read_conversation
 from noctaya_gateway.errors import (
     BackendUnavailable,
+    BufferFull,
     GatewayError,
     OtherWeights,
     QueueFull,
@@ -22,6 +23,7 @@ from noctaya_gateway.exchange.place import Place
 from noctaya_gateway.exchange.sse import asks_for_stream
 from noctaya_gateway.exchange.stepper import Stepper, next_change
 from noctaya_gateway.exchange.stored import Location, response_path
+from noctaya_gateway.exchange.uploads import SMALL_BODY
 from noctaya_gateway.fallback.consent import RESPONSES_PATHS, credentials_of
 from noctaya_gateway.fallback.tries import NOT_NOW, Tries
 from noctaya_gateway.services.choice import why_unable
@@ -43,8 +45,8 @@ FALLBACK_LOOK_SECONDS: Final = 1.0
 """How often a request in its model's line looks whether the fallback can take it."""
 MODEL_LOOK_SECONDS: Final = 0.25
 """How often a request that has no content from the fallback yet looks whether its model can take it."""
-MOST_OF_BUDGET: Final = 0.75
-SMALL_BODY: Final = 16 * 1024
+MOST_OF_BUDGET: Final = 0.98
+"""What large bodies may fill while they wait for a busy model. The rest is for chats."""
 FIRST_EVENT_SECONDS: Final = 30.0
 """The seconds after which a fallback's stream without content is late."""
 
@@ -152,7 +154,7 @@ class Wait:
         # It may have got a replica while it was at the fallback, or a refusal from `start`.
         if (address := place.take_address()) is None and not place.is_in_line:
             place.claim(transaction.work, transaction.trace)
-            address = place.take_address() or self._replica_in_spite_of_room()
+            address = place.take_address()
         if address is not None:
             return address
         # None is pending while the model is busy, or a ready address could not be connected to a moment ago.
@@ -161,6 +163,8 @@ class Wait:
         self._earlier = service.timeline.current
         if service.reject_cold and not service.ready:
             raise cold_error(service)
+        if service.ready and transaction.body.held > SMALL_BODY and service.budget.fullness > MOST_OF_BUDGET:
+            raise BufferFull
         while not self._fallback_has_replica():
             if not place.is_in_line:
                 if transaction.trace is not None:
@@ -174,16 +178,6 @@ class Wait:
                     transaction.activation_id = service.timeline.id_after(self._earlier)
                 return address
         return None
-
-    def _replica_in_spite_of_room(self) -> Address | None:
-        """Let the engine hold a large body if the gateway would soon refuse others for lack of memory."""
-        balancer, preference = self._service.balancer, self._transaction.preference
-        if self._service.budget.fullness <= MOST_OF_BUDGET or self._transaction.body.held <= SMALL_BODY:
-            return None
-        if preference is not None and preference.holder in balancer.trusted:
-            return preference.holder
-        usable, _ = balancer.streaks.divide(balancer.trusted, balancer.trusted, self._now)
-        return balancer.pick(set(balancer.trusted).difference(usable), trusted=True)
 
     def _rejoin_line(self) -> None:
         """Stand in the line of a model that is ready, while the fallback still has the request."""

@@ -189,7 +189,10 @@ class Router:
             self._await_body()
         body.arrived(data, whole, True)
         transaction.check_body(self.failed)
-        limit = transaction.context.budget.limit
+        context = transaction.context
+        if context.uploads.defers(transaction, context.unrouted_budgets.of(self.request.content_length)):
+            return
+        limit = context.budget.limit
         if transaction.task is not None:
             if not whole:
                 body.pause(transaction.client)
