@@ -6,6 +6,8 @@ from pathlib import Path
 import pytest
 from noctaya_bench.busy import traffic
 from noctaya_bench.busy.clients import BatchResult, Timing, play, run_batch
+from noctaya_bench.busy.engine.profiles import Profile
+from noctaya_bench.busy.engine.server import Engine
 from noctaya_bench.lab import Lab
 from noctaya_bench.measures.busy_models import report_throughput
 from noctaya_bench.measures.replica_choice import slowed, waits_of
@@ -27,10 +29,12 @@ async def test_a_traces_chats_have_its_lengths_and_share_what_its_hashes_share(t
     assert [message["role"] for message in follow_up] == ["system", "user", "assistant", "user"]
     assert follow_up[:2] == first[:2]
     assert other[0] == first[0]
-    async with Stub(Settings(family="vllm", slots=4, kv_tokens=100_000)) as stub:
-        timings = await play([stub.port], questions)
+    engine = Engine(Profile(slots=4, step_ms=1), "model")
+    async with await engine.listen(0) as server:
+        timings = await play([server.sockets[0].getsockname()[1]], questions)
     assert all(0 < timing.wait < math.inf for timing in timings)
-    assert (stub.scheduler.prompt_tokens, stub.scheduler.cached_tokens) == (4300, 4 * traffic.BLOCK)
+    counts = engine.scheduler.counts
+    assert (counts.prompt_tokens, counts.cached_tokens) == (4300, 4 * traffic.BLOCK)
 
 
 def test_a_trace_is_cut_and_slowed(tmp_path: Path) -> None:

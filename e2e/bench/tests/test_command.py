@@ -22,7 +22,7 @@ def test_everything_but_the_cluster_is_measured_unless_something_is_named() -> N
     assert parse_arguments([]).only[-3:] == ["O1", "O2", "D1"]
     assert parse_arguments(["all"]).only == [name for name in MEASURES if name not in {"B4", "S9"}]
     assert parse_arguments(["cluster", "--quick"]).only == ["C1", "C2", "C3", "C4", "C5", "C6"]
-    assert parse_arguments(["busy"]).only == ["B1", "B2", "B3", "B5"]
+    assert parse_arguments(["busy"]).only == ["B1", "B2", "B3", "B5", "B6", "B7", "B8"]
     assert parse_arguments(["cold"]).only == ["C1"]
     assert parse_arguments(["swap", "--url=http://a"]).only == ["S1"]
     assert parse_arguments(["day"]).only == ["S5", "S8"]
@@ -42,6 +42,7 @@ def test_a_trace_goes_to_the_measure_that_reads_its_format(tmp_path: Path) -> No
         (["cluster", "--only", "P1"], "either a subject or --only"),
         (["--only", "P1,P99"], "there is no P99; there are C1,"),
         (["--only", "P3", "--write", __file__], "the document has no <!-- P3"),
+        (["busy", "--rows", "rag@tpu"], "there is no row 'rag@tpu'"),
         (["--only", "B4"], "B4 needs --trace FILE"),
         (["busy", "--trace", __file__], "line 1: expected a JSON object"),
         (["--only", "S9"], "S9 needs --trace FILE"),

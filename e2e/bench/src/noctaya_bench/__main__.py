@@ -23,6 +23,7 @@ import uvloop
 from . import page
 from .another import Another
 from .busy.traffic import read_trace
+from .busy.workloads import USUAL_ROWS, parse_rows
 from .finding import Finding
 from .lab import Lab, describe_python, say
 from .peers import REPOSITORY
@@ -64,6 +65,9 @@ MEASURES: Final = {
     "B3": "busy_models:backlog",
     "B4": "replica_choice:trace",
     "B5": "replica_choice:shared_prompts",
+    "B6": "workloads:measure",
+    "B7": "real_engines:llama_server",
+    "B8": "real_engines:vllm",
     "K1": "sleepers:measure",
     "K2": "keda_writes:measure",
     "N1": "rented_nodes:measure",
@@ -121,6 +125,17 @@ def parse_arguments(argv: Sequence[str] | None) -> argparse.Namespace:
     parser.add_argument(
         "--trace", type=Path, metavar="FILE", help="real traffic: Mooncake's format for B4, CSV for S9"
     )
+    parser.add_argument(
+        "--rows", default=USUAL_ROWS, metavar="WORKLOAD@ENGINE,...", help="of B6; a missing half means all"
+    )
+    parser.add_argument(
+        "--jobs",
+        type=int,
+        choices=range(1, 17),
+        default=3,
+        metavar="N",
+        help="rows of B6 at once; default: 3",
+    )
     other = parser.add_argument_group("another system, for `cold` on the cluster or for `swap`")
     other.add_argument("--url", help="where it takes chat completions")
     other.add_argument(
@@ -145,6 +160,7 @@ def parse_arguments(argv: Sequence[str] | None) -> argparse.Namespace:
         if options.url and options.subject == "swap":  # the others have nothing to compare
             options.only = ["S1"]
     try:
+        options.rows = parse_rows(options.rows)
         options.another = Another(options.url, options.deployment, options.host) if compares else None
         for name in TRACE_READERS.keys() & options.only:
             TRACE_READERS[name](options.trace)
@@ -183,7 +199,7 @@ def run(name: str, options: argparse.Namespace, shared: ExitStack) -> Finding | 
     try:
         with tempfile.TemporaryDirectory(prefix="noctaya-bench-") as folder, ExitStack() as stack:
             chosen = options.quick, options.another, options.python, options.baseline, options.trace
-            lab = Lab(Path(folder), stack, shared, *chosen)
+            lab = Lab(Path(folder), stack, shared, *chosen, options.rows, options.jobs)
             if coroutine := pkgutil.resolve_name(f"noctaya_bench.measures.{MEASURES[name]}")(lab):
                 uvloop.run(coroutine)
             # Before the processes are stopped: a failure of that must not lose the results.

@@ -23,6 +23,7 @@ from noctaya_kit import Child, free_ports, until
 from noctaya_parts import ensure
 
 from .another import Another
+from .busy.workloads import Row
 from .figures import written
 from .finding import Finding, Headline
 from .request import API_KEY
@@ -75,6 +76,8 @@ class Lab:
     python: str
     baseline: str
     trace: Path | None = None
+    rows: Sequence[Row] = ()
+    jobs: int = 1
 
     def __post_init__(self) -> None:
         self.finding = Finding()

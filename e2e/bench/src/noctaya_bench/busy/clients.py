@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import math
 import random
+import re
 import time
 from collections.abc import Iterable, Sequence
 from contextlib import closing
@@ -29,6 +30,7 @@ class Team:
 
 CHAT_TEAM: Final = Team(f"{API_KEY}-chat", "interactive")
 BATCH_TEAM: Final = Team(f"{API_KEY}-batch", "bulk")
+TEAM_KEYS: Final = f"{CHAT_TEAM.key} name=chat\n{BATCH_TEAM.key} name=batch\n"
 
 
 @dataclass(slots=True)
@@ -36,6 +38,8 @@ class Timing:
     asked_at: float
     first_token_at: float = math.inf
     whole: bool = False
+    noise: float = 0.0
+    """Seconds of the wait in which the machine didn't let the engine run."""
 
     @property
     def wait(self) -> float:
@@ -52,15 +56,16 @@ class Connection(asyncio.Protocol):
         self._transport: asyncio.Transport | None = None
         self._ended = asyncio.Event()
 
-    async def ask(self, question: Question) -> Timing:
+    async def ask(self, question: Question, timing: Timing | None = None) -> Timing:
+        """Wait for the answer. A caller that passes a `timing` can read it meanwhile."""
         body = question.body()
         head = (
-            f"POST {question.path} HTTP/1.1\r\nHost: bench.local\r\n"
+            f"POST {question.path} HTTP/1.1\r\nHost: 127.0.0.1:{self._port}\r\n"
             f"Authorization: Bearer {self._team.key}\r\nX-SMG-Priority: {self._team.priority}\r\n"
             f"Content-Type: application/json\r\nContent-Length: {len(body)}\r\n\r\n"
         )
-        self._timing = Timing(time.monotonic())
-        self._last_words = b"data: [DONE]" if question.answer_tokens else b'"embedding"'
+        self._timing = timing or Timing(time.monotonic())
+        self._last_words = question.last_words
         self._body = bytearray()
         self._parser = httptools.HttpResponseParser(self)
         self._ended.clear()
@@ -91,6 +96,8 @@ class Connection(asyncio.Protocol):
         self._body += body
         if self._timing.first_token_at == math.inf and b"token0" in self._body:
             self._timing.first_token_at = time.monotonic()
+            if noise := re.search(rb"noise=([\d.]+)", self._body):
+                self._timing.noise = float(noise[1])
 
     def on_message_complete(self) -> None:
         is_complete = self._last_words in self._body and b'{"error"' not in self._body

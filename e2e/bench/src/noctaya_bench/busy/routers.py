@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import json
-import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Final
@@ -14,32 +13,18 @@ from noctaya_kit import free_ports, until
 from ..lab import Lab, Peer, command
 from ..peers import start_gateway
 from ..request import MODEL
-from .clients import BATCH_TEAM, CHAT_TEAM
+from .clients import CHAT_TEAM, TEAM_KEYS
+from .engine.profiles import Profile
 
-TOKENS_IN_A_CHUNK: Final = 16
-"""Keeps the CPU free: the measures are about waiting, not about the cost of a chunk."""
 SMG_TIMERS: Final = {"load-monitor-interval": 10, "cache-ttl-secs": 180}
 """Its defaults, in seconds."""
 SMG_SLOTS: Final = 64
 """What SMG's priority scheduler assumes of a replica; it ignores --max-concurrent-requests."""
 
 
-@dataclass(frozen=True, slots=True)
-class Engine:
-    """A kind of simulated engine. `pace` has the stub's variables for the time of a step."""
-
-    family: str
-    slots: int
-    pace: Mapping[str, str]
-
-    def start(self, lab: Lab, replicas: int) -> list[Peer]:
-        flags = [f"--max-num-seqs={self.slots}"]
-        if self.family == "llamacpp":
-            flags = [f"--parallel={self.slots}", "--embeddings"]
-        argv = [command("noctaya-model-stub"), "--host=127.0.0.1", *flags]
-        env = {"STUB_FAMILY": self.family, "STUB_SLOTS": "auto", "STUB_CHUNK_TOKENS": str(TOKENS_IN_A_CHUNK)}
-        env |= self.pace
-        return [lab.start("stub", [*argv, f"--port={port}"], port, **env) for port in free_ports(replicas)]
+def start_engines(lab: Lab, profile: Profile, replicas: int) -> list[Peer]:
+    argv = [*profile.command(), f"--served-model-name={MODEL}"]
+    return [lab.start("engine", [*argv, f"--port={port}"], port) for port in free_ports(replicas)]
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,10 +39,10 @@ def straight(replicas: Sequence[Peer]) -> Contender:
     return Contender("straight at the engines", [replica.port for replica in replicas], replicas)
 
 
-def start_noctaya(lab: Lab, engine: Engine, replicas: Sequence[Peer], *, gateways: int) -> Contender:
+def start_noctaya(lab: Lab, engine: Profile, replicas: Sequence[Peer], *, gateways: int) -> Contender:
     """Start gateways with the defaults, two keys and a long queue. Several get an aggregate scaler."""
     keys = lab.folder / "team-keys"
-    keys.write_text(f"{CHAT_TEAM.key} name=chat\n{BATCH_TEAM.key} name=batch\n")
+    keys.write_text(TEAM_KEYS)
     endpoints = lab.folder / f"endpoints-{replicas[0].port}"
 
     def name_replicas(added: Sequence[Peer]) -> None:
@@ -67,8 +52,7 @@ def start_noctaya(lab: Lab, engine: Engine, replicas: Sequence[Peer], *, gateway
 
     name_replicas(())
     env = {"NOCTAYA_CLIENT_API_KEY_FILE": str(keys), "NOCTAYA_BACKEND_ENDPOINTS": endpoints.as_uri()}
-    if engine.family == "vllm":  # the operator and `noctaya run` take it from --max-num-seqs
-        env["NOCTAYA_ENGINE_ROOM"] = str(engine.slots)
+    env |= engine.gateway_variables()
     if gateways > 1:
         env["NOCTAYA_DEMAND_AGGREGATOR_URL"] = _start_aggregate_scaler(lab, gateways).url
         env["NOCTAYA_DEMAND_AUTH_TOKEN_FILE"] = str(lab.key_file)
@@ -148,9 +132,9 @@ def smg_priorities(lab: Lab, *, replicas: int, for_batch: int) -> list[str]:
 
 def cached_share(lab: Lab, replicas: Sequence[Peer]) -> float:
     """Ask the engines which share of the prompts' tokens they found in their caches."""
-    metrics = "".join(lab.http.get(f"{replica.url}/metrics").text for replica in replicas)
-    hits, queries = (
-        sum(map(int, re.findall(rf'prefix_cache_{kind}_total{{model_name="{MODEL}"}} (\d+)', metrics)))
-        for kind in ("hits", "queries")
-    )
-    return hits / max(1, queries)
+    return total_of(lab, replicas, "cached_tokens") / max(1, total_of(lab, replicas, "prompt_tokens"))
+
+
+def total_of(lab: Lab, replicas: Sequence[Peer], count: str) -> int:
+    """Add up one of the engines' `Counts`."""
+    return sum(int(lab.http.get(f"{replica.url}/counts").json()[count]) for replica in replicas)

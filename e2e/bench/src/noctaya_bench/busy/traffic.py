@@ -1,4 +1,4 @@
-"""The questions that the clients ask. As in the stub, a word is a token; each has four bytes."""
+"""The questions that the clients ask. A token has four bytes."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from ..request import CHAT, MODEL
+from .engine.server import TOKEN_BYTES
 
 BLOCK: Final = 512
 """The tokens that one of a trace's hashes stands for."""
-WORD_BYTES: Final = 4
 LETTERS: Final = random.Random(0).choices(string.ascii_lowercase, k=3 * 8192)
 FILLER: Final = "".join(f" {''.join(LETTERS[at : at + 3])}" for at in range(0, len(LETTERS), 3))
 
@@ -27,7 +27,8 @@ class Part(NamedTuple):
     tokens: int
 
     def text(self) -> str:
-        return self.name + FILLER[: WORD_BYTES * (self.tokens - 1)]
+        size = TOKEN_BYTES * self.tokens
+        return (self.name + FILLER[:size]).ljust(size, "x")[:size]
 
 
 class Message(NamedTuple):
@@ -39,22 +40,40 @@ class Message(NamedTuple):
 class Question:
     messages: Sequence[Message]
     answer_tokens: int
-    """0 asks for an embedding."""
+    """0 asks for an embedding of each message."""
     at: float = 0.0
+    stream: bool = True
+    image_bytes: int = 0
+    schema: str = ""
+    """The name of a JSON schema for the answer."""
 
     @property
     def path(self) -> str:
         return CHAT if self.answer_tokens else "/v1/embeddings"
 
+    @property
+    def last_words(self) -> bytes:
+        """What only a complete answer contains."""
+        if not self.answer_tokens:
+            return b'"embedding"'
+        return b"data: [DONE]" if self.stream else b'"finish_reason"'
+
     def body(self) -> bytes:
-        messages = [
-            {"role": role, "content": " ".join(part.text() for part in parts)}
-            for role, parts in self.messages
+        messages: list[dict[str, Any]] = [
+            {"role": role, "content": "".join(part.text() for part in parts)} for role, parts in self.messages
         ]
         if not self.answer_tokens:
-            return json.dumps({"model": MODEL, "input": messages[0]["content"]}).encode()
-        limits = {"max_tokens": self.answer_tokens, "ignore_eos": True}
-        return json.dumps({"model": MODEL, "stream": True, **limits, "messages": messages}).encode()
+            return json.dumps({"model": MODEL, "input": [each["content"] for each in messages]}).encode()
+        chat = {"model": MODEL, "stream": self.stream, "max_tokens": self.answer_tokens, "ignore_eos": True}
+        if self.schema:
+            schema = {"name": self.schema, "schema": {"type": "object"}}
+            chat["response_format"] = {"type": "json_schema", "json_schema": schema}
+        if self.image_bytes:
+            text = messages[-1]["content"]
+            image = {"type": "image_url", "image_url": {"url": f"data:image/jpeg;base64,{text[:16]}PIXELS"}}
+            messages[-1]["content"] = [image, {"type": "text", "text": text}]
+        # Encoding the pixels as JSON would take much of the clients' CPU.
+        return json.dumps({**chat, "messages": messages}).encode().replace(b"PIXELS", b"A" * self.image_bytes)
 
 
 def question(name: str, tokens: int, answer_tokens: int, at: float = 0.0) -> Question:

@@ -11,16 +11,24 @@ from typing import Final
 
 from ..busy import traffic
 from ..busy.clients import BatchResult, Timing, play, run_batch
-from ..busy.routers import Contender, Engine, smg_priorities, start_noctaya, start_smg, straight
+from ..busy.engine.profiles import Profile
+from ..busy.routers import (
+    Contender,
+    smg_priorities,
+    start_engines,
+    start_noctaya,
+    start_smg,
+    straight,
+    total_of,
+)
 from ..figures import percentile, written
 from ..finding import Headline
 from ..lab import Lab, Peer
 
-BATCHING: Final = Engine(
-    "vllm", 64, {"STUB_TOKEN_DELAY": "13ms", "STUB_REQUEST_DELAY": "0.06ms", "STUB_PROMPT_RATE": "12000"}
-)
-EMBEDDER: Final = Engine("llamacpp", 1, {"STUB_TOKEN_DELAY": "5ms", "STUB_TOKEN_COUNT": "1"})
-ONE_SLOT: Final = Engine("llamacpp", 1, {"STUB_TOKEN_DELAY": "50ms"})
+BATCHING: Final = Profile(slots=64, step_ms=13, token_ms=0.06, prompt_ms=1000 / 12_000 - 0.06)
+WITH_PRIORITIES: Final = replace(BATCHING, has_priorities=True)
+EMBEDDER: Final = Profile(family="llamacpp", slots=1, step_ms=5)
+ONE_SLOT: Final = Profile(family="llamacpp", slots=1, step_ms=50)
 REPLICAS: Final = 2
 CONNECTIONS: Final = 384
 CHAT_BEFORE: Final = 2.0
@@ -47,14 +55,16 @@ def _batch(lab: Lab) -> list[traffic.Question]:
 
 async def two_teams(lab: Lab) -> None:
     tuning = smg_priorities(lab, replicas=REPLICAS, for_batch=42)
+    plain = start_noctaya(lab, BATCHING, start_engines(lab, BATCHING, REPLICAS), gateways=2)
     contenders = [
-        start_noctaya(lab, BATCHING, BATCHING.start(lab, REPLICAS), gateways=2),
-        start_smg(lab, BATCHING.start(lab, REPLICAS), routers=2),
-        start_smg(lab, BATCHING.start(lab, REPLICAS), routers=2, tuning=tuning),
-        straight(BATCHING.start(lab, REPLICAS)),
+        start_noctaya(lab, WITH_PRIORITIES, start_engines(lab, WITH_PRIORITIES, REPLICAS), gateways=2),
+        replace(plain, name="Noctaya, vLLM without priorities"),
+        start_smg(lab, start_engines(lab, BATCHING, REPLICAS), routers=2),
+        start_smg(lab, start_engines(lab, BATCHING, REPLICAS), routers=2, tuning=tuning),
+        straight(start_engines(lab, BATCHING, REPLICAS)),
     ]
     results = await asyncio.gather(*(_share(each, _batch(lab)) for each in contenders))
-    ours, smg, tuned, engines = results
+    ours, without, smg, tuned, engines = results
     lab.finding.columns = ("router", "chat's first token, p50", "p99", "longest", "the batch", "failed")
     for contender, result in zip(contenders, results, strict=True):
         seconds = (*map(result.wait, (50, 99, 100)), result.batch.seconds)
@@ -62,9 +72,10 @@ async def two_teams(lab: Lab) -> None:
     peers = f"SMG {written(smg.wait(99))} s, tuned by hand {written(tuned.wait(99))} s"
     headline = Headline("a chat's first token beside a batch job, p99, simulated engines", peers)
     lab.at_most("the chat's p99 <= 0.5 s", ours.wait(99), 0.5, "s", headline=headline)
-    longer = ours.batch.seconds / engines.batch.seconds
+    lab.at_most("the chat's p99 without priorities <= 0.5 s", without.wait(99), 0.5, "s")
+    longer = max(ours.batch.seconds, without.batch.seconds) / engines.batch.seconds
     lab.at_most("the batch's time <= 1.15 x that straight at the engines", longer, 1.15, "x")
-    lab.expect_none("nothing is refused", ours.failed, "failed")
+    lab.expect_none("nothing is refused", ours.failed + without.failed, "failed")
 
 
 async def _share(contender: Contender, batch: Sequence[traffic.Question]) -> Teams:
@@ -87,18 +98,18 @@ async def batch_alone(lab: Lab) -> None:
     report_throughput(lab, [each.name for each in for_chats], {"chats": chats, "embeddings": embeddings})
 
 
-def _ways(lab: Lab, engine: Engine) -> list[Contender]:
+def _ways(lab: Lab, engine: Profile) -> list[Contender]:
     def noctaya(name: str, gateways: int, used: int) -> Contender:
-        started = start_noctaya(lab, engine, engine.start(lab, REPLICAS), gateways=gateways)
+        started = start_noctaya(lab, engine, start_engines(lab, engine, REPLICAS), gateways=gateways)
         return replace(started, name=f"Noctaya, {name}", ports=started.ports[:used])
 
     return [
-        straight(engine.start(lab, REPLICAS)),
+        straight(start_engines(lab, engine, REPLICAS)),
         noctaya("one gateway", 1, 1),
         noctaya("two gateways", 2, 2),
         noctaya("one of two gateways", 2, 1),
-        replace(start_smg(lab, engine.start(lab, REPLICAS), routers=1), name="SMG, one router"),
-        replace(start_smg(lab, engine.start(lab, REPLICAS), routers=2), name="SMG, two routers"),
+        replace(start_smg(lab, start_engines(lab, engine, REPLICAS), routers=1), name="SMG, one router"),
+        replace(start_smg(lab, start_engines(lab, engine, REPLICAS), routers=2), name="SMG, two routers"),
     ]
 
 
@@ -120,15 +131,15 @@ def report_throughput(lab: Lab, names: Sequence[str], kinds: Mapping[str, Sequen
 async def backlog(lab: Lab) -> None:
     tuning = ["--max-concurrent-requests=4", "--policy=least_load"]
     contenders = [
-        start_noctaya(lab, ONE_SLOT, ONE_SLOT.start(lab, 1), gateways=1),
-        start_smg(lab, ONE_SLOT.start(lab, 1), routers=1),
-        start_smg(lab, ONE_SLOT.start(lab, 1), routers=1, tuning=tuning),
+        start_noctaya(lab, ONE_SLOT, start_engines(lab, ONE_SLOT, 1), gateways=1),
+        start_smg(lab, start_engines(lab, ONE_SLOT, 1), routers=1),
+        start_smg(lab, start_engines(lab, ONE_SLOT, 1), routers=1, tuning=tuning),
     ]
-    later = [ONE_SLOT.start(lab, 3) for _ in contenders]
+    later = [start_engines(lab, ONE_SLOT, 3) for _ in contenders]
     results = await asyncio.gather(*map(_work_off, contenders, later))
     lab.finding.columns = ("router", "all are answered after", "answered by the new replicas", "failed")
     for contender, added, result in zip(contenders, later, results, strict=True):
-        taken = sum(lab.control(replica)["completed"] for replica in added)
+        taken = total_of(lab, added, "answers")
         lab.finding.rows.append(
             (contender.name, f"{written(result.seconds)} s", str(taken), str(result.failed))
         )

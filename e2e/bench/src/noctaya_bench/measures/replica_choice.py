@@ -9,7 +9,8 @@ from typing import Final
 
 from ..busy import traffic
 from ..busy.clients import Timing, play
-from ..busy.routers import Engine, cached_share, start_noctaya, start_smg
+from ..busy.engine.profiles import Profile
+from ..busy.routers import cached_share, start_engines, start_noctaya, start_smg
 from ..figures import percentile, written
 from ..lab import Lab
 
@@ -20,15 +21,8 @@ TRACE_SPEED: Final = 0.8
 """At its full speed, Mooncake's trace is too much for four replicas."""
 WARM_UP: Final = 1 / 6
 """The share of the requests that only fills the caches."""
-ENGINE: Final = Engine(
-    "vllm",
-    256,
-    {
-        "STUB_TOKEN_DELAY": f"{15 / SPEED}ms",
-        "STUB_PROMPT_RATE": str(16_000 * SPEED),
-        "STUB_STEP_TOKENS": "8192",
-        "STUB_KV_TOKENS": "300000",
-    },
+ENGINE: Final = Profile(
+    slots=256, step_tokens=8192, kv_tokens=300_000, step_ms=15 / SPEED, prompt_ms=1000 / 16_000 / SPEED
 )
 
 
@@ -55,8 +49,8 @@ def waits_of(timings: Sequence[Timing]) -> list[float]:
 
 async def _compare(lab: Lab, questions: Sequence[traffic.Question]) -> None:
     contenders = [
-        start_noctaya(lab, ENGINE, ENGINE.start(lab, REPLICAS), gateways=2),
-        start_smg(lab, ENGINE.start(lab, REPLICAS), routers=2, speed=SPEED),
+        start_noctaya(lab, ENGINE, start_engines(lab, ENGINE, REPLICAS), gateways=2),
+        start_smg(lab, start_engines(lab, ENGINE, REPLICAS), routers=2, speed=SPEED),
     ]
     results = await asyncio.gather(*(play(each.ports, questions, SPEED) for each in contenders))
     failed = [sum(not timing.whole for timing in timings) for timings in results]

@@ -1,0 +1,1 @@
+"""The simulated engine of the measures of busy models."""
