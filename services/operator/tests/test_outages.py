@@ -21,7 +21,7 @@ from noctaya_api.gateway_services import (
 )
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.resources import NODES, PODS, PVCS
-from noctaya_operator.plan.turns import deletion_cost
+from noctaya_operator.plan.turns import FIRST_TO_STOP, deletion_cost
 
 pytestmark = pytest.mark.looptime
 
@@ -403,6 +403,20 @@ async def test_the_replica_with_the_oldest_answer_costs_most_and_a_right_order_i
         users = {names.ANNOTATION_POD_DELETION_COST: "-5"}
         await put_replica(cluster, ready | {"podIP": hosts["chat-b"]}, name="chat-b", annotations=users)
         assert await costs_after((0, 99, 9)) == [0, -5, first]
+
+
+@pytest.mark.parametrize("former", ["-2147483647", "-2147483646"])
+async def test_no_cost_makes_karpenter_take_the_node_for_empty(former: str) -> None:
+    async with serving() as cluster:
+        gateway_reports(cluster)
+        patch = {"metadata": {"annotations": {names.ANNOTATION_POD_DELETION_COST: former}}}
+        await cluster.user.patch_merge(PODS, NAMESPACE, "chat-abc", patch)
+        await cluster.settle(12)
+        assert deletion_cost(cluster.the(PODS, "chat-abc")) == 0
+        failing = FailingReplica(address=f"{ENGINE}:8000", errors=9, seconds=60)
+        gateway_reports(cluster, failing_replicas=[failing])
+        await cluster.settle(12)
+        assert -(2**27) < int(FIRST_TO_STOP) < deletion_cost(cluster.the(PODS, "chat-abc")) < 0
 
 
 async def test_a_lone_replica_gets_no_cost() -> None:

@@ -167,7 +167,10 @@ async def test_nobody_yields_to_a_pod_that_fits_no_node_and_nothing_is_written_m
         assert not first.stops
 
 
-async def test_one_replica_of_several_stops_and_it_is_the_one_that_was_drained() -> None:
+@pytest.mark.parametrize("users_cost", [None, "-2000000000"])
+async def test_one_replica_of_several_stops_and_it_is_the_one_that_was_drained(
+    users_cost: str | None,
+) -> None:
     async with sharing({"one": 2, "two": 1}) as (cluster, shared):
         wide, other = (
             await shared.add("wide", max=3, minRunTime="0s"),
@@ -176,6 +179,9 @@ async def test_one_replica_of_several_stops_and_it_is_the_one_that_was_drained()
         wide.wanted_replicas = 3
         shared.ask(wide)
         await cluster.settle(15)
+        patch = {"metadata": {"annotations": {names.ANNOTATION_POD_DELETION_COST: users_cost}}}
+        for engine in wide.engines:
+            await cluster.user.patch_merge(PODS, NAMESPACE, engine.name, patch)
         answers = [shared.ask(wide, seconds) for seconds in (20, 80, 80)]
         await shared.answered(shared.ask(other, 100), *answers, within=150)
         assert [answer.outcome for answer in answers] == ["whole"] * 3

@@ -15,9 +15,13 @@ from pydantic import TypeAdapter, ValidationError
 
 from noctaya_operator.kube.objects import Object, annotations_of
 
-FIRST_TO_STOP: Final = "-2147483647"
-"""The deletion cost of a replica that yields, so that its ReplicaSet removes it and no other."""
-NEXT_TO_STOP: Final = "-2147483646"
+FIRST_TO_STOP: Final = "-10000002"
+"""The deletion cost of a replica that yields, so that its ReplicaSet removes it and no other.
+
+Karpenter takes a node for empty, and deletes it, if each Pod's cost plus four times its priority is -2**27 or
+less. So our costs stay far above that.
+"""
+NEXT_TO_STOP: Final = "-10000001"
 """The deletion cost of a replica that answers only with errors."""
 _PAUSED_AT: Final = "pausedAt"
 _LATEST: Final = 1e11

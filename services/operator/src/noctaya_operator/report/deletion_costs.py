@@ -23,6 +23,8 @@ from noctaya_operator.snapshot import FrontendSnapshot
 
 _ANSWERING: Final = range(2_000_000_000, 2_000_001_000)
 """The costs of replicas with long answers. A cost outside this unusual range counts as the user's own."""
+_FORMER: Final = ("-2147483647", "-2147483646")
+"""`FIRST_TO_STOP` and `NEXT_TO_STOP` up to release 0.8."""
 
 
 def deletion_costs(snapshot: FrontendSnapshot) -> dict[Key, dict[str, str | None]]:
@@ -36,9 +38,13 @@ def deletion_costs(snapshot: FrontendSnapshot) -> dict[Key, dict[str, str | None
             wanted[key_of(pod)] = FIRST_TO_STOP
         elif only_errors(pod, reports or ()):
             wanted[key_of(pod)] = NEXT_TO_STOP
-        elif reports is None and _written(pod) != FIRST_TO_STOP:
+        elif _written(pod) in {FIRST_TO_STOP, *_FORMER}:
+            wanted[key_of(pod)] = None
+        elif yielding and deletion_cost(pod) < int(FIRST_TO_STOP):
+            wanted[key_of(pod)] = None  # a user's cost would stop this Pod in place of the drained one
+        elif reports is None:
             continue  # a new operator has not heard the gateways yet
-        elif _written(pod) in {FIRST_TO_STOP, NEXT_TO_STOP}:
+        elif _written(pod) == NEXT_TO_STOP:
             wanted[key_of(pod)] = None
         elif is_ready(pod) and (_written(pod) is None or deletion_cost(pod) in _ANSWERING):
             working.append(pod)
