@@ -609,7 +609,8 @@ spec:
                     type: string
                   concurrency:
                     description: Requests that one replica gets at once; further requests wait in the
-                      gateway. If absent, a replica gets as many as its engine has room for.
+                      gateway. If absent, a replica gets as many as its engine has room for, and llama-server's
+                      spare slots get the requests that fit.
                     format: int32
                     maximum: 100000
                     minimum: 1

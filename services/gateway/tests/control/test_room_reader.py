@@ -13,6 +13,7 @@ import pytest
 from noctaya_api.process.supervisor import Supervisor
 from noctaya_gateway.backends.balancer import Address, Balancer
 from noctaya_gateway.backends.json_client import Unreadable
+from noctaya_gateway.line.shared_context import SharedContext
 from noctaya_gateway.services import room_reader
 from noctaya_gateway.services.catalogue import Catalogue, Entry
 from noctaya_gateway.services.model_list import ModelList
@@ -36,6 +37,7 @@ class Rig:
         self.looks = 0
         self.balancer = Balancer()
         self.balancer.set_addresses([A, B])
+        self.contexts: dict[Address, SharedContext] = {}
         self.reader = RoomReader(
             self, balancer=self.balancer, source=self._source, read=self._read, supervisor=Supervisor()
         )

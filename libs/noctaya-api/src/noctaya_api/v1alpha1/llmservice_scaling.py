@@ -183,7 +183,8 @@ class Scaling(KubeModel):
     concurrency: Annotated[Int32, Field(ge=1, le=100_000)] | None = Field(
         default=None,
         description="Requests that one replica gets at once; further requests wait in the gateway. If "
-        "absent, a replica gets as many as its engine has room for.",
+        "absent, a replica gets as many as its engine has room for, and llama-server's spare slots get "
+        "the requests that fit.",
     )
     activation_timeout: GoDuration = Field(
         default=GoDuration("5m"),

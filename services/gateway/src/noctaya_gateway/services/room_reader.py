@@ -18,6 +18,7 @@ from pydantic_core import from_json
 
 from noctaya_gateway.backends.balancer import Address, Balancer
 from noctaya_gateway.backends.json_client import Unreadable
+from noctaya_gateway.line.shared_context import SharedContext, read_context
 from noctaya_gateway.services.catalogue import Catalogue
 from noctaya_gateway.services.catalogue_reader import SHORTEST_INTERVAL
 from noctaya_gateway.services.model_list import ModelList
@@ -55,6 +56,8 @@ Read = Callable[[Address, str], Awaitable[bytes]]
 class Limits(Protocol):
     """The part of a service's room that the reader uses."""
 
+    contexts: dict[Address, SharedContext]
+
     def set_limit(self, address: Address, limit: int | None) -> None:
         """Use what was learned of a replica; None is no limit."""
 
@@ -69,11 +72,16 @@ class Source(NamedTuple):
     stated: int
 
 
+SPARE_SLOTS: Final = Source("llamacpp", stated=1)
+"""A llama-server that has one context, however many slots it reports."""
+
+
 def source_of(models: ModelList, stated: int) -> Source:
     """Name the source for what is known of the engine, and the room that its command line states."""
     catalogue = models.catalogue
-    if catalogue is None:
-        return Source(models.description.engine, stated)
+    described = Source(models.description.engine, stated)
+    if catalogue is None or described == SPARE_SLOTS:
+        return described
     if catalogue.ollama_version:
         return Source("ollama", _ollama_room(catalogue, stated))
     # vLLM's Rust front end has the same scheduler and metrics.
@@ -233,7 +241,7 @@ class RoomReader:
             replica.next_attempt = now + min(INTERVAL * 2 ** min(replica.failures, 8), LONGEST_PAUSE)
             replica.failures += 1
             replica.estimate = Estimate(stated=source.stated)
-            stated = source.stated if source.engine == "vllm" else 0
+            stated = source.stated if source.engine == "vllm" or source == SPARE_SLOTS else 0
             self._set_limit(address, stated or None)
 
     def _begin(self, address: Address, replica: _Replica, source: Source) -> None:
@@ -241,7 +249,11 @@ class RoomReader:
         replica.source = source
         replica.estimate = Estimate(stated=source.stated)
         replica.has_slots = False
-        if source.engine == "vllm":
+        self._room.contexts.pop(address, None)
+        if source == SPARE_SLOTS:
+            self._room.contexts[address] = SharedContext()
+            self._set_limit(address, source.stated)
+        elif source.engine == "vllm":
             self._set_limit(address, replica.estimate.limit)
         elif source.engine == "ollama":
             # No route shows the variable, so only the program that starts Ollama can tell it.
@@ -252,7 +264,11 @@ class RoomReader:
     async def _read_slots(self, address: Address, replica: _Replica, engine: str) -> None:
         if replica.failures < IDLE_ATTEMPTS or self._room.running_at(address) > 1:
             path, parse = _FIXED_SLOTS[engine]
-            self._set_limit(address, parse(await self._read(address, path)))
+            document = await self._read(address, path)
+            if replica.source == SPARE_SLOTS:
+                self._room.contexts[address] = read_context(document)
+            else:
+                self._set_limit(address, parse(document))
             replica.has_slots = True
 
     async def _read_load(self, address: Address, replica: _Replica) -> None:

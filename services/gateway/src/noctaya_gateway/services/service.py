@@ -468,8 +468,9 @@ class Service:
     def _measure_load(self) -> int:
         # A model that fails to start would fail on further replicas too, and each may rent a node.
         at_fallback = 0 if self.activation.failures and not self.ready else self.load.at_fallback
+        running = self.room.running - self.room.in_spare_slots
         return self.load.measure(
-            Requests(self.room.running, self.waiting, at_fallback, self.line.arrivals),
+            Requests(running, self.waiting, at_fallback, self.line.arrivals),
             room=self.room.of_one if self.ready else self.settings.concurrency or self.settings.engine_room,
             is_ready=self.ready,
             start_seconds=self.activation.typical_seconds,

@@ -83,7 +83,7 @@ def asking_for_usage(parts: Sequence[bytes], thorough: bool = True) -> list[byte
     if not (thorough or "include_usage" in options) or not _is_off(options, "include_usage"):
         return None
     options.pop("continuous_usage_stats", None)  # it had no effect without `include_usage`
-    return _appended(parts, b"stream_options", {**options, "include_usage": True})
+    return with_member(parts, b"stream_options", {**options, "include_usage": True})
 
 
 def asking_for_running_counts(parts: Sequence[bytes], engine: str) -> list[bytes] | None:
@@ -96,17 +96,18 @@ def asking_for_running_counts(parts: Sequence[bytes], engine: str) -> list[bytes
         # With any of these, some chunks have timings that the client must get.
         others = (request.timings_per_token, request.return_progress, request.stop)
         unset = all(bytes(value) in (b"null", b"false", b"[]") for value in others)
-        return _appended(parts, b"timings_per_token", True) if unset else None
+        return with_member(parts, b"timings_per_token", True) if unset else None
     if _is_off(options, "include_usage") or not _is_off(options, "continuous_usage_stats"):
         return None
-    return _appended(parts, b"stream_options", {**options, "continuous_usage_stats": True})
+    return with_member(parts, b"stream_options", {**options, "continuous_usage_stats": True})
 
 
 def _is_off(options: dict[str, Any], name: str) -> bool:
     return str(options.get(name)).lower() in _FALSE
 
 
-def _appended(parts: Sequence[bytes], name: bytes, value: object) -> list[bytes]:
+def with_member(parts: Sequence[bytes], name: bytes, value: object) -> list[bytes]:
+    """Append a member to the whole JSON object `parts`."""
     member = b',"%b":%b}' % (name, json.dumps(value).encode())
     *asking, last = parts
     while b"}" not in last:
