@@ -11,6 +11,7 @@ GIB = 1 << 30
 TEMPLATE = '{% if tools %}<tool_call>{"name": ..., "arguments": ...}</tool_call>{% endif %}'
 TOOLS = ["--enable-auto-tool-choice", "--tool-call-parser", "hermes"]
 """What vLLM needs for that template."""
+POLICY = ["--scheduling-policy", "priority"]
 NAMES = ["--served-model-name", "qwen3-8b", "Qwen/Qwen3-8B"]
 
 

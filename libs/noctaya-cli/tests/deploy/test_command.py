@@ -13,7 +13,7 @@ from noctaya_cli.models.errors import OptionError
 
 from . import samples
 from .conftest import TOKEN, Deploy
-from .samples import NAMES, TOOLS, Object
+from .samples import NAMES, POLICY, TOOLS, Object
 from .store import GATEWAYS, NODES, OWN_SERVICES, READY, RUNTIMES, SECRET, SERVICE, Store
 
 UNREACHABLE: Object = {}
@@ -49,7 +49,7 @@ def test_other_options_change_only_fields_that_nobody_edited(api: Store, deploy:
     spec = api.objects[SERVICE]["spec"]
     spec["scaling"]["max"], spec["resources"]["memory"] = 3, "40Gi"
     assert "updated LLMService qwen3-8b: spec.runtime.argsOverride" in deploy("--context-length=8192").stdout
-    assert spec["runtime"]["argsOverride"] == ["--max-model-len", "8192", *TOOLS, *NAMES]
+    assert spec["runtime"]["argsOverride"] == ["--max-model-len", "8192", *TOOLS, *POLICY, *NAMES]
     assert (spec["scaling"]["max"], spec["resources"]["memory"]) == (3, "40Gi")
 
     spec["runtime"]["argsOverride"].append("--enforce-eager")

@@ -5,7 +5,7 @@ import copy
 import pytest
 
 from .conftest import TOKEN, Deploy
-from .samples import NAMES, TOOLS, Object
+from .samples import NAMES, POLICY, TOOLS, Object
 from .store import GATEWAYS, OWN_SERVICES, RUNTIMES, SECRET, SECRETS, SERVICE, Store, merge
 
 
@@ -23,6 +23,7 @@ def test_an_update_outlasts_the_status_writes_of_a_download(api: Store, deploy: 
         "--max-model-len",
         "8192",
         *TOOLS,
+        *POLICY,
         *NAMES,
     ]
 
@@ -49,7 +50,7 @@ def test_an_edit_during_an_update_counts_like_an_earlier_one(
     assert stored["spec"]["runtime"]["argsOverride"] == [
         "--max-model-len",
         length,
-        *(TOOLS + NAMES if length != "99" else ()),
+        *(TOOLS + POLICY + NAMES if length != "99" else ()),
     ]
 
 

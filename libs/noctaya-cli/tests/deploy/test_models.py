@@ -38,7 +38,12 @@ def ram(listing: ModelListing, **options: Any) -> int:
 
 def test_a_chat_model_takes_tools() -> None:
     made = plan(checkpoint(), gpu_node())
-    assert made.service["spec"]["runtime"]["argsOverride"] == ["--max-model-len", "auto", *samples.TOOLS]
+    assert made.service["spec"]["runtime"]["argsOverride"] == [
+        "--max-model-len",
+        "auto",
+        *samples.TOOLS,
+        *samples.POLICY,
+    ]
     assert "with tools (hermes)" in "\n".join(made.summary)
 
 

@@ -16,7 +16,7 @@ from noctaya_cli.planner.spec import ModelSpec
 from typer.testing import Result
 
 from .conftest import TOKEN, Deploy
-from .samples import NAMES, QWEN3_GGUF, TOOLS, Object, gguf, gpu_node, node
+from .samples import NAMES, POLICY, QWEN3_GGUF, TOOLS, Object, gguf, gpu_node, node
 from .store import GATEWAYS, NODES, SECRET, SECRETS, SERVICE, Store
 from .test_standby import shared_node
 
@@ -89,7 +89,7 @@ def test_keep_alone_changes_nothing(api: Store, first: Deploy, deploy: Deploy, w
 def test_keep_adds_to_the_last_run_and_new_options_win(api: Store, first: Deploy, deploy: Deploy) -> None:
     first("--gateway=models", "--", "--seed", "1", "--max-model-len=4096", "--enforce-eager")
     words = ("--keep", "--context-length=8192", "--", "--seed=2", "-q")
-    expected = ["--max-model-len", "8192", *TOOLS, *NAMES, "--seed=2", "--enforce-eager", "-q"]
+    expected = ["--max-model-len", "8192", *TOOLS, *POLICY, *NAMES, "--seed=2", "--enforce-eager", "-q"]
     assert "- --enforce-eager" in deploy("--dry-run", *words).stdout
     assert api.writes == []
     assert SHARED_URL in deploy(*words).stdout

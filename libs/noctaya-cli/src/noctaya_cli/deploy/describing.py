@@ -61,4 +61,5 @@ def _as_deployed(planned: Object, live: Object) -> str:
         description = description.model_copy(update={"memory": 0, "device_memory": 0})
     if len(runtimes) > 1 or new - old - _QUEUE_FLAGS:  # the operator then reads the engine's flags
         description = description.model_copy(update={"capabilities": None, "flagged": (), "context": 0})
-    return description.text()
+    # Only the owner can have given so old a service a scheduling policy.
+    return description.model_copy(update={"ignores_client_priorities": False}).text()
