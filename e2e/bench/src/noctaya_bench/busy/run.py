@@ -1,4 +1,4 @@
-"""`noctaya run` with keys, in a home folder of its own."""
+"""`noctaya run` with one model and keys, in a home folder of its own."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class Run:
         self.child = Child("noctaya run", argv, log=home / "log", env={**env, **folders})
 
     def port(self) -> int:
-        return int(urlsplit(self._wait_for("address", 1)[0]["url"]).port)
+        return int(urlsplit(self._wait_for("service_started", 1)[0]["url"]).port)
 
     def engine_ports(self, replicas: int) -> list[int]:
         self._wait_for("replica_ready", replicas)
