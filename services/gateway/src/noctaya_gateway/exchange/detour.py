@@ -159,7 +159,7 @@ class Detour:
             asked.load.at_fallback += 1 if is_load else -1
             asked.demand.update()
 
-    def book(self, *, client_left: bool, waited: float) -> Tally | None:
+    def book(self, *, client_left: bool) -> Tally | None:
         """Count a request that has ended here as the fallback's. Return the tally for the model's permit."""
         original, attempt, fallback = self._exchange.transaction, self.transaction, self.service
         if self.upstream is None:
@@ -173,7 +173,7 @@ class Detour:
             original.context.stored.note_creator(response_path(found[1].decode("latin-1")), fallback)
         if self._permit is None:
             return fallback.limits.tally(NO_KEY if self._key is None else self._key.name)
-        self._permit.release(attempt.usage, waited)
+        self._permit.release(attempt.usage, original.waited, original.line_wait)
         return Tally()  # which is booked nowhere, as the fallback's permit has done that
 
     def leave(self) -> None:

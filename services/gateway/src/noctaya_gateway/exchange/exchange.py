@@ -415,7 +415,8 @@ class Exchange:
         if self._permit is not None:
             if not asked_model or (not self.request.wakes and is_show(self.request)):
                 tally = Tally()  # which is booked nowhere: to describe, pull or unload a model is no usage
-            self._permit.release(self.transaction.usage, self.transaction.whole_wait, tally)
+            transaction = self.transaction
+            self._permit.release(transaction.usage, transaction.waited, transaction.line_wait, tally)
 
     # What the client does meanwhile
 

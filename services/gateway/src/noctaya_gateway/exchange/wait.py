@@ -405,8 +405,7 @@ class Wait:
         transaction.waited, transaction.line_wait = self.waits()
         if transaction.line_wait >= 0:
             self._service.counts.waited_for_room(transaction.line_wait)
-        waited = transaction.whole_wait
-        tally = None if self._detour is None else self._detour.book(client_left=client_left, waited=waited)
+        tally = None if self._detour is None else self._detour.book(client_left=client_left)
         self._leave_fallback()
         self._place.leave()
         return tally

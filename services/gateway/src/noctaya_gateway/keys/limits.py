@@ -141,12 +141,18 @@ class Permit:
         self.limits_tokens = self._quota.token_bucket is not None
         """Whether its key had a limit of tokens a minute when it was let in."""
 
-    def release(self, usage: Usage | None = None, waited: float = -1.0, tally: Tally | None = None) -> None:
+    def release(
+        self,
+        usage: Usage | None = None,
+        waited: float = -1.0,
+        line_wait: float = -1.0,
+        tally: Tally | None = None,
+    ) -> None:
         """End the request; the arguments are those of `Tally.release`."""
         account, self._account = self._account, None
         if account is None:
             return
-        (tally or account.tally).release(usage, waited)
+        (tally or account.tally).release(usage, waited, line_wait)
         quota = self._quota
         account.in_flight -= 1
         quota.in_flight -= 1

@@ -35,8 +35,8 @@ class Tally:
     """The sums of ended requests. A service without keys has one, which is the permit of all its requests."""
 
     __slots__ = (
-        "estimated_input", "estimated_output", "input", "longest_unsaved_wait", "longest_wait", "output",
-        "requests", "wait_seconds", "waited", "without_usage",
+        "busy_wait_seconds", "busy_waited", "estimated_input", "estimated_output", "input",
+        "longest_unsaved_wait", "longest_wait", "output", "requests", "wait_seconds", "waited", "without_usage",
     )  # fmt: skip
 
     lines: tuple[bytes, ...] = ()
@@ -45,20 +45,27 @@ class Tally:
     """See Permit."""
 
     def __init__(self) -> None:
-        self.requests = self.input = self.output = self.without_usage = self.waited = 0
+        self.requests = self.input = self.output = self.without_usage = self.waited = self.busy_waited = 0
         self.estimated_input = self.estimated_output = 0
-        self.wait_seconds = self.longest_wait = self.longest_unsaved_wait = 0.0
+        self.wait_seconds = self.busy_wait_seconds = self.longest_wait = self.longest_unsaved_wait = 0.0
 
-    def release(self, usage: Usage | None = None, waited: float = -1.0, tally: Tally | None = None) -> None:
+    def release(
+        self,
+        usage: Usage | None = None,
+        waited: float = -1.0,
+        line_wait: float = -1.0,
+        tally: Tally | None = None,
+    ) -> None:
         """Count a request that has ended.
 
         Args:
             usage: None where none is expected: an error, or a path without tokens.
-            waited: its seconds in line; negative if it was not held.
+            waited: the seconds that it waited for a start; negative without such a wait.
+            line_wait: the same for room at a busy model.
             tally: counts the request instead, because a fallback has answered.
         """
         if tally is not None:
-            tally.release(usage, waited)
+            tally.release(usage, waited, line_wait)
             return
         self.requests += 1
         if usage is not None:
@@ -68,6 +75,11 @@ class Tally:
                 self.without_usage += 1
                 self.estimated_input += usage.estimated_input
                 self.estimated_output += usage.estimated_output
+        if line_wait >= 0.0:
+            self.busy_wait_seconds += line_wait
+            if waited < 0.0:
+                self.busy_waited += 1
+            waited = max(waited, 0.0) + line_wait
         if waited >= 0.0:
             self.waited += 1
             self.wait_seconds += waited
