@@ -29,7 +29,7 @@ async def chat_beside_batch(url: httpx.URL, batch_key: str, chat_key: str, size:
 
 
 @pytest.mark.parametrize("size", [40, pytest.param(600, marks=pytest.mark.release)])
-def test_a_chat_waits_only_for_the_running_answer_and_two_choices_fit(
+def test_a_chat_waits_only_for_the_running_answers_and_two_choices_fit(
     noctaya: Path, tmp_path: Path, size: int
 ) -> None:
     variables = os.environ | environment_of(tmp_path, "llama-server")
@@ -42,8 +42,8 @@ def test_a_chat_waits_only_for_the_running_answer_and_two_choices_fit(
     batch_key, chat_key = command("keys", "add", "batch"), command("keys", "add", "chat")
     with serving(noctaya, tmp_path, "llama-server") as client:
         overtaking = asyncio.run(chat_beside_batch(client.base_url, batch_key, chat_key, size))
-        # The running answer, and one that may end while the chat is still on its way to the gateway.
-        assert overtaking <= 2
+        # The answers in four slots, and as many that may end while the chat is on its way to the gateway.
+        assert overtaking <= 8
         client.headers["authorization"] = f"Bearer {chat_key}"
         body = {"model": "chat", "messages": QUESTION, "max_tokens": 2, "n": 2}
         answer = client.post("/chat/completions", json=body)

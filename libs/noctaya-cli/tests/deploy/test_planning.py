@@ -119,7 +119,7 @@ def test_the_manifests_for_each_engine_pass_validation(
     report = validate([file])
     assert report.problems == ()
     assert not [line for line in report.summary if "warning" in line or "note:" in line]
-    assert "8192" in args(made)
+    assert str(4 * 8192 if family is Family.LLAMACPP else 8192) in args(made)
 
 
 def test_a_runtime_that_fits_is_used_and_the_smallest_ample_card_wins() -> None:
@@ -241,9 +241,9 @@ def test_gguf_runs_on_cpus_without_an_accelerator_and_with_cuda_on_one() -> None
     assert (
         args(made)
         == "--model {{ .Model.Path }}/model-Q4_K_M.gguf --ctx-size 32768 --parallel 4 --kv-unified "
-        "--slot-prompt-similarity 0.000001 --cache-ram 512"
+        "--slot-prompt-similarity 0.000001 --cache-ram 4608"
     )
-    assert made.service["spec"]["resources"] == {"accelerators": 0, "cpu": "4", "memory": "10752Mi"}
+    assert made.service["spec"]["resources"] == {"accelerators": 0, "cpu": "4", "memory": "14848Mi"}
     assert "--ctx-size 31744" in args(plan(gguf(), node(ram="12Gi")))
     assert "a machine with 8 GiB" in refusal(gguf(), node(ram="4Gi"))
     assert (

@@ -8,6 +8,7 @@ from noctaya_cli.models.errors import OptionError
 
 from .conftest import Host
 from .test_settings import CHAT, EMBEDDER, cards, checkpoint, gguf, line
+from .test_together import RAM
 
 WINDOWS = gguf("gemma3", "{{ messages }}", context_length=8192, **{"attention.sliding_window": 512})
 REMOTE = "hosted: {url: 'http://127.0.0.1:1/v1'}"
@@ -28,19 +29,20 @@ def models_file(host: Host, fields: str, weights: bytes = CHAT) -> str:
 @pytest.mark.parametrize(
     ("weights", "fields", "flags", "concurrency"),
     [
-        (CHAT, "", "--ctx-size 4096 --parallel 4 --kv-unified", "1"),
+        (CHAT, "", "--ctx-size 16384 --parallel 4 --cache-ram", None),
+        (CHAT, "memory: 750Mi", "--ctx-size 4096 --parallel 4 --kv-unified", "1"),
         (CHAT, "concurrency: 1", "--ctx-size 4096 --parallel 4 --kv-unified", "1"),
         (CHAT, "concurrency: 3", "--ctx-size 12288", "3"),
         (CHAT, "args: -np 2", "--ctx-size 8192", None),
         (CHAT, "args: -np 2, concurrency: 3", "--ctx-size 8192", "3"),
         (CHAT, "args: --no-kv-unified", "--parallel 1", None),
-        (WINDOWS, "", "--parallel 1", None),
+        (WINDOWS, "", "--ctx-size 16384 --ctx-checkpoints 8 --parallel 4", None),
         (EMBEDDER, "", "--embeddings", None),
     ],
     ids=lambda value: "" if isinstance(value, bytes) else None,
 )
 def test_llama_server(host: Host, weights: bytes, fields: str, flags: str, concurrency: str | None) -> None:
-    plan = host.plans(models_file(host, f"context: 4096, {fields}", weights))[0]
+    plan = host.plans(models_file(host, f"context: 4096, {fields}", weights), env=RAM)[0]
     assert flags in line(plan)
     assert limits(plan) == (concurrency, "1" if "--kv-unified" in flags else None)
 

@@ -135,7 +135,8 @@ def test_fields_reach_one_model_and_options_fill_the_gaps(host: Host) -> None:
 def test_each_engine_gets_the_context(host: Host, engine: str, source: str, flag: str) -> None:
     cards(host, 24_564)
     run = Followed(host, f"models: {{a: {{source: {source}, engine: {engine}, context: 5k}}}}")
-    assert f"{flag} 5120" in line(run["a"])
+    slots = 4 if engine == "llamacpp" else 1
+    assert f"{flag} {slots * 5120}" in line(run["a"])
 
 
 def test_memory_bounds_an_engine_and_standby_is_for_one_model(host: Host) -> None:

@@ -141,7 +141,7 @@ def test_the_context_suits_an_agent_unless_the_user_or_the_memory_says_otherwise
     host.write("a.gguf", CHAT)
     host.install("llama-server", "ollama", "vllm")
     roomy = {"NOCTAYA_HOST_MEMORY": "16Gi"}
-    assert "--ctx-size 32768" in line(host.plans("a.gguf", env=roomy)[0])
+    assert f"--ctx-size {4 * 32_768} --parallel 4" in line(host.plans("a.gguf", env=roomy)[0])
     assert "PARAMETER num_ctx 32768" in host.command("a.gguf", engine="ollama", env=roomy)
     assert "--ctx-size" not in host.command("a.gguf", env={"LLAMA_ARG_CTX_SIZE": "512"})
     cards(host, 24_564)
@@ -248,7 +248,7 @@ def test_the_version_of_a_python_engine_is_read_from_its_package(host: Host) -> 
 
 def test_an_old_llama_server_gets_no_flag_that_it_lacks(host: Host) -> None:
     host.write("a.gguf", CHAT)
-    cards(host, 24_564)
+    cards(host, 4096)
     for build, has_flag in ((9222, True), (5000, False)):
         host.install("llama-server", script=f"echo 'version: {build} (1a2b3c4)' >&2")
         assert ("--fit-ctx" in host.command("a.gguf")) == has_flag

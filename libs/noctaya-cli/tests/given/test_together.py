@@ -64,7 +64,8 @@ def test_a_chat_model_and_an_embedder_fit_together(host: Host, engine: str, mebi
     assert "--fit-ctx" not in line(chat)
     assert "--cache-ram" in line(chat) or "LLAMA_ARG_CACHE_RAM" in str(chat.container)
     # Only a device's own memory is used up.
-    assert f" {131_072 if mebibytes else 32_768}" in line(chat)
+    slots = 4 if engine == "llamacpp" else 1
+    assert f" {slots * (131_072 if mebibytes else 32_768)}" in line(chat)
     assert "chat and embed fit together, in about" in summary(host, "chat.gguf", "embed.gguf", engine=engine)
 
 

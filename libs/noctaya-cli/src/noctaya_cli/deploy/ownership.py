@@ -19,6 +19,7 @@ from noctaya_cli.planner.engines import ENV_LABEL, SELECTOR_LABEL
 from noctaya_cli.planner.manifests import cache_strategy
 from noctaya_cli.planner.spec import ModelSpec, duration_text, short_digest
 from noctaya_cli.planner.target import engine_args_of, value_at
+from noctaya_cli.text.notes import SHORTAGE_ANNOTATION
 from noctaya_cli.views.objects import Object
 from noctaya_cli.views.origin import DEPLOYED
 
@@ -233,6 +234,8 @@ def service_patch(spec: ModelSpec, live: Object, record: Record, wanted: Object)
     if resources.get("fraction") == {"memory": None}:
         resources["fraction"] = None
     annotations: Object = _record(spec, _nested(after), embeds=record.embeds).annotations()
+    if SHORTAGE_ANNOTATION in annotations_of(live):
+        annotations[SHORTAGE_ANNOTATION] = None
     annotations |= annotations_of(wanted)
     if PRELOADED in annotations_of(live) and "runtime" in patch.get("spec", {}):
         annotations[PRELOADED] = None

@@ -39,6 +39,7 @@ from noctaya_cli.local.runs import Needs, RunningService
 from noctaya_cli.local.timeline import Activation, Mark
 from noctaya_cli.local.trouble import Failure, Trouble
 from noctaya_cli.models.size import Size
+from noctaya_cli.text.notes import shortage_annotation
 from noctaya_cli.views.demand import GatewayNumbers, Line
 from noctaya_cli.views.remedies import REPLICA_FAILED
 from noctaya_cli.views.service_view import Happening
@@ -210,6 +211,7 @@ def object_of(status: ServiceStatus) -> dict[str, Any]:
         ),
     }
     annotations = {names.ANNOTATION_KEEP: plan.keep.text} if plan.keep is not None else {}
+    annotations |= shortage_annotation(plan.notes)
     fields = {
         "phase": status.phase,
         "resolvedRuntime": plan.runtime,

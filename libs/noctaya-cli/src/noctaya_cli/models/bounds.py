@@ -42,8 +42,6 @@ _HOST_PART: Final = 4
 """Caches get one part in so many of the spare RAM, which other programs need too."""
 _FURTHER_CONTEXTS: Final = 3
 """The most that a cache in the host's memory grows by."""
-_MOST_PROMPTS: Final = 7 * GIB
-"""With what the estimate includes, this is about llama.cpp's default."""
 MOST_HELPERS: Final = 8
 """A model that takes turns leaves room for at most so many embedders and rerankers, the smallest."""
 
@@ -77,14 +75,13 @@ def longest_context(fit: Fit, *, least: int, most: int, holds: Callable[[int], b
     return lengths[count - 1] if count else 0
 
 
-def bounded(fit: Fit, tokens: int, *, more_cache: int = 0, more_host: int = 0, largest: int = 0) -> Fit:
+def bounded(fit: Fit, tokens: int, *, more_cache: int = 0, largest: int = 0) -> Fit:
     """A lone model's fit with a fixed context, and a cache for that.
 
     Args:
         fit: of the model alone.
         tokens: the context.
         more_cache: for further contexts, on each device.
-        more_host: for the caches of earlier prompts.
         largest: the memory of the largest device that it may get.
     """
     layout, use = fit.layout, fit.layout.use
@@ -111,7 +108,7 @@ def bounded(fit: Fit, tokens: int, *, more_cache: int = 0, more_host: int = 0, l
         margin=_LEAST_MARGIN if layout.devices and use.takes_placement else 0,
         spilled=estimate.spilled,
         max_sequences=max_sequences(layout, estimate, 0),
-        spare_host_memory=more_host * use.keeps_prompts,
+        spare_host_memory=0,
     )
     source = _source(fit, tokens) if choice.context else ContextSource.ENGINE
     result = replace(
@@ -370,14 +367,13 @@ def _spilled(member: Member, helpers: Sequence[Demand]) -> Sized:
 
 
 def _grown(member: Member, capacity: Capacity, tokens: int, more: int, more_host: int) -> Sized:
-    """A model with `more` on each device for a longer context and more cache, and `more_host` in RAM."""
+    """A model with `more` on each device for a longer context and more cache, or `more_host` in RAM."""
     fit, layout = member.fit, member.fit.layout
     further = _FURTHER_CONTEXTS * layout.cache(tokens)
-    prompts = min(more_host, further, _MOST_PROMPTS)
     if not layout.devices or layout.shares_host_memory:
         # The host's memory has other uses, so a model takes no more of it than it would alone.
         more = min(more if layout.devices and member.cards else more_host, more_host, further)
-        return _sized(member, capacity, tokens, int(0.9 * more), prompts)
+        return _sized(member, capacity, tokens, int(0.9 * more))
 
     def device_size(context: int) -> int:
         return _bytes(_demand(_sized(member, capacity, context)))
@@ -388,14 +384,14 @@ def _grown(member: Member, capacity: Capacity, tokens: int, more: int, more_host
     )
     # A tenth stays, as SGLang's size grows faster than its cache.
     rest = int(0.9 * (budget - device_size(longer)))
-    return _sized(member, capacity, longer, rest, prompts)
+    return _sized(member, capacity, longer, rest)
 
 
-def _sized(member: Member, capacity: Capacity, tokens: int, more: int = 0, more_host: int = 0) -> Sized:
+def _sized(member: Member, capacity: Capacity, tokens: int, more: int = 0) -> Sized:
     if member.fit.estimate.spilled:
         return Sized(fit=member.fit, size=None, cards=member.cards)
     largest = max((capacity.devices[card].total for card in member.cards), default=0)
-    fit = bounded(member.fit, tokens, more_cache=more, more_host=more_host, largest=largest)
+    fit = bounded(member.fit, tokens, more_cache=more, largest=largest)
     size = size_of(fit)
     return Sized(fit=fit, size=replace(size, host=max(size.host, member.asleep)), cards=member.cards)
 

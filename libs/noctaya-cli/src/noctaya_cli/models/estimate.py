@@ -186,6 +186,12 @@ class Layout:
         own = self.settings.contexts * int(kv_cache) + self.use.slots * self.sequence_state
         return own + (self._draft.cache(tokens) if self._draft else 0)
 
+    def conversation(self, tokens: int) -> int:
+        """Compute what one sequence of this length takes in a prompt cache, with its checkpoints."""
+        use = replace(self.use, slots=1, checkpoints=CHECKPOINTS)
+        one = replace(self, use=use, settings=replace(self.settings, contexts=1))
+        return one.cache(tokens) + one._checkpoints()
+
     @property
     def token_size(self) -> int:
         """One token in all layers, on all devices together."""
@@ -301,6 +307,6 @@ class Layout:
         if not self.use.uses_ggml:
             return 0
         windows = (each for each in self.model.layers if each.kind is CacheKind.WINDOW)
-        return CHECKPOINTS * (
+        return self.use.checkpoints * (
             self.sequence_state + int(sum(each.window * self._cell_size(each) for each in windows))
         )

@@ -7,6 +7,7 @@ from enum import Enum, auto
 from typing import Final
 
 from noctaya_api._shared.engine.description import Build, CacheKind, Choice, Device, Model
+from noctaya_api._shared.engine.memory import DEFAULT_PROMPT_CACHE
 from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api.engine.families import FAMILIES, EngineTraits
 from noctaya_api.v1alpha1.inference_runtime import Family
@@ -242,7 +243,7 @@ def _fit(layout: Layout, traits: EngineTraits, constraints: Constraints) -> Fit:
         cache_tokens=_cache_tokens(layout, estimate, tokens) if constraints.share else 0,
         spilled=estimate.spilled,
         max_sequences=max_sequences(layout, estimate, cap),
-        spare_host_memory=_spare(layout, estimate, constraints),
+        spare_host_memory=min(_spare(layout, estimate, constraints), DEFAULT_PROMPT_CACHE - use.prompt_cache),
         build=constraints.build,
     )
     return Fit(
@@ -289,9 +290,14 @@ def has_no_cache(model: Model) -> bool:
 
 
 def _spare(layout: Layout, estimate: Estimate, constraints: Constraints) -> int:
-    """Half of the RAM that the model leaves; none in a Pod, whose limit is the estimate."""
+    """Return the spare RAM of this machine. A Pod has only what it requests."""
+    return spare_ram(layout, estimate) if constraints.is_installed else 0
+
+
+def spare_ram(layout: Layout, estimate: Estimate) -> int:
+    """Return half of the RAM that a lone model leaves."""
     used = estimate.host.total + estimate.main.total * layout.shares_host_memory
-    return max(0, int(layout.host_memory * HOST_SHARE) - used) // 2 if constraints.is_installed else 0
+    return max(0, int(layout.host_memory * HOST_SHARE) - used) // 2
 
 
 def _cpu_cache(layout: Layout, tokens: int, constraints: Constraints) -> int:

@@ -13,6 +13,8 @@ def fit_rows(fit: Fit) -> dict[str, str]:
     # A model in RAM is counted with its prompt cache, so its sum must have that too.
     is_in_ram = all(each.vendor is Vendor.CPU for each in fit.layout.devices)
     rows = {"needs": _needs(fit, prompts * is_in_ram), "context": _context(fit)}
+    if fit.choice.slots:
+        rows["slots"] = f"{fit.choice.slots} requests at once, each with a whole context"
     if prompts and not is_in_ram:
         rows["prompt cache"] = f"up to {size_text(fit.layout.use.prompt_cache + prompts)} of RAM"
     return rows

@@ -37,6 +37,7 @@ from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.standby import resident_memory
 from noctaya_cli.planner.target import START_SECONDS, Object, StoredModel, Target, engine_args_of, value_at
 from noctaya_cli.text.amounts import MAX_CONCURRENCY
+from noctaya_cli.text.notes import SHORTAGE_ANNOTATION, shortage_annotation
 from noctaya_cli.text.sizes import GIB, MIB
 
 DRAIN: Final = "5m"
@@ -133,7 +134,10 @@ def service_manifest(
         description = description.model_copy(update={"sleep_after": stays})
     metadata = {
         "labels": dict(target.labels),
-        "annotations": {names.ANNOTATION_DESCRIPTION: description.text()},
+        "annotations": {
+            names.ANNOTATION_DESCRIPTION: description.text(),
+            **shortage_annotation(placement.notes),
+        },
     }
     return object_manifest("LLMService", spec.name, spec.namespace, fields, **metadata)
 
@@ -157,7 +161,15 @@ def with_former_engine(manifest: Object, placement: Placement, stored: StoredMod
     description = _description(stored.service) or ModelDescription(engine=placement.family)
     planned = _description(manifest) or description
     text = description.model_copy(update={"sleep_after": planned.sleep_after}).text()
-    metadata = manifest["metadata"] | {"annotations": {names.ANNOTATION_DESCRIPTION: text}}
+    annotations = {names.ANNOTATION_DESCRIPTION: text}
+    if shortage := value_at(stored.service, "metadata.annotations", Object()).get(SHORTAGE_ANNOTATION):
+        annotations[SHORTAGE_ANNOTATION] = shortage
+    metadata = manifest["metadata"] | {"annotations": annotations}
+    # The former slots may share a context, although the planned slots don't.
+    if placement.fit.choice.slots:
+        fields["scaling"] = fields["scaling"] | _given(
+            concurrency=value_at(stored.written, "spec.scaling.concurrency", 0)
+        )
     return manifest | {"metadata": metadata, "spec": fields}
 
 
@@ -439,25 +451,29 @@ def _cpu(placement: Placement) -> str:
 def _memory(placement: Placement) -> str:
     node, device, count = placement.pool.memory, placement.accelerator, placement.count
     fit, stated = placement.fit, placement.spec.memory
+    prompts = fit.choice.spare_host_memory
     # A Pod that asks for all of a node's memory would never be scheduled.
     most = node * _LARGEST_POD if node else math.inf
     if device is None and stated:
         return _mebibytes(stated)
     if device is None:
-        steps = math.ceil(min(fit.estimate.host.total, most) / (256 * MIB))
+        steps = math.ceil(min(fit.estimate.host.total + prompts, most) / (256 * MIB))
         return canonical_quantity(f"{steps * 256}Mi")
     # Weights pass through the page cache on their way to the device; with less room they only load slower.
     wanted = 4 * GIB + 4 * GIB * count + min(fit.layout.weights, 16 * GIB * count)
     # The node's other accelerators need their share of its RAM too.
     least, share = 12 * GIB * count, node * HOST_SHARE * count / device.pods
     limit = min(max(share, least), node * HOST_SHARE) if node else least
-    held = min(_held_on_host(placement), most)
+    held = held_on_host(placement)
+    if prompts:
+        held = max(held, fit.estimate.host.total + GIB) + prompts
+    held = int(min(held, most))
     return (
         f"{max(1, int(min(wanted, limit) // GIB), math.ceil(held / GIB), placement.standby_memory // GIB)}Gi"
     )
 
 
-def _held_on_host(placement: Placement) -> int:
+def held_on_host(placement: Placement) -> int:
     """Bytes of RAM for a model on accelerators that keeps a part there; 0 for any other."""
     fit, device = placement.fit, placement.accelerator
     layout, estimate = fit.layout, fit.estimate

@@ -18,7 +18,7 @@ from noctaya_cli.planner.manifests import cache_strategy, load_minutes
 from noctaya_cli.planner.placement import Placement
 from noctaya_cli.planner.rented import any_card_notes, blocked_notes, rented_notes, storage_notes
 from noctaya_cli.planner.target import Object, Target
-from noctaya_cli.text.notes import Level, Note, note, warning
+from noctaya_cli.text.notes import SHORTAGE, Level, Note, note, warning
 from noctaya_cli.text.sizes import size_text
 
 NO_STANDBY: Final = "no-standby"
@@ -94,7 +94,7 @@ def cluster_notes(
 
 def with_former_fit(notes: Iterator[Note], placement: Placement) -> Iterator[Note]:
     """Leave out the notes on a fit that is not applied, since the engine keeps its arguments."""
-    unused = {"fit", "prompt cache", *fit_rows(placement.fit)}
+    unused = {"fit", "prompt cache", SHORTAGE, *fit_rows(placement.fit)}
     yield from (each for each in notes if each.code not in unused)
     yield Note(Level.CHOICE, "context", "as before, since the engine keeps its arguments")
 

@@ -66,6 +66,8 @@ class Placement:
     """Its part of the devices and of the host's memory; None for whole devices."""
     cards: frozenset[str] = frozenset()
     """The ids of the machine's cards that are planned for it; empty for any like those of the fit."""
+    lean: "Placement | None" = None
+    """The same before it got its part of the spare memory; None if it has got none."""
 
     @property
     def family(self) -> Family:

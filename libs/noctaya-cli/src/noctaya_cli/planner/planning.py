@@ -31,6 +31,7 @@ from noctaya_cli.planner.notes import (
 from noctaya_cli.planner.placement import Placement, beside_sleepers
 from noctaya_cli.planner.replicas import NO_ROOM, cluster_minimum_warnings, machine_warnings, replica_notes
 from noctaya_cli.planner.sizing import as_stored, size_models, stand_in, with_stated_size
+from noctaya_cli.planner.spare import with_spare_memory
 from noctaya_cli.planner.spec import ModelSpec, engine_settings, short_digest
 from noctaya_cli.planner.standby import NoStandby
 from noctaya_cli.planner.target import Object, StoredModel, Target, engine_args_of, value_at
@@ -218,8 +219,10 @@ def _size_and_write(
         if stored and (name in current or _may_keep_size(each, stored)):
             before[name] = as_stored(each, stored.service)
         elif (model := previous.models.get(name)) and model.alone is each:
-            before[name] = model.sized
+            before[name] = model.sized.lean or model.sized
     sized, notes = size_models(alone, before, target, edited=alone.keys() - current.keys())
+    former = {name: model.sized for name, model in previous.models.items()}
+    sized = with_spare_memory(sized, former, specs, target)
     if len(specs) > 1 and not target.is_machine:
         notes[:0] = unshared_notes({name: each for name, each in alone.items() if name not in current})
     may_sleep = target.other_services + sum(bool(memory_flag(each.family)) for each in alone.values())

@@ -214,7 +214,7 @@ class _Group:
             - sum(hosts.values())
             - sum(each.size.host for each in fixed if each.size)
         )
-        # Half of the spare RAM is left to caches of prompts, and to models that are added later.
+        # Half of the spare RAM is left to models that are added later.
         slack = min(most, max(0, spare) // (2 * len(members)) // MIB * MIB)
         return {
             name: replace(each, asleep=max(hosts[name] + slack, each.asleep))

@@ -161,6 +161,8 @@ class Target:
     """The variables that its engines inherit."""
     capacity: Capacity | None = None
     """The memory that models share by their sizes; None if they take whole accelerators."""
+    busy_memory: int = 0
+    """Bytes of RAM that other programs used when the run began, beyond what `capacity` leaves them."""
     accelerators: int = 0
     """How many whole accelerators the user has stated; 0 for those that were found."""
     may_grow: bool = False

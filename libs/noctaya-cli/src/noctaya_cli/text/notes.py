@@ -1,7 +1,15 @@
 """What a plan tells the user, as data, so that no caller has to look into a sentence."""
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import StrEnum
+from typing import Final
+
+from noctaya_api.names import GROUP
+
+SHORTAGE: Final = "shortage"
+"""The code of the note that memory left a model with one context or a small prompt cache."""
+SHORTAGE_ANNOTATION: Final = f"{GROUP}/memory-shortage"
 
 
 class Level(StrEnum):
@@ -30,6 +38,12 @@ class Note:
 def note(code: str, text: str) -> Note:
     """Make a plain note."""
     return Note(Level.NOTE, code, text)
+
+
+def shortage_annotation(notes: Iterable[Note]) -> dict[str, str]:
+    """Make the annotation from which `explain` repeats a plan's note on a shortage, if it has that note."""
+    text = next((each.text for each in notes if each.code == SHORTAGE), "")
+    return {SHORTAGE_ANNOTATION: text} if text else {}
 
 
 def warning(code: str, text: str) -> Note:

@@ -14,6 +14,7 @@ from noctaya_api.turns import Obstacle
 from noctaya_api.v1alpha1.llmservice_status import ActivationRecord, PrewarmState, StandbyState
 
 from noctaya_cli.models.size import Size
+from noctaya_cli.text.notes import SHORTAGE_ANNOTATION
 from noctaya_cli.text.sizes import size_text
 from noctaya_cli.text.status_text import schedule_lines, standby_text, turn_text
 from noctaya_cli.text.terminal import folded
@@ -138,6 +139,7 @@ def facts_of(found: Explanation) -> dict[str, str]:
         "Busy": _busy_line(service),
         "Replicas": limit.message if (limit := found.limit) else "",
         "Memory": _memory_line(service),
+        "Limits": str(field(service.stored, "metadata", "annotations").get(SHORTAGE_ANNOTATION, "")),
         "Standby": service.standby_period and standby_line(service),
         "Kept": service.kept(now),
         "Schedule": "; ".join(schedule_lines(service.schedule)),

@@ -84,12 +84,14 @@ class MachineReader:
         installed = installed_families(self.environment["PATH"])
         builds = {family: self._builds.get(family, Build()) for family in installed}
         has_neighbours = options.models_file is not None or len(specs) + len(written.services) > 1
+        steady = self.capacity and _steady(self.capacity, hardware)
         return Target(
             is_machine=True,
             pools=(pool,),
             engines=tuple(installed_engine(*each, pool, self.environment) for each in builds.items()),
             environment=self.environment,
-            capacity=self.capacity and _steady(self.capacity, hardware),
+            capacity=steady,
+            busy_memory=steady.host.usable - self.capacity.host.usable if steady and self.capacity else 0,
             accelerators=options.accelerators or 0,
             may_grow=options.models_file is not None,
             shares_cards=(options.accelerators or 0) > hardware.count and has_neighbours,

@@ -1,0 +1,21 @@
+"""What spare memory gives llama-server on a cluster, and what is said if there is none."""
+
+import pytest
+from noctaya_cli.text.notes import SHORTAGE_ANNOTATION
+
+from .samples import gguf, gpu_node, node
+from .test_planning import A100, args, plan
+
+
+@pytest.mark.parametrize(("ram", "is_short"), [("64Gi", False), ("14Gi", True)])
+def test_the_cache_holds_a_context_if_the_node_has_that(ram: str, is_short: bool) -> None:
+    made = plan(gguf(), node(ram=ram))
+    assert "--ctx-size 32768" in args(made)
+    assert ("--cache-ram 4608" in args(made)) != is_short
+    assert (made.service["metadata"]["annotations"].get(SHORTAGE_ANNOTATION) in made.notes) == is_short
+
+
+def test_a_large_card_has_a_context_for_each_slot() -> None:
+    made = plan(gguf(), gpu_node(*A100))
+    assert args(made).endswith("--ctx-size 163840 --parallel 4 --cache-ram 5760")
+    assert "concurrency" not in made.service["spec"]["scaling"]
