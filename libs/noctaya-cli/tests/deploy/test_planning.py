@@ -77,7 +77,8 @@ def refusal(listing: ModelListing, *objects: Object, **options: Any) -> str:
 def args(made: Made) -> str:
     """The service's arguments, without those for tool calls."""
     words = made.service["spec"]["runtime"].get("argsOverride", ())
-    return re.sub("(--enable-auto-tool-choice )?--tool-call-parser [a-z0-9]+ ?", "", " ".join(words)).strip()
+    usual = "(--enable-auto-tool-choice|--tool-call-parser [a-z0-9]+|--scheduling-policy priority) ?"
+    return re.sub(usual, "", " ".join(words)).strip()
 
 
 def runtime_name(made: Made) -> str:
