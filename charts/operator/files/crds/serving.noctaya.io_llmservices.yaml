@@ -1779,6 +1779,15 @@ spec:
                                   format: int64
                                   minimum: 0
                                   type: integer
+                                busyWaitSeconds:
+                                  description: The part of `waitSeconds` at a busy model.
+                                  minimum: 0
+                                  type: number
+                                busyWaited:
+                                  description: The part of `waited` that needed no start.
+                                  format: int64
+                                  minimum: 0
+                                  type: integer
                                 estimatedInputTokens:
                                   description: Estimated input tokens that the engine did not report.
                                   format: int64
@@ -1813,7 +1822,7 @@ spec:
                                   minimum: 0
                                   type: number
                                 waited:
-                                  description: Requests held for a replica.
+                                  description: Requests that waited for a start or at a busy model.
                                   format: int64
                                   minimum: 0
                                   type: integer
@@ -1837,6 +1846,15 @@ spec:
                         properties:
                           answersWithoutUsage:
                             description: Answers without final numbers.
+                            format: int64
+                            minimum: 0
+                            type: integer
+                          busyWaitSeconds:
+                            description: The part of `waitSeconds` at a busy model.
+                            minimum: 0
+                            type: number
+                          busyWaited:
+                            description: The part of `waited` that needed no start.
                             format: int64
                             minimum: 0
                             type: integer
@@ -1874,7 +1892,7 @@ spec:
                             minimum: 0
                             type: number
                           waited:
-                            description: Requests held for a replica.
+                            description: Requests that waited for a start or at a busy model.
                             format: int64
                             minimum: 0
                             type: integer

@@ -192,6 +192,16 @@ def test_answers_without_usage_mark_the_tokens(api: FakeApi, usage: Command) -> 
     assert "2 answers of chat came without usage" in text
 
 
+def test_waits_for_a_start_stand_apart_from_those_at_a_busy_model(api: FakeApi, usage: Command) -> None:
+    assert "FOR A START" not in usage().stdout
+    busy = used(1, waited=3, waitSeconds=9.5, busyWaited=1, busyWaitSeconds=2.5)
+    for number in (1, 2):
+        api.texts[path(objects.shared_pod(number=number))] = page({"models/code": {"eve": busy}})
+    assert "FOR A START WHILE BUSY code 4 (14.0s) 2 (5.0s)" in " ".join(usage("code").stdout.split())
+    header, row, *_ = csv.reader(io.StringIO(usage("code", "-o", "csv").stdout))
+    assert (header[-2:], row[-2:]) == (["requests_busy_waited", "busy_wait_seconds"], ["2", "5"])
+
+
 def test_estimates_stand_apart_from_reported_tokens(api: FakeApi, usage: Command) -> None:
     assert "ESTIMATED" not in usage().stdout
     left = used(1, answersWithoutUsage=1, estimatedInputTokens=30, estimatedOutputTokens=450)

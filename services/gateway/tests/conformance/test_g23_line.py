@@ -62,7 +62,8 @@ async def test_g23_another_client_is_next_and_each_keeps_its_order(two: Pair, mo
     assert [finish(await engine.call(number)) for number in (1, 2, 3, 4)] == [1, "hi", 2, 3]
     replies = [await client.reply() for client in clients]
     assert {(reply.status, reply.head.one("x-noctaya-cold-start")) for reply in replies} == {(200, None)}
-    assert ((await two.usage(two.model)).total.waited, two.other.calls) == (3, [])
+    usage = (await two.usage(two.model)).total
+    assert (usage.waited, usage.busy_waited, two.other.calls) == (3, 3, [])
 
 
 async def test_g23_the_gateway_shows_who_waits_for_whom(two: Pair) -> None:

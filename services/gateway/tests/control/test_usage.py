@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime
+from pathlib import Path
 
 import pytest
 from noctaya_api._shared.keys.key_file import UNLIMITED, ClientKey, KeyLimits, digest_of, parse_keys
+from noctaya_api._shared.usage.database import transaction
 from noctaya_api._shared.usage.gateway_usage import KeyUsage, NotAUsagePage, ServiceUsage, parse_gateway_usage
 from noctaya_gateway.keys.limits import NAMED
 from noctaya_gateway.keys.usage import NO_USAGE, Usage
 from noctaya_gateway.reports.status import activity_of, report_usage
+from noctaya_gateway.reports.usage_saver import UsageSaver
 from noctaya_gateway.services.service import Service
 from noctaya_gateway.services.settings import ServiceSettings
 
@@ -60,6 +63,21 @@ def test_no_series_falls_when_keys_are_removed_and_their_number_is_bounded() -> 
     assert 'tokens_total{direction="output",key="other"} 15.0' in before
     service.limits.keep({f"n{NAMED + 1}"})
     assert token_lines(service) == before
+
+
+async def test_waits_at_a_busy_model_are_counted_and_saved_as_a_part_of_all_waits(tmp_path: Path) -> None:
+    service, path = make_service("used"), tmp_path / "usage.sqlite"
+    saver = UsageSaver(path, [service], run="run")
+    for for_start, for_room in ((4.0, -1.0), (-1.0, 0.5), (3.0, 2.0), (-1.0, -1.0)):
+        service.limits.enter(WEB).release(None, for_start, for_room)
+        await saver.save()
+    (found,) = await listed(service)
+    assert found.total == KeyUsage(
+        requests=4, waited=3, wait_seconds=9.5, longest_wait_seconds=5, busy_waited=1, busy_wait_seconds=2.5
+    )
+    with transaction(path, write=False) as database:
+        rows = database.execute("SELECT label, sum(busy_waited), sum(busy_wait_seconds) FROM busy_waits")
+        assert rows.fetchall() == [("web", 1, 2.5)]
 
 
 async def test_the_page_has_the_sums_by_key_of_the_services_that_were_used() -> None:

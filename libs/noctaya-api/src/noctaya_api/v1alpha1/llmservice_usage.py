@@ -104,12 +104,22 @@ class TrafficCounts(KubeModel):
     answers_without_usage: _Count = Field(
         default_factory=int, exclude_if=_empty, description="Answers without final numbers."
     )
-    waited: _Count = Field(default_factory=int, exclude_if=_empty, description="Requests held for a replica.")
+    waited: _Count = Field(
+        default_factory=int,
+        exclude_if=_empty,
+        description="Requests that waited for a start or at a busy model.",
+    )
     wait_seconds: _Amount = Field(
         default_factory=float, exclude_if=_empty, description="The sum of their waits."
     )
     longest_wait_seconds: _Amount = Field(
         default_factory=float, exclude_if=_empty, description="The longest wait."
+    )
+    busy_waited: _Count = Field(
+        default_factory=int, exclude_if=_empty, description="The part of `waited` that needed no start."
+    )
+    busy_wait_seconds: _Amount = Field(
+        default_factory=float, exclude_if=_empty, description="The part of `waitSeconds` at a busy model."
     )
 
 

@@ -11,6 +11,7 @@ from datetime import UTC, date, datetime
 from typing import Final
 
 from noctaya_api._shared.usage.database import (
+    BUSY_WAITS,
     COLUMNS,
     EXTREMES,
     FALLBACKS,
@@ -168,7 +169,7 @@ def _rows(namespace: str, name: str, tables: _Tables) -> Iterator[ServiceRow]:
     first = min(numbers["since"] for table in tables.values() for numbers in table.values())
     since = datetime.fromtimestamp(first, UTC)
     keys = {
-        key: Traffic(since=since, all_since=since, counts=_counts(numbers))
+        key: Traffic(since=since, all_since=since, counts=_counts(numbers | tables[BUSY_WAITS].get(key, {})))
         for key, numbers in sorted(tables["traffic"].items())
     }
     for unit, numbers in sorted(tables["time"].items()) or [(NO_ENGINE, {})]:

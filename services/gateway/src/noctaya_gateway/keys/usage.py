@@ -36,7 +36,8 @@ class Tally:
 
     __slots__ = (
         "busy_wait_seconds", "busy_waited", "estimated_input", "estimated_output", "input",
-        "longest_unsaved_wait", "longest_wait", "output", "requests", "wait_seconds", "waited", "without_usage",
+        "longest_unsaved_wait", "longest_wait", "output", "requests", "wait_seconds", "waited",
+        "without_usage",
     )  # fmt: skip
 
     lines: tuple[bytes, ...] = ()

@@ -382,4 +382,6 @@ def key_usage(tally: Tally) -> KeyUsage:
         waited=tally.waited,
         wait_seconds=round(tally.wait_seconds, 3),
         longest_wait_seconds=round(tally.longest_wait, 3),
+        busy_waited=tally.busy_waited,
+        busy_wait_seconds=round(tally.busy_wait_seconds, 3),
     )

@@ -9,7 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from noctaya_api._shared.usage.database import EXTREMES, FALLBACKS, Numbers, RowKey, day_of
+from noctaya_api._shared.usage.database import BUSY_WAITS, EXTREMES, FALLBACKS, Numbers, RowKey, day_of
 from noctaya_api._shared.usage.writer import UsageWriter
 
 from noctaya_gateway.reports.status import fallback_usage, key_usage
@@ -68,6 +68,8 @@ class UsageSaver:
             row = RowKey(day_of(now).isoformat(), service.namespace, service.name, key)
             digest = b"" if service.auth.file is None else service.auth.file.unnamed_digest(key)
             self._writer.pending.add("traffic", row, added, digest)
+            if added["busy_wait_seconds"]:
+                self._writer.pending.add(BUSY_WAITS, row, added, digest)
         for usage in fallback_usage(service):
             label = f"{usage.model} {usage.reason}"  # no key's name has a blank
             if usage.requests != (before := saved.get(label, {})).get("requests", 0):

@@ -15,6 +15,8 @@ VERSION: Final = 1
 LOCK_TIMEOUT: Final = 2.0
 FALLBACKS: Final = "fallbacks"
 """The table of the part of `traffic` that a service answered as a fallback. Older files lack it."""
+BUSY_WAITS: Final = "busy_waits"
+"""Further columns of `traffic`. They have their own table, because older releases insert whole rows."""
 COLUMNS: Final = {
     "traffic": (
         "since", "requests", "input_tokens", "output_tokens", "estimated_input_tokens",
@@ -25,6 +27,7 @@ COLUMNS: Final = {
         "wait_seconds",
     ),
     FALLBACKS: ("since", "requests", "input_tokens", "output_tokens"),
+    BUSY_WAITS: ("since", "busy_waited", "busy_wait_seconds"),
 }  # fmt: skip
 """The numbers of each table of sums."""
 EXTREMES: Final = {"since": "min", "longest_wait_seconds": "max"}
@@ -122,9 +125,10 @@ def transaction(path: Path, *, write: bool) -> Iterator[sqlite3.Connection]:
                     raise StoreError(f"{path} is another program's database; move it away")
                 for statement in _SCHEMA:
                     database.execute(statement)
-            elif not database.execute("SELECT 1 FROM sqlite_master WHERE name = ?", (FALLBACKS,)).fetchone():
+            present = {name for (name,) in database.execute("SELECT name FROM sqlite_master")}
+            for table in {FALLBACKS, BUSY_WAITS} - present:
                 # The version stays, so that older releases can go on with the file. A reader changes nothing.
-                database.execute(f"CREATE {'' if write else 'TEMP '}{_TABLES[FALLBACKS]}")
+                database.execute(f"CREATE {'' if write else 'TEMP '}{_TABLES[table]}")
             yield database
             database.commit()
     except sqlite3.OperationalError as error:

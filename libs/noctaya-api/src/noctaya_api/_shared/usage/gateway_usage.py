@@ -41,9 +41,11 @@ class KeyUsage(_Document):
         default=0,
         description="successful or abandoned answers whose tokens were not reported, or only in part",
     )
-    waited: NonNegativeInt = Field(default=0, description="requests that were held for a replica")
+    waited: NonNegativeInt = Field(default=0, description="requests that waited for a start or for room")
     wait_seconds: Seconds = Field(default=0.0, description="the sum of their waits")
     longest_wait_seconds: Seconds = 0.0
+    busy_waited: NonNegativeInt = Field(default=0, description="the part of `waited` that needed no start")
+    busy_wait_seconds: Seconds = Field(default=0.0, description="the part of `waitSeconds` at a busy model")
 
     @property
     def estimated_tokens(self) -> int:
@@ -62,6 +64,8 @@ class KeyUsage(_Document):
             waited=self.waited + other.waited,
             wait_seconds=self.wait_seconds + other.wait_seconds,
             longest_wait_seconds=max(self.longest_wait_seconds, other.longest_wait_seconds),
+            busy_waited=self.busy_waited + other.busy_waited,
+            busy_wait_seconds=self.busy_wait_seconds + other.busy_wait_seconds,
         )
 
 

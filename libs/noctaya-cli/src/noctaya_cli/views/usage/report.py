@@ -220,6 +220,8 @@ def traffic_json(traffic: Traffic) -> dict[str, Any]:
         "waited": traffic.counts.waited,
         "waitSeconds": round(traffic.counts.wait_seconds, 3),
         "longestWaitSeconds": round(traffic.counts.longest_wait_seconds, 3),
+        "busyWaited": traffic.counts.busy_waited,
+        "busyWaitSeconds": round(traffic.counts.busy_wait_seconds, 3),
     }
 
 

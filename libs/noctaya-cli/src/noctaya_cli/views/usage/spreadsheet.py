@@ -44,9 +44,11 @@ _TRAFFIC: Final = {
     "estimatedInputTokens": "estimated_input_tokens",
     "estimatedOutputTokens": "estimated_output_tokens",
 }
+_BUSY: Final = {"busyWaited": "requests_busy_waited", "busyWaitSeconds": "busy_wait_seconds"}
+"""These come last, so that the columns of earlier releases keep their places."""
 COLUMNS: Final = (
     *("row", "namespace", "service", "key", "until", *_HOURS.values(), *_TRAFFIC.values(), "day"),
-    *("fallback_for", "fallback_reason"),
+    *("fallback_for", "fallback_reason", *_BUSY.values()),
 )
 _FORMULA_SIGNS: Final = frozenset("=+-@＝＋－＠")
 _SEPARATORS: Final = {ord(";"): r"\x3b"}
@@ -67,12 +69,11 @@ def csv_of(report: UsageReport) -> str:
             "day": _text(day),
         }
         hours = _cells(_HOURS, hours_json(row.hours)) if row.hours else {}
-        traffic = _cells(_TRAFFIC, traffic_json(row.traffic)) if row.traffic else {}
+        traffic = _cells(_TRAFFIC | _BUSY, traffic_json(row.traffic)) if row.traffic else {}
         writer.writerow({"row": f"service{suffix}", **names, **hours, **traffic})
         for key, used in row.keys.items():
-            writer.writerow(
-                {"row": f"key{suffix}", **names, "key": _text(key), **_cells(_TRAFFIC, traffic_json(used))}
-            )
+            traffic = _cells(_TRAFFIC | _BUSY, traffic_json(used))
+            writer.writerow({"row": f"key{suffix}", **names, "key": _text(key), **traffic})
     for each in report.fallbacks:
         writer.writerow(
             {

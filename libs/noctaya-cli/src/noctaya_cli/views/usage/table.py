@@ -27,6 +27,7 @@ HOURS: Final = ("PERIOD", *(state.upper() for state in STATES), "HELD", "SAVED",
 TRAFFIC: Final = ("PERIOD", "REQUESTS", "INPUT", "OUTPUT", "NO USAGE", "WAITED", "LONGEST")
 ESTIMATED: Final = "ESTIMATED"
 """A further column, shown if any tokens were estimated."""
+WAITS: Final = ("FOR A START", "WHILE BUSY")
 FALLBACKS: Final = ("ANSWERED BY", "WHY", "REQUESTS", "INPUT", "OUTPUT")
 _TITLES: Final = {
     "accelerator": "Accelerator hours",
@@ -72,6 +73,8 @@ def draw_usage(report: UsageReport, *, everywhere: bool, width: int | None) -> I
     if any(key.name for key in report.keys):
         by_key = [(key.namespace, key.name or NO_KEY, _cells(key.traffic, report.now)) for key in report.keys]
         lines += section("By key:", "KEY", header, by_key)
+    if waits := _wait_rows(report.services):
+        lines += section("Why requests waited:", "SERVICE", WAITS, waits)
     if fallbacks := [_fallback_row(each) for each in report.fallbacks if not each.day]:
         lines += section("Answered by a fallback:", "ASKED FOR", FALLBACKS, fallbacks)
     if days := dict(reversed(report.days)):  # the first row of a day has its requests
@@ -180,6 +183,20 @@ def _cells(traffic: Traffic | None, now: datetime) -> tuple[str, ...]:
         _seconds(traffic.counts.longest_wait_seconds) + more if traffic.counts.waited else "-",
         f"~{traffic.counts.estimated_tokens:,}" if traffic.counts.estimated_tokens else "-",
     )
+
+
+def _wait_rows(services: Sequence[ServiceRow]) -> list[Row]:
+    """Divide the waits of each service that has been busy. A request that met both counts for the start."""
+    rows: list[Row] = []
+    for service in services:
+        if service.traffic is None or not service.traffic.counts.busy_wait_seconds:
+            continue
+        counts, more = service.traffic.counts, "+" if service.traffic.partial else ""
+        start_seconds = max(0.0, counts.wait_seconds - counts.busy_wait_seconds)
+        for_start = _waits(counts.waited - counts.busy_waited, start_seconds, more)
+        while_busy = f"{counts.busy_waited:,}{more} ({_seconds(counts.busy_wait_seconds)})"
+        rows.append((service.namespace, service.name, (for_start, while_busy)))
+    return rows
 
 
 def _fallback_row(row: FallbackRow) -> Row:
