@@ -30,7 +30,7 @@ def models_file(host: Host, fields: str, weights: bytes = CHAT) -> str:
     ("weights", "fields", "flags", "concurrency"),
     [
         (CHAT, "", "--ctx-size 16384 --parallel 4 --cache-ram", None),
-        (CHAT, "memory: 750Mi", "--ctx-size 4096 --parallel 4 --kv-unified", "1"),
+        (CHAT, "memory: 750Mi", "--ctx-size 4096 --parallel 4 --kv-unified", None),
         (CHAT, "concurrency: 1", "--ctx-size 4096 --parallel 4 --kv-unified", "1"),
         (CHAT, "concurrency: 3", "--ctx-size 12288", "3"),
         (CHAT, "args: -np 2", "--ctx-size 8192", None),

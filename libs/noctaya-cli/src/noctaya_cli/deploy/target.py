@@ -90,6 +90,8 @@ def read_target(cluster: Reader) -> Target:
         has_old_crds=has_old_crds,
         can_replace_caches=not schema or '"replaceStranded"' in schema,
         has_concurrency=not schema or '"overflowAfter"' in schema,
+        # No field came with that version, only these words in the description of scaling.concurrency.
+        knows_spare_slots=not schema or "spare slots" in schema,
         has_replicas=not schema or '"scaleUpStabilization"' in schema,
         has_remote_models=not schema or '"remoteModels"' in schema,
         pools=with_node_pools(nodes, _node_pools(cluster, unreadable)),

@@ -10,6 +10,7 @@ import yaml
 from noctaya_api import names
 from noctaya_api._shared.engine.described import idle_seconds
 from noctaya_api._shared.engine.description import Launch, Model
+from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api._shared.gateway.aliases import Targets, is_model_name
 from noctaya_api._shared.gateway.model_description import ModelDescription, parse_description
 from noctaya_api.duration import parse_duration
@@ -116,7 +117,9 @@ def service_manifest(
         field = spec.option("concurrency") if spec.concurrency else "`overflowAfter`"
         raise OptionError(f"this cluster's Noctaya is too old for {field}; upgrade its chart and CRDs")
     scaling |= replica_fields(spec, target, scales=scales)
-    concurrency = spec.concurrency or launch.concurrency
+    line = CommandLine([*launch.args, *arguments])
+    is_guarded = target.knows_spare_slots and placement.engine.traits.stated_room(line)
+    concurrency = spec.concurrency or (0 if is_guarded else launch.concurrency)
     isolation = _given(isolateEngine=spec.isolate_engine and not target.is_machine)
     fields = _given(
         model=_given(source=_source(spec), task=str(task or "")),

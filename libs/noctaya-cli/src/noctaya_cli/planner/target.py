@@ -201,6 +201,8 @@ class Target:
     """Whether the CRDs have remote models and fallbacks."""
     has_concurrency: bool = True
     """Whether the CRDs have scaling.concurrency and endpoint.overflowAfter."""
+    knows_spare_slots: bool = True
+    """Whether the gateway guards llama-server's shared context without scaling.concurrency."""
     has_replicas: bool = True
     """Whether the CRDs have the metric load, scaling.scaleUpStabilization and the cache PerReplica."""
     may_add_sharing: bool = True

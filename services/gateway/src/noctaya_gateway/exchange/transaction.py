@@ -12,6 +12,7 @@ from noctaya_gateway.client.request import Request
 from noctaya_gateway.errors import BadRequest, BodyTimeout, GatewayError
 from noctaya_gateway.exchange.answer import Answer
 from noctaya_gateway.line.room import Work
+from noctaya_gateway.line.shared_context import read_need
 from noctaya_gateway.reports.access_log import AccessRecord
 from noctaya_gateway.services.inference import runs_model
 
@@ -121,6 +122,9 @@ class Transaction:
         request = self.request
         if service.remote is None and runs_model(request.target, request.upgrade):
             self.work = Work((request.peer, request.user_agent) if key is None else key.name, self.preference)
+            # Spare slots have this room. The engine of a sleeping model may still be unknown.
+            if service.settings.engine_room == 1 and self.body.resendable:
+                self.work.need = read_need(request.path, self.body.parts)
         return self.work
 
     def waited_for(self, activation: Moments | None) -> None:
