@@ -22,6 +22,7 @@ STORED = Path(__file__).parents[2] / "promises/stored/objects.yaml"
 STORED_GATEWAY = STORED.with_name("gateway.yaml")
 STORED_STANDBY = STORED.with_name("standby.yaml")
 STORED_FALLBACK = STORED.parent / "b89481d3/gateway.yaml"
+STORED_REPLICAS = STORED.parent / "3134a243/gateway.yaml"
 APPLIED = {"Service", "PodDisruptionBudget", "ScaledObject", "NetworkPolicy"}
 """What the operator keeps by server-side apply; the rest it creates."""
 SINCE = "2026-01-01T00:00:00Z"
@@ -79,8 +80,9 @@ def test_a_running_service_is_taken_over_without_a_restart_or_a_download(
 def restore_gateway(world: World, file: Path = STORED_GATEWAY) -> list[Object]:
     """Create the stored LLMGateway, its members and their objects. Returns them as the server has them."""
     text = file.read_text().replace("NAMESPACE", world.namespace)
-    runtime, *stored = yaml.safe_load_all(text)
-    world.api.apply(runtime)
+    stored = list(yaml.safe_load_all(text))
+    while stored[0]["kind"] == "InferenceRuntime":
+        world.api.apply(stored.pop(0))
     uids: dict[tuple[str, str], str] = {}
     addresses: dict[str, str] = {}
     created: dict[str, str] = {}
@@ -208,13 +210,19 @@ def test_residents_are_taken_over_without_a_restart_and_their_usage_goes_on(
             assert new["spec"] == old["spec"]
 
 
-def test_fallbacks_and_a_remote_model_are_taken_over_without_a_restart_or_a_download(
-    bench: World, start_operator: Callable[..., OperatorProcess]
+@pytest.mark.parametrize(
+    ("file", "running"),
+    [(STORED_FALLBACK, ["chat"]), (STORED_REPLICAS, ["chat", "code", "plain-vllm", "plain-llama"])],
+    ids=["a remote model", "replicas"],
+)
+def test_a_deployed_file_is_taken_over_without_a_restart_or_a_download(
+    bench: World, start_operator: Callable[..., OperatorProcess], file: Path, running: list[str]
 ) -> None:
-    before = restore_gateway(bench, STORED_FALLBACK)
+    before = restore_gateway(bench, file)
+    services = {obj["metadata"]["name"]: obj["spec"] for obj in before if obj["kind"] == "LLMService"}
     config_maps = [obj for obj in before if obj["kind"] == "ConfigMap"]
     start_operator()
-    for name in ("chat", "code"):
+    for name in services:
         bench.change(name, endpoint={"maxQueue": 7})
 
     def documents(objects: Iterable[Object]) -> dict[str, Object]:
@@ -222,21 +230,24 @@ def test_fallbacks_and_a_remote_model_are_taken_over_without_a_restart_or_a_down
 
     def rewritten() -> dict[str, Object] | None:
         found = documents(bench.api.get(path_of(obj)) for obj in config_maps)
-        return (
-            found if {found[name].pop("maxQueue") for name in ("chat.json", "code.json")} == {"7"} else None
-        )
+        return found if {found[f"{name}.json"].pop("maxQueue") for name in services} == {"7"} else None
 
-    found = until(rewritten, what="both documents written by today's operator")
+    found = until(rewritten, what="all documents written by today's operator")
     for name, document in documents(config_maps).items():
         document.pop("maxQueue", None)
         assert found[name].items() >= document.items()
-    for name in ("chat", "code"):
-        bench.await_condition("Fallback", "True", "FallbackConfigured", name)
-    bench.await_phase("Ready")
+    for name, spec in services.items():
+        if "fallback" in spec["endpoint"]:
+            bench.await_condition("Fallback", "True", "FallbackConfigured", name)
+    for name in running:
+        bench.await_phase("Ready", name)
     for old in before:
         new = bench.api.get(path_of(old))
         assert new["metadata"]["uid"] == old["metadata"]["uid"]
         if old["kind"] == "Secret":
             assert new["data"] == old["data"]
-        elif old["kind"] in {"Deployment", "Job"} and old["metadata"]["name"].startswith("chat"):
+        elif (
+            old["kind"] in {"Deployment", "Job"}
+            and old["metadata"]["name"].removesuffix("-prewarm") in running
+        ):
             assert new["spec"] == old["spec"]

@@ -1,4 +1,4 @@
-"""A cache of weights as release 0.5.0 left it: one model whole, one half there when its agent was killed."""
+"""Caches of weights as releases left them: with a whole model, and with one whose agent was killed."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ import pytest
 from noctaya_model_hub import Hub, running_hub
 
 CACHE = Path(__file__).parents[1] / "stored/cache.tar.xz"
+REPLICA_CACHE = CACHE.parent / "3134a243/replica-cache.tar.xz"
 AGENT = Path(sys.executable).with_name("noctaya-prewarm")
 FILES = {
     "config.json": b'{"model_type": "test"}\n',
@@ -24,8 +25,8 @@ HERE_ALREADY = 1_048_576
 
 
 @pytest.fixture
-def models(tmp_path: Path) -> Path:
-    with tarfile.open(CACHE) as archive:
+def models(tmp_path: Path, cache: Path) -> Path:
+    with tarfile.open(cache) as archive:
         archive.extraction_filter = getattr(tarfile, "data_filter", None)  # Debian 12's Python has none
         archive.extractall(tmp_path)
     marker = tmp_path / "cache/models/hf-0123456789abcdef/.noctaya-ready"
@@ -60,11 +61,13 @@ def assert_whole(target: Path) -> None:
     assert json.loads((target / ".noctaya-ready").read_text())["source"] == "hf://org/model@main"
 
 
+@pytest.mark.parametrize("cache", [CACHE, REPLICA_CACHE])
 async def test_a_finished_model_is_used_without_asking_its_hub(models: Path) -> None:
     await download(models / "hf-0123456789abcdef", "http://localhost:1")
     assert_whole(models / "hf-0123456789abcdef")
 
 
+@pytest.mark.parametrize("cache", [CACHE])
 async def test_an_interrupted_download_goes_on_where_it_was(models: Path) -> None:
     hub = Hub()
     hub.create("org/model", FILES)

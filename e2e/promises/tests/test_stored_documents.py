@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import re
 from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
@@ -15,6 +16,7 @@ from noctaya_promises.servers import serve, serve_provider, serve_stub
 
 STORED = Path(__file__).parents[1] / "stored/gateway.yaml"
 WITH_FALLBACK = STORED.parent / "b89481d3/gateway.yaml"
+WITH_REPLICAS = STORED.parent / "3134a243/gateway.yaml"
 SHARED_KEY = "sk-shared-0123456789abcdef0123456789"
 OWN_KEY = "sk-own-0123456789abcdef0123456789abc"
 
@@ -22,9 +24,8 @@ OWN_KEY = "sk-own-0123456789abcdef0123456789abc"
 def mount(folder: Path, text: str, engine: httpx.URL) -> None:
     """Write the ConfigMaps and Secrets as a kubelet does. Only paths and addresses are replaced."""
     text = text.replace("NAMESPACE", "team").replace("/var/run/noctaya", str(folder))
-    for name in ("chat", "code"):
-        text = text.replace(f"{name}-pods.team.svc:8000", f"{engine.host}:{engine.port}")
-        text = text.replace(f"{name}-backend.team.svc:80", f"{engine.host}:{engine.port}")
+    text = re.sub(r"[\w-]+-(pods|backend)\.team\.svc:\d+", f"{engine.host}:{engine.port}", text)
+    text = re.sub(r"239\.255\.0\.\d+", engine.host, text)  # the Pods' addresses
     files: dict[Path, bytes] = {}
     for obj in yaml.safe_load_all(text):
         for key, value in obj.get("data", {}).items():
@@ -54,7 +55,7 @@ def gateway(tmp_path_factory: pytest.TempPathFactory) -> Iterator[httpx.Client]:
     folder = tmp_path_factory.mktemp("stored")
     with ExitStack() as stack:
         engine = serve_stub(stack, folder)
-        mount(folder, STORED.read_text().replace("239.255.0.6", engine.host), engine)
+        mount(folder, STORED.read_text(), engine)
         yield serve_gateway(stack, folder)
 
 
@@ -94,7 +95,7 @@ def test_a_remote_model_gets_its_key_and_answers_as_a_fallback(tmp_path: Path) -
     with ExitStack() as stack:
         text = WITH_FALLBACK.read_text().replace("https://api.example.com", serve_provider(stack, tmp_path))
         (closed,) = free_ports(1)
-        mount(tmp_path, text.replace("239.255.0.7", "127.0.0.1"), httpx.URL(f"http://127.0.0.1:{closed}"))
+        mount(tmp_path, text, httpx.URL(f"http://127.0.0.1:{closed}"))
         gateway = serve_gateway(stack, tmp_path)
         assert [ask(gateway, "hosted", each).status_code for each in (key, "")] == [200, 401]
         for model in ("chat", "org/a"):
@@ -102,3 +103,15 @@ def test_a_remote_model_gets_its_key_and_answers_as_a_fallback(tmp_path: Path) -
             assert (answer.status_code, answer.headers["x-noctaya-service"]) == (200, "team/hosted")
         listed = gateway.get("/v1/models", headers={"authorization": f"Bearer {key}"}).json()["data"]
     assert {each["id"] for each in listed} == {"chat", "code", "hosted", "gpt", "org/a", "org/b"}
+
+
+def test_each_model_answers_and_has_its_stored_concurrency(tmp_path: Path) -> None:
+    key = WITH_REPLICAS.with_name("keys.txt").read_text().split()[0]
+    with ExitStack() as stack:
+        mount(tmp_path, WITH_REPLICAS.read_text(), serve_stub(stack, tmp_path))
+        gateway = serve_gateway(stack, tmp_path)
+        for model in ("chat", "code", "plain-vllm", "plain-llama"):
+            assert ask(gateway, model, key, **{"x-noctaya-fallback": "off"}).status_code == 200
+        listed = gateway.get("/noctaya/services", headers={"authorization": f"Bearer {key}"}).json()
+    rooms = {each["name"]: each.get("room") for each in listed["services"]}
+    assert rooms.items() >= {"chat": 8, "code": 2, "plain-llama": 1}.items()

@@ -1,4 +1,4 @@
-"""The models files, key files and usage databases of 0.6.0 and 0.7.0 open whole, and can be written to."""
+"""The models files, key files and usage databases of releases open whole, and can be written to."""
 
 from __future__ import annotations
 
@@ -14,6 +14,8 @@ from typing import Any
 
 import httpx
 import pytest
+from noctaya_api._shared.usage.database import BUSY_WAITS, RowKey
+from noctaya_api._shared.usage.writer import Batch, write_batch
 from noctaya_cli.main import app
 from noctaya_cli.models.file.reading import read_models_file
 from noctaya_kit import Child, free_ports, until
@@ -23,6 +25,7 @@ from typer.testing import CliRunner
 
 STORED = Path(__file__).parents[1] / "stored/a277aef9"
 WITH_FALLBACK = STORED.with_name("b89481d3")
+WITH_REPLICAS = STORED.with_name("3134a243")
 KEYS = [
     {"name": "laptop", "rpm": None, "tpm": None, "concurrent": None, "admin": False},
     {"name": "batch", "rpm": 60, "tpm": 20000, "concurrent": 4, "admin": False},
@@ -115,6 +118,8 @@ def assert_as_stored(path: Path) -> None:
         (STORED, "typed-models.yaml", "secrets/client keys.txt"),
         (WITH_FALLBACK, "models.yaml", ".config/noctaya/keys.txt"),
         (WITH_FALLBACK, "deployed-models.yaml", ".config/noctaya/keys.txt"),
+        (WITH_REPLICAS, "models.yaml", ".config/noctaya/keys.txt"),
+        (WITH_REPLICAS, "deployed-models.yaml", ".config/noctaya/keys.txt"),
     ],
 )
 def test_a_models_file_means_what_it_meant(folder: Path, name: str, keys: str) -> None:
@@ -124,7 +129,12 @@ def test_a_models_file_means_what_it_meant(folder: Path, name: str, keys: str) -
 
 @pytest.mark.parametrize(
     ("release", "name"),
-    [(STORED, "models.yaml"), (STORED, "typed-models.yaml"), (WITH_FALLBACK, "models.yaml")],
+    [
+        (STORED, "models.yaml"),
+        (STORED, "typed-models.yaml"),
+        (WITH_FALLBACK, "models.yaml"),
+        (WITH_REPLICAS, "models.yaml"),
+    ],
 )
 def test_adding_and_removing_a_model_changes_no_other_line(folder: Path, name: str) -> None:
     file, stored = folder / name, (folder / name).read_bytes()
@@ -150,12 +160,24 @@ def test_keys_keep_their_names_and_limits_while_others_are_added_and_revoked(fol
     assert_as_stored(folder / "models.yaml")
 
 
-@pytest.mark.parametrize("release", [STORED, WITH_FALLBACK])
+@pytest.mark.parametrize("release", [STORED, WITH_FALLBACK, WITH_REPLICAS])
 def test_usage_has_the_numbers_that_the_release_reported(release: Path) -> None:
     """`usage.json` is what the release's `noctaya usage --since 2026-01-01 -o json` printed."""
     printed = json.loads((release / "usage.json").read_text())
     stored = {part: printed[part] for part in printed.keys() & {"services", "keys", "days", "fallbacks"}}
     assert without_new_fields(usage(), stored) == stored
+
+
+@pytest.mark.parametrize("release", [WITH_FALLBACK, WITH_REPLICAS])
+def test_new_waits_at_a_busy_model_can_be_read_apart_from_the_stored_waits(release: Path) -> None:
+    stored = json.loads((release / "usage.json").read_text())["services"][0]
+    row, batch = RowKey("2027-01-01", stored["namespace"], stored["name"], "batch"), Batch()
+    batch.add("traffic", row, {"requests": 7, "waited": 7, "wait_seconds": 9})
+    batch.add(BUSY_WAITS, row, {"busy_waited": 7, "busy_wait_seconds": 9})
+    write_batch(Path.home() / ".local/state/noctaya/usage.sqlite", "run", batch)
+    found = usage()["services"][0]["traffic"]
+    assert found["waited"] - found["busyWaited"] == stored["traffic"]["waited"]
+    assert found["waitSeconds"] - found["busyWaitSeconds"] == pytest.approx(stored["traffic"]["waitSeconds"])
 
 
 @contextmanager
@@ -216,3 +238,19 @@ def test_a_run_uses_the_stored_fallback_and_adds_to_its_usage(folder: Path) -> N
     totals = [row for row in usage()["fallbacks"] if row["day"] is None]
     assert {(row["model"], row["fallback"]) for row in totals} == {("coder3-5", "hosted-large")}
     assert sum(row["requests"] for row in totals) == 1 + 1
+
+
+@pytest.mark.parametrize("release", [WITH_REPLICAS])
+def test_a_run_has_the_stored_replicas_and_concurrency_and_adds_to_their_usage(folder: Path) -> None:
+    key, _ = keys_in(folder)
+    with running(folder) as ask:
+        until(lambda: ask(key).status_code == 200, within=60, what="the first answer")
+        page, headers = ask(key).url.join("/noctaya/services"), {"authorization": f"Bearer {key}"}
+
+        def rooms() -> dict[str, int]:
+            services = httpx.get(page, headers=headers, trust_env=False, timeout=60).json()["services"]
+            return {each["name"]: each.get("room") for each in services}
+
+        until(lambda: rooms()["coder3-5"] == 2 * 2, within=60, what="two replicas with room for two")
+    answered = {row["name"]: row["traffic"]["inputTokens"] for row in usage()["keys"]}
+    assert answered == {"laptop": 2 + 2, "batch": 8}

@@ -12,7 +12,7 @@ from noctaya_engine import released
 from noctaya_engine.catalogue import VERSION
 from noctaya_scenarios.delivery import prewarmed
 from noctaya_scenarios.lab import Lab
-from noctaya_scenarios.manifests import LONG, SLOW
+from noctaya_scenarios.manifests import LONG, SLOW, merged
 from noctaya_scenarios.release import OPTIONS, RELEASE
 from noctaya_scenarios.scene import READY_SECONDS, WAKE_SECONDS, Scene
 from noctaya_scenarios.standby import GATEWAY_PODS, shared_device, swap
@@ -24,14 +24,17 @@ pytestmark = pytest.mark.alone
 MODELS = ("chat", "red", "green")
 LONGER_THAN_THE_UPGRADE = "10m"
 RELEASES = [
-    pytest.param(commit, marks=() if commit == released.COMMIT else pytest.mark.release)
+    pytest.param(commit, {}, id=commit, marks=() if commit == released.COMMIT else pytest.mark.release)
     for commit in released.VERSIONS
 ]
+BUSY = {"cache": {"strategy": "PerReplica"}, "scaling": {"max": 2, "metric": "load", "concurrency": 16}}
+"""The engine's Pod has the release's agent as a sidecar. One replica has room for all the test's clients."""
+PER_REPLICA = pytest.param(released.COMMIT, BUSY, id="per_replica", marks=pytest.mark.release)
 
 
-@pytest.mark.parametrize("commit", RELEASES)
+@pytest.mark.parametrize(("commit", "changes"), [*RELEASES, PER_REPLICA])
 def test_an_upgrade_cuts_no_stream_and_restarts_no_engine(
-    lab: Lab, scene: Scene, turns: Turns, tmp_path: Path, commit: str
+    lab: Lab, scene: Scene, turns: Turns, tmp_path: Path, commit: str, changes: dict[str, object]
 ) -> None:
     upgrade = next(line for line in commands_of("docs/operate/upgrade.md") if line.startswith("helm upgrade"))
     lab.cluster.load_image(*released.ensure(commit))
@@ -42,7 +45,7 @@ def test_an_upgrade_cuts_no_stream_and_restarts_no_engine(
         with shared_device(scene, shares=2) as device:
             turn.enter_context(turns.alone())
             # A drain before the turn could replace the hub, which has its model only in memory.
-            spec = prewarmed(scene, scene.runtime(**SLOW), scaling=scaling)
+            spec = merged(prewarmed(scene, scene.runtime(**SLOW), scaling=scaling), changes)
             turn.callback(restore, lab)
             chart = released.source(commit) / "charts/operator"
             lab.release.helm("upgrade", RELEASE, str(chart), "--reset-values", *OPTIONS)
