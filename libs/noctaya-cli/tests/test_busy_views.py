@@ -37,7 +37,8 @@ def test_explain_names_the_client_that_fills_the_model_and_what_to_do() -> None:
     page = " ".join(
         draw_explanation(Explanation(service=view, now=now, target=Target(local=True)), width=500)
     )
-    assert "room for 4 requests at once; batch has the most: 2 running, 23 queued" in page
+    assert "room for 4 requests at once; Noctaya keeps 2 free, so that other clients need not wait" in page
+    assert "batch has the most: 2 running, 23 queued" in page
     assert "raise `concurrency` or `maxReplicas`" in page
     assert service_json(view, now).items() >= {"queue": 23, "running": 2, "room": 4, "waiting": 23}.items()
 

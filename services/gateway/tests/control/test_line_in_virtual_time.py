@@ -8,7 +8,6 @@ from unittest.mock import Mock, patch
 import pytest
 from noctaya_gateway.line.replica_choice import Preference
 from noctaya_gateway.line.room import Work
-from noctaya_gateway.services.budget import Share
 
 from .virtual import World
 
@@ -175,34 +174,6 @@ async def test_a_backlog_ends_with_the_running_request_of_an_engine_that_sends_n
         world.ask("batch", 1000)
     assert 50 <= await world.settle() < 55
     assert {caller.status for caller in world.callers} == {504}
-
-
-@pytest.mark.parametrize(("is_shared", "fitting"), [(False, 19), (True, 9)])
-async def test_large_bodies_go_to_the_engine_before_their_budget_is_full(is_shared, fitting):
-    world = await world_with(1)
-    gateway = world.gateways[0]
-    gateway.budget.limit = 2_000_000
-    if is_shared:
-        gateway.service.budget = Share(gateway.budget)
-    for _ in range(fitting):
-        world.ask("batch", 1, prompt="a" * 100_000)
-        await asyncio.sleep(0.01)
-    assert 1 < len(world.engines[0].got) < fitting / 2
-    await world.settle()
-    assert {caller.status for caller in world.callers} == {200}
-
-
-async def test_large_bodies_that_pass_the_line_avoid_a_failing_replica():
-    world = await world_with(1, 1)
-    world.gateways[0].budget.limit = 4_000_000
-    world.engines[0].fails = True
-    for _ in range(3):
-        world.gateways[0].service.balancer.note_status(world.engines[0].address, 500)
-    for _ in range(36):
-        world.ask("batch", 1, prompt="a" * 100_000)
-        await asyncio.sleep(0.01)
-    assert (len(world.engines[0].got), len(world.engines[1].got) > 1) == (0, True)
-    await world.settle()
 
 
 async def test_a_follow_up_goes_to_its_holder_although_that_is_avoided():

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from noctaya_gateway.backends.balancer import Address
 from noctaya_gateway.line.clients import client_label
-from noctaya_gateway.line.fairness import may_take_slot, share_of
+from noctaya_gateway.line.fairness import is_heavy, share_of, spared_slots
 from noctaya_gateway.line.replica_choice import Preference, Replica, choose_replica
 
 ADDRESSES = [Address(f"10.0.0.{number}", 8000) for number in range(4)]
@@ -26,11 +26,18 @@ def test_gateways_with_backlogs_share_exactly_what_the_others_leave(room, backlo
 
 
 @pytest.mark.parametrize(
-    ("own", "running", "room", "may"),
-    [(59, 59, 64, True), (60, 60, 64, False), (5, 63, 64, True), (5, 64, 64, False), (2, 2, 3, True)],
+    ("room", "light", "spared"), [(4, 0, 0), (16, 3, 0), (20, 0, 1), (1024, 0, 1), (64, 1, 3), (64, 20, 6)]
 )
-def test_only_a_light_client_gets_the_last_slots(own, running, room, may):
-    assert may_take_slot(own=own, running=running, room=room, clients=2) is may
+def test_the_spared_slots_follow_what_light_clients_run(room, light, spared):
+    assert spared_slots(room, light=light) == spared
+
+
+@pytest.mark.parametrize(
+    ("own", "running", "clients", "expected"),
+    [(0, 0, 1, False), (1, 1, 1, True), (5, 64, 2, False), (30, 64, 2, True), (0, 200, 200, False)],
+)
+def test_a_client_with_about_an_even_share_is_heavy(own, running, clients, expected):
+    assert is_heavy(own=own, running=running, clients=clients) is expected
 
 
 def chosen(replicas, waited=0.0, **preference):

@@ -230,6 +230,8 @@ def _busy_line(service: ServiceView) -> str:
     if not line.waiting and needed <= service.ready:
         return ""
     parts = [f"room for {counted(line.room, 'request')} at once"] if line.room else []
+    if line.waiting and line.room and line.running < line.room:
+        parts.append(f"Noctaya keeps {line.room - line.running} free, so that other clients need not wait")
     if needed > service.ready and service.maximum > 1:
         parts.append(f"the load would fill {needed} replicas")
     if client := line.heaviest:

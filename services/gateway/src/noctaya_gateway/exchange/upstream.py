@@ -182,7 +182,7 @@ class Upstream:
             transaction.forwarded_at = monotonic()
         if (work := transaction.work) is not None:
             service.room.begin(work, address, transaction.body.parts)
-            self._starting = work if work.starting or service.room.has_priorities else None
+            self._starting = work
         self._address = transaction.address = address
         transaction.attempts += 1
         service.balancer.opened(address)

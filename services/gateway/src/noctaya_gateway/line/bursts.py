@@ -27,7 +27,7 @@ class _Burst:
 
 
 class Bursts:
-    """The latest burst of each client. A client is paced for at most one part in `SPARED_PART` of its time."""
+    """The latest burst of each client. A client is paced for one `SPARED_PART` of its time at most."""
 
     __slots__ = ("_latest",)
 
@@ -47,7 +47,7 @@ class Bursts:
             burst.is_paced = False
         while burst.first_tokens and now - burst.first_tokens[0] > AHEAD_SECONDS:
             burst.first_tokens.popleft()
-        return burst.is_paced and len(client.starting) >= least + len(burst.first_tokens)
+        return burst.is_paced and len(client.starting) > len(burst.first_tokens)
 
     def note_first_token(self, client_id: ClientId, now: float) -> None:
         """Count a prompt that the engine has read."""

@@ -10,8 +10,7 @@ from collections.abc import Mapping
 from typing import Final
 
 SPARED_PART: Final = 20
-"""A heavy client gives up one part in so many, which leaves it 0.95 of the engine. A room with fewer slots has
-nothing to spare."""
+"""One part in so many leaves a heavy client 0.95 of the engine. So a smaller room has no slot to spare."""
 AHEAD_SECONDS: Final = 0.1
 """A replica gets the work for this time in advance. Else an engine with short requests would idle while each
 answer and the next request travel."""
@@ -23,6 +22,14 @@ def is_heavy(*, own: int, running: int, clients: int) -> bool:
     The share is computed for one client more, so that two batches of similar size are both heavy.
     """
     return own > 0 and own * (clients + 1) >= running
+
+
+def spared_slots(room: int, *, light: int) -> int:
+    """Return the slots that a heavy client leaves free while light clients run `light` requests.
+
+    A client that is between two questions costs one slot. The more they run, the more may come at once.
+    """
+    return min(1 + 2 * light, 2 * (room // SPARED_PART))
 
 
 def share_of(room: int, gateway: str, wanted: Mapping[str, int]) -> int:

@@ -18,8 +18,8 @@ from noctaya_api._shared.gateway.loads import Load
 from noctaya_gateway.backends.balancer import Address, Balancer
 from noctaya_gateway.line.bursts import Bursts
 from noctaya_gateway.line.clients import Client, ClientId, Clients
-from noctaya_gateway.line.fairness import AHEAD_SECONDS, SPARED_PART, is_heavy, share_of
-from noctaya_gateway.line.replica_choice import READ_BYTES_A_SECOND, Preference, Replica, choose_replica
+from noctaya_gateway.line.fairness import AHEAD_SECONDS, SPARED_PART, is_heavy, share_of, spared_slots
+from noctaya_gateway.line.replica_choice import Preference, Replica, choose_replica
 from noctaya_gateway.line.shared_context import UNKNOWN_NEED, SharedContext, fits_beside
 
 _MOST_AHEAD: Final = 16
@@ -27,7 +27,11 @@ _MOST_AHEAD: Final = 16
 OVERTAKING_SECONDS: Final = 5.0
 """How long light requests may keep an engine from all heavy ones. An engine's priorities don't age."""
 
+_FAST_BYTES_A_SECOND: Final = 200_000
+"""How fast a prompt counts as read if its answer is not streamed. It only steers the choice of a replica."""
+
 _STREAM: Final = re.compile(rb'"stream"\s*:\s*true')
+_LINK: Final = re.compile(rb'url"\s*:\s*"https?:')
 _NO_PREFERENCE: Final = Preference()
 
 
@@ -35,8 +39,8 @@ class _ReplicaLoad:
     """This gateway's requests at one replica."""
 
     __slots__ = (
-        "address", "counted_since", "finished", "finished_before", "heavy", "overtaking", "overtaking_since",
-        "pending", "running", "sharing", "turn",
+        "address", "counted_since", "fetching", "finished", "finished_before", "heavy", "overtaking",
+        "overtaking_since", "pending", "running", "sharing", "turn",
     )  # fmt: skip
 
     def __init__(self, address: Address) -> None:
@@ -44,6 +48,8 @@ class _ReplicaLoad:
         self.running = 0
         self.sharing: set[Work] = set()
         """The running requests, if others may join them in a shared context."""
+        self.fetching: set[Work] = set()
+        """The requests with a link and no first token. An engine fetches an image before it gives a slot."""
         self.heavy = 0
         """How many of the running requests have the low priority."""
         self.overtaking: set[Work] = set()
@@ -57,7 +63,9 @@ class _ReplicaLoad:
         """The answers in the second since `counted_since`, and in the second before."""
         self.counted_since = -math.inf
 
-    def count_answer(self, now: float) -> None:
+    def count_answer(self, began_at: float, now: float) -> None:
+        if now - began_at >= 2:  # long answers that end together are no steady rate
+            return
         if (age := now - self.counted_since) >= 1:
             self.finished_before = self.finished if age < 2 else 0
             self.finished = 0
@@ -69,7 +77,7 @@ class _ReplicaLoad:
 
     def ahead(self, limit: int, now: float) -> int:
         rate = max(self.finished, self.finished_before) if now - self.counted_since < 2 else 0
-        return min(int(rate * AHEAD_SECONDS), max(limit, _MOST_AHEAD))
+        return min(int(rate * AHEAD_SECONDS) + min(len(self.fetching), limit), max(limit, _MOST_AHEAD))
 
 
 class Work:
@@ -251,7 +259,7 @@ class Room:
                 has_room = load.running - load.heavy < (limit or math.inf) / (busy_peers + 1)
             running, pending = load.running + running, load.pending + pending
             if running >= capacity:  # it would stand in the engine's own queue
-                pending += running * READ_BYTES_A_SECOND
+                pending += running * _FAST_BYTES_A_SECOND
             replicas.append(Replica(address, running, pending, limit, has_room and not is_paced, load.turn))
         return replicas
 
@@ -272,8 +280,9 @@ class Room:
         # What a gateway sends ahead follows its own answers, and needs no sharing.
         share = max(share_of(slots, self._gateway, wanted), 1)
         free = share + int(total) - slots - sum(map(self.running_at, addresses)) + self.in_spare_slots
-        if 0 < free <= share // SPARED_PART and client is not None and self._is_heavy(client):
-            return not self._has_light_client(client, now), is_squeezed
+        if 0 < free <= spared_slots(share, light=share) and client is not None and self._is_heavy(client):
+            light = self._light_requests(client, now)
+            return light is None or free > spared_slots(share, light=light), is_squeezed
         return free > 0, is_squeezed
 
     def _may_pass(self, client: Client[Any] | None) -> bool:
@@ -298,14 +307,21 @@ class Room:
         return is_shared and self._bursts.holds(client, least=least, now=now)
 
     def _is_heavy(self, client: Client[Any]) -> bool:
-        # A gateway that names this client among its heaviest probably has the same mix as this gateway.
-        others = [peer for peer in self._peers.values() if _digest(client.id) not in peer.clients]
+        others = self._peers_without(client)
         running = self.running + sum(sum(peer.running.values()) for peer in others)
         return is_heavy(own=client.running, running=running, clients=len(self.clients.open) + len(others))
 
-    def _has_light_client(self, heavy: Client[Any], now: float) -> bool:
-        """Tell whether a light client is active. Any other client of another gateway may be one."""
-        return self._peers_have_other_than(heavy) or not all(map(self._is_heavy, self.clients.active(now)))
+    def _light_requests(self, heavy: Client[Any], now: float) -> int | None:
+        """Count the running requests of light clients; None if no such client is active."""
+        counts = [each.running for each in self.clients.active(now) if not self._is_heavy(each)]
+        counts += [sum(peer.running.values()) for peer in self._peers_without(heavy)]
+        return sum(counts) if counts or self._peers_have_other_than(heavy) else None
+
+    def _peers_without(self, client: Client[Any]) -> list[Load]:
+        """List the gateways that serve other clients. The rest probably have the same mix as this gateway."""
+        return [
+            peer for peer in self._peers.values() if peer.clients and _digest(client.id) not in peer.clients
+        ]
 
     def _capacity(self, address: Address, now: float) -> float:
         if (limit := self.limit_of(address)) is None:
@@ -339,6 +355,8 @@ class Room:
         client = work.client = self.clients.start_running(work.client_id)
         if address in self.contexts and not self.concurrency:
             load.sharing.add(work)
+        if any(map(_LINK.search, body)):
+            load.fetching.add(work)
         load.running += 1
         self.running += 1
         load.turn = self._turn = self._turn + 1
@@ -352,7 +370,7 @@ class Room:
             if any(map(_STREAM.search, body)):
                 client.starting[work] = None
             else:  # its answer shows no first token
-                heapq.heappush(self._first_token_due, (now + size / READ_BYTES_A_SECOND, self._turn, work))
+                heapq.heappush(self._first_token_due, (now + size / _FAST_BYTES_A_SECOND, self._turn, work))
 
     def _set_priority(self, work: Work, load: _ReplicaLoad, now: float) -> None:
         client = self.clients.open.get(work.client_id)
@@ -370,6 +388,7 @@ class Room:
             return
         now = self._clock()
         load.overtaking.discard(work)
+        load.fetching.discard(work)
         if work.is_heavy:
             load.overtaking_since = now
         self._bursts.note_first_token(work.client_id, now)
@@ -383,7 +402,7 @@ class Room:
         now = self._leave(work, load)
         if work.is_answered:
             self.answered_at = now
-            load.count_answer(now)
+            load.count_answer(work.began_at, now)
         self.on_change(has_moved)
 
     def _leave(self, work: Work, load: _ReplicaLoad) -> float:
@@ -394,6 +413,7 @@ class Room:
         self.clients.stop_running(work.client, now)
         work.replica = work.client = None
         load.overtaking.discard(work)
+        load.fetching.discard(work)
         if work.is_heavy:
             work.is_heavy = False
             load.heavy -= 1
