@@ -27,12 +27,19 @@ from noctaya_gateway.exchange.tokens.estimate import (
 )
 from noctaya_gateway.exchange.tokens.readers import SocketReader, UsageReader, usage_reader
 from noctaya_gateway.exchange.tokens.reports import document_usage
-from noctaya_gateway.exchange.tokens.request import USAGE_PATHS, asking_for_usage, engine_path, engine_to_ask
+from noctaya_gateway.exchange.tokens.request import (
+    USAGE_PATHS,
+    asking_for_usage,
+    engine_path,
+    engine_to_ask,
+    with_member,
+)
 from noctaya_gateway.exchange.tokens.running_counts import with_running_counts
 from noctaya_gateway.fallback.first_content import FirstContent
 from noctaya_gateway.fallback.tries import refusal_of
 from noctaya_gateway.keys.cors import RESPONSE_HEADERS as CORS_OWNED
 from noctaya_gateway.keys.usage import NO_USAGE
+from noctaya_gateway.line.shared_context import needs_one_slot
 from noctaya_gateway.services.inference import is_responses_socket
 
 if TYPE_CHECKING:
@@ -231,6 +238,9 @@ class Upstream:
         lines = request.passing
         if self._service.room.has_priorities and (work := transaction.work) is not None:
             lines, parts = with_priority(transaction, parts, self._service, is_heavy=work.is_heavy)
+        shared = self._service.room.contexts.get(connection.address)
+        if shared and transaction.work and needs_one_slot(transaction.work.need, shared):
+            parts = with_member(parts, b"id_slot", 0)
         if parts is not body.parts:
             length, identity_coding = sum(map(len, parts)), True
         if body.held > SAMPLED_ABOVE:
