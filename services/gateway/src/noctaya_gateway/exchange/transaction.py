@@ -135,11 +135,6 @@ class Transaction:
                 self.trace.add_swap(activation)
 
     @property
-    def whole_wait(self) -> float:
-        """The seconds that it has waited for a start and for room together; negative without a wait."""
-        return self.waited if self.line_wait < 0 else self.line_wait + max(self.waited, 0.0)
-
-    @property
     def can_return(self) -> bool:
         """Whether this is the copy for a fallback of a request that its own model could answer too."""
         return self.asked is not None and not self.stored
