@@ -128,14 +128,7 @@ def parse_arguments(argv: Sequence[str] | None) -> argparse.Namespace:
     parser.add_argument(
         "--rows", default=USUAL_ROWS, metavar="WORKLOAD@ENGINE,...", help="of B6; a missing half means all"
     )
-    parser.add_argument(
-        "--jobs",
-        type=int,
-        choices=range(1, 17),
-        default=3,
-        metavar="N",
-        help="rows of B6 at once; default: 3",
-    )
+    parser.add_argument("--jobs", type=int, default=3, metavar="N", help="rows of B6 at once; default: 3")
     other = parser.add_argument_group("another system, for `cold` on the cluster or for `swap`")
     other.add_argument("--url", help="where it takes chat completions")
     other.add_argument(
@@ -146,6 +139,8 @@ def parse_arguments(argv: Sequence[str] | None) -> argparse.Namespace:
     compares = options.url or options.deployment
     if compares and not (options.url and options.subject == ("cold" if options.deployment else "swap")):
         parser.error("another system takes the subject cold, --url and --deployment, or swap and --url")
+    if options.jobs < 1:
+        parser.error("--jobs must be at least 1")
     if options.only and options.subject:
         parser.error("either a subject or --only")
     if options.only and (untraced := without_trace(options.only, options.trace)):
