@@ -9,6 +9,7 @@ from noctaya_engine_contract.weights import GGUF, MODELS, NEIGHBOUR, ensure_mode
 pytestmark = [pytest.mark.xdist_group("others"), pytest.mark.timeout(900)]
 
 
+@pytest.mark.release
 def test_a_message_runs_beside_a_title_and_prompts_that_each_fit_are_answered(
     noctaya: Path, tmp_path: Path
 ) -> None:
