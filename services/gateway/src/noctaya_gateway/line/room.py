@@ -245,7 +245,7 @@ class Room:
         capacities = [self._capacity(address, now) for address in addresses]
         may_take, is_squeezed = self._may_take(client, addresses, sum(capacities), now)
         may_pass = self._may_pass(client)
-        is_paced = client is not None and self._is_paced(client, gateways=busy_peers + 1, now=now)
+        is_paced = client is not None and self._is_paced(client, now)
         replicas = []
         for address, capacity in zip(addresses, capacities, strict=True):
             load, limit = self._load_at(address), self.limit_of(address)
@@ -298,11 +298,11 @@ class Room:
             return False
         return fits_beside(work.need, [each.need for each in load.sharing], context)
 
-    def _is_paced(self, client: Client[Any], *, gateways: int, now: float) -> bool:
+    def _is_paced(self, client: Client[Any], now: float) -> bool:
         if not client.starting or self.of_one < SPARED_PART:
             return False
         # Each replica has a prompt to read, and the next one at hand.
-        least = 2 * max(len(self._balancer.trusted), 1) / gateways
+        least = 2 * max(len(self._balancer.trusted), 1) / (len(self._peers) + 1)
         is_shared = self.clients.has_other_than(client.id, now) or self._peers_have_other_than(client)
         return is_shared and self._bursts.holds(client, least=least, now=now)
 
