@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import subprocess
 import sys
 from collections import Counter
@@ -11,9 +12,10 @@ from pathlib import Path
 import httpx
 import psutil
 import pytest
+from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_cli.models.describe import describe
-from noctaya_cli.models.fit import Fit, fit
+from noctaya_cli.models.fit import Constraints, Fit, fit
 from noctaya_cli.models.local_listing import list_path
 from noctaya_demo.bert_conversion import write_bert_gguf
 from noctaya_engine_contract.expectations import (
@@ -149,7 +151,9 @@ class TestLlamaServer:
             client.post(tokenize, json={"model": model, "content": QUERY}).raise_for_status()
         logged = until(read_log)
         described = describe(list_path(Path(files[model])))
-        fitted = fit(described, Family.LLAMACPP, (), psutil.virtual_memory().total)
+        slots = re.search(rf"{model}: .*slots: (\d) requests", (home / "log").read_text(errors="replace"))
+        line = CommandLine(["--parallel", slots[1]] if slots else [])
+        fitted = fit(described, Family.LLAMACPP, (), psutil.virtual_memory().total, Constraints(line=line))
         assert isinstance(fitted, Fit)
         need = fitted.estimate.host
         assert need.weights == pytest.approx(logged["model"], rel=0.1)

@@ -1,9 +1,12 @@
 """What spare memory gives llama-server on a cluster, and what is said if there is none."""
 
 import pytest
+from noctaya_cli.deploy import lookup
 from noctaya_cli.text.notes import SHORTAGE_ANNOTATION
 
+from .conftest import Deploy
 from .samples import gguf, gpu_node, node
+from .store import NODES, SERVICE, Store
 from .test_planning import A100, args, plan
 
 
@@ -13,6 +16,22 @@ def test_the_cache_holds_a_context_if_the_node_has_that(ram: str, is_short: bool
     assert "--ctx-size 32768" in args(made)
     assert ("--cache-ram 4608" in args(made)) != is_short
     assert (made.service["metadata"]["annotations"].get(SHORTAGE_ANNOTATION) in made.notes) == is_short
+
+
+def test_the_shortage_is_kept_for_as_long_as_the_arguments(
+    api: Store, deploy: Deploy, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def is_short_after(*words: str) -> bool:
+        done = deploy(*words)
+        assert done.exit_code == 0, done.output
+        return SHORTAGE_ANNOTATION in api.objects[SERVICE]["metadata"]["annotations"]
+
+    monkeypatch.setattr(lookup, "inspect_model", lambda *_, **__: gguf())
+    api.collections[NODES] = [node(ram="14Gi")]
+    assert is_short_after()
+    api.collections[NODES] = [node(ram="64Gi")]
+    assert is_short_after("--sleep-after=20m")
+    assert not is_short_after("--sleep-after=20m", "--context-length=4096")
 
 
 def test_a_large_card_has_a_context_for_each_slot() -> None:

@@ -129,7 +129,7 @@ def test_devices_and_their_free_memory_are_never_stale(host: Host) -> None:
 )
 def test_nonsense_counts_as_the_newest_build(host: Host, script: str) -> None:
     host.install("llama-server", script=script)
-    cards(host, 24_564)
+    cards(host, 4096)
     assert "--fit-ctx" in host.command("a.gguf")
     assert replace(ask(host), command=()) == Build()
     if "child" in script:

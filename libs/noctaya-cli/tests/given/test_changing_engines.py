@@ -69,6 +69,13 @@ async def test_every_view_says_that_an_engine_has_lost_its_card(
     assert json.loads(await noctaya("ps", "-o", "json"))[0]["processor"].startswith("GPU")
 
 
+async def test_explain_says_that_memory_left_one_context(run: Run, machine: Host) -> None:
+    machine.install("llama-server")
+    cards(machine, 2048)
+    await start(run)
+    assert "long requests run one at a time" in " ".join((await noctaya("explain", "chat")).split())
+
+
 def view(run: Run) -> ServiceView:
     return RunState.model_validate_json(run.file.read_text()).services[0].view
 

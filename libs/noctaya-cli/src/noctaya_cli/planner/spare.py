@@ -57,11 +57,11 @@ def with_spare_memory(
     kept = {name: each for name, each in former.items() if each.lean and each.lean is sized.get(name)}
     while True:
         rooms = _shared_rooms({**sized, **kept}, specs, target)
+        parts = {name: _added(each) for name, each in kept.items() if name in rooms}
         excess = {
-            name: added.device + added.host
-            for name, room in rooms.items()
-            if (added := _added(kept.get(name)))
-            and (room.device < 0 < added.device or room.host < 0 < added.host)
+            name: part.device + part.host
+            for name, part in parts.items()
+            if rooms[name].device < 0 < part.device or rooms[name].host < 0 < part.host
         }
         if not excess:
             break
