@@ -48,6 +48,8 @@ ENGINE_SETTINGS = frozenset(
     }
 )
 """The gateway's variables that describe the engine, and so change only together with it."""
+_LINE_SETTINGS = frozenset({names.ENV_CONCURRENCY, names.ENV_ENGINE_ROOM, names.ENV_ENGINE_PRIORITIES})
+"""These follow the engine's arguments. Those of the next engine could overfill the running engine."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -86,10 +88,9 @@ def compare(before: Sequence[ServicePlan], after: Sequence[ServicePlan]) -> Chan
 
 def with_engine_of(running: ServicePlan, wanted: ServicePlan) -> ServicePlan:
     """`wanted` with the engine of `running`: keys, aliases and limits don't wait for a download."""
-    optional = {
-        name: value for name, value in wanted.endpoint.optional.items() if name not in ENGINE_SETTINGS
-    }
-    optional |= {name: value for name, value in running.endpoint.optional.items() if name in ENGINE_SETTINGS}
+    kept = ENGINE_SETTINGS | _LINE_SETTINGS
+    optional = {name: value for name, value in wanted.endpoint.optional.items() if name not in kept}
+    optional |= {name: value for name, value in running.endpoint.optional.items() if name in kept}
     scaling, standby = wanted.scaling, running.standby
     if running.standby is not None and wanted.standby is not None:
         standby = replace(running.standby, service=wanted.standby.service)

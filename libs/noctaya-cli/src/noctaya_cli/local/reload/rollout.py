@@ -23,9 +23,15 @@ def _common(plan: ServicePlan) -> tuple[object, ...]:
 
 
 def during_rollout(former: ServicePlan, wanted: ServicePlan) -> ServicePlan:
-    """Return the gateway's plan while both engines serve. Neither may get more than its `concurrency`."""
+    """Return the gateway's plan while both engines serve. Neither may get more than its room."""
     plan = with_engine_of(former, wanted)
     optional = dict(plan.endpoint.optional)
-    if limit := former.endpoint.optional.get(names.ENV_CONCURRENCY):
-        optional[names.ENV_CONCURRENCY] = min(limit, optional.get(names.ENV_CONCURRENCY, limit), key=int)
+    both = former.endpoint.optional, wanted.endpoint.optional
+    for name in (names.ENV_ENGINE_ROOM, names.ENV_CONCURRENCY):
+        if any(name in each for each in both):
+            # A gateway's concurrency overrides the room that the other engine states.
+            limits = (each.get(name) or each.get(names.ENV_ENGINE_ROOM) for each in both)
+            optional[name] = min(filter(None, limits), key=int)
+    if names.ENV_ENGINE_PRIORITIES not in wanted.endpoint.optional:
+        optional.pop(names.ENV_ENGINE_PRIORITIES, None)
     return replace(plan, endpoint=replace(plan.endpoint, optional=optional))
