@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
+from noctaya_api.names import ANNOTATION_DESCRIPTION
 from noctaya_api.gateway_environment import document_settings
 from noctaya_operator.kube.objects import Object
-from samples import backend, env_of, gateway, objects, plan, pod_of, runtime, service
+from samples import IMAGES, backend, env_of, gateway, objects, plan, pod_of, runtime, service
 
 TLS = {"externalScaler": {"tls": {"serverSecretName": "tls", "authenticationRef": {"name": "mtls"}}}}
 
@@ -371,3 +374,23 @@ def test_the_only_gateway_and_the_only_scaler_leave_a_lost_node_within_seconds()
         borne = {each["key"]: each["tolerationSeconds"] for each in pod_of(found[name])["tolerations"]}
         # 55 s until the node counts as lost, 60 s until the next request wakes its model.
         assert borne == {"node.kubernetes.io/unreachable": 0, "node.kubernetes.io/not-ready": 30}
+
+
+@pytest.mark.parametrize(
+    ("family", "release", "own", "expected"),
+    [
+        ("llamacpp", "0.8.0", None, "1"),
+        ("llamacpp", "0.8.0", 3, "3"),
+        ("llamacpp", "0.9.0", None, None),
+        ("vllm", "0.8.0", None, None),
+    ],
+)
+def test_an_older_gateway_sends_spare_slots_one_request_at_a_time(
+    family: str, release: str, own: int | None, expected: str | None
+) -> None:
+    arguments = ["--kv-unified", "--slot-prompt-similarity", "0.000001", "--max-num-seqs", "8"]
+    given = service(runtime={"argsOverride": arguments}, scaling={"concurrency": own})
+    given.metadata.annotations[ANNOTATION_DESCRIPTION] = f'{{"engine":"{family}"}}'
+    images = replace(IMAGES, gateway=f"example.com/gateway:{release}")
+    deployment = gateway(plan(given, on=runtime(family=family), images=images))
+    assert env_of(container(deployment)).get("NOCTAYA_CONCURRENCY") == expected

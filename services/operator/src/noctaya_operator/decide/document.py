@@ -21,6 +21,7 @@ from noctaya_operator.render.document import (
     render_failure,
     render_files,
 )
+from noctaya_operator.render.gateway import BEFORE_0_9
 from noctaya_operator.report.notices import Notices, says_the_same
 from noctaya_operator.snapshot import FrontendSnapshot, operations_addresses
 
@@ -28,8 +29,6 @@ _WITHOUT_DESCRIPTIONS: Final = re.compile(r":v?0\.[0-6]\.[0-9]")
 """The tag of a gateway image that is pinned to a release before 0.7."""
 _WITHOUT_LINE: Final = re.compile(r":v?0\.[0-7]\.[0-9]")
 """The same before 0.8."""
-_WITHOUT_PRIORITIES: Final = re.compile(r":v?0\.[0-8]\.[0-9]")
-"""The same before 0.9."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -64,7 +63,7 @@ def decide_document(snapshot: FrontendSnapshot, notices: Notices) -> DocumentUpd
             with_fallback=not snapshot.fallback_problem,
             with_description=_gateways_read(snapshot, [DESCRIPTION_FIELD], too_old=_WITHOUT_DESCRIPTIONS),
             with_line=_gateways_read(snapshot, LINE_FIELDS, too_old=_WITHOUT_LINE),
-            with_priorities=_gateways_read(snapshot, [PRIORITIES_FIELD], too_old=_WITHOUT_PRIORITIES),
+            with_priorities=_gateways_read(snapshot, [PRIORITIES_FIELD], too_old=BEFORE_0_9),
         )
     # A turn waits for its notice, and held requests wait for the end of one.
     in_turn = snapshot.turns.turn is not None or snapshot.status.turn is not None

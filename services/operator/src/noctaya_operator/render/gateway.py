@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import json
 import math
+import re
 from collections.abc import Iterator
 from typing import Final
 
 from noctaya_api import names
+from noctaya_api._shared.gateway.model_description import parse_description
 from noctaya_api._shared.standby import SUPERVISOR_PORT
 from noctaya_api.duration import format_duration_ns
 from noctaya_api.gateway_environment import concurrency_environment, model_environment, optional_environment
+from noctaya_api.v1alpha1.inference_runtime import Family
 
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.object_names import shared_selector
@@ -35,6 +38,8 @@ REPLACED: Final = 30
 """Seconds within which an old Pod is told to end after the new one has started."""
 BACKLOG_SECONDS: Final = 600
 """How long a replaced gateway may serve its waiting requests, beyond the time for the new engine's start."""
+BEFORE_0_9: Final = re.compile(r":v?0\.[0-8]\.[0-9]")
+"""The tag of a gateway image that knows neither priorities nor llama-server's spare slots."""
 
 
 def frontend_of(plan: FrontendPlan) -> Frontend:
@@ -95,6 +100,8 @@ def gateway_settings(plan: FrontendPlan, frontend: Frontend) -> tuple[Object, li
         names.ENV_BACKLOG_TIMEOUT: f"{_backlog_timeout(plan)}s",
         names.ENV_DRAIN_TIMEOUT: format_duration_ns(scaling.drain_timeout.nanoseconds),
     }
+    if _would_overfill_spare_slots(plan):
+        env.setdefault(names.ENV_CONCURRENCY, env[names.ENV_ENGINE_ROOM])
     if engine.supervised:
         env[names.ENV_STANDBY_PORT] = str(SUPERVISOR_PORT)
     # During a rollout KEDA hears only the new gateway, and must not stop the model that the old one uses.
@@ -106,6 +113,17 @@ def gateway_settings(plan: FrontendPlan, frontend: Frontend) -> tuple[Object, li
         env[names.ENV_WAIT_FOR_KEYS] = "true"
     mounted = list(_mounted(plan))
     return env | model_environment(engine.models) | frontend.common_env(mounted), mounted
+
+
+def _would_overfill_spare_slots(plan: FrontendPlan) -> bool:
+    """Tell whether the gateway is pinned to a release that ignores the stated room of llama-server."""
+    variables = plan.engine.variables
+    if names.ENV_ENGINE_ROOM not in variables or not BEFORE_0_9.search(plan.defaults.images.gateway):
+        return False
+    try:
+        return parse_description(variables.get(names.ENV_MODEL_DESCRIPTION, "")).engine == Family.LLAMACPP
+    except ValueError:  # a refused service has the variables of its Deployment, which a user may have edited
+        return False
 
 
 def _backlog_timeout(plan: FrontendPlan) -> int:
