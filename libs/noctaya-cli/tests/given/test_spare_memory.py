@@ -63,6 +63,17 @@ def test_the_cache_comes_before_the_slots(host: Host, ram: int, count: int, said
     assert said in text if said else not text
 
 
+@pytest.mark.parametrize(("names", "replicas"), [("abcd", 1), ("a", 4), ("a", 1)])
+def test_models_with_whole_cards_divide_the_ram(host: Host, names: str, replicas: int) -> None:
+    cards(host, *[24_564] * 4)
+    models = ", ".join(
+        f"{name}: {{source: chat.gguf, context: 128k, maxReplicas: {replicas}}}" for name in names
+    )
+    host.write("models.yaml", f"models: {{{models}}}".encode())
+    for plan in host.plans("models.yaml", accelerators=4, env={"NOCTAYA_HOST_MEMORY": "128Gi"}):
+        assert 8192 < number("--cache-ram", plan) <= 16_384
+
+
 def test_a_model_with_windows_gets_as_many_slots_as_fit(host: Host) -> None:
     cards(host, 13_000)
     (plan,) = plans(host, "a: windows.gguf", 64)

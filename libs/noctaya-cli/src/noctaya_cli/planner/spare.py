@@ -69,7 +69,9 @@ def with_spare_memory(
     result = {**sized, **kept}
     for name, each in result.items():
         if _grows(each):
-            result[name] = _grown(each, rooms.get(name), target)
+            is_uncounted = target.is_machine and each.size is None
+            shared = _uncounted_room(name, sized, specs, target) if is_uncounted else rooms.get(name)
+            result[name] = _grown(each, shared, target)
     return result
 
 
@@ -112,14 +114,23 @@ def _grown(placement: Placement, shared: Size | None, target: Target) -> Placeme
 def _machine_room(placement: Placement, shared: Size | None, target: Target) -> Size:
     """Compute what a model of this machine may take beyond its estimate."""
     fit, size = placement.fit, placement.size
-    if size is None:
-        return Size(device=_left_on_own_cards(fit), host=spare_ram(fit.layout, fit.estimate))
     shared, used = shared or Size(), size_of(fit)
-    if not placement.spec.memory:
+    if size is None or not placement.spec.memory:
         return shared
     if size.device:
         return Size(device=_left_of(size.device, fit), host=shared.host)
     return Size(host=size.host - used.host)
+
+
+def _uncounted_room(name: str, models: Placements, specs: Mapping[str, ModelSpec], target: Target) -> Size:
+    """Compute the room of a model without a size. It has its cards to itself, but not the RAM."""
+    fit = models[name].fit
+    replicas = target.other_services + sum(max(1, specs[each].max_replicas) for each in models)
+    sharers = max(replicas, target.accelerators) if target.may_grow else replicas
+    counted = sum(each.size.host for each in models.values() if each.size)
+    part = (spare_ram(fit.layout, fit.estimate) - counted // 2) // sharers
+    # The fit already has llama-server's default cache, as far as the RAM allows that.
+    return Size(device=_left_on_own_cards(fit), host=max(part, fit.choice.spare_host_memory))
 
 
 def _pod_room(placement: Placement, shared: Size | None) -> Size:
