@@ -96,7 +96,7 @@ gateway:
   # Longest pause in an answer, which has ten times as long to begin; 0s is no limit.
   # @schema duration
   stallTimeout: 0s
-  # How long a gateway that is being removed may finish its requests; its Pod lives that much longer.
+  # How long a gateway that is being removed may finish its requests, after it has served the waiting ones.
   # @schema duration
   drainTimeout: 2m
   # Extra model ids that are listed while nothing runs.
