@@ -45,12 +45,14 @@ def llama_server(lab: Lab) -> None:
 
 def vllm(lab: Lab) -> None:
     (model := lab.folder / MODEL).symlink_to(ensure_model(MODELS[MAIN]))
-    run = _start_run(lab, "vllm", model)
+    run = _start_run(lab, "vllm", model, "--", "--dtype=float32")  # many processors only emulate bfloat16
     _compare(lab, alone=run.engine_ports(1)[0], ours=run.port())
 
 
-def _start_run(lab: Lab, program: str, model: Path) -> Run:
-    run = Run(lab.folder, [str(model), "--min-replicas=1"], TEAM_KEYS, environment_of(lab.folder, program))
+def _start_run(lab: Lab, program: str, model: Path, *words: str) -> Run:
+    run = Run(
+        lab.folder, [str(model), "--min-replicas=1", *words], TEAM_KEYS, environment_of(lab.folder, program)
+    )
     lab.stack.callback(run.child.stop)
     return run
 
