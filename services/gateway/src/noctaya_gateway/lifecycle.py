@@ -130,12 +130,17 @@ async def drain(settings: GatewaySettings, gateway: Gateway) -> None:
 
 
 async def _serve_backlog(gateway: Gateway, seconds: float) -> None:
-    """Wait up to `seconds` until no request is in a line, so that each answer gets the whole drain budget."""
+    """Wait up to `seconds` until no request waits, so that each answer gets the whole drain budget."""
     clock = asyncio.get_running_loop().time
     deadline = clock() + seconds
-    while clock() < deadline and any(service.line for service in gateway.services):
+    while clock() < deadline and _has_backlog(gateway):
         if await gateway.listeners.settle(LINE_INTERVAL):
             return
+
+
+def _has_backlog(gateway: Gateway) -> bool:
+    # A line may be empty for a moment while the next large bodies are read.
+    return bool(gateway.context.uploads.claims) or any(service.line for service in gateway.services)
 
 
 async def _refuse_stranded(gateway: Gateway) -> None:
@@ -156,7 +161,7 @@ async def _hand_over(gateway: Gateway) -> None:
     """
     if gateway.scaler is None:
         return
-    while any(service.line or service.activation.pending for service in gateway.services):  # noqa: ASYNC110
+    while _has_backlog(gateway) or any(each.activation.pending for each in gateway.services):  # noqa: ASYNC110
         await asyncio.sleep(LINE_INTERVAL)
     for service in gateway.services:
         service.delivery.hand_over()

@@ -19,15 +19,19 @@ READ = 5
 """Photos that are read: one runs, and four fill a batch's part of the budget."""
 
 
-async def send(rig: ServicesRig, agent: bytes, size: int, *, target: bytes = b"/v1/completions") -> Client:
+async def send(
+    rig: ServicesRig, agent: bytes, size: int, *, target: bytes = b"/v1/completions", model: str = "busy"
+) -> Client:
     """Send a request whose model comes last, as OpenAI's SDK writes it."""
     client = await rig.gateway.client()
-    body = json.dumps({"user": agent.decode(), "prompt": "a" * size, "model": "busy"}).encode()
+    body = json.dumps({"user": agent.decode(), "prompt": "a" * size, "model": model}).encode()
     client.request(target=target, body=body, headers=[(b"User-Agent", agent)])
     return client
 
 
-async def backlog(serve: Serve, count: int, **options: bytes) -> tuple[ServicesRig, list[Client]]:
+async def backlog(
+    serve: Serve, count: int, *, target: bytes = b"/v1/completions"
+) -> tuple[ServicesRig, list[Client]]:
     rig = serve(NOCTAYA_MAX_BUFFERED_BYTES=str(BUDGET))
     (await rig.add("busy", concurrency=1)).script = hold
     await rig.add("idle")
@@ -35,7 +39,7 @@ async def backlog(serve: Serve, count: int, **options: bytes) -> tuple[ServicesR
     await rig.set_healthy(busy=True, idle=True)
     batch = []
     for number in range(1, count + 1):
-        batch.append(await send(rig, b"batch", PHOTO, **options))
+        batch.append(await send(rig, b"batch", PHOTO, target=target))
         await rig.shows("busy", pending=min(number, READ))
     return rig, batch
 
@@ -96,3 +100,23 @@ async def test_g23_bodies_that_come_in_one_piece_leave_memory_for_a_chat(serve: 
     chat = await send(rig, b"chat", 16_000)
     await rig.shows("busy", pending=50)
     assert await answer_all(rig, [chat]) == {200}
+
+
+async def test_g23_bodies_that_wait_for_a_start_hold_up_no_other_client(serve: Serve) -> None:
+    rig = serve(NOCTAYA_MAX_BUFFERED_BYTES=str(BUDGET))
+    (await rig.add("busy", concurrency=1)).script = hold
+    await rig.add("cold", healthy=False)
+    await rig.gateway.start()
+    await rig.set_healthy(busy=True)
+    for number in range(1, 6):
+        await send(rig, b"batch", PHOTO, model="cold")
+        await rig.shows("cold", pending=number)
+    agents = []
+    for number in range(1, 4):
+        agents.append(await send(rig, b"agent%d" % number, 300_000))
+        await rig.shows("busy", pending=number)
+    call = await rig.backends["busy"].call()
+    rig.backends["busy"].script = name_model
+    call.reply()
+    call.finish()
+    assert {(await client.reply()).status for client in agents} == {200}

@@ -10,12 +10,15 @@ from noctaya_api._shared.turns.gateways import Drain, TurnNotice
 
 from .conftest import Start
 from .harness.backend import hold
-from .harness.client import Client
+from .harness.client import Client, request_bytes
 from .harness.rig import Rig
 from .test_asleep import put
 from .test_g13_turns import activity, send, shows
 
 ONE_AT_A_TIME = {"NOCTAYA_CONCURRENCY": "1"}
+LITTLE_MEMORY = {**ONE_AT_A_TIME, "NOCTAYA_MAX_BUFFERED_BYTES": str(16 * 2**20)}
+PHOTO = json.dumps({"prompt": "a" * 900_000}).encode()
+"""Four of them fill a batch's part of that memory."""
 SMALL_VLLM = {"NOCTAYA_ENGINE_ROOM": "1", "NOCTAYA_MODEL_DESCRIPTION": json.dumps({"engine": "vllm"})}
 
 
@@ -43,8 +46,8 @@ async def stop(rig: Rig, folder: Path, *, expired: bool = False) -> None:
     await activity(rig)
 
 
-async def answer(rig: Rig, clients: list[Client]) -> None:
-    for number in range(1, len(clients) + 1):
+async def answer(rig: Rig, clients: list[Client], *, first: int = 1) -> None:
+    for number in range(first, first + len(clients)):
         call = await rig.backend.call(number)
         call.reply()
         call.finish()
@@ -79,3 +82,44 @@ async def test_a_sleep_gives_vllm_its_backlog_and_refuses_later_requests(
     put(tmp_path / "endpoints", "")
     await rig.backend.call(3)
     await answer(rig, clients)
+
+
+@pytest.mark.parametrize("expires", [False, True])
+async def test_unread_bodies_belong_to_the_backlog_of_a_stop(
+    start: Start, tmp_path: Path, expires: bool
+) -> None:
+    rig, clients = await busy(start, tmp_path, **LITTLE_MEMORY)
+    for number in range(1, 7):
+        clients.append(await send(rig, body=PHOTO))
+        await rig.holds(3 + min(number, 4))
+    await activity(rig)
+    await stop(rig, tmp_path)
+    await send(rig)  # it gets into the line before its client's last two photos
+    await rig.holds(8)
+    if expires:
+        await stop(rig, tmp_path, expired=True)
+        assert {(await client.reply()).error["code"] for client in clients} == {"turn_timeout"}
+    else:
+        await answer(rig, clients[:5])
+        await rig.holds(5)
+        await answer(rig, clients[5:], first=6)
+    await shows(rig, drained="7", running=0, waiting=1)
+
+
+async def test_a_gateway_that_stops_waits_for_the_bodies_that_it_had_left_unread(
+    start: Start, tmp_path: Path
+) -> None:
+    timeouts = {"NOCTAYA_BACKLOG_TIMEOUT": "10m", "NOCTAYA_DRAIN_TIMEOUT": "0s"}
+    rig, clients = await busy(start, tmp_path, **LITTLE_MEMORY, **timeouts)
+    for number in range(1, 5):
+        clients.append(await send(rig, body=PHOTO))
+        await rig.holds(3 + number)
+    slow = await rig.gateway.client()
+    slow.send(request_bytes(body=PHOTO)[:-1])
+    await activity(rig)
+    await answer(rig, clients)
+    rig.gateway.terminate()
+    with pytest.raises(TimeoutError):
+        await slow.reply(within=1)
+    slow.leave()
+    assert await rig.gateway.exit_code() == 0

@@ -69,9 +69,9 @@ class Place:
         if not service.balancer.trusted:
             service.begin_activation(origin)
 
-    def stand_in_line(self, work: Work | None) -> None:
+    def stand_in_line(self, work: Work | None, *, unread_seconds: float = 0.0) -> None:
         """Go to the end of the line, or back to the place that the request has had."""
-        self._ticket = self.service.line.hold(self, work, again=self._ticket)
+        self._ticket = self.service.line.hold(self, work, again=self._ticket, unread_seconds=unread_seconds)
         if self.service.balancer.all_drained:
             self.service.demand.update()
 

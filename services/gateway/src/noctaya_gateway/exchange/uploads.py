@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Hashable
+from time import monotonic
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from noctaya_gateway.keys.authenticator import CREDENTIAL_HEADERS
@@ -45,7 +46,7 @@ class Uploads:
         body = transaction.body
         if transaction not in self._batches and self._needs_claim(transaction):
             batch = self._batch_of(transaction)
-            if body.held > ONE_READ or self._has_room(batch):
+            if body.held > ONE_READ or (batch not in self._unread and self._has_room(transaction)):
                 self._read(transaction)
             else:
                 body.charge(self._first_reads)
@@ -57,6 +58,11 @@ class Uploads:
             self._read(transaction)  # TLS had the rest already
         body.charge(budget)
         return False
+
+    def seconds_unread(self, transaction: Transaction) -> float:
+        """Return the age of a request whose body had to ask for its turn; 0 for any other."""
+        claim = self.claims.get(transaction)
+        return monotonic() - transaction.started if claim and claim.service is None else 0.0
 
     def note_wait(self, transaction: Transaction, service: Service) -> None:
         """Count a body that stands in the line of `service`."""
@@ -88,20 +94,27 @@ class Uploads:
         batch = (request.peer, request.user_agent, keys, request.host, request.target, size)
         return self._batches.setdefault(transaction, batch)
 
-    def _has_room(self, batch: Hashable) -> bool:
-        """Allow a quarter of the budget, of which a batch leaves others a quarter of what it holds."""
-        return self._claimed.total() + self._claimed[batch] // 4 < self._budget.limit // 4
+    def _has_room(self, transaction: Transaction) -> bool:
+        """Allow a quarter of the budget, of which a batch leaves others a quarter of what it holds.
+
+        A batch always gets an even share, since bodies that were never stopped may fill that quarter.
+        """
+        held, quarter = self._claimed[self._batch_of(transaction)], self._budget.limit // 4
+        is_within_share = held + _whole_size(transaction) <= quarter // (len(self._claimed) + 1)
+        return is_within_share or self._claimed.total() + held // 4 < quarter
 
     def _read_next(self) -> None:
-        while self._unread and self._has_room(batch := min(self._unread, key=self._claimed.__getitem__)):
+        while self._unread:
+            batch = min(self._unread, key=self._claimed.__getitem__)
+            if not self._has_room(first := next(iter(self._unread[batch]))):
+                return
             self._unread[batch] = self._unread.pop(batch)  # batches that hold the same take turns
-            self._read(next(iter(self._unread[batch])))
+            self._read(first)
 
     def _read(self, transaction: Transaction) -> None:
-        body, length = transaction.body, transaction.request.content_length
         self._forget(transaction)
-        self._claim(transaction, length if 0 < length < body.largest_read else body.largest_read, None)
-        body.resume(transaction.client)
+        self._claim(transaction, _whole_size(transaction), None)
+        transaction.body.resume(transaction.client)
 
     def _claim(self, transaction: Transaction, size: int, service: Service | None) -> None:
         self.claims[transaction] = Claim(size, service)
@@ -117,3 +130,8 @@ class Uploads:
             del self._unread[batch][transaction]
             if not self._unread[batch]:
                 del self._unread[batch]
+
+
+def _whole_size(transaction: Transaction) -> int:
+    length, largest = transaction.request.content_length, transaction.body.largest_read
+    return length if 0 < length < largest else largest

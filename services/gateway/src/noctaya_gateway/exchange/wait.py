@@ -29,6 +29,7 @@ from noctaya_gateway.fallback.tries import NOT_NOW, Tries
 from noctaya_gateway.services.choice import why_unable
 from noctaya_gateway.services.cold import cold_error
 from noctaya_gateway.services.settings import REMOTE_STALL_TIMEOUT
+from noctaya_gateway.services.stopping import check_stop
 
 if TYPE_CHECKING:
     from noctaya_gateway.backends.balancer import Address
@@ -151,6 +152,8 @@ class Wait:
     async def _wait_in_line(self) -> Address | None:
         """Return a replica of the model, or None if the fallback has one first. Raises a refusal."""
         place, service, transaction = self._place, self._service, self._transaction
+        if unread_seconds := transaction.context.uploads.seconds_unread(transaction):
+            check_stop(service, accepted=self._now - unread_seconds)
         # It may have got a replica while it was at the fallback, or a refusal from `start`.
         if (address := place.take_address()) is None and not place.is_in_line:
             place.claim(transaction.work, transaction.trace)
@@ -170,7 +173,7 @@ class Wait:
                 if transaction.trace is not None:
                     transaction.trace.wait(pending)
                 self._exchange.hold()
-                place.stand_in_line(transaction.work)
+                place.stand_in_line(transaction.work, unread_seconds=unread_seconds)
             await next_change(within=self._seconds_to_next_try())
             if (address := place.take_address()) is not None:
                 self._leave_fallback()

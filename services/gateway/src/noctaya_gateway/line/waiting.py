@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import math
 from collections import OrderedDict
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Final, Protocol
 
 from noctaya_gateway.backends.balancer import Address, Balancer
@@ -40,8 +40,8 @@ class Ticket:
     """A place in the line. Its times are those of the event loop."""
 
     __slots__ = (
-        "arrived", "cold_before", "cold_seconds", "deadline", "held", "number", "queued_before", "seconds",
-        "waiter", "work",
+        "accepted", "arrived", "cold_before", "cold_seconds", "deadline", "held", "number", "queued_before",
+        "seconds", "waiter", "work",
     )  # fmt: skip
 
     def __init__(self, waiter: Waiter, work: Work | None, *, number: int, arrived: float) -> None:
@@ -51,6 +51,8 @@ class Ticket:
         self.number = number
         """Position of arrival; grows with every newcomer."""
         self.arrived = arrived
+        self.accepted = arrived
+        """When it reached the gateway, which is earlier if its body was left unread."""
         self.held = False
         self.deadline = arrived
         """When the wait ends, if the line never moves and the service is never queued for accelerators."""
@@ -89,7 +91,7 @@ class WaitingLine:
         self.length = 0
         self.arrivals = 0
         self.cutoff = math.inf
-        """Requests that have arrived at this time or later get no room."""
+        """Requests that were accepted at this time or later get no room."""
         self._renewal = (-math.inf, 0.0)
         """The `deadline` and `queued_before` of a request that arrived when the line last moved."""
         self._deadline_timer: Timer | None = None
@@ -116,7 +118,14 @@ class WaitingLine:
 
     # Coming and going
 
-    def hold(self, waiter: Waiter, work: Work | None = None, *, again: Ticket | None = None) -> Ticket:
+    def hold(
+        self,
+        waiter: Waiter,
+        work: Work | None = None,
+        *,
+        again: Ticket | None = None,
+        unread_seconds: float = 0.0,
+    ) -> Ticket:
         """Put `waiter` at the end of the line, or back where its ticket `again` stood.
 
         Nothing is called back before this returns.
@@ -126,6 +135,7 @@ class WaitingLine:
         if ticket is None:
             self.arrivals += 1
             ticket = Ticket(waiter, work, number=self.arrivals, arrived=now)
+            ticket.accepted -= unread_seconds
             ticket.deadline = now + self._timeout
             ticket.queued_before = self._queue.seconds
             ticket.cold_before = self._cold.seconds
@@ -177,7 +187,7 @@ class WaitingLine:
     ) -> None:
         """End the wait of all requests within these bounds, each with an error of its own."""
         for ticket in list(self._tickets):
-            if ticket.held and ticket.arrived < arrived_before and self._due(ticket) > deadline_after:
+            if ticket.held and ticket.accepted < arrived_before and self._due(ticket) > deadline_after:
                 self._fail(ticket, make_error())
 
     def _fail(self, ticket: Ticket, error: GatewayError) -> None:
@@ -202,7 +212,10 @@ class WaitingLine:
     @property
     def has_request_before_cutoff(self) -> bool:
         """Whether a request waits that may still get room."""
-        return bool(self._tickets) and next(iter(self._tickets)).arrived < self.cutoff
+        return self._first_before_cutoff(self._tickets) is not None
+
+    def _first_before_cutoff(self, tickets: Iterable[Ticket]) -> Ticket | None:
+        return next((ticket for ticket in tickets if ticket.accepted < self.cutoff), None)
 
     def pump(self) -> None:
         """Release requests as long as a replica has room for the next."""
@@ -242,7 +255,7 @@ class WaitingLine:
             yield next(iter(self._without_work))
         if self._room.has_free_slot(self._balancer.trusted):
             for client in self._room.clients.in_turn():
-                if (first := next(iter(client.waiting))).arrived >= self.cutoff:
+                if (first := self._first_before_cutoff(client.waiting)) is None:
                     continue
                 yield first
                 # Only its own burst can keep a client from room that a later client may take.

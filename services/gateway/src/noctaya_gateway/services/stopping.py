@@ -40,6 +40,13 @@ def drain_in_force(service: Service, drain: Drain | None, now: float) -> Drain |
     return None if service.ready and line.has_request_before_cutoff else drain
 
 
+def check_stop(service: Service, *, accepted: float) -> None:
+    """Raise TurnTimeout for a request from before a stop that allows no more time."""
+    drain = service.turn.drain
+    if drain is not None and drain.expired and accepted < service.line.cutoff < math.inf:
+        raise TurnTimeout(service.turn.message, retry_seconds=service.retry_after())
+
+
 def drop_demand(service: Service) -> None:
     """End the demand that no client is behind, since it would start a stopped model again."""
     activation = service.activation
