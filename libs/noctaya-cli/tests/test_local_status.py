@@ -22,6 +22,7 @@ from noctaya_cli.local.status import Phase, ServiceStatus, object_of
 from noctaya_cli.local.timeline import Activation, Mark
 from noctaya_cli.main import app
 from noctaya_cli.state import state_directory
+from noctaya_cli.text.notes import SHORTAGE, note
 from noctaya_cli.views.memory import DeviceMemory
 from noctaya_kit import eventually
 from typer.testing import CliRunner, Result
@@ -300,3 +301,11 @@ async def test_explain_lists_scaling_between_zero_and_one_which_the_run_does_not
 )
 def test_a_run_words_a_pin_or_a_sleep(annotation: str, said: str) -> None:
     assert describe_keep(parse_keep(annotation)) == said
+
+
+@pytest.mark.parametrize("phase", [Phase.SCALED_TO_ZERO, Phase.READY])
+async def test_explain_names_a_shortage_of_memory_asleep_and_awake(phase: Phase) -> None:
+    qwen = service("qwen", phase)
+    await start_run(replace(qwen, plan=replace(qwen.plan, notes=(note(SHORTAGE, "one context"),))))
+    explained = await asyncio.to_thread(CliRunner().invoke, app, ["explain", "qwen"])
+    assert "limits   one context" in explained.stdout

@@ -177,7 +177,11 @@ class LocalControl:
 
     def _object(self, running: RunningService) -> Object:
         keep = self._files(running.name).keep(_manifest_keep(running))
-        annotations = {} if keep is None else {names.ANNOTATION_KEEP: keep.text}
+        annotations = dict(running.object["metadata"]["annotations"])
+        if keep is None:
+            annotations.pop(names.ANNOTATION_KEEP, None)
+        else:
+            annotations[names.ANNOTATION_KEEP] = keep.text
         return {**running.object, "metadata": {**running.object["metadata"], "annotations": annotations}}
 
     def _views(self, state: RunState, services: Sequence[RunningService]) -> Iterator[ServiceView]:
