@@ -68,7 +68,7 @@ def _with_member(parts: list[bytes], value: bytes) -> list[bytes]:
         return parts
     if members := _members_with_priority(body):  # front ends in Rust refuse a repeated member
         return [msgspec.json.encode(members | {"priority": msgspec.Raw(value)})]
-    return [b'%b,"priority":%b}' % (memoryview(body)[:-1], value)]
+    return [b"".join((memoryview(body)[:-1], b',"priority":%b}' % value))]
 
 
 def _members_with_priority(body: bytes) -> dict[str, msgspec.Raw]:
