@@ -64,10 +64,15 @@ def test_a_burst_of_streams_is_paced_only_beside_another_client():
     assert len(after_a_chat(256).send("batch", 100, STREAM)) == 2
 
 
+def test_streams_that_link_to_images_are_not_paced():
+    body = b'{"stream": true, "image_url": "https://photos.example/1"}'
+    assert len(after_a_chat(256).send("batch", 100, body)) == 100
+
+
 def test_a_slow_first_token_ends_the_pacing():
     model = after_a_chat(256)
     model.send("batch", 100, STREAM)
-    model.now = 0.5
+    model.now = 1
     assert len(model.send("batch", 100, STREAM)) == 100
 
 

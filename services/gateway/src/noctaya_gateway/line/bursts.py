@@ -15,8 +15,9 @@ from noctaya_gateway.line.fairness import AHEAD_SECONDS, SPARED_PART
 
 PACED_SECONDS: Final = 5.0
 """How long a burst is paced at most."""
-SLOW_SECONDS: Final = 0.5
-"""A first token that takes longer ends the pacing: the engine may be idle, as while it fetches an image."""
+SLOW_SECONDS: Final = 1.0
+"""A first token that takes longer ends the pacing: the engine may be idle, as while it compiles a grammar.
+In this time the gateway also learns whether the burst has filled vLLM's cache."""
 
 
 @dataclass(slots=True)

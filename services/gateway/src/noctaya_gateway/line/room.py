@@ -367,9 +367,9 @@ class Room:
             self._end_overdue_prompts(now)
             work.starting = size = max(sum(map(len, body)) - work.cached, 1)
             load.pending += size
-            if any(map(_STREAM.search, body)):
+            if work not in load.fetching and any(map(_STREAM.search, body)):
                 client.starting[work] = None
-            else:  # its answer shows no first token
+            else:  # no first token shows how long the engine reads it
                 heapq.heappush(self._first_token_due, (now + size / _FAST_BYTES_A_SECOND, self._turn, work))
 
     def _set_priority(self, work: Work, load: _ReplicaLoad, now: float) -> None:
