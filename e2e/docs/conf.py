@@ -38,7 +38,8 @@ NAVIGATION = {
     "operate/reliability",
     "Judge": "architecture comparison performance limits",
     "Reference": "reference/README reference/* /examples/** /charts/** /SECURITY /CHANGELOG",
-    "Develop": "/CONTRIBUTING decisions/README decisions/0* /services/** /libs/** /e2e/** /proto/**",
+    "Internals": "internals/README /CONTRIBUTING internals/* decisions/README decisions/0* "
+    "/services/** /libs/** /e2e/** /proto/**",
 }
 """Pages below docs, or below the root."""
 

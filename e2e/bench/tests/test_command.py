@@ -146,7 +146,7 @@ def test_every_measure_has_a_function() -> None:
 
 
 def test_the_page_has_a_place_for_every_measure() -> None:
-    text = (Path(__file__).parents[3] / "docs/reference/benchmark.md").read_text()
+    text = (Path(__file__).parents[3] / "docs/internals/benchmark.md").read_text()
     assert all(find_section(text, measure)[2] for measure in MEASURES)
     assert find_section(text, SUMMARY).end() < text.index("\n## ")
     assert not set(re.findall(r"\w+", re.sub("<!--.*?-->", "", text))) & {*MEASURES, "baseline"}

@@ -9,12 +9,12 @@ from noctaya_bench.page import SUMMARY, find_section
 DOCS = Path(__file__).parents[3] / "docs"
 PAGES = [DOCS.parent / "README.md", DOCS / "performance.md"]
 FIGURE = r"\d[\d.,]* (?:h|s|ms|µs|KB|MB|GB|x|%|requests/s)"
-QUOTE = re.compile(rf"\[({FIGURE})\]\((?:docs/)?reference/benchmark\.md#([\w-]+)\)")
+QUOTE = re.compile(rf"\[({FIGURE})\]\((?:docs/)?internals/benchmark\.md#([\w-]+)\)")
 
 
 def results_by_anchor() -> dict[str, str]:
     """Collect the results of the measures under each heading, with their summary rows but not the targets."""
-    page = (DOCS / "reference" / "benchmark.md").read_text(encoding="utf-8")
+    page = (DOCS / "internals" / "benchmark.md").read_text(encoding="utf-8")
     summary = [row.rpartition(" | ")[0] for row in find_section(page, SUMMARY)[2].splitlines()]
     results = {}
     for heading, text in re.findall(r"^#+ (.*?)\n(.*?)(?=^#+ |\Z)", page, re.MULTILINE | re.DOTALL):

@@ -103,7 +103,8 @@ def test_every_decision_is_in_the_index() -> None:
 
 
 def test_every_rule_has_a_test_and_every_test_of_a_rule_its_rule() -> None:
-    rules = re.findall(r"\*\*([GSOMTY]\d+)\. ", text("reference/contracts.md"))
+    pages = text("reference/contracts.md") + text("internals/protocols.md")
+    rules = re.findall(r"\*\*([GSOMTY]\d+)\. ", pages)
     assert sorted(rules) == sorted(set(rules))
     files = (file for root in ("e2e", "libs", "services") for file in (REPOSITORY / root).rglob("test_*.py"))
     names = re.findall(r"def test_((?:[gsomty]\d+_)+)", "\n".join(file.read_text("utf-8") for file in files))

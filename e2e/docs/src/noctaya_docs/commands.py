@@ -16,6 +16,7 @@ PATTERNS: Final = (
     "docs/guides/*.md",
     "docs/operate/*.md",
     "docs/reference/*.md",
+    "docs/internals/*.md",
     "examples/**/*.md",
 )
 PAGES = [str(page.relative_to(REPOSITORY)) for glob in PATTERNS for page in sorted(REPOSITORY.glob(glob))]

@@ -1,1 +1,1 @@
-"""The measures of docs/reference/benchmark.md, by what is measured."""
+"""The measures of docs/internals/benchmark.md, by what is measured."""
