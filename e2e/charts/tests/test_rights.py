@@ -15,9 +15,9 @@ from noctaya_charts.generated import CHARTS
 from noctaya_charts.helm import Helm
 from noctaya_charts.shapes import SHAPES
 from noctaya_cli.cluster.access import connect
-from noctaya_cli.cluster.doctor.finding import Level
-from noctaya_cli.cluster.doctor.operator_checks import check_operator
-from noctaya_cli.cluster.doctor.rights_checks import check_rights
+from noctaya_cli.doctor.operator_checks import check_operator
+from noctaya_cli.doctor.rights_checks import check_rights
+from noctaya_cli.views.finding import Level
 from noctaya_kit import ApiClient, Object, path_of, until
 
 VARIANTS: dict[str, dict[str, Any]] = {

@@ -12,9 +12,9 @@ from noctaya_api.engine.families import FAMILIES, _chat_formats
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_cli.machine import answers
+from noctaya_cli.machine.builds import installed_build, version_text
 from noctaya_cli.manifests.runtimes import installed_runtime, runtime_manifest
-from noctaya_cli.models import answers
-from noctaya_cli.models.builds import installed_build, version_text
 from noctaya_engine_contract.expectations import check_vectors
 from noctaya_engine_contract.one_command import ask, serving
 from noctaya_engine_contract.releases import read_names

@@ -1,12 +1,12 @@
 """`noctaya check-standby` in a run that shares devices by size: the comparison, and who is in its way."""
 
 import pytest
+from noctaya_cli.check.standby.report import Report, draw_report, json_of
+from noctaya_cli.check.standby.sizes import comparisons
+from noctaya_cli.check.standby.swaps import in_the_way
+from noctaya_cli.fit.size import Size
 from noctaya_cli.local.runs import RunningService, RunState
 from noctaya_cli.local.status import Phase
-from noctaya_cli.models.size import Size
-from noctaya_cli.standby_check.report import Report, draw_report, json_of
-from noctaya_cli.standby_check.sizes import comparisons
-from noctaya_cli.standby_check.swaps import in_the_way
 from noctaya_cli.text.sizes import GIB, MIB
 from noctaya_cli.views.memory import DeviceMemory, Holder
 

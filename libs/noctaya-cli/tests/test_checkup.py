@@ -6,9 +6,9 @@ import sys
 from pathlib import Path
 
 import pytest
+from noctaya_cli.errors import ModelUnavailable
 from noctaya_cli.local.runs import FILE
-from noctaya_cli.models import lookups
-from noctaya_cli.models.errors import ModelUnavailable
+from noctaya_cli.weights import lookups
 
 from .cluster.fake_api import FakeApi
 from .given.conftest import Host, hub
@@ -35,7 +35,7 @@ def host(home: Path, monkeypatch: pytest.MonkeyPatch) -> Host:
     monkeypatch.delenv("KUBECONFIG")
     for name, value in {"HOME": home, "PATH": host.path, "XDG_CONFIG_HOME": home / "config"}.items():
         monkeypatch.setenv(name, str(value))
-    monkeypatch.setattr("noctaya_cli.checkup.LITTLE_ROOM", 0)
+    monkeypatch.setattr("noctaya_cli.doctor.machine_checks.LITTLE_ROOM", 0)
     host.install("llama-server", script=LLAMA_SERVER.format(devices=""))
     return host
 

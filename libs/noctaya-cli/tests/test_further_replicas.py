@@ -5,8 +5,8 @@ import signal
 
 import httpx
 import pytest
+from noctaya_cli.fit.size import Capacity, Memory, Size
 from noctaya_cli.local.display.sentences import describe
-from noctaya_cli.models.size import Capacity, Memory, Size
 from noctaya_kit import eventually
 from noctaya_kit.simulation.clock import virtual_time
 from noctaya_kit.simulation.run import simulation

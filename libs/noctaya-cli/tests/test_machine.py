@@ -5,6 +5,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
+from noctaya_cli.errors import OptionError
 from noctaya_cli.local.machine import KEPT_RUNS, make_run_directory, write_atomically
 from noctaya_cli.local.plan.gateway_plan import (
     Route,
@@ -15,7 +16,6 @@ from noctaya_cli.local.plan.gateway_plan import (
 from noctaya_cli.local.plan.scaling_policy import ScalingPolicy
 from noctaya_cli.local.plan.service_plan import ContainerPlan, EndpointPlan, ServicePlan
 from noctaya_cli.local.replicas.child import base_environment
-from noctaya_cli.models.errors import OptionError
 from noctaya_cli.state import state_directory
 
 

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 from noctaya_api._shared.process.cgroup import memory_left
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_cli.fit.size import Capacity, Memory, Size
 from noctaya_cli.local.memory import experience
 from noctaya_cli.local.memory.experience import (
     FAILURE_SECONDS,
@@ -22,7 +23,6 @@ from noctaya_cli.local.memory.reading import Reader, amd_allocations
 from noctaya_cli.local.plan.scaling_policy import ScalingPolicy
 from noctaya_cli.local.plan.service_plan import ContainerPlan, EndpointPlan, ServicePlan
 from noctaya_cli.local.trouble import Lack, find_lack
-from noctaya_cli.models.size import Capacity, Memory, Size
 from noctaya_model_stub.device import Allocation, Device, Listing
 
 GB, NOW = 10**9, 1e9

@@ -10,7 +10,7 @@ from urllib.parse import unquote
 import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
-from noctaya_cli.models.errors import OptionError
+from noctaya_cli.errors import OptionError
 from noctaya_cli.models.file.editing import edit_file, with_keys, with_model, without_model
 from noctaya_cli.models.file.reading import read_models_file
 from noctaya_cli.models.file.splicing import value_of

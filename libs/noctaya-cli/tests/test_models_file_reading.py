@@ -6,8 +6,8 @@ from pathlib import Path
 import jsonschema_rs
 import pytest
 import yaml
+from noctaya_cli.errors import OptionError
 from noctaya_cli.main import app
-from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.reading import default_path, is_models_file, parse_models_file, read_models_file
 from noctaya_cli.models.file.schema import SCHEMA_FILE, schema_text
 from typer.testing import CliRunner

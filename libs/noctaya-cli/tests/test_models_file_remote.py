@@ -3,7 +3,7 @@
 from pathlib import Path
 
 import pytest
-from noctaya_cli.models.errors import OptionError
+from noctaya_cli.errors import OptionError
 from noctaya_cli.models.file.reading import parse_models_file, settings_here
 from noctaya_cli.models.file.remote import read_remote_key
 from noctaya_cli.text.amounts import YEAR

@@ -8,13 +8,13 @@ import jsonschema_rs
 import pytest
 import yaml
 from noctaya_api._shared.gateway.labels import distinct_label
-from noctaya_cli.models.errors import OptionError
+from noctaya_cli.errors import OptionError
 from noctaya_cli.models.file.editing import with_model, without_model
 from noctaya_cli.models.file.fields import Settings
 from noctaya_cli.models.file.reading import is_models_file, parse_models_file, settings_here
 from noctaya_cli.models.file.schema import SCHEMA_FILE
+from noctaya_cli.models.file.sources import resolve_source
 from noctaya_cli.models.naming import service_name, services_of
-from noctaya_cli.models.on_disk.sources import resolve_source
 
 SCHEMA = jsonschema_rs.validator_for(json.loads(SCHEMA_FILE.read_text()))
 LONG = "Mistral-Small-3.2-24B-Instruct-2506-abliterated-imatrix"

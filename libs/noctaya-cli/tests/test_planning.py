@@ -8,12 +8,12 @@ from typing import Any
 import pytest
 from noctaya_api._shared.scaling.need import ScaleOut
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
+from noctaya_cli.fit.size import Capacity, Memory, Size
 from noctaya_cli.local.plan.planning import UNUSED_SIZE, Provisions
 from noctaya_cli.local.plan.probes import Exec, GrpcHealth, HttpGet, Probe, TcpSocket
 from noctaya_cli.local.plan.scaling_policy import ScalingPolicy
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.manifests.rendering import PlanError
-from noctaya_cli.models.size import Capacity, Memory, Size
 
 from .planned import plan_services
 

@@ -8,11 +8,11 @@ from typing import Any
 
 import httpx
 import pytest
+from noctaya_cli.errors import OptionError
 from noctaya_cli.local.display.view import LiveView
 from noctaya_cli.local.events import EventKind, EventLog
 from noctaya_cli.local.plan.loading import make_plans
 from noctaya_cli.local.plan.service_plan import ServicePlan
-from noctaya_cli.models.errors import OptionError
 from rich.console import Console
 
 from .running import Run, ask

@@ -8,8 +8,8 @@ import pytest
 from noctaya_api._shared.scaling.need import DEFAULT_SCALE_UP_SECONDS
 from noctaya_api.v1alpha1.llmservice_delivery import Cache
 from noctaya_api.v1alpha1.llmservice_scaling import Scaling
-from noctaya_cli.cluster.gateway_client import Metrics
 from noctaya_cli.cluster.status import numbers_of
+from noctaya_cli.gateway_client import Metrics
 from noctaya_cli.views.demand import GatewayNumbers, Line
 from noctaya_cli.views.explain import Explanation, draw_explanation, json_of
 from noctaya_cli.views.origin import DEPLOYED

@@ -12,7 +12,7 @@ from typing import Any
 import httpx
 import pytest
 from huggingface_hub import snapshot_download
-from noctaya_cli.models.weights_cache import list_entries
+from noctaya_cli.weights.weights_cache import list_entries
 from noctaya_kit import eventually
 from noctaya_model_hub import Effect, Hub, Match, Pattern, running_hub
 

@@ -5,9 +5,9 @@ import sys
 from pathlib import Path
 
 import pytest
+from noctaya_cli.errors import OptionError
 from noctaya_cli.local.options import parse_aliases, parse_mapping, parse_settings
 from noctaya_cli.main import app
-from noctaya_cli.models.errors import OptionError
 from typer.testing import CliRunner, Result
 
 QUICKSTART = Path(__file__).parents[3] / "examples" / "quickstart"

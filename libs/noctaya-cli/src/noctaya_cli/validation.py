@@ -13,6 +13,7 @@ from noctaya_api.manifests import ManifestError, Manifests, load_manifests, prin
 from noctaya_api.schedules import agenda_at, parse_schedules
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 
+from noctaya_cli.errors import OptionError
 from noctaya_cli.local.plan.planning import local_command, plan_probes
 from noctaya_cli.manifests.gateway_validation import describe_gateway, gateway_problems, key_warnings
 from noctaya_cli.manifests.mistakes import likely_mistakes, one_node_notes, service_mistakes
@@ -27,11 +28,10 @@ from noctaya_cli.manifests.rendering import (
 )
 from noctaya_cli.manifests.shared_gateway import gateway_of
 from noctaya_cli.manifests.standby import standby_errors
-from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.key_file import keys_in, read_key_file
 from noctaya_cli.models.file.reading import is_models_file, read_models_file, settings_here
 from noctaya_cli.models.file.remote import read_remote_key
-from noctaya_cli.models.on_disk.sources import EntryModels
+from noctaya_cli.models.file.sources import EntryModels
 from noctaya_cli.planner.arguments import check_arguments
 from noctaya_cli.planner.spec import ModelSpec, entry_spec
 from noctaya_cli.text.status_text import schedule_lines

@@ -7,9 +7,9 @@ from datetime import timedelta
 import pytest
 import trustme
 from noctaya_cli.cluster.access import Cluster
-from noctaya_cli.cluster.doctor.certificate_checks import EXPIRY
-from noctaya_cli.cluster.doctor.finding import Finding
-from noctaya_cli.cluster.doctor.report import examine
+from noctaya_cli.cluster.certificate_checks import EXPIRY
+from noctaya_cli.doctor.report import examine
+from noctaya_cli.views.finding import Finding
 
 from . import objects
 from .conftest import NOW

@@ -10,13 +10,13 @@ from typing import Any
 from urllib.parse import urlsplit
 
 import pytest
+from noctaya_cli.check.standby import swaps
+from noctaya_cli.check.standby.report import Report
+from noctaya_cli.check.standby.swaps import read_answer
 from noctaya_cli.cluster.access import ClusterError
 from noctaya_cli.commands import check_standby
 from noctaya_cli.control import choice
 from noctaya_cli.main import app
-from noctaya_cli.standby_check import swaps
-from noctaya_cli.standby_check.report import Report
-from noctaya_cli.standby_check.swaps import read_answer
 from typer.testing import CliRunner, Result
 
 from . import objects

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 from noctaya_cli.cluster.access import Cluster
-from noctaya_cli.cluster.doctor.finding import Finding, Level
-from noctaya_cli.cluster.doctor.report import draw_finding, examine, summary
+from noctaya_cli.doctor.report import draw_finding, examine, summary
 from noctaya_cli.main import app
+from noctaya_cli.views.finding import Finding, Level
 from typer.testing import CliRunner
 
 from . import objects

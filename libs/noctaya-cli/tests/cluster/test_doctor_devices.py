@@ -3,7 +3,7 @@
 import pytest
 from noctaya_api import names
 from noctaya_cli.cluster.access import SERVICES, Cluster
-from noctaya_cli.cluster.doctor.report import examine
+from noctaya_cli.doctor.report import examine
 
 from . import objects
 from .conftest import NOW

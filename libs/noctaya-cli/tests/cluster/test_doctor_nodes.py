@@ -7,7 +7,7 @@ import pytest
 import yaml
 from noctaya_api import names
 from noctaya_cli.cluster.access import Cluster
-from noctaya_cli.cluster.doctor.node_checks import check_nodes
+from noctaya_cli.doctor.node_checks import check_nodes
 
 from . import objects
 from .conftest import NOW

@@ -7,9 +7,9 @@ import pytest
 import yaml
 from noctaya_api import names
 from noctaya_cli.cluster.access import Cluster
-from noctaya_cli.cluster.doctor.finding import Finding, Level
-from noctaya_cli.cluster.doctor.report import examine
+from noctaya_cli.doctor.report import examine
 from noctaya_cli.shipped import shipped
+from noctaya_cli.views.finding import Finding, Level
 from noctaya_cli.views.objects import Object
 
 from . import objects

@@ -16,8 +16,8 @@ import trustme
 import yaml
 from noctaya_cli.cluster import pod_port
 from noctaya_cli.cluster.access import Cluster, ClusterError, Unreachable, connect
-from noctaya_cli.cluster.gateway_client import METRICS, Page, PodGateway
 from noctaya_cli.cluster.route_memory import REMEMBERED, Route
+from noctaya_cli.gateway_client import METRICS, Page, PodGateway
 from noctaya_cli.main import app
 from noctaya_kit import Handler, LocalServer
 from noctaya_kit.socks_proxy import socks_proxy
@@ -217,5 +217,5 @@ def test_a_port_forward_uses_the_certificate_the_plugin_and_the_proxy_url(
 
 
 def test_the_websocket_library_is_not_imported_at_the_start() -> None:
-    code = "import sys, noctaya_cli.cluster.gateway_client; sys.exit('websocket' in sys.modules)"
+    code = "import sys, noctaya_cli.gateway_client; sys.exit('websocket' in sys.modules)"
     subprocess.run([sys.executable, "-c", code], check=True)

@@ -13,8 +13,8 @@ from noctaya_api.conditions import (
     StepReason,
     WaitCause,
 )
+from noctaya_cli.errors import OptionError
 from noctaya_cli.main import app
-from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.reading import parse_models_file
 from noctaya_cli.views import remedies
 from noctaya_cli.views.hint import DEFAULT, Target

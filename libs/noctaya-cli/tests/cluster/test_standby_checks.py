@@ -5,8 +5,8 @@ from collections.abc import Callable
 import pytest
 from noctaya_api import names
 from noctaya_cli.cluster.access import Cluster
-from noctaya_cli.cluster.doctor.finding import Finding, Level
-from noctaya_cli.cluster.doctor.report import examine
+from noctaya_cli.doctor.report import examine
+from noctaya_cli.views.finding import Finding, Level
 
 from . import objects
 from .conftest import NOW

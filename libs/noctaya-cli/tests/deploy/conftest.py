@@ -8,8 +8,8 @@ import pytest
 from noctaya_api._shared.weights.listing import ModelListing
 from noctaya_cli.deploy import lookup
 from noctaya_cli.deploy.file import remote
+from noctaya_cli.errors import ModelUnavailable
 from noctaya_cli.main import app
-from noctaya_cli.models.errors import ModelUnavailable
 from typer.testing import CliRunner, Result
 
 from . import samples

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_cli.cluster.access import connect
-from noctaya_cli.cluster.doctor.platform_checks import check_storage
 from noctaya_cli.deploy import lookup
+from noctaya_cli.doctor.platform_checks import check_storage
 from noctaya_cli.planner import engines
 
 from . import samples

@@ -12,15 +12,15 @@ from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_cli.deploy.command import explanation
 from noctaya_cli.deploy.target import without_cluster
-from noctaya_cli.models.contents import Contents
-from noctaya_cli.models.errors import OptionError
-from noctaya_cli.models.nodes import read_nodes
+from noctaya_cli.errors import OptionError
+from noctaya_cli.nodes.offers import read_nodes
 from noctaya_cli.planner import planning
 from noctaya_cli.planner.manifests import storage_class, yaml_text
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Target, image_engine
 from noctaya_cli.text.notes import Level
 from noctaya_cli.validation import validate
+from noctaya_cli.weights.contents import Contents
 
 from . import samples
 from .samples import GIB, Object, checkpoint, gguf, gpu_node, node, runtime

@@ -5,9 +5,9 @@ from typing import Any
 import pytest
 from noctaya_cli.cluster.access import SERVICES
 from noctaya_cli.deploy import lookup
-from noctaya_cli.models.autoscaling import NODE_POOL, admits
 from noctaya_cli.models.file.selector import labels_of
-from noctaya_cli.models.node_pools import NODE_POOLS, with_node_pools
+from noctaya_cli.nodes.autoscaling import NODE_POOL, admits
+from noctaya_cli.nodes.node_pools import NODE_POOLS, with_node_pools
 
 from . import samples
 from .conftest import Deploy

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 import yaml
-from noctaya_cli.models.node_pools import NODE_POOLS
+from noctaya_cli.nodes.node_pools import NODE_POOLS
 
 from .conftest import Deploy
 from .samples import node

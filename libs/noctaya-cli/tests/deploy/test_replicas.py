@@ -8,7 +8,7 @@ from noctaya_api.v1alpha1 import LLMService
 from noctaya_cli.cluster.access import SERVICES
 from noctaya_cli.deploy import lookup
 from noctaya_cli.deploy.following import follow
-from noctaya_cli.models.node_pools import NODE_POOLS
+from noctaya_cli.nodes.node_pools import NODE_POOLS
 from noctaya_cli.planner import manifests
 
 from . import samples

@@ -6,7 +6,7 @@ import pytest
 from noctaya_api.quantity import parse_quantity
 from noctaya_cli.cluster.access import SERVICES
 from noctaya_cli.deploy import lookup
-from noctaya_cli.models.errors import ModelUnavailable
+from noctaya_cli.errors import ModelUnavailable
 
 from . import samples
 from .conftest import Deploy

@@ -9,8 +9,8 @@ import yaml
 from noctaya_api._shared.gateway.model_description import ModelDescription, parse_description
 from noctaya_api.names import ANNOTATION_DESCRIPTION as DESCRIPTION
 from noctaya_cli.deploy import lookup
-from noctaya_cli.models.errors import ModelUnavailable
-from noctaya_cli.models.node_pools import NODE_POOLS
+from noctaya_cli.errors import ModelUnavailable
+from noctaya_cli.nodes.node_pools import NODE_POOLS
 
 from .conftest import Deploy
 from .samples import TOOLS, checkpoint, gguf, gpu_node, node

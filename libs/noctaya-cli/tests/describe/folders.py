@@ -7,7 +7,7 @@ from typing import Any
 
 from noctaya_api._shared.engine.description import Model
 from noctaya_cli.models.describe import describe
-from noctaya_cli.models.local_listing import list_path
+from noctaya_cli.models.on_disk.local_listing import list_path
 
 from ..gguf_files import gguf_bytes
 

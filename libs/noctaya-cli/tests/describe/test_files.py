@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 from noctaya_api._shared.engine.description import Format
+from noctaya_cli.errors import ModelUnavailable
 from noctaya_cli.models.describe import describe
-from noctaya_cli.models.errors import ModelUnavailable
-from noctaya_cli.models.local_listing import list_path
+from noctaya_cli.models.on_disk.local_listing import list_path
 
 from ..gguf_files import gguf_bytes
 from .folders import checkpoint, described, gguf

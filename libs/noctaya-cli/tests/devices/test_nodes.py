@@ -8,7 +8,7 @@ from noctaya_api._shared.engine.description import Device
 from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
-from noctaya_cli.models.nodes import read_nodes
+from noctaya_cli.nodes.offers import read_nodes
 from noctaya_cli.planner.engines import find_engines, taint_advice
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Engine, Target, image_engine

@@ -8,10 +8,10 @@ from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api._shared.weights.listing import ListedFile, ModelListing
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_cli.fit.fit_text import refusal_text
+from noctaya_cli.fit.fitting import Constraints, Fit, fit
+from noctaya_cli.fit.refusal import Refusal
 from noctaya_cli.models.describe import describe
-from noctaya_cli.models.fit import Constraints, Fit, fit
-from noctaya_cli.models.fit_text import refusal_text
-from noctaya_cli.models.refusal import Refusal
 from noctaya_cli.text.sizes import GIB
 
 from ..deploy import samples

@@ -5,8 +5,8 @@ from noctaya_api._shared.engine.description import Build
 from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_cli.fit.fitting import Constraints, Fit, fit
 from noctaya_cli.models.describe import describe
-from noctaya_cli.models.fit import Constraints, Fit, fit
 from noctaya_cli.text.sizes import GIB
 
 from .models import card, gguf_listing

@@ -10,8 +10,8 @@ from xml.etree import ElementTree
 from hypothesis import example, given
 from hypothesis import strategies as st
 from noctaya_api._shared.engine.errors import error_line
-from noctaya_cli.cluster.gateway_client import Metrics
 from noctaya_cli.cluster.status import numbers_of
+from noctaya_cli.gateway_client import Metrics
 from noctaya_cli.local.display.view import LiveView, PlainLines
 from noctaya_cli.local.events import Event, EventKind
 from noctaya_cli.local.replicas.log_tail import CHUNK, LINE_LIMIT, LogFollower

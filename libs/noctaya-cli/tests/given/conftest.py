@@ -8,11 +8,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from noctaya_cli.errors import OptionError
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.loading import make_plans
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.preparation import with_arguments
-from noctaya_cli.models.errors import OptionError
 from noctaya_kit import beside
 from noctaya_model_hub import Hub, running_hub
 

@@ -9,10 +9,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 from noctaya_api.model_source import ModelSource
 from noctaya_api.v1alpha1 import LLMService
+from noctaya_cli.errors import OptionError
 from noctaya_cli.local.given.arguments import locate_arguments
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.main import app
-from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.naming import service_name
 from typer.main import get_command
 from typer.testing import CliRunner

@@ -9,12 +9,12 @@ import pytest
 from noctaya_api._shared.engine.description import Build, Device
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_cli.devices import amd
 from noctaya_cli.local.plan.loading import make_plans
 from noctaya_cli.local.replicas.accelerators import Accelerators, Share
-from noctaya_cli.models import answers
-from noctaya_cli.models.builds import check_engines, installed_build, installed_families, listed_devices
-from noctaya_cli.models.devices import amd
-from noctaya_cli.models.hardware import detect_hardware
+from noctaya_cli.machine import answers
+from noctaya_cli.machine.builds import check_engines, installed_build, installed_families, listed_devices
+from noctaya_cli.machine.hardware import detect_hardware
 from noctaya_cli.text.sizes import size_text
 from noctaya_kit import until
 

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 from noctaya_cli.local.plan.loading import make_plans
 from noctaya_cli.local.replicas.accelerators import Accelerators
-from noctaya_cli.models.hardware import detect_hardware
+from noctaya_cli.machine.hardware import detect_hardware
 
 from .conftest import Host
 

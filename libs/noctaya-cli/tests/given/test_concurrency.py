@@ -2,9 +2,9 @@
 
 import pytest
 from noctaya_api import names
+from noctaya_cli.errors import OptionError
 from noctaya_cli.local.plan.remote import without_fallback
 from noctaya_cli.local.plan.service_plan import ServicePlan
-from noctaya_cli.models.errors import OptionError
 
 from .conftest import Host
 from .test_settings import CHAT, EMBEDDER, cards, checkpoint, gguf, line

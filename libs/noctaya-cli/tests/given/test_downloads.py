@@ -12,13 +12,13 @@ import pytest
 from noctaya_api.model_source import parse_model_source
 from noctaya_api.names import API_VERSION
 from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_cli.errors import ModelUnavailable
 from noctaya_cli.local.plan.loading import make_plans
 from noctaya_cli.local.plan.service_plan import Download
 from noctaya_cli.local.weights import DownloadProgress, fetch_weights, is_complete
 from noctaya_cli.main import app
 from noctaya_cli.manifests.runtimes import runtime_manifest
-from noctaya_cli.models.errors import ModelUnavailable
-from noctaya_cli.models.weights_cache import weights_directory
+from noctaya_cli.weights.weights_cache import weights_directory
 from noctaya_model_hub import Effect, Hub, Match, Pattern
 from typer.testing import CliRunner
 
@@ -159,7 +159,7 @@ def test_the_cache_deletes_only_its_own_entries_that_no_run_uses(weights_cache: 
     Path(f"{idle}.source").write_text("hf://org/idle\x1b[2J\n")
     holder = f"""
 from pathlib import Path
-from noctaya_cli.models.weights_cache import hold
+from noctaya_cli.weights.weights_cache import hold
 hold(Path({str(used)!r}), "hf://org/used")
 print(flush=True)
 input()

@@ -16,10 +16,10 @@ from noctaya_api.model_source import parse_model_source
 from noctaya_cli.commands.options import service_or_model
 from noctaya_cli.control.file.following import runs_of
 from noctaya_cli.main import app
-from noctaya_cli.models.contents import read_contents
 from noctaya_cli.models.file.reading import default_path, read_models_file
-from noctaya_cli.models.weights_cache import release_others
 from noctaya_cli.views.naming import NotAName
+from noctaya_cli.weights.contents import read_contents
+from noctaya_cli.weights.weights_cache import release_others
 from noctaya_kit import WAIT_SECONDS, eventually
 from noctaya_kit.preloaded import ForkedChild
 from noctaya_model_hub import Effect, Hub, Match, Pattern

@@ -3,8 +3,8 @@
 from pathlib import Path
 
 import pytest
-from noctaya_cli.models.errors import ModelUnavailable
-from noctaya_cli.models.inspection import agent_failure, inspect_model
+from noctaya_cli.errors import ModelUnavailable
+from noctaya_cli.weights.inspection import agent_failure, inspect_model
 from noctaya_kit import beside
 from noctaya_model_hub import Hub, running_hub
 

@@ -16,8 +16,8 @@ from noctaya_cli.local.plan.loading import make_plans, start_warnings
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.reload.reloader import Reloader
 from noctaya_cli.local.snapshot import take_snapshot
-from noctaya_cli.models import lookups
-from noctaya_cli.models.contents import Contents, read_contents
+from noctaya_cli.weights import lookups
+from noctaya_cli.weights.contents import Contents, read_contents
 from noctaya_kit import eventually
 
 from ..running import manifests_of

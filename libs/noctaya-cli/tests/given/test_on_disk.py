@@ -13,17 +13,17 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 from noctaya_api._shared.gateway.model_description import ModelDescription, parse_description
 from noctaya_api._shared.turns.gateways import Activity
+from noctaya_cli.errors import OptionError
 from noctaya_cli.local.plan.gateway_plan import Route, service_document, service_settings
 from noctaya_cli.local.request_files import RequestFiles
 from noctaya_cli.local.scaling.overrides import Stopper
-from noctaya_cli.models.contents import read_contents
-from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.reading import parse_models_file
+from noctaya_cli.models.file.sources import EntryModels, resolve_source
 from noctaya_cli.models.on_disk import folders, ollama_store
 from noctaya_cli.models.on_disk.ollama_links import link_model
 from noctaya_cli.models.on_disk.ollama_store import find_stored
 from noctaya_cli.models.on_disk.search import models_on_disk
-from noctaya_cli.models.on_disk.sources import EntryModels, resolve_source
+from noctaya_cli.weights.contents import read_contents
 from noctaya_kit import eventually
 
 from ..gguf_files import gguf_bytes

@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 from noctaya_cli.control.file.adding import Addition, add_model
+from noctaya_cli.errors import OptionError
 from noctaya_cli.local.plan.scaling_policy import Scaling
 from noctaya_cli.local.plan.service_plan import ServicePlan
-from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.reading import parse_models_file
 from noctaya_cli.views.origin import Origin
 

@@ -12,16 +12,16 @@ from noctaya_api._shared.weights.listing import ModelListing
 from noctaya_api.manifests import load_manifests
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_cli.local.plan.service_plan import ServicePlan
+from noctaya_cli.machine.builds import installed_build
 from noctaya_cli.main import app
-from noctaya_cli.models.builds import installed_build
-from noctaya_cli.models.contents import read_contents
 from noctaya_cli.models.engines import PROGRAMS
-from noctaya_cli.models.nodes import Pool
+from noctaya_cli.nodes.offers import Pool
 from noctaya_cli.planner.engines import installed_engine
 from noctaya_cli.planner.families import choose_families
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Target
 from noctaya_cli.validation import validate
+from noctaya_cli.weights.contents import read_contents
 from noctaya_model_hub import Hub
 from typer.testing import CliRunner
 
@@ -199,7 +199,7 @@ def test_a_refusal_names_a_quantisation_that_fits(host: Host, monkeypatch: pytes
         left_out=[{"path": "a-Q6_K.gguf", "size": 22 * GIB}, {"path": "a-Q2_K.gguf", "size": 8 * GIB}],
         model_file="a-Q8_0.gguf",
     )
-    monkeypatch.setattr("noctaya_cli.models.contents.inspect_model", lambda *_, **__: listing)
+    monkeypatch.setattr("noctaya_cli.weights.contents.inspect_model", lambda *_, **__: listing)
     host.install("llama-server")
     refusal = host.refusal(listing.source, env={"NOCTAYA_HOST_MEMORY": "16Gi"})
     assert ("hf://org/a:Q2_K" in refusal, "from disk as needed" in refusal) == (True, True)

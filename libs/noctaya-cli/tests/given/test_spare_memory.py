@@ -5,9 +5,9 @@ import random
 from collections.abc import Sequence
 
 import pytest
+from noctaya_cli.devices.host import HostMemory
 from noctaya_cli.local.given import target
 from noctaya_cli.local.plan.service_plan import ServicePlan
-from noctaya_cli.models.devices.host import HostMemory
 from noctaya_cli.planner import planning
 from noctaya_cli.text.notes import shortage_annotation
 

@@ -3,11 +3,11 @@
 import os
 
 import pytest
+from noctaya_cli.errors import OptionError
 from noctaya_cli.local.plan.loading import check_standby_applies
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.reload.reloader import with_engine_of
 from noctaya_cli.main import app
-from noctaya_cli.models.errors import OptionError
 from typer.testing import CliRunner
 
 from .conftest import Host

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 from noctaya_cli.local.weights import is_complete
-from noctaya_cli.models.weights_cache import cache_directory, list_entries
+from noctaya_cli.weights.weights_cache import cache_directory, list_entries
 
 from .conftest import GGUF, Host
 

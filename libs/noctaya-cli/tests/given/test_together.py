@@ -5,10 +5,10 @@ import os
 from typing import Any
 
 import pytest
+from noctaya_cli.fit.size import Size
 from noctaya_cli.local.dry_run import dry_run
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.main import app
-from noctaya_cli.models.size import Size
 from typer.testing import CliRunner
 
 from .conftest import Host

@@ -5,8 +5,8 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from itertools import combinations
 
+from noctaya_cli.fit.size import Size
 from noctaya_cli.local.replicas.replica import Replica
-from noctaya_cli.models.size import Size
 from noctaya_kit.simulation.clock import now
 from noctaya_kit.simulation.hardware import HOST, Engine, footprint, pools_of
 from noctaya_kit.simulation.run import Model, Simulation

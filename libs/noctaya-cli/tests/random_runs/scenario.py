@@ -6,7 +6,7 @@ from itertools import combinations
 from random import Random
 from typing import Any, Literal
 
-from noctaya_cli.models.size import Capacity, Memory, Size
+from noctaya_cli.fit.size import Capacity, Memory, Size
 from noctaya_kit.simulation.hardware import footprint, pools_of
 
 GIB = 1 << 30

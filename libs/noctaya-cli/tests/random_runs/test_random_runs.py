@@ -13,8 +13,8 @@ from typing import Any
 
 import pytest
 from noctaya_api._shared.turns.limits import MIN_IDLE
+from noctaya_cli.fit.size import Capacity, Memory, Size
 from noctaya_cli.local.replicas.child import Exit
-from noctaya_cli.models.size import Capacity, Memory, Size
 from noctaya_kit.examples import seed_cases
 from noctaya_kit.simulation.clock import virtual_time
 from noctaya_kit.simulation.measuring import measure

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from statistics import fmean
 from typing import Final
 
-from noctaya_cli.models.size import Capacity, Memory, Size
+from noctaya_cli.fit.size import Capacity, Memory, Size
 from noctaya_cli.planner.target import START_SECONDS
 from noctaya_kit.simulation.clock import virtual_time
 from noctaya_kit.simulation.run import Simulation, simulation

@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Final
 
+from noctaya_cli.fit.size import Capacity, Memory, Size
 from noctaya_cli.local.replicas.child import Exit
-from noctaya_cli.models.size import Capacity, Memory, Size
 
 from .fakes import FakeChild
 

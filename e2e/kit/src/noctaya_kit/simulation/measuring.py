@@ -5,13 +5,13 @@ from collections.abc import Collection, Mapping
 from functools import partial
 from pathlib import Path
 
+from noctaya_cli.devices.host import HostMemory
 from noctaya_cli.local.events import EventKind, EventLog
 from noctaya_cli.local.memory.experience import Store
 from noctaya_cli.local.memory.gauge import Gauge
 from noctaya_cli.local.memory.reading import Reading, Usage
 from noctaya_cli.local.memory.watch import MemoryWatch
 from noctaya_cli.local.plan.service_plan import ContainerPlan, EndpointPlan, ServicePlan
-from noctaya_cli.models.devices.host import HostMemory
 
 from .hardware import HOST, Hardware
 from .run import Model, Simulation

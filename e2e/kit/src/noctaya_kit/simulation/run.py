@@ -11,6 +11,7 @@ from typing import Any
 
 from noctaya_api._shared.turns.gateways import Activity, TurnNotice
 from noctaya_api.gateway_services import ListedReplica, ListedService, ServiceState
+from noctaya_cli.fit.size import Capacity, Memory, Size
 from noctaya_cli.local.events import Event, EventKind, EventLog
 from noctaya_cli.local.plan.probes import HttpGet, Probe, Probes
 from noctaya_cli.local.plan.scaling_policy import Scaling, ScalingPolicy
@@ -20,7 +21,6 @@ from noctaya_cli.local.replicas.replica_set import ReplicaSet
 from noctaya_cli.local.scaling.claim import Claim
 from noctaya_cli.local.scaling.keda import Keda
 from noctaya_cli.local.scaling.rotation import Rotation
-from noctaya_cli.models.size import Capacity, Memory, Size
 
 from .clock import now
 from .fakes import FakeMachine, Ports

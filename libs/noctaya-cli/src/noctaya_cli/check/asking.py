@@ -10,9 +10,7 @@ from typing import Final
 
 from noctaya_api.v1alpha1.task import Task
 
-from noctaya_cli.cluster.access import ClusterError, lines_of
-from noctaya_cli.cluster.gateway_client import GatewayClient
-from noctaya_cli.standby_check.swaps import (
+from noctaya_cli.check.standby.swaps import (
     MAX_CHARACTERS,
     PROMPT,
     Options,
@@ -21,6 +19,8 @@ from noctaya_cli.standby_check.swaps import (
     request_body,
     request_headers,
 )
+from noctaya_cli.cluster.access import ClusterError, lines_of
+from noctaya_cli.gateway_client import GatewayClient
 
 TOKENS: Final = 8
 TASKS: Final = ("", Task.GENERATE, Task.EMBED, Task.RERANK)

@@ -14,15 +14,15 @@ from noctaya_api.v1alpha1.vendor import Vendor
 
 from noctaya_cli.check.report import Report, Verdict, failed, not_checked, passed
 from noctaya_cli.check.site import Engine, wait_until
+from noctaya_cli.check.standby.sizes import LARGE_BYTES, Comparison, Part, advice
 from noctaya_cli.cluster.access import ClusterError
 from noctaya_cli.control.local import LocalControl
+from noctaya_cli.fit.size import Size
 from noctaya_cli.local.memory.reading import Reader, Reading, Usage
 from noctaya_cli.local.runs import RunningService
-from noctaya_cli.models.builds import installed_build
+from noctaya_cli.machine.builds import installed_build
+from noctaya_cli.machine.hardware import detect_hardware
 from noctaya_cli.models.engines import GGUF_FAMILIES
-from noctaya_cli.models.hardware import detect_hardware
-from noctaya_cli.models.size import Size
-from noctaya_cli.standby_check.sizes import LARGE_BYTES, Comparison, Part, advice
 from noctaya_cli.text.sizes import size_text
 
 FREE_TIMEOUT: Final = 30.0

@@ -25,8 +25,8 @@ from noctaya_cli.cluster.access import (
     Unreachable,
     services_path,
 )
-from noctaya_cli.cluster.gateway_client import ACTIVITY, METRICS, SERVICES, Metrics, Page, PodGateway
 from noctaya_cli.cluster.pods import ask_each, gateway_of, gateway_pods, gateways_of, is_ready, own_pods
+from noctaya_cli.gateway_client import ACTIVITY, METRICS, SERVICES, Metrics, Page, PodGateway
 from noctaya_cli.views.demand import GatewayNumbers, LastRequest, Line, last_request
 from noctaya_cli.views.gateway_view import gateway_view_of
 from noctaya_cli.views.objects import Object

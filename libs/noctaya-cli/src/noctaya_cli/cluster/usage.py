@@ -15,7 +15,6 @@ from noctaya_api._shared.usage.traffic import TrafficReading, creation_time, rea
 from noctaya_api.v1alpha1.llmservice_usage import TrafficStatus
 
 from noctaya_cli.cluster.access import Cluster, ClusterError, NotAllowed, Unreachable
-from noctaya_cli.cluster.gateway_client import OPENAPI, USAGE, InvalidPage, PodGateway
 from noctaya_cli.cluster.pods import (
     Gateway,
     ask_each,
@@ -25,6 +24,7 @@ from noctaya_cli.cluster.pods import (
     has_address,
     name_of,
 )
+from noctaya_cli.gateway_client import OPENAPI, USAGE, InvalidPage, PodGateway
 from noctaya_cli.views.objects import Object, field, key_of
 from noctaya_cli.views.usage.counting import Key, Reading, entries_of, report_of, some_of
 from noctaya_cli.views.usage.report import ServiceRow, Traffic, UsageReport

@@ -9,7 +9,7 @@ import typer
 from noctaya_cli.commands.options import MaxReplicas, MinReplicas, ModelsPath
 from noctaya_cli.commands.output import exit_on_error, fail, show
 from noctaya_cli.commands.run import ENGINE_ARGUMENTS
-from noctaya_cli.models.errors import OptionError
+from noctaya_cli.errors import OptionError
 from noctaya_cli.text.table import draw_table
 
 

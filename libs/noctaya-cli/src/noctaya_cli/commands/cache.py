@@ -13,9 +13,9 @@ import typer
 
 from noctaya_cli.commands.options import Format, ModelsPath, Output
 from noctaya_cli.commands.output import can_ask, complain, confirm, fail, show, show_json, terminal_width
-from noctaya_cli.models.errors import OptionError
-from noctaya_cli.models.weights_cache import Entry, InUse, cache_directory, list_entries, remove_entry
+from noctaya_cli.errors import OptionError
 from noctaya_cli.text.table import draw_table
+from noctaya_cli.weights.weights_cache import Entry, InUse, cache_directory, list_entries, remove_entry
 
 
 def cache(

@@ -84,8 +84,8 @@ def check(  # noqa: PLR0917 - typer turns parameters into options
     noctaya check chat coder --standby -n models
     """
     from noctaya_cli.check import report as reports  # noqa: PLC0415 - pydantic models
+    from noctaya_cli.check.standby.swaps import Options  # noqa: PLC0415
     from noctaya_cli.check.steps import Check  # noqa: PLC0415
-    from noctaya_cli.standby_check.swaps import Options  # noqa: PLC0415
 
     if len(files) != 1 + standby or len(set(files)) < len(files):
         raise typer.BadParameter("give one model, or two different models and --standby")
@@ -134,9 +134,9 @@ def _served(
     subjects: Sequence[str], place: Place, for_run: Sequence[str]
 ) -> Iterator[tuple[Control, list[str]]]:
     """Find the models and their names. Where nothing serves them, start a run for as long as the check."""
+    from noctaya_cli.check.standby.own_run import own_run  # noqa: PLC0415
     from noctaya_cli.control.choice import Purpose, choose, local_controls  # noqa: PLC0415
     from noctaya_cli.control.file.following import known_service  # noqa: PLC0415
-    from noctaya_cli.standby_check.own_run import own_run  # noqa: PLC0415
 
     names: list[str] = []
     with suppress(NotAName):

@@ -28,9 +28,9 @@ from noctaya_cli.commands.output import exit_on_error, note, show, show_json, te
 from noctaya_cli.views.naming import NotAName, service_name
 
 if TYPE_CHECKING:
+    from noctaya_cli.check.standby.report import Report
+    from noctaya_cli.check.standby.swaps import Options
     from noctaya_cli.control.choice import Place
-    from noctaya_cli.standby_check.report import Report
-    from noctaya_cli.standby_check.swaps import Options
 
 _STANDBY: Final = "--standby=24h"
 _SLEEP_AFTER: Final = "--sleep-after=15s"
@@ -76,9 +76,9 @@ def check_standby(  # noqa: PLR0917 - typer turns parameters into options
     noctaya check-standby hf://Qwen/Qwen3-0.6B hf://Qwen/Qwen3-1.7B
     noctaya check-standby chat coder -n models
     """
+    from noctaya_cli.check.standby import report as reports  # noqa: PLC0415
+    from noctaya_cli.check.standby.swaps import Options  # noqa: PLC0415
     from noctaya_cli.control.choice import local_controls  # noqa: PLC0415 - pydantic models
-    from noctaya_cli.standby_check import report as reports  # noqa: PLC0415
-    from noctaya_cli.standby_check.swaps import Options  # noqa: PLC0415
 
     if not re.fullmatch(r"[!-~]*", api_key):
         raise typer.BadParameter("--api-key must be printable ASCII without spaces")
@@ -133,8 +133,8 @@ def _services(first: str, second: str, *, only_names: bool) -> tuple[str, str] |
 
 
 def _check_services(pair: tuple[str, str], place: Place, options: Options) -> Report:
+    from noctaya_cli.check.standby.swaps import Check  # noqa: PLC0415
     from noctaya_cli.control.choice import Purpose, choose  # noqa: PLC0415
-    from noctaya_cli.standby_check.swaps import Check  # noqa: PLC0415
 
     try:
         # Both are looked for where the first one is.
@@ -157,8 +157,8 @@ def standby_options(subjects: Sequence[str]) -> list[str]:
 def _check_in_own_run(
     subjects: Sequence[str], run_options: Sequence[str], engine_args: Sequence[str], options: Options
 ) -> Report:
-    from noctaya_cli.standby_check.own_run import own_run  # noqa: PLC0415
-    from noctaya_cli.standby_check.swaps import Check  # noqa: PLC0415
+    from noctaya_cli.check.standby.own_run import own_run  # noqa: PLC0415
+    from noctaya_cli.check.standby.swaps import Check  # noqa: PLC0415
 
     arguments = [*run_options, *standby_options(subjects), *subjects]
     with own_run([*arguments, *(("--", *engine_args) if engine_args else ())], _progress) as control:

@@ -183,7 +183,7 @@ def deploy(  # noqa: PLR0917 - typer turns parameters into options
 
     from noctaya_cli.deploy import command, following, target  # noqa: PLC0415
     from noctaya_cli.deploy.file import command as file_command  # noqa: PLC0415
-    from noctaya_cli.models.errors import OptionError  # noqa: PLC0415
+    from noctaya_cli.errors import OptionError  # noqa: PLC0415
     from noctaya_cli.models.naming import service_name  # noqa: PLC0415
     from noctaya_cli.planner.spec import ModelSpec  # noqa: PLC0415
 

@@ -16,7 +16,7 @@ from noctaya_cli.commands.options import Context, Format, Kubeconfig, ModelsPath
 from noctaya_cli.commands.output import exit_on_error, show, show_json, terminal_width
 
 if TYPE_CHECKING:
-    from noctaya_cli.cluster.doctor.finding import Finding
+    from noctaya_cli.views.finding import Finding
 
 
 def doctor(
@@ -42,7 +42,7 @@ def doctor(
             absence = error
         has_problem = False
         if cluster is None or (runs and output is Format.TEXT):
-            from noctaya_cli.checkup import examine_machine  # noqa: PLC0415
+            from noctaya_cli.doctor.machine_checks import examine_machine  # noqa: PLC0415
             from noctaya_cli.local.replicas.child import base_environment  # noqa: PLC0415
 
             show(["On this machine:"] if cluster else [])
@@ -63,7 +63,7 @@ def _expects_cluster() -> bool:
 
 
 def _examine_cluster(cluster: Cluster) -> Iterator[Finding]:
-    from noctaya_cli.cluster.doctor.report import examine  # noqa: PLC0415
+    from noctaya_cli.doctor.report import examine  # noqa: PLC0415
 
     cluster.get("/version")  # for the cluster's time: by a clock that is ahead, every Lease is stale
     for finding in examine(cluster, now=cluster.now()):
@@ -72,8 +72,8 @@ def _examine_cluster(cluster: Cluster) -> Iterator[Finding]:
 
 def _report(examination: Iterable[Finding], output: Format, *, of_cluster: bool) -> bool:
     """Show each finding as it is made, and return whether any is a problem."""
-    from noctaya_cli.cluster.doctor.finding import Level  # noqa: PLC0415
-    from noctaya_cli.cluster.doctor.report import draw_finding, json_of, summary  # noqa: PLC0415
+    from noctaya_cli.doctor.report import draw_finding, json_of, summary  # noqa: PLC0415
+    from noctaya_cli.views.finding import Level  # noqa: PLC0415
 
     findings = []
     for finding in examination:

@@ -17,7 +17,7 @@ import typer
 from noctaya_api._shared.text.printable import printable
 
 from noctaya_cli.cluster.access import ClusterError, NotAllowed
-from noctaya_cli.models.errors import OptionError
+from noctaya_cli.errors import OptionError
 from noctaya_cli.shipped import shipped
 
 MIN_WIDTH = 36

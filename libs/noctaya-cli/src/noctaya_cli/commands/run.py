@@ -10,6 +10,7 @@ from typer.core import TyperCommand
 
 from noctaya_cli.commands.options import MaxReplicas, MinReplicas
 from noctaya_cli.commands.output import abandon_standard_output, fail, show
+from noctaya_cli.errors import PER_MODEL, OptionError
 from noctaya_cli.local.options import (
     RunOptions,
     parse_aliases,
@@ -17,7 +18,6 @@ from noctaya_cli.local.options import (
     parse_seconds,
     parse_settings,
 )
-from noctaya_cli.models.errors import PER_MODEL, OptionError
 from noctaya_cli.text.amounts import MAX_CONCURRENCY
 
 ENGINE_ARGUMENTS = "noctaya.engine_arguments"
@@ -163,9 +163,9 @@ def run(  # noqa: PLR0917 - typer turns parameters into options
     noctaya run hf://Qwen/Qwen3-4B hf://Qwen/Qwen3-8B --standby 8h
     noctaya run manifests/
     """
+    from noctaya_cli.devices.host import HOST_MEMORY_VARIABLE, parse_size  # noqa: PLC0415
     from noctaya_cli.local.preparation import START_WAIT, with_arguments  # noqa: PLC0415
     from noctaya_cli.local.replicas.child import base_environment  # noqa: PLC0415
-    from noctaya_cli.models.devices.host import HOST_MEMORY_VARIABLE, parse_size  # noqa: PLC0415
 
     try:
         if host_memory is not None:

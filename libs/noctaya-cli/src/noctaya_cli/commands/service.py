@@ -13,7 +13,7 @@ import typer
 from typer.core import TyperCommand
 
 from noctaya_cli.commands.output import complain, fail, show
-from noctaya_cli.models.errors import OptionError
+from noctaya_cli.errors import OptionError
 
 
 class Manager(StrEnum):

@@ -23,7 +23,7 @@ def validate(files: Files = None, recursive: Recursive = False) -> None:
     from noctaya_api.manifests import printable  # noqa: PLC0415 - pydantic models
 
     from noctaya_cli.models.file.reading import default_path  # noqa: PLC0415
-    from noctaya_cli.models.on_disk.sources import is_gguf  # noqa: PLC0415
+    from noctaya_cli.models.file.sources import is_gguf  # noqa: PLC0415
     from noctaya_cli.validation import validate as validate_files  # noqa: PLC0415
 
     if not files and not default_path().exists():

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from noctaya_api.gateway_services import ListedService
     from noctaya_api.keep import Keep
 
-    from noctaya_cli.cluster.gateway_client import GatewayClient
+    from noctaya_cli.gateway_client import GatewayClient
     from noctaya_cli.views.explain import Explanation
     from noctaya_cli.views.hint import Target
     from noctaya_cli.views.objects import Object

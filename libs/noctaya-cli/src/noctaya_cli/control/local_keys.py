@@ -9,8 +9,8 @@ from typing import Final
 
 from noctaya_api._shared.keys.key_file import KeyLine
 
+from noctaya_cli.errors import OptionError
 from noctaya_cli.local.runs import RunState, read_runs
-from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.editing import Editor, edit_file, locked, replace_file, with_keys
 from noctaya_cli.models.file.key_file import content_of, with_key, without_key
 from noctaya_cli.models.file.reading import DEFAULT_KEY_FILE, default_path, path_in, read_models_file

@@ -26,8 +26,8 @@ from noctaya_cli.deploy.gateways import alias_patch, aliases_of, recorded_aliase
 from noctaya_cli.deploy.lookup import find
 from noctaya_cli.deploy.ownership import digest_of, file_gateway, is_ours, marked, record_of, service_patch
 from noctaya_cli.deploy.target import RUNTIMES
-from noctaya_cli.models.errors import OptionError
-from noctaya_cli.models.on_disk.sources import canonical_uri
+from noctaya_cli.errors import OptionError
+from noctaya_cli.models.file.sources import canonical_uri
 from noctaya_cli.planner.manifests import token_secret_name, without_services
 from noctaya_cli.planner.planning import PlannedModel
 from noctaya_cli.planner.spec import ModelSpec

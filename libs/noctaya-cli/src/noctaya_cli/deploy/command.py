@@ -36,7 +36,7 @@ from noctaya_cli.deploy.last_run import dropped, keeping, last_run
 from noctaya_cli.deploy.lookup import find, look_up, stored_model
 from noctaya_cli.deploy.ownership import essentials, is_ours, record_of
 from noctaya_cli.deploy.target import may_create_runtimes, read_target
-from noctaya_cli.models.errors import OptionError
+from noctaya_cli.errors import OptionError
 from noctaya_cli.planner.engines import require_runtimes
 from noctaya_cli.planner.manifests import hub_aliases, token_secret_name, yaml_text
 from noctaya_cli.planner.notes import recovery_notes

@@ -28,8 +28,8 @@ from noctaya_cli.cluster.access import (
     service_path,
 )
 from noctaya_cli.deploy.ownership import PRELOADED, annotations_of
-from noctaya_cli.models.autoscaling import NODE_MINUTES
-from noctaya_cli.models.errors import OptionError
+from noctaya_cli.errors import OptionError
+from noctaya_cli.nodes.autoscaling import NODE_MINUTES
 from noctaya_cli.planner.manifests import cache_strategy
 from noctaya_cli.planner.target import value_at
 from noctaya_cli.text.first_request import curl_arguments

@@ -20,7 +20,7 @@ from noctaya_cli.cluster.access import (
     gateways_path,
 )
 from noctaya_cli.deploy.ownership import ANNOTATION, is_ours
-from noctaya_cli.models.errors import OptionError
+from noctaya_cli.errors import OptionError
 from noctaya_cli.planner.manifests import DRAIN, hub_aliases, object_manifest
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import value_at

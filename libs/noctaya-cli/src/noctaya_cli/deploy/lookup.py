@@ -14,15 +14,15 @@ from noctaya_api.model_source import Scheme, parse_model_source
 
 from noctaya_cli.cluster.access import NotAllowed, NotThere, Reader, core_path
 from noctaya_cli.deploy.ownership import has_same_engine, record_of
-from noctaya_cli.models.contents import Contents
-from noctaya_cli.models.errors import ModelUnavailable, OptionError
-from noctaya_cli.models.hub_cache import agent_environment
-from noctaya_cli.models.inspection import inspect_model
-from noctaya_cli.models.projector import with_projector
+from noctaya_cli.errors import ModelUnavailable, OptionError
+from noctaya_cli.models.on_disk.hub_cache import agent_environment
+from noctaya_cli.models.on_disk.projector import with_projector
 from noctaya_cli.planner.manifests import token_secret_name
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Object, StoredModel, value_at
 from noctaya_cli.text.notes import Note, note
+from noctaya_cli.weights.contents import Contents
+from noctaya_cli.weights.inspection import inspect_model
 
 _TOKEN_VARIABLES: Final = {Scheme.HF: "HF_TOKEN", Scheme.MODELSCOPE: "MODELSCOPE_API_TOKEN"}
 _SECRET_VARIABLES: Final = frozenset(

@@ -12,7 +12,7 @@ from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmservice_delivery import Cache, CacheStrategy
 from noctaya_api.v1alpha1.llmservice_scaling import Endpoint, Scaling
 
-from noctaya_cli.models.errors import OptionError
+from noctaya_cli.errors import OptionError
 from noctaya_cli.models.file.fields import DEFAULT_SLEEP_AFTER
 from noctaya_cli.planner.arguments import masked, unmasked
 from noctaya_cli.planner.engines import ENV_LABEL, SELECTOR_LABEL

@@ -24,12 +24,12 @@ from noctaya_cli.cluster.access import (
     Reader,
     core_path,
 )
-from noctaya_cli.cluster.doctor.node_checks import read_groups
-from noctaya_cli.cluster.doctor.node_keepers import CLUSTER_AUTOSCALER, Autoscalers
-from noctaya_cli.models.autoscaling import Autoscaling
-from noctaya_cli.models.devices.labels import INSTANCE_TYPE, NVIDIA_GPU, read_device
-from noctaya_cli.models.node_pools import NODE_POOLS, with_node_pools
-from noctaya_cli.models.nodes import (
+from noctaya_cli.cluster.node_keepers import CLUSTER_AUTOSCALER, Autoscalers
+from noctaya_cli.doctor.node_checks import read_groups
+from noctaya_cli.nodes.autoscaling import Autoscaling
+from noctaya_cli.nodes.labels import INSTANCE_TYPE, NVIDIA_GPU, read_device
+from noctaya_cli.nodes.node_pools import NODE_POOLS, with_node_pools
+from noctaya_cli.nodes.offers import (
     HOSTNAME,
     VOLCANO_GPU,
     Accelerator,
@@ -38,7 +38,7 @@ from noctaya_cli.models.nodes import (
     read_nodes,
     vendor_of,
 )
-from noctaya_cli.models.storage import provisioning_problem
+from noctaya_cli.nodes.storage import provisioning_problem
 from noctaya_cli.planner.target import DRA_DEVICES, KARPENTER_POOLS, Target, image_engine
 from noctaya_cli.shipped import operator_install
 from noctaya_cli.text.sizes import GIB, MIB

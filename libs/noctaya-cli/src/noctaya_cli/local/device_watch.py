@@ -11,6 +11,7 @@ from noctaya_api._shared.engine.description import Build, Device
 from noctaya_api._shared.turns.gateways import Activity
 from noctaya_api.v1alpha1.vendor import Vendor
 
+from noctaya_cli.errors import OptionError
 from noctaya_cli.local.events import Event, EventKind
 from noctaya_cli.local.given.lineup import Lineup
 from noctaya_cli.local.options import RunOptions
@@ -20,9 +21,8 @@ from noctaya_cli.local.reload.reloader import Reloader
 from noctaya_cli.local.replicas.accelerators import Accelerators
 from noctaya_cli.local.scaling.claim import Claim
 from noctaya_cli.local.scaling.rotation import Rotation
-from noctaya_cli.models.builds import is_replaced
-from noctaya_cli.models.errors import OptionError
-from noctaya_cli.models.hardware import accelerator_signs
+from noctaya_cli.machine.builds import is_replaced
+from noctaya_cli.machine.hardware import accelerator_signs
 from noctaya_cli.text.sizes import GIB
 
 TIMEOUT: Final = 5.0

@@ -4,7 +4,7 @@ import contextlib
 import resource
 from typing import Final
 
-from noctaya_cli.models.errors import OptionError
+from noctaya_cli.errors import OptionError
 
 OPEN_FILES: Final = 10_240
 """The limit that a run asks for. Linux starts with 1,024 and macOS with 256, and macOS allows no more."""

@@ -15,16 +15,16 @@ from noctaya_api._shared.gateway.aliases import Targets
 from noctaya_api._shared.gateway.aliases import parse_aliases as usable_aliases
 from noctaya_api.duration import parse_duration
 
-from noctaya_cli.models.errors import OptionError
+from noctaya_cli.errors import OptionError
 from noctaya_cli.text.amounts import idle_seconds_of, seconds_of
 
 if TYPE_CHECKING:
     from noctaya_api.v1alpha1.vendor import Vendor
 
+    from noctaya_cli.fit.size import Capacity
     from noctaya_cli.local.snapshot import Snapshot
     from noctaya_cli.models.file.reading import ModelsFile
     from noctaya_cli.models.file.remote import RemoteEntry
-    from noctaya_cli.models.size import Capacity
     from noctaya_cli.planner.planning import PlannedModel
 
 SETTING_PREFIX = "NOCTAYA_"

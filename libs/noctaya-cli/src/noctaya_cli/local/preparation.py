@@ -14,6 +14,8 @@ from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api.manifests import ManifestError, Manifests, load_manifests
 from noctaya_api.v1alpha1.vendor import Vendor
 
+from noctaya_cli.devices.host import host_memory
+from noctaya_cli.errors import PER_MODEL, OptionError
 from noctaya_cli.local.given.arguments import locate_arguments
 from noctaya_cli.local.given.lineup import Lineup, with_named_files
 from noctaya_cli.local.given.target import MachineReader, capacity_of
@@ -24,19 +26,17 @@ from noctaya_cli.local.plan.remote import FALLBACK
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.runs import read_runs
 from noctaya_cli.local.snapshot import take_snapshot
-from noctaya_cli.models.contents import Contents
-from noctaya_cli.models.devices.host import host_memory
+from noctaya_cli.machine.hardware import Hardware, detect_hardware
 from noctaya_cli.models.engines import GGUF_FAMILIES, parse_engine
-from noctaya_cli.models.errors import PER_MODEL, OptionError
 from noctaya_cli.models.file.reading import Entry, ModelsFile, default_path, is_models_file, read_models_file
-from noctaya_cli.models.hardware import Hardware, detect_hardware
-from noctaya_cli.models.lookups import Lookups
+from noctaya_cli.models.file.sources import Located, former_names
 from noctaya_cli.models.naming import unique_name
-from noctaya_cli.models.on_disk.sources import Located, former_names
 from noctaya_cli.planner.families import may_load
 from noctaya_cli.planner.placement import Placement
 from noctaya_cli.planner.spec import ModelSpec, duration_text
 from noctaya_cli.text.notes import warning
+from noctaya_cli.weights.contents import Contents
+from noctaya_cli.weights.lookups import Lookups
 
 START_WAIT: Final = 15.0
 """Seconds for which a start waits for the sources in a models file. A model that is later joins then."""

@@ -11,8 +11,8 @@ from noctaya_api.conditions import Phase
 from noctaya_api.v1alpha1.vendor import Vendor
 from pydantic import BaseModel, ConfigDict, ValidationError
 
+from noctaya_cli.fit.size import Capacity, Size
 from noctaya_cli.local.machine import is_running
-from noctaya_cli.models.size import Capacity, Size
 from noctaya_cli.state import state_directory
 from noctaya_cli.views.demand import GatewayNumbers, Line
 from noctaya_cli.views.memory import DeviceMemory

@@ -18,6 +18,9 @@ from typing import Any
 from noctaya_api.manifests import ManifestError
 from rich.console import Console
 
+from noctaya_cli.devices import host
+from noctaya_cli.errors import OptionError
+from noctaya_cli.fit.size import Capacity, Memory
 from noctaya_cli.local.device_watch import DeviceWatch
 from noctaya_cli.local.display.view import LiveView, PlainLines
 from noctaya_cli.local.events import RUN, EventFile, EventKind, EventLog
@@ -45,9 +48,6 @@ from noctaya_cli.local.sharing import describe_sharing, sleep_warning
 from noctaya_cli.local.snapshot import Snapshot, can_be_read_again, take_snapshot
 from noctaya_cli.local.timeline import TimelineRecorder
 from noctaya_cli.local.usage import saving_recorder
-from noctaya_cli.models.devices import host
-from noctaya_cli.models.errors import OptionError
-from noctaya_cli.models.size import Capacity, Memory
 from noctaya_cli.planner.standby import HOST_SHARE
 from noctaya_cli.state import state_directory
 from noctaya_cli.text.sizes import size_text

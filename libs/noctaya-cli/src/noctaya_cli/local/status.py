@@ -30,6 +30,7 @@ from noctaya_api.v1alpha1.llmservice_status import (
 )
 from pydantic.alias_generators import to_camel
 
+from noctaya_cli.fit.size import Size
 from noctaya_cli.local.display.sentences import describe
 from noctaya_cli.local.events import Event, EventKind
 from noctaya_cli.local.gateway_files import prewarm_failure
@@ -38,7 +39,6 @@ from noctaya_cli.local.replicas.replica import Replica, ReplicaPhase
 from noctaya_cli.local.runs import Needs, RunningService
 from noctaya_cli.local.timeline import Activation, Mark
 from noctaya_cli.local.trouble import Failure, Trouble
-from noctaya_cli.models.size import Size
 from noctaya_cli.text.notes import shortage_annotation
 from noctaya_cli.views.demand import GatewayNumbers, Line
 from noctaya_cli.views.remedies import REPLICA_FAILED

@@ -22,6 +22,7 @@ from noctaya_api._shared.standby.messages import ENV_DEVICE, ENV_TOKEN, PATH_LIV
 from noctaya_api._shared.standby.plan import hold_arguments, hold_wait, policy, supervisor_arguments
 from noctaya_api.v1alpha1.vendor import Vendor
 
+from noctaya_cli.devices.visibility import VARIABLES
 from noctaya_cli.local.machine import ControlFile, Machine
 from noctaya_cli.local.plan.gateway_plan import token_file
 from noctaya_cli.local.plan.ports import LOOPBACK
@@ -31,7 +32,6 @@ from noctaya_cli.local.plan.service_plan import ContainerPlan, ServicePlan, Stan
 from noctaya_cli.local.request_files import RequestFiles
 from noctaya_cli.local.scaling.room import Portion
 from noctaya_cli.local.scaling.rotation import Rotation
-from noctaya_cli.models.visibility import VARIABLES
 from noctaya_cli.planner.standby import resident_memory
 from noctaya_cli.state import state_directory
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from noctaya_cli.models.errors import OptionError
+from noctaya_cli.errors import OptionError
 
 STOP_SECONDS: Final = 360
 """Longer than a run waits for the answers in progress."""

@@ -20,12 +20,12 @@ from noctaya_api.model_source import parse_model_source
 from noctaya_api.v1alpha1.llmservice_status import PrewarmState, PrewarmStatus
 from rich.filesize import decimal
 
+from noctaya_cli.errors import ModelUnavailable
 from noctaya_cli.local.plan.service_plan import Download
 from noctaya_cli.local.replicas.child import Child, CommandFailed, Exit, spawn_guarded
-from noctaya_cli.models.errors import ModelUnavailable
-from noctaya_cli.models.hub_cache import agent_environment
-from noctaya_cli.models.inspection import AGENT_COMMAND, agent_failure
-from noctaya_cli.models.weights_cache import (
+from noctaya_cli.models.on_disk.hub_cache import agent_environment
+from noctaya_cli.weights.inspection import AGENT_COMMAND, agent_failure
+from noctaya_cli.weights.weights_cache import (
     has_left_out,
     hold_again,
     marked_files,

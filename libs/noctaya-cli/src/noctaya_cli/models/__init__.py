@@ -1,1 +1,1 @@
-"""What a model is, which devices there are, and how the one fits on the other."""
+"""Which models the user has, and what each model is."""

@@ -9,7 +9,7 @@ from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
 
-from noctaya_cli.models.errors import OptionError
+from noctaya_cli.errors import OptionError
 
 PROGRAMS: Final = {family: traits.command[0] for family, traits in FAMILIES.items() if traits.command}
 GGUF_FAMILIES: Final = tuple(family for family in PROGRAMS if Format.GGUF in FAMILIES[family].ranks)

@@ -4,10 +4,10 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from noctaya_cli.models.autoscaling import NODE_POOL, Autoscaling, autoscaling_of
-from noctaya_cli.models.errors import OptionError
-from noctaya_cli.models.node_pools import described_node
-from noctaya_cli.models.nodes import Pool, vendor_of
+from noctaya_cli.errors import OptionError
+from noctaya_cli.nodes.autoscaling import NODE_POOL, Autoscaling, autoscaling_of
+from noctaya_cli.nodes.node_pools import described_node
+from noctaya_cli.nodes.offers import Pool, vendor_of
 from noctaya_cli.planner.rented import where_advice
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import KARPENTER_POOLS, Engine, Target

@@ -12,7 +12,7 @@ from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api.engine.families import FAMILIES, EngineTraits
 from noctaya_api.v1alpha1.task import Task
 
-from noctaya_cli.models.errors import OptionError
+from noctaya_cli.errors import OptionError
 from noctaya_cli.planner.spec import ModelSpec
 
 MASK: Final = "***"

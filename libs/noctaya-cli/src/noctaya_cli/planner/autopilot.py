@@ -7,7 +7,7 @@ from noctaya_api._shared.cluster.autopilot import is_autopilot_node
 from noctaya_api.quantity import parse_quantity
 from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
 
-from noctaya_cli.models.devices.labels import INSTANCE_TYPE
+from noctaya_cli.nodes.labels import INSTANCE_TYPE
 from noctaya_cli.planner.manifests import cache_strategy
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Engine, Object, Target, value_at

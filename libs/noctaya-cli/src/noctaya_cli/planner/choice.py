@@ -11,13 +11,13 @@ from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
 
-from noctaya_cli.models.autoscaling import NODE_POOL
-from noctaya_cli.models.errors import OptionError
-from noctaya_cli.models.fit import MIN_CONTEXT, Fit, shortcomings
-from noctaya_cli.models.fit_text import refusal_text
-from noctaya_cli.models.nodes import Pool, vendor_of
+from noctaya_cli.errors import OptionError
+from noctaya_cli.fit.fit_text import refusal_text
+from noctaya_cli.fit.fitting import MIN_CONTEXT, Fit, shortcomings
+from noctaya_cli.fit.refusal import Cause, Refusal, smaller_quantisation
 from noctaya_cli.models.on_disk.ollama_links import parse_lines
-from noctaya_cli.models.refusal import Cause, Refusal, smaller_quantisation
+from noctaya_cli.nodes.autoscaling import NODE_POOL
+from noctaya_cli.nodes.offers import Pool, vendor_of
 from noctaya_cli.planner.arguments import check_arguments, divide_arguments
 from noctaya_cli.planner.engines import (
     find_engines,

@@ -16,13 +16,13 @@ from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.inference_runtime import Family, SharingMethod
 from noctaya_api.v1alpha1.vendor import Vendor
 
+from noctaya_cli.errors import OptionError
+from noctaya_cli.machine.builds import build_problems, usable_cards
 from noctaya_cli.manifests.runtimes import health_of, installed_runtime, runtime_manifest
-from noctaya_cli.models.autoscaling import NODE_POOL, late_labels
-from noctaya_cli.models.builds import build_problems, usable_cards
-from noctaya_cli.models.devices.labels import CLOUD_PRODUCT_LABELS, INSTANCE_TYPE, NVIDIA_GPU, product_label
-from noctaya_cli.models.errors import OptionError
-from noctaya_cli.models.node_pools import described_node
-from noctaya_cli.models.nodes import HOSTNAME, VOLCANO_GPU, Accelerator, Pool, tolerates, vendor_of
+from noctaya_cli.nodes.autoscaling import NODE_POOL, late_labels
+from noctaya_cli.nodes.labels import CLOUD_PRODUCT_LABELS, INSTANCE_TYPE, NVIDIA_GPU, product_label
+from noctaya_cli.nodes.node_pools import described_node
+from noctaya_cli.nodes.offers import HOSTNAME, VOLCANO_GPU, Accelerator, Pool, tolerates, vendor_of
 from noctaya_cli.planner.absent import with_absent_nodes
 from noctaya_cli.planner.arguments import without
 from noctaya_cli.planner.drivers import library_variables

@@ -11,17 +11,17 @@ from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
 
-from noctaya_cli.models.companions import Companions
-from noctaya_cli.models.contents import Contents
+from noctaya_cli.errors import ModelUnavailable, OptionError
 from noctaya_cli.models.describe import describe
 from noctaya_cli.models.describe.checkpoint import checkpoint_format
 from noctaya_cli.models.engines import GGUF_FAMILIES, PROGRAMS, install_command
-from noctaya_cli.models.errors import ModelUnavailable, OptionError
-from noctaya_cli.models.on_disk.ollama_engines import as_loaded
-from noctaya_cli.models.projector import with_projector_note
+from noctaya_cli.models.on_disk.projector import with_projector_note
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Target
 from noctaya_cli.text.words import listed
+from noctaya_cli.weights.companions import Companions
+from noctaya_cli.weights.contents import Contents
+from noctaya_cli.weights.ollama_engines import as_loaded
 
 
 def choose_families(spec: ModelSpec, target: Target) -> dict[Family, Model]:

@@ -22,13 +22,12 @@ from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
 from noctaya_api.v1alpha1.llmservice_scaling import Endpoint, Scaling, ScalingMetric
 from pydantic import ValidationError
 
+from noctaya_cli.errors import OptionError
+from noctaya_cli.fit.estimate import HOST_SHARE
 from noctaya_cli.manifests.runtimes import STALL_TIMEOUT
-from noctaya_cli.models.autoscaling import NODE_MINUTES
-from noctaya_cli.models.errors import OptionError
-from noctaya_cli.models.estimate import HOST_SHARE
-from noctaya_cli.models.on_disk.ollama_engines import linking_container
+from noctaya_cli.manifests.templates import in_weights, literal
 from noctaya_cli.models.on_disk.ollama_store import SCHEME
-from noctaya_cli.models.templates import in_weights, literal
+from noctaya_cli.nodes.autoscaling import NODE_MINUTES
 from noctaya_cli.planner.arguments import flags_of
 from noctaya_cli.planner.description import describe_placement
 from noctaya_cli.planner.engines import with_variables
@@ -40,6 +39,7 @@ from noctaya_cli.planner.target import START_SECONDS, Object, StoredModel, Targe
 from noctaya_cli.text.amounts import MAX_CONCURRENCY
 from noctaya_cli.text.notes import SHORTAGE_ANNOTATION, shortage_annotation
 from noctaya_cli.text.sizes import GIB, MIB
+from noctaya_cli.weights.ollama_engines import linking_container
 
 DRAIN: Final = "5m"
 _LONGEST_STABILIZATION: Final = "1h"

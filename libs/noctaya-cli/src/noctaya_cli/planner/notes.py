@@ -9,8 +9,8 @@ from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
 from noctaya_api.v1alpha1.task import Task
 
-from noctaya_cli.models.estimate import HOST_SHARE
-from noctaya_cli.models.fit_text import fit_rows
+from noctaya_cli.fit.estimate import HOST_SHARE
+from noctaya_cli.fit.fit_text import fit_rows
 from noctaya_cli.planner.autopilot import autopilot_notes
 from noctaya_cli.planner.drivers import driver_notes, library_notes
 from noctaya_cli.planner.engines import nodes_left

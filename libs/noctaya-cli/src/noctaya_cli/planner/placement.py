@@ -11,22 +11,22 @@ from noctaya_api.engine.families import EngineTraits
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
 
-from noctaya_cli.models.builds import usable_cards
-from noctaya_cli.models.companions import without_config
-from noctaya_cli.models.devices.host import stated_host_memory
-from noctaya_cli.models.errors import OptionError
-from noctaya_cli.models.estimate import HOST_SHARE
-from noctaya_cli.models.fit import Constraints, Fit, device_counts, fit
-from noctaya_cli.models.nodes import Accelerator, Pool
-from noctaya_cli.models.refusal import Cause, Refusal
-from noctaya_cli.models.size import Size
-from noctaya_cli.models.templates import in_weights
+from noctaya_cli.devices.host import stated_host_memory
+from noctaya_cli.errors import OptionError
+from noctaya_cli.fit.estimate import HOST_SHARE
+from noctaya_cli.fit.fitting import Constraints, Fit, device_counts, fit
+from noctaya_cli.fit.refusal import Cause, Refusal
+from noctaya_cli.fit.size import Size
+from noctaya_cli.machine.builds import usable_cards
+from noctaya_cli.manifests.templates import in_weights
+from noctaya_cli.nodes.offers import Accelerator, Pool
 from noctaya_cli.planner import standby
 from noctaya_cli.planner.arguments import without
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Engine, Target
 from noctaya_cli.text.notes import Note, note, warning
 from noctaya_cli.text.sizes import GIB, size_text
+from noctaya_cli.weights.companions import without_config
 
 _MOST_LLAMA_SLOTS: Final = 256
 """llama-server doesn't start with more."""

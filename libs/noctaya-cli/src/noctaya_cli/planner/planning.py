@@ -12,9 +12,9 @@ from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.inference_runtime import Family
 from pydantic import ValidationError
 
+from noctaya_cli.errors import PER_MODEL, OptionError
 from noctaya_cli.manifests.mistakes import likely_mistakes, one_node_notes
 from noctaya_cli.manifests.rendering import PlanError, resolve_engine, resolve_source
-from noctaya_cli.models.errors import PER_MODEL, OptionError
 from noctaya_cli.planner.choice import choose_placement
 from noctaya_cli.planner.engines import placed_engine
 from noctaya_cli.planner.families import choose_families

@@ -5,8 +5,8 @@ from typing import Final
 
 from noctaya_api.duration import parse_duration
 
-from noctaya_cli.models.autoscaling import NODE_POOL, Autoscaling, late_labels
-from noctaya_cli.models.storage import class_in_use
+from noctaya_cli.nodes.autoscaling import NODE_POOL, Autoscaling, late_labels
+from noctaya_cli.nodes.storage import class_in_use
 from noctaya_cli.planner.drivers import library_notes
 from noctaya_cli.planner.spec import ModelSpec, duration_text, selector_text
 from noctaya_cli.planner.target import Engine, Object, Target, value_at

@@ -9,8 +9,8 @@ from typing import Final
 from noctaya_api.quantity import parse_quantity
 from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
 
-from noctaya_cli.models.nodes import Pool
-from noctaya_cli.models.size import pack
+from noctaya_cli.fit.size import pack
+from noctaya_cli.nodes.offers import Pool
 from noctaya_cli.planner.placement import Placement
 from noctaya_cli.planner.sizing import demand_of
 from noctaya_cli.planner.spec import ModelSpec

@@ -14,7 +14,8 @@ from noctaya_api._shared.standby.plan import host_memory
 from noctaya_api.quantity import parse_quantity
 from noctaya_api.v1alpha1.task import Task
 
-from noctaya_cli.models.bounds import (
+from noctaya_cli.devices.visibility import interchangeable
+from noctaya_cli.fit.bounds import (
     MOST_HELPERS,
     Member,
     bounded,
@@ -25,10 +26,9 @@ from noctaya_cli.models.bounds import (
     why_unbounded,
     within,
 )
-from noctaya_cli.models.estimate import HOST_SHARE
-from noctaya_cli.models.fit import SMALL_CARD, ContextSource, Fit, has_no_cache
-from noctaya_cli.models.size import Capacity, Demand, Memory, Size, fill, pack
-from noctaya_cli.models.visibility import interchangeable
+from noctaya_cli.fit.estimate import HOST_SHARE
+from noctaya_cli.fit.fitting import SMALL_CARD, ContextSource, Fit, has_no_cache
+from noctaya_cli.fit.size import Capacity, Demand, Memory, Size, fill, pack
 from noctaya_cli.planner.placement import Placement, has_standby
 from noctaya_cli.planner.standby import most_sleepers
 from noctaya_cli.planner.target import Object, Target, value_at

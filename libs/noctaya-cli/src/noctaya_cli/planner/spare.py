@@ -14,11 +14,11 @@ from typing import Final, NamedTuple
 
 from noctaya_api.v1alpha1.inference_runtime import Family
 
-from noctaya_cli.models.bounds import size_of
-from noctaya_cli.models.conversations import added_size, shortage, with_room
-from noctaya_cli.models.estimate import HOST_SHARE
-from noctaya_cli.models.fit import Fit, spare_ram
-from noctaya_cli.models.size import Capacity, Demand, Memory, Size
+from noctaya_cli.fit.bounds import size_of
+from noctaya_cli.fit.conversations import added_size, shortage, with_room
+from noctaya_cli.fit.estimate import HOST_SHARE
+from noctaya_cli.fit.fitting import Fit, spare_ram
+from noctaya_cli.fit.size import Capacity, Demand, Memory, Size
 from noctaya_cli.planner.manifests import held_on_host
 from noctaya_cli.planner.placement import Placement, has_standby
 from noctaya_cli.planner.sizing import Placements, demand_of

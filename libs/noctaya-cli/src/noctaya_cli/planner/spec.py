@@ -11,12 +11,12 @@ from noctaya_api.duration import format_duration
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
 
-from noctaya_cli.models.companions import Companions
-from noctaya_cli.models.contents import Contents
-from noctaya_cli.models.errors import OptionError
+from noctaya_cli.errors import OptionError
 from noctaya_cli.models.file.fields import DEFAULT_SLEEP_AFTER, Settings, replicas_problem
 from noctaya_cli.models.file.selector import LABEL_KEY, LABEL_WORD, labels_of
 from noctaya_cli.text.notes import Note
+from noctaya_cli.weights.companions import Companions
+from noctaya_cli.weights.contents import Contents
 
 NO_RUNTIME_CLASS: Final = "none"
 _TAINT: Final = re.compile(

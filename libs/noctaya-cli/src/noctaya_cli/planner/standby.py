@@ -6,7 +6,7 @@ from typing import Final
 from noctaya_api._shared.standby.plan import SLEEPER_BYTES, beyond_share, host_memory
 from noctaya_api.v1alpha1.inference_runtime import Family
 
-from noctaya_cli.models.nodes import Accelerator
+from noctaya_cli.nodes.offers import Accelerator
 from noctaya_cli.planner.target import Defaults, Target
 from noctaya_cli.text.sizes import GIB
 

@@ -13,10 +13,10 @@ from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.inference_runtime import Family, SharingMethod
 from noctaya_api.v1alpha1.vendor import Vendor
 
+from noctaya_cli.fit.size import Capacity, Demand
 from noctaya_cli.manifests.runtimes import runtime_manifest
 from noctaya_cli.models.engines import PROGRAMS
-from noctaya_cli.models.nodes import Pool
-from noctaya_cli.models.size import Capacity, Demand
+from noctaya_cli.nodes.offers import Pool
 from noctaya_cli.text.notes import Note
 from noctaya_cli.text.sizes import GIB
 

@@ -13,7 +13,7 @@ from noctaya_api.conditions import WaitCause
 from noctaya_api.turns import Obstacle
 from noctaya_api.v1alpha1.llmservice_status import ActivationRecord, PrewarmState, StandbyState
 
-from noctaya_cli.models.size import Size
+from noctaya_cli.fit.size import Size
 from noctaya_cli.text.notes import SHORTAGE_ANNOTATION
 from noctaya_cli.text.sizes import size_text
 from noctaya_cli.text.status_text import schedule_lines, standby_text, turn_text

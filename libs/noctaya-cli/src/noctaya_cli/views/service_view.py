@@ -32,7 +32,7 @@ from noctaya_api.v1alpha1.llmservice_status import (
 )
 from pydantic import ValidationError
 
-from noctaya_cli.models.size import Size
+from noctaya_cli.fit.size import Size
 from noctaya_cli.text.status_text import (
     is_at_rest,
     keep_text,

@@ -20,6 +20,7 @@ from rich.live import Live
 from rich.text import Text
 
 from noctaya_cli.control.file.following import command_for, runs_of, wait_for_runs
+from noctaya_cli.errors import ModelUnavailable, OptionError
 from noctaya_cli.local.display.sentences import describe_progress
 from noctaya_cli.local.plan.loading import hold_weights
 from noctaya_cli.local.plan.service_plan import Download, ServicePlan
@@ -27,16 +28,15 @@ from noctaya_cli.local.preparation import plan_entry
 from noctaya_cli.local.replicas.child import base_environment
 from noctaya_cli.local.runs import Run
 from noctaya_cli.local.weights import DownloadProgress, describe_location, fetch_weights, is_complete
-from noctaya_cli.models.errors import ModelUnavailable, OptionError
 from noctaya_cli.models.file.arguments import arguments_in, variables_in, with_home
 from noctaya_cli.models.file.editing import Editor, with_model
 from noctaya_cli.models.file.fields import Settings
 from noctaya_cli.models.file.reading import Entry, ModelsFile, path_in, too_like
+from noctaya_cli.models.file.sources import resolve_source
 from noctaya_cli.models.file.splicing import with_value
 from noctaya_cli.models.naming import full_name, name_meant
-from noctaya_cli.models.on_disk.sources import resolve_source
-from noctaya_cli.models.weights_cache import marked_revision
 from noctaya_cli.views.service_view import view_of
+from noctaya_cli.weights.weights_cache import marked_revision
 
 _LOG_INTERVAL: Final = 10.0
 """Seconds between two lines of progress outside a terminal."""

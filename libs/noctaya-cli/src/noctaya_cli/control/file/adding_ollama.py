@@ -14,10 +14,10 @@ from noctaya_api._shared.gateway.labels import distinct_label
 
 from noctaya_cli.control.file.adding import check_settings, report_runs, with_absolute_paths
 from noctaya_cli.control.file.following import runs_of
+from noctaya_cli.errors import OptionError
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.preparation import plan_entry
 from noctaya_cli.local.replicas.child import base_environment
-from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.editing import Editor
 from noctaya_cli.models.file.reading import Entry, ModelsFile, too_like
 from noctaya_cli.models.file.splicing import with_new_fields

@@ -19,8 +19,8 @@ from pydantic import ValidationError
 
 from noctaya_cli.control.file.adding import check_name
 from noctaya_cli.control.file.following import command_for, wait_for_runs
+from noctaya_cli.errors import OptionError
 from noctaya_cli.local.runs import Run
-from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.arguments import with_home
 from noctaya_cli.models.file.editing import Editor
 from noctaya_cli.models.file.fields import RemoteFields, suggestion

@@ -3,10 +3,10 @@
 from collections.abc import Iterable
 from contextlib import suppress
 
-from noctaya_cli.models.errors import OptionError
+from noctaya_cli.errors import OptionError
 from noctaya_cli.models.file.reading import ModelsFile
-from noctaya_cli.models.on_disk.sources import canonical_uri, resolve_source
-from noctaya_cli.models.weights_cache import Entry
+from noctaya_cli.models.file.sources import canonical_uri, resolve_source
+from noctaya_cli.weights.weights_cache import Entry
 
 
 def entries_of(file: ModelsFile, entries: Iterable[Entry]) -> list[Entry]:

@@ -11,10 +11,10 @@ from typing import Final
 
 from noctaya_api._shared.gateway.labels import distinct_label
 
+from noctaya_cli.errors import OptionError
 from noctaya_cli.local.runs import Run, read_runs
-from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.reading import ModelsFile, default_path, read_models_file
-from noctaya_cli.models.on_disk.sources import EntryModels, Located, former_names
+from noctaya_cli.models.file.sources import EntryModels, Located, former_names
 
 TIMEOUT: Final = 30.0
 """Seconds that a run gets to follow an edit."""

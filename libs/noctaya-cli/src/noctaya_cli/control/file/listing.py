@@ -10,13 +10,13 @@ from noctaya_api.model_source import ModelSource
 
 from noctaya_cli.control.file.following import runs_of
 from noctaya_cli.control.local import LocalControl
-from noctaya_cli.models.contents import Neighbours, list_neighbours, read_contents
-from noctaya_cli.models.errors import ModelUnavailable, OptionError
+from noctaya_cli.errors import ModelUnavailable, OptionError
 from noctaya_cli.models.file.reading import ModelsFile, read_models_file
-from noctaya_cli.models.on_disk.sources import EntryModels, Located, resolve_source
-from noctaya_cli.models.weights_cache import downloaded_size
+from noctaya_cli.models.file.sources import EntryModels, Located, resolve_source
 from noctaya_cli.views.model_list import ModelRow, rows_of
 from noctaya_cli.views.state import State
+from noctaya_cli.weights.contents import Neighbours, list_neighbours, read_contents
+from noctaya_cli.weights.weights_cache import downloaded_size
 
 
 def file_rows(file: ModelsFile) -> Iterator[ModelRow]:

@@ -9,13 +9,13 @@ from noctaya_api.model_source import ModelSource
 from rich.filesize import decimal
 
 from noctaya_cli.control.file.following import wait_for_runs
-from noctaya_cli.models.errors import OptionError
+from noctaya_cli.errors import OptionError
 from noctaya_cli.models.file.editing import edit_file, without_model
 from noctaya_cli.models.file.reading import Entry, ModelsFile
 from noctaya_cli.models.file.remote import RemoteEntry
+from noctaya_cli.models.file.sources import EntryModels, Located
 from noctaya_cli.models.naming import name_meant
-from noctaya_cli.models.on_disk.sources import EntryModels, Located
-from noctaya_cli.models.weights_cache import cache_directory, list_entries
+from noctaya_cli.weights.weights_cache import cache_directory, list_entries
 
 
 def find_entry(file: ModelsFile, name: str) -> Entry | RemoteEntry | None:

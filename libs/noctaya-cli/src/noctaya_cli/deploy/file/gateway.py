@@ -19,7 +19,7 @@ from noctaya_cli.deploy.gateways import (
 )
 from noctaya_cli.deploy.lookup import find
 from noctaya_cli.deploy.ownership import CREATOR, LABEL, essentials, is_ours
-from noctaya_cli.models.errors import OptionError
+from noctaya_cli.errors import OptionError
 from noctaya_cli.models.file.remote import alias_notes
 from noctaya_cli.planner.manifests import hub_aliases, hub_names, without_absent
 from noctaya_cli.planner.target import value_at

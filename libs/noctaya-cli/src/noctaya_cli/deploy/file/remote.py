@@ -14,7 +14,7 @@ from noctaya_cli.deploy.fallbacks import lost_fallback_notes
 from noctaya_cli.deploy.file.planning import FileRequest
 from noctaya_cli.deploy.gateways import alias_patch, aliases_of, recorded_aliases, update_gateway
 from noctaya_cli.deploy.ownership import annotations_of
-from noctaya_cli.models.errors import OptionError
+from noctaya_cli.errors import OptionError
 from noctaya_cli.models.file.reading import Entry
 from noctaya_cli.models.file.remote import RemoteEntry, is_loopback
 from noctaya_cli.planner.manifests import without_services

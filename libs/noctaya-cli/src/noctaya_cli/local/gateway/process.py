@@ -22,7 +22,8 @@ from noctaya_api.externalscaler.client import ExternalScalerClient
 from noctaya_api.gateway_activations import ListedActivation
 from noctaya_api.gateway_services import ListedService
 
-from noctaya_cli.cluster.gateway_client import ACTIVATIONS, ACTIVITY, SERVICES, Page
+from noctaya_cli.errors import OptionError
+from noctaya_cli.gateway_client import ACTIVATIONS, ACTIVITY, SERVICES, Page
 from noctaya_cli.local.events import RUN, EventKind, EventLog
 from noctaya_cli.local.machine import Machine, write_atomically
 from noctaya_cli.local.plan.gateway_plan import (
@@ -42,7 +43,6 @@ from noctaya_cli.local.replicas.log_tail import LogFollower, bound_size, last_li
 from noctaya_cli.local.replicas.probing import ProbeFailed, connect
 from noctaya_cli.local.replicas.replica import Replica, ReplicaHost, ReplicaPhase
 from noctaya_cli.local.usage import usage_settings
-from noctaya_cli.models.errors import OptionError
 
 T = TypeVar("T")
 

@@ -6,9 +6,9 @@ from pathlib import Path
 
 from noctaya_api.names import GROUP
 
-from noctaya_cli.models.errors import OptionError
+from noctaya_cli.errors import OptionError
 from noctaya_cli.models.file.reading import default_path, read_models_file
-from noctaya_cli.models.on_disk.sources import MANIFEST_SUFFIXES, Located, find_models, with_former_names
+from noctaya_cli.models.file.sources import MANIFEST_SUFFIXES, Located, find_models, with_former_names
 
 
 def locate_arguments(arguments: Iterable[str]) -> tuple[list[Path], list[Located]]:

@@ -10,19 +10,19 @@ from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api._shared.gateway.aliases import Targets
 from noctaya_api.manifests import Manifests, load_manifests
 
+from noctaya_cli.errors import ModelUnavailable, OptionError
 from noctaya_cli.local.given.target import MachineReader
 from noctaya_cli.local.open_files import check_open_files
 from noctaya_cli.local.options import RunOptions, with_edited_keys
-from noctaya_cli.models.companions import config_arguments, read_companions
-from noctaya_cli.models.contents import Contents
-from noctaya_cli.models.errors import ModelUnavailable, OptionError
 from noctaya_cli.models.file.reading import Entry, ModelsFile, read_models_file, settings_here
 from noctaya_cli.models.file.remote import RemoteEntry, read_remote_key
-from noctaya_cli.models.lookups import PENDING, Lookups
-from noctaya_cli.models.on_disk.sources import EntryModels, Located, former_names
+from noctaya_cli.models.file.sources import EntryModels, Located, former_names
 from noctaya_cli.planner.manifests import hub_names, without_absent
 from noctaya_cli.planner.planning import Plan
 from noctaya_cli.planner.spec import ModelSpec, entry_spec
+from noctaya_cli.weights.companions import config_arguments, read_companions
+from noctaya_cli.weights.contents import Contents
+from noctaya_cli.weights.lookups import PENDING, Lookups
 
 EDIT_WAIT: Final = 1.5
 """Seconds for which an edit, which may also add keys, waits for new sources."""

@@ -10,14 +10,14 @@ from noctaya_api.manifests import Manifests
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
 
+from noctaya_cli.devices.host import HostMemory, host_memory
+from noctaya_cli.errors import OptionError
+from noctaya_cli.fit.estimate import SHARED_SHARE
+from noctaya_cli.fit.size import Capacity, Demand, Memory, Size
 from noctaya_cli.local.options import RunOptions
-from noctaya_cli.models.builds import installed_build, installed_families
-from noctaya_cli.models.devices.host import HostMemory, host_memory
-from noctaya_cli.models.errors import OptionError
-from noctaya_cli.models.estimate import SHARED_SHARE
-from noctaya_cli.models.hardware import Hardware
-from noctaya_cli.models.nodes import Accelerator, Pool
-from noctaya_cli.models.size import Capacity, Demand, Memory, Size
+from noctaya_cli.machine.builds import installed_build, installed_families
+from noctaya_cli.machine.hardware import Hardware
+from noctaya_cli.nodes.offers import Accelerator, Pool
 from noctaya_cli.planner.engines import installed_engine
 from noctaya_cli.planner.families import choose_families
 from noctaya_cli.planner.planning import Plan, plan

@@ -16,9 +16,9 @@ from typing import Final
 
 from pydantic import TypeAdapter, ValidationError
 
+from noctaya_cli.fit.size import Capacity, Size
 from noctaya_cli.local.machine import write_atomically
 from noctaya_cli.local.plan.service_plan import ServicePlan
-from noctaya_cli.models.size import Capacity, Size
 
 MARGIN: Final = 0.1
 """Added to a measurement, since activations grow with the requests."""

@@ -10,6 +10,7 @@ from noctaya_api._shared.standby.messages import SupervisorState
 from noctaya_api.engine.families import FAMILIES
 from noctaya_api.gateway_services import ListedStandby
 
+from noctaya_cli.fit.size import Size
 from noctaya_cli.local.events import EventKind, EventLog
 from noctaya_cli.local.memory.experience import Experience, Store, corrected, key_of
 from noctaya_cli.local.memory.reading import Reading, Usage
@@ -19,7 +20,6 @@ from noctaya_cli.local.replicas.replica import Replica, ReplicaPhase
 from noctaya_cli.local.scaling.claim import Claim
 from noctaya_cli.local.scaling.rotation import Rotation
 from noctaya_cli.local.trouble import Lack, find_lack
-from noctaya_cli.models.size import Size
 
 LOG_BYTES: Final = 1 << 16
 RETRY_NOTE: Final = "ran out of memory beside {others}; it starts again alone, and its requests wait"

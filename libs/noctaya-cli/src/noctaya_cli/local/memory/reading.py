@@ -11,11 +11,11 @@ from typing import Final
 import psutil
 from noctaya_api.v1alpha1.vendor import Vendor
 
-from noctaya_cli.models.devices.amd import find_amd
-from noctaya_cli.models.devices.host import HostMemory, host_memory
-from noctaya_cli.models.devices.nvidia import find_nvidia
-from noctaya_cli.models.devices.tools import Tools
-from noctaya_cli.models.visibility import VARIABLES
+from noctaya_cli.devices.amd import find_amd
+from noctaya_cli.devices.host import HostMemory, host_memory
+from noctaya_cli.devices.nvidia import find_nvidia
+from noctaya_cli.devices.tools import Tools
+from noctaya_cli.devices.visibility import VARIABLES
 
 _NVIDIA_PROCESSES: Final = (
     "nvidia-smi --query-compute-apps=pid,gpu_uuid,used_memory --format=csv,noheader,nounits"

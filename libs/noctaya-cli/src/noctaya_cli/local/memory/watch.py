@@ -13,6 +13,8 @@ from typing import Final
 from noctaya_api._shared.turns.gateways import Activity
 from noctaya_api.v1alpha1.vendor import Vendor
 
+from noctaya_cli.devices.host import HOST_MEMORY_VARIABLE
+from noctaya_cli.fit.size import Capacity, Memory, Size
 from noctaya_cli.local.events import EventLog
 from noctaya_cli.local.memory.experience import Store, foreign_use
 from noctaya_cli.local.memory.gauge import Engine, Gauge, RunParts
@@ -21,8 +23,6 @@ from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.scaling.claim import Claim
 from noctaya_cli.local.scaling.rotation import Rotation
-from noctaya_cli.models.devices.host import HOST_MEMORY_VARIABLE
-from noctaya_cli.models.size import Capacity, Memory, Size
 from noctaya_cli.planner.standby import HOST_SHARE
 from noctaya_cli.state import state_directory
 

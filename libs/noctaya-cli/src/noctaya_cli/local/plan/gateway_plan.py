@@ -21,13 +21,13 @@ from noctaya_api.process.listen import parse_listen
 from noctaya_api.remote_models import remote_document
 from noctaya_api.v1alpha1.llmservice_scaling import AccessLog
 
+from noctaya_cli.errors import OptionError
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.engine_environment import engine_key_file
 from noctaya_cli.local.plan.ports import LOOPBACK, PortPool, check_free
 from noctaya_cli.local.plan.probes import HttpGet, Probe, Probes
 from noctaya_cli.local.plan.scaling_policy import ScalingPolicy
 from noctaya_cli.local.plan.service_plan import ContainerPlan, EndpointPlan, ServicePlan
-from noctaya_cli.models.errors import OptionError
 
 PROGRAM = "noctaya-gateway"
 EXIT_ALLOWANCE = 10.0

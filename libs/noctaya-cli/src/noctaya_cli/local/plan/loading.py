@@ -13,6 +13,8 @@ from noctaya_api.names import ENV_FIXED_MODEL
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.vendor import Vendor
 
+from noctaya_cli.devices.visibility import VARIABLES, interchangeable
+from noctaya_cli.errors import OptionError
 from noctaya_cli.local.open_files import check_open_files
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.engine_environment import (
@@ -27,18 +29,16 @@ from noctaya_cli.local.plan.protection import check_keys, key_warnings
 from noctaya_cli.local.plan.remote import plan_remotes, with_alias_notes, with_fallbacks
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.sharing import fallback_warnings
+from noctaya_cli.machine.builds import device_names
+from noctaya_cli.machine.hardware import describe_shortage
 from noctaya_cli.manifests.rendering import PlanError, resolve_runtime
 from noctaya_cli.manifests.shared_gateway import aliases_of, behind_gateways, ignored_aliases
-from noctaya_cli.models.builds import device_names
-from noctaya_cli.models.errors import OptionError
-from noctaya_cli.models.hardware import describe_shortage
-from noctaya_cli.models.visibility import VARIABLES, interchangeable
-from noctaya_cli.models.weights_cache import OLLAMA_COPY, hold
 from noctaya_cli.planner.manifests import hub_aliases
 from noctaya_cli.planner.notes import NO_STANDBY, no_standby
 from noctaya_cli.planner.planning import PlannedModel
 from noctaya_cli.text.notes import Level, Note, note
 from noctaya_cli.views.origin import Origin
+from noctaya_cli.weights.weights_cache import OLLAMA_COPY, hold
 
 _UNTIL_RESTART = "is not served until you start the run again"
 

@@ -48,6 +48,7 @@ from noctaya_api.v1alpha1.llmgateway import CaRef
 from noctaya_api.v1alpha1.llmservice_scaling import EngineKeyRef, SecretKeyRef
 from noctaya_api.v1alpha1.vendor import Vendor
 
+from noctaya_cli.fit.size import Capacity, Size
 from noctaya_cli.local.plan.loopback import on_loopback
 from noctaya_cli.local.plan.probes import Exec, GrpcHealth, HttpGet, LazyModel, Probe, Probes, TcpSocket
 from noctaya_cli.local.plan.scaling_policy import ScalingPolicy
@@ -68,6 +69,7 @@ from noctaya_cli.local.plan.storage import (
     with_local_folders,
     with_offline_mode,
 )
+from noctaya_cli.machine.builds import find_command, installed_build
 from noctaya_cli.manifests.mistakes import likely_mistakes
 from noctaya_cli.manifests.pod_template import apply_templates
 from noctaya_cli.manifests.rendering import (
@@ -78,8 +80,6 @@ from noctaya_cli.manifests.rendering import (
     resolve_source,
     subject_of,
 )
-from noctaya_cli.models.builds import find_command, installed_build
-from noctaya_cli.models.size import Capacity, Size
 from noctaya_cli.text.notes import Note, note, warning
 from noctaya_cli.text.sizes import size_text
 

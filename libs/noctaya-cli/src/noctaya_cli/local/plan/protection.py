@@ -8,10 +8,10 @@ from dataclasses import replace
 from noctaya_api import names
 from noctaya_api.manifests import Manifests
 
+from noctaya_cli.errors import OptionError
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.manifests.shared_gateway import missed_keys
-from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.key_file import content_of, keys_in
 from noctaya_cli.models.file.reading import DEFAULT_KEY_FILE, path_in
 from noctaya_cli.models.file.remote import is_loopback

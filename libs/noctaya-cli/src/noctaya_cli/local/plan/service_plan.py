@@ -19,10 +19,10 @@ from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmgateway import RemoteModel
 from noctaya_api.v1alpha1.vendor import Vendor
 
+from noctaya_cli.fit.size import Size
 from noctaya_cli.local.plan.probes import Probes
 from noctaya_cli.local.plan.scaling_policy import ScalingPolicy
-from noctaya_cli.models.hub_cache import HubCache
-from noctaya_cli.models.size import Size
+from noctaya_cli.models.on_disk.hub_cache import HubCache
 from noctaya_cli.text.notes import Note
 from noctaya_cli.views.origin import Origin
 

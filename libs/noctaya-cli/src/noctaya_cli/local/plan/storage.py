@@ -16,9 +16,9 @@ from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 
 from noctaya_cli.local.plan.service_plan import Download
 from noctaya_cli.manifests.rendering import PlanError, subject_of
-from noctaya_cli.models.hub_cache import OFFLINE_SWITCHES, find_hub_cache, is_offline
 from noctaya_cli.models.on_disk import ollama_links
-from noctaya_cli.models.weights_cache import cache_directory, weights_directory
+from noctaya_cli.models.on_disk.hub_cache import OFFLINE_SWITCHES, find_hub_cache, is_offline
+from noctaya_cli.weights.weights_cache import cache_directory, weights_directory
 
 _URI = "spec.model.source.uri"
 

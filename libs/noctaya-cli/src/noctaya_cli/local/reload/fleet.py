@@ -12,6 +12,7 @@ from typing import Final
 from noctaya_api import names
 from noctaya_api.keep import Keep
 
+from noctaya_cli.errors import OptionError
 from noctaya_cli.local.display.sentences import curl_line
 from noctaya_cli.local.events import RUN, Event, EventKind, EventLog, note_event
 from noctaya_cli.local.gateway.process import Gateway
@@ -28,8 +29,7 @@ from noctaya_cli.local.scaling.preload import Preloadable
 from noctaya_cli.local.service import LocalService
 from noctaya_cli.local.status import ServiceStatus
 from noctaya_cli.local.weights import DownloadProgress, Downloads
-from noctaya_cli.models.errors import OptionError
-from noctaya_cli.models.weights_cache import release_others
+from noctaya_cli.weights.weights_cache import release_others
 
 GATHER_TIME: Final = 0.01
 """Seconds for which the changes of slots are gathered, since each description has all services."""

@@ -23,10 +23,10 @@ from noctaya_api.v1alpha1.llmservice_scaling import Endpoint, EngineKeyRef, Secr
 from noctaya_api.yaml_documents import YamlError, read_documents
 from pydantic import ValidationError
 
+from noctaya_cli.errors import OptionError
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.snapshot import Snapshot
 from noctaya_cli.manifests.shared_gateway import behind_gateways, served_by
-from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.fields import RemoteFields
 from noctaya_cli.models.file.reading import NO_KEYS, path_in, read_file_text, read_parts, typed_value
 from noctaya_cli.models.naming import services_meant, services_of

@@ -15,6 +15,7 @@ from noctaya_api import names
 from noctaya_api.duration import format_duration
 from noctaya_api.manifests import ManifestError
 
+from noctaya_cli.errors import OptionError
 from noctaya_cli.local.events import RUN, EventKind, EventLog
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.gateway_plan import access_log, longest_drain
@@ -25,7 +26,6 @@ from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.reload.grants import Grants, read_file_grants, read_manifest_grants
 from noctaya_cli.local.reload.withdrawal import is_read, still_sent, withdraw
 from noctaya_cli.local.snapshot import Snapshot, take_snapshot
-from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.remote import is_loopback
 
 POLL_INTERVAL = 0.25

@@ -13,8 +13,8 @@ from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
 
-from noctaya_cli.models.devices.nvidia import card_uuids
-from noctaya_cli.models.visibility import (
+from noctaya_cli.devices.nvidia import card_uuids
+from noctaya_cli.devices.visibility import (
     BUS_ORDER,
     NO_DEVICE,
     ORDER_VARIABLE,

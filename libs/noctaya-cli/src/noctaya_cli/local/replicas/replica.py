@@ -19,6 +19,7 @@ from pathlib import Path
 
 from noctaya_api.gateway_services import UNRESPONSIVE_AFTER
 
+from noctaya_cli.devices.host import oom_kills
 from noctaya_cli.local.events import EventKind
 from noctaya_cli.local.plan.ports import LOOPBACK
 from noctaya_cli.local.plan.probes import Health
@@ -27,7 +28,6 @@ from noctaya_cli.local.replicas.backoff import RESTART_FIRST, RestartBackoff
 from noctaya_cli.local.replicas.child import Child, CommandFailed, Spawn
 from noctaya_cli.local.replicas.freeze import FreezeWatch, Signs
 from noctaya_cli.local.replicas.probing import Attempt, ProbeLoop, load_model
-from noctaya_cli.models.devices.host import oom_kills
 
 LEAST_GRACE = 2.0
 """Seconds a process gets after SIGTERM even when the drain used up the whole grace, as in the kubelet."""

@@ -23,13 +23,13 @@ from noctaya_api.keep import time_text
 from noctaya_api.turns import Contender, Obstacle, Option, Replica, Turn, Wait
 from noctaya_api.v1alpha1.llmservice_status import TURN_SERVICES, TurnState, TurnStatus
 
+from noctaya_cli.fit.size import Size
 from noctaya_cli.local.plan.scaling_policy import Keeper, Scaling
 from noctaya_cli.local.plan.service_plan import TurnPolicy
 from noctaya_cli.local.replicas.accelerators import Accelerators
 from noctaya_cli.local.replicas.replica import ReplicaPhase
 from noctaya_cli.local.replicas.replica_set import ReplicaSet
 from noctaya_cli.local.scaling.room import HERE, RESOURCE, Holding, Need, Portion, Room, devices_of
-from noctaya_cli.models.size import Size
 from noctaya_cli.text.status_text import turn_text
 
 NO_TURNS: Final = "waits for a free accelerator, and takes no turns (scaling.turns: false)"

@@ -21,7 +21,7 @@ from typing import Final
 from noctaya_api._shared.standby.plan import SLEEPER_BYTES
 from noctaya_api.turns import Option, Place
 
-from noctaya_cli.models.size import Capacity, Memory, Size
+from noctaya_cli.fit.size import Capacity, Memory, Size
 from noctaya_cli.planner.standby import ASSUMED_BYTES
 from noctaya_cli.planner.target import MACHINE
 from noctaya_cli.text.sizes import size_text

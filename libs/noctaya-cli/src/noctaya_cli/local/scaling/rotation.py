@@ -19,6 +19,7 @@ from noctaya_api._shared.turns.history import History
 from noctaya_api._shared.turns.messages import describe_turn, describe_wait
 from noctaya_api.turns import Decision, Obstacle, Turn, Wait
 
+from noctaya_cli.fit.size import Capacity, Memory, Size
 from noctaya_cli.local.events import EventKind, EventLog
 from noctaya_cli.local.plan.service_plan import TurnPolicy
 from noctaya_cli.local.replicas.accelerators import Accelerators, Share
@@ -26,7 +27,6 @@ from noctaya_cli.local.replicas.replica import Replica
 from noctaya_cli.local.runs import Needs
 from noctaya_cli.local.scaling.claim import Cause, Claim
 from noctaya_cli.local.scaling.room import Limits, Room, device_name
-from noctaya_cli.models.size import Capacity, Memory, Size
 from noctaya_cli.views.memory import RAM, DeviceMemory, Holder
 
 ReadActivity = Callable[[], Awaitable[Mapping[str, Activity] | None]]

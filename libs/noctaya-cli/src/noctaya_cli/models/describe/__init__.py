@@ -7,9 +7,9 @@ from noctaya_api._shared.engine.description import Format, Model
 from noctaya_api._shared.weights.gguf_names import first_shard, is_gguf, is_model, shards, stem
 from noctaya_api._shared.weights.listing import ModelListing
 
+from noctaya_cli.errors import ModelUnavailable
 from noctaya_cli.models.describe.checkpoint import checkpoint_format, describe_checkpoint, weight_files
 from noctaya_cli.models.describe.gguf import describe_gguf
-from noctaya_cli.models.errors import ModelUnavailable
 from noctaya_cli.text.words import listed
 
 _HUB_URI: Final = re.compile(r"(?:hf|modelscope)://[^/]+/(?P<name>[^/:@]+)")

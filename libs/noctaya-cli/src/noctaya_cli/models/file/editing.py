@@ -15,7 +15,7 @@ from typing import Any, Final
 
 from noctaya_api._shared.gateway.labels import distinct_label
 
-from noctaya_cli.models.errors import OptionError
+from noctaya_cli.errors import OptionError
 from noctaya_cli.models.file.fields import FALLBACK_FIELDS, SLEEP_AFTER_NAMES
 from noctaya_cli.models.file.reading import ModelsFile, parse_models_file, read_file_text
 from noctaya_cli.models.file.splicing import NotEditable, readable, value_of, with_value

@@ -23,8 +23,8 @@ from pydantic import (
 )
 from pydantic.alias_generators import to_camel
 
+from noctaya_cli.errors import OptionError
 from noctaya_cli.models.engines import PROGRAMS, parse_engine
-from noctaya_cli.models.errors import OptionError
 from noctaya_cli.models.file.arguments import variables_of, words_of
 from noctaya_cli.models.file.selector import labels_of
 from noctaya_cli.text.amounts import (

@@ -14,7 +14,7 @@ from typing import Final
 from noctaya_api._shared.keys.key_file import KeyLine, KeySet, digest_of, parse_keys
 from noctaya_api._shared.process.secret_file import encoding_of, numbered_lines
 
-from noctaya_cli.models.errors import OptionError
+from noctaya_cli.errors import OptionError
 from noctaya_cli.models.file.fields import suggestion
 
 MAX_BYTES: Final = 1 << 20

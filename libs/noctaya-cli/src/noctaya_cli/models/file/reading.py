@@ -18,7 +18,7 @@ from noctaya_api.yaml_documents import Document, YamlError, read_documents
 from pydantic import ValidationError
 from pydantic.alias_generators import to_snake
 
-from noctaya_cli.models.errors import OptionError
+from noctaya_cli.errors import OptionError
 from noctaya_cli.models.file.arguments import arguments_in, has_keys_line, variables_in, with_home
 from noctaya_cli.models.file.fields import (
     FALLBACK_FIELDS,

@@ -13,7 +13,7 @@ from noctaya_api.manifests import printable
 from noctaya_api.remote_models import fallback_problem
 from noctaya_api.structural import Path as FieldPath
 
-from noctaya_cli.models.errors import OptionError
+from noctaya_cli.errors import OptionError
 from noctaya_cli.models.file.fields import FileFields, ModelFields, RemoteFields, suggestion
 from noctaya_cli.models.file.key_file import content_of
 

@@ -19,7 +19,7 @@ from noctaya_api._shared.manifests.yaml_scalars import plain_value
 from noctaya_api.structural import Path
 from noctaya_api.yaml_documents import YamlError
 
-from noctaya_cli.models.errors import OptionError
+from noctaya_cli.errors import OptionError
 from noctaya_cli.models.file.reading import read_parts, typed_value
 
 _PLAIN: Final = re.compile(r"-{0,2}[\w/~.](?:[\w/~.@=+*:-]*[\w/*])?")

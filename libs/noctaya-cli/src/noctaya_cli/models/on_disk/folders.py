@@ -10,8 +10,8 @@ from typing import Final
 
 from noctaya_api._shared.weights.gguf_names import first_shard, is_model
 
+from noctaya_cli.errors import OptionError
 from noctaya_cli.models.describe.checkpoint import checkpoint_format
-from noctaya_cli.models.errors import OptionError
 
 MAX_DEPTH: Final = 4
 """Levels of subfolders. LM Studio has PUBLISHER/MODEL, and sometimes one more for a quantisation."""

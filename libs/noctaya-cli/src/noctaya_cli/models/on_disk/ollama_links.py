@@ -14,7 +14,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
-from noctaya_cli.models.errors import OptionError
+from noctaya_cli.errors import OptionError
 from noctaya_cli.models.on_disk.ollama_store import LAYER_TYPE, LIBRARY, Layer, OllamaModel, read_stored
 
 _LINE: Final = re.compile(

@@ -9,7 +9,7 @@ from difflib import get_close_matches
 from pathlib import Path
 from typing import Any, Final
 
-from noctaya_cli.models.errors import OptionError
+from noctaya_cli.errors import OptionError
 
 SCHEME: Final = "ollama://"
 LAYER_TYPE: Final = "application/vnd.ollama.image."

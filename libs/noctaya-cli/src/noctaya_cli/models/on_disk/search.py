@@ -9,11 +9,11 @@ from pathlib import Path
 from noctaya_api._shared.weights.gguf_names import gguf_models, shards
 from noctaya_api.model_source import ModelSourceError, parse_model_source
 
+from noctaya_cli.errors import OptionError
 from noctaya_cli.models.describe.checkpoint import checkpoint_format, weight_files
-from noctaya_cli.models.errors import OptionError
-from noctaya_cli.models.hub_cache import find_hub_cache
-from noctaya_cli.models.local_listing import incomplete_weights
 from noctaya_cli.models.on_disk.folders import files_below
+from noctaya_cli.models.on_disk.hub_cache import find_hub_cache
+from noctaya_cli.models.on_disk.local_listing import incomplete_weights
 from noctaya_cli.models.on_disk.ollama_store import read_stored, stored_manifests
 
 

@@ -1,0 +1,240 @@
+"""What has to be there before any service can work: Kubernetes, the CRDs, KEDA, cluster DNS, storage."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import Final
+from urllib.parse import quote
+
+from noctaya_api import names
+
+from noctaya_cli.cluster.access import NotAllowed, NotThere, Reader, core_path
+from noctaya_cli.cluster.objects import container, path_of
+from noctaya_cli.nodes.storage import class_in_use, provisioning_problem
+from noctaya_cli.shipped import operator_install
+from noctaya_cli.text.words import counted
+from noctaya_cli.views.finding import Finding, good, problem, warning
+from noctaya_cli.views.objects import Object, field, key_of
+
+OLDEST_KUBERNETES: Final = (1, 30)
+"""As the charts' `kubeVersion` says."""
+OLDEST_KEDA: Final = (2, 20)
+METRICS_SERVER: Final = "metrics-apiserver"
+"""What the name of KEDA's Service for metrics ends with, whoever installed it."""
+CRDS: Final = ("llmservices", "inferenceruntimes", "llmgateways")
+METRICS_API: Final = "/apis/apiregistration.k8s.io/v1/apiservices/v1beta1.external.metrics.k8s.io"
+CRD_PATH: Final = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
+DEFAULT_CLASS: Final = "storageclass.kubernetes.io/is-default-class"
+
+
+def check_kubernetes(cluster: Reader) -> Iterator[Finding]:
+    """The version of the API server."""
+    version = cluster.get("/version")
+    text = str(version.get("gitVersion") or "")
+    parts = re.match(r"v(\d+)\.(\d+)", text)
+    if parts and (int(parts[1]), int(parts[2])) < OLDEST_KUBERNETES:
+        yield problem(
+            "kubernetes", f"the API server is {text}", remedy="Noctaya needs Kubernetes 1.30 or newer."
+        )
+    else:
+        yield good("kubernetes", f"API server {text or 'of an unknown version'}")
+
+
+def check_crds(cluster: Reader) -> Iterator[Finding]:
+    """The custom resources, accepted and served."""
+    for plural in CRDS:
+        name = f"{plural}.{names.GROUP}"
+        try:
+            found = cluster.get(f"{CRD_PATH}/{name}")
+        except NotThere:
+            yield problem("crds", f"{name} is not installed", remedy=operator_install())
+            continue
+        if condition(found, "Established") != "True":
+            yield problem(
+                "crds",
+                f"{name} is not served",
+                remedy=f"kubectl describe crd {name} says why it was not accepted.",
+            )
+            continue
+        yield good("crds", f"{name} is served")
+
+
+def check_keda(cluster: Reader) -> Iterator[Finding]:
+    """KEDA's kind, its operator and its metrics API."""
+    try:
+        cluster.get(f"{CRD_PATH}/scaledobjects.keda.sh")
+    except NotThere:
+        yield problem(
+            "keda",
+            "KEDA is not installed",
+            remedy=f"Install KEDA {_text(OLDEST_KEDA)} or newer; services recover within a minute.",
+        )
+        return
+    deployments = core_path("deployments", group="apps/v1")
+    operators = cluster.items(deployments, labels="app.kubernetes.io/name=keda-operator")
+    operators = operators or cluster.items(deployments, labels="app=keda-operator")
+    if not operators:
+        yield warning(
+            "keda",
+            "no Deployment of KEDA's operator was found",
+            remedy="If KEDA runs under other labels this is fine; else install it again.",
+        )
+    for each in operators:
+        (namespace, name), where = key_of(each), path_of(each)
+        ready = field(each, "status").get("readyReplicas") or 0
+        running = _keda_version(each)
+        if running is not None and running < OLDEST_KEDA:
+            yield problem(
+                "keda",
+                f"{where} is KEDA {_text(running)}, which is too old",
+                remedy=f"Noctaya needs KEDA {_text(OLDEST_KEDA)} or newer.",
+            )
+        if ready:
+            yield good("keda", f"{where}: {ready} ready, {_image(each)}")
+        else:
+            yield problem(
+                "keda",
+                f"{where} has no ready Pod, so nothing scales from zero",
+                remedy=f"kubectl -n {namespace} describe deployment {name}; "
+                "held requests wait until it is back.",
+            )
+    try:
+        api = cluster.get(METRICS_API)
+    except NotThere:
+        yield problem(
+            "keda",
+            "the external metrics API is not registered, so nothing scales above one replica",
+            remedy="Install KEDA's metrics adapter.",
+        )
+        return
+    server = field(api, "spec", "service")
+    if server and not str(server.get("name")).endswith(METRICS_SERVER):
+        yield problem(
+            "keda",
+            f"the external metrics API is served by {server.get('namespace')}/{server.get('name')}, "
+            "not by KEDA: nothing scales above one replica",
+            remedy="A cluster has one server of external metrics. Remove the other adapter, or have it serve "
+            "custom metrics only; then install KEDA again.",
+        )
+    elif condition(api, "Available") == "True":
+        yield good("keda", "KEDA serves the external metrics API")
+    else:
+        yield problem(
+            "keda",
+            f"the external metrics API is not available: {_message(api, 'Available')}",
+            remedy="Look at KEDA's metrics adapter; until it answers nothing scales above one replica.",
+        )
+
+
+def check_dns(cluster: Reader) -> Iterator[Finding]:
+    """Endpoints behind the cluster's DNS Service."""
+    services = cluster.items(core_path("services", "kube-system"), labels="k8s-app=kube-dns")
+    if not services:
+        yield warning(
+            "dns",
+            "no Service labelled k8s-app=kube-dns in kube-system",
+            remedy="If cluster DNS is run elsewhere this is fine: gateways find their backends by it.",
+        )
+    for service in services:
+        name = key_of(service)[1]
+        slices = cluster.items(
+            core_path("endpointslices", "kube-system", group="discovery.k8s.io/v1"),
+            labels=f"kubernetes.io/service-name={name}",
+        )
+        ready = sum(
+            1
+            for each in slices
+            for endpoint in each.get("endpoints") or []
+            if field(endpoint, "conditions").get("ready") is not False
+        )
+        if ready:
+            yield good("dns", f"{name}: {counted(ready, 'endpoint')} ready")
+        else:
+            yield problem(
+                "dns",
+                f"Service kube-system/{name} has no ready endpoint",
+                remedy="Gateways can't find backends, KEDA can't find scalers: look at its Pods.",
+            )
+
+
+def check_storage(cluster: Reader, services: list[Object]) -> Iterator[Finding]:
+    """Check for a default StorageClass, and that the classes in use exist and get volumes."""
+    classes = cluster.items(core_path("storageclasses", group="storage.k8s.io/v1"))
+    known = {key_of(each)[1]: field(each, "metadata", "annotations") for each in classes}
+    defaults = [name for name, annotations in known.items() if annotations.get(DEFAULT_CLASS) == "true"]
+    # `deploy` takes a cluster's only class, even if that is no default.
+    used = {*(known if len(known) == 1 else defaults), *map(wanted_class, services)}
+    unprovisioned = list(_unprovisioned(cluster, [each for each in classes if key_of(each)[1] in used]))
+    yield from unprovisioned
+    if defaults and not unprovisioned:
+        yield good("storage", f"default StorageClass {defaults[0]}")
+    elif not defaults:
+        yield warning(
+            "storage",
+            "there is no default StorageClass",
+            remedy="Each service needs `spec.cache.storageClassName`, or `strategy: None` or `HostPath`.",
+        )
+    for service in services:
+        if (wanted := wanted_class(service)) and wanted not in known:
+            choices = ", ".join(sorted(known)) or "none"
+            yield problem(
+                "storage",
+                f"{path_of(service)} asks for StorageClass {wanted}, which doesn't exist",
+                remedy=f"Set spec.cache.storageClassName to one that does: {choices}.",
+            )
+
+
+def _unprovisioned(cluster: Reader, classes: list[Object]) -> Iterator[Finding]:
+    nodes: list[Object] = []
+    with suppress(NotAllowed, NotThere):  # the check of the nodes reports that
+        nodes = cluster.items(core_path("nodes"))
+    for storage_class in classes:
+        cause, _, remedy = provisioning_problem(storage_class, nodes).partition("; ")
+        if cause:
+            yield warning("storage", cause, remedy=f"Caches may stay Pending: {remedy}.")
+
+
+def wanted_class(service: Object) -> str:
+    """The StorageClass that a service's cache names; empty when it needs none, or takes the default."""
+    return class_in_use(service, default="")
+
+
+def class_path(name: str) -> str:
+    """Where a StorageClass is."""
+    return f"{core_path('storageclasses', group='storage.k8s.io/v1')}/{quote(name, safe='')}"
+
+
+def condition(obj: Object, kind: str) -> str:
+    """Status of a condition, empty when it isn't there."""
+    return str(_condition(obj, kind).get("status") or "")
+
+
+def _message(obj: Object, kind: str) -> str:
+    if not (found := _condition(obj, kind)):
+        return "no condition yet"
+    return str(found.get("message") or found.get("reason") or "no reason given")
+
+
+def _condition(obj: Object, kind: str) -> Object:
+    return next(
+        (each for each in field(obj, "status").get("conditions") or () if each.get("type") == kind), {}
+    )
+
+
+def _keda_version(operator: Object) -> tuple[int, int] | None:
+    """By its image's tag or its label; None where neither tells."""
+    label = field(operator, "metadata", "labels").get("app.kubernetes.io/version")
+    for text in (_image(operator).rpartition(":")[2], str(label)):
+        if parts := re.match(r"v?(\d+)\.(\d+)\.", text):
+            return int(parts[1]), int(parts[2])
+    return None
+
+
+def _text(version: tuple[int, int]) -> str:
+    return f"{version[0]}.{version[1]}"
+
+
+def _image(deployment: Object) -> str:
+    return str(container(deployment).get("image", "no container"))

@@ -1,0 +1,1 @@
+"""How much memory a model takes, and on which devices it fits. Pure."""

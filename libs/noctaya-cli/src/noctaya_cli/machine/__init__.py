@@ -1,0 +1,1 @@
+"""The engines and the hardware that this machine has."""

@@ -1,0 +1,235 @@
+"""What a cluster's nodes offer a model: accelerators with their memory, CPUs and RAM. Pure."""
+
+import re
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from noctaya_api._shared.cluster import dra
+from noctaya_api._shared.engine.description import Device
+from noctaya_api.quantity import parse_quantity
+from noctaya_api.v1alpha1.inference_runtime import SharingMethod
+from noctaya_api.v1alpha1.vendor import Vendor
+
+from noctaya_cli.nodes.autoscaling import Autoscaling, admits, autoscaling_of, lasting_selector
+from noctaya_cli.nodes.labels import GKE_PARTITION, product_label, read_device
+
+HOSTNAME: Final = "kubernetes.io/hostname"
+VOLCANO_GPU: Final = "volcano.sh/vgpu-number"
+_VENDORS: Final = {
+    Vendor.NVIDIA: re.compile(
+        r"nvidia\.com/(gpu|mig-[\w.+-]+?)(\.shared)?|volcano\.sh/vgpu-number|gpu\.nvidia\.com"
+    ),
+    Vendor.AMD: re.compile(r"amd\.com/gpu|gpu\.amd\.com"),
+    Vendor.INTEL: re.compile(r"gpu\.intel\.com/(i915|xe)|habana\.ai/gaudi|gpu\.intel\.com"),
+    Vendor.ASCEND: re.compile(r"huawei\.com/Ascend\d+\w*"),
+}
+_WELL_KNOWN: Final = re.compile(
+    r"((topology|node)\.kubernetes\.io|karpenter\.[a-z0-9.]+|eks\.amazonaws\.com)/.*|kubernetes\.io/(arch|os)"
+)
+"""Labels that Karpenter can give a node although its NodePool doesn't mention them."""
+_ROUNDING: Final = 1.15
+_GKE_SHARES_LABEL: Final = "cloud.google.com/gke-max-shared-clients-per-gpu"
+_GKE_STRATEGY_LABEL: Final = "cloud.google.com/gke-gpu-sharing-strategy"
+_DISTRIBUTIONS: Final = {"+k3s": "k3s", "+rke2": "RKE2", "+k0s": "k0s", "Talos": "Talos"}
+"""Those that keep runc as the default beside NVIDIA's container runtime, by a part of the node's versions."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Accelerator:
+    """The devices behind one extended resource or DeviceClass of a node."""
+
+    resource: str
+    count: int
+    """How many one Pod can use together."""
+    pods: int = 1
+    """How many Pods can have one each."""
+    memory: int = 0
+    """Bytes of each device; 0 if the node doesn't say."""
+    memory_source: str = ""
+    product: str = ""
+    shares_host_memory: bool = False
+    capability: tuple[int, ...] = ()
+    gfx: str = ""
+    driver: tuple[int, ...] = ()
+    selector: Mapping[str, str] = field(default_factory=dict)
+    """Labels that tell nodes with this product from others."""
+    shares: int = 1
+    """Among how many Pods each device is shared, by time-slicing or MPS."""
+    mps: bool = False
+    """Whether each of them is limited to its part of the memory."""
+    sliced_cards: int = 0
+    """How many whole cards are behind the shares; 0 if there are no shares, or the node doesn't say."""
+    method: SharingMethod | None = None
+    """What divides each device by memory."""
+    slots: int = 0
+    """The most Pods on each device that is shared; 0 if no limit is known."""
+    claimed: dra.Device | None = None
+    """The smallest device, if `resource` is a DeviceClass."""
+
+    def device(self, vendor: Vendor = Vendor.NVIDIA) -> Device:
+        """One whole device. `vendor` is the runtime's, for a resource that is not well known."""
+        return Device(
+            vendor=vendor_of(self.resource) or vendor,
+            product=self.product,
+            memory=self.memory,
+            shares_host_memory=self.shares_host_memory,
+            capability=self.capability,
+            gfx=self.gfx,
+            driver=self.driver,
+        )
+
+    def is_smaller_than(self, memory: int) -> bool:
+        """Tell whether each device is known to lack this many bytes, by more than 24G differs from 24Gi."""
+        return 0 < self.memory * _ROUNDING < memory
+
+    @property
+    def time_sliced(self) -> bool:
+        """Whether several Pods get each device, and any of them may use all its memory."""
+        return (self.shares > 1 or self.resource.endswith(".shared")) and not self.mps
+
+
+@dataclass(frozen=True, kw_only=True)
+class Pool:
+    """Where one replica can run: a node that takes Pods, nodes that may come, or this machine.
+
+    `cpu` and `memory` are allocatable cores and bytes; 0 if unknown.
+    """
+
+    name: str
+    cpu: float = 0
+    memory: int = 0
+    labels: Mapping[str, str] = field(default_factory=dict)
+    annotations: Mapping[str, str] = field(default_factory=dict)
+    taints: tuple[Mapping[str, Any], ...] = ()
+    """Those that keep Pods away."""
+    accelerators: Mapping[str, Accelerator] = field(default_factory=dict)
+    """By resource name; every extended resource, since a runtime may name any."""
+    cards: tuple[Device, ...] = ()
+    """The accelerators of this machine, which may differ from each other. A node's are only counted."""
+    distribution: str = ""
+    needs_nvidia_class: bool = False
+    """Whether its Pods may need a runtime class to see NVIDIA's GPUs."""
+    autoscaling: Autoscaling | None = None
+    """None for a node that stays."""
+    is_coming: bool = False
+    """Whether it describes nodes that don't exist yet."""
+
+    @property
+    def scales(self) -> bool:
+        """Whether an autoscaler is known to add and remove its nodes."""
+        return bool(self.autoscaling and not self.autoscaling.is_presumed)
+
+    def matches(self, selector: Mapping[str, str]) -> bool:
+        """Tell whether a node has these labels, or may come with them."""
+        if not (self.is_coming and self.autoscaling):
+            return selector.items() <= self.labels.items()
+        requirements = self.autoscaling.requirements
+        named = {each["key"] for each in requirements}
+        return admits(requirements, selector) and all(
+            self.labels[key] == value if key in self.labels else key in named or _WELL_KNOWN.fullmatch(key)
+            for key, value in selector.items()
+        )
+
+    def untolerated(self, tolerations: Iterable[Mapping[str, Any]]) -> list[str]:
+        """The keys of the taints that keep a Pod with these tolerations away."""
+        given = list(tolerations)
+        return [str(taint.get("key")) for taint in self.taints if not any(tolerates(t, taint) for t in given)]
+
+
+def vendor_of(resource: str) -> Vendor | None:
+    """The vendor of a well-known accelerator resource or DeviceClass."""
+    return next((vendor for vendor, names in _VENDORS.items() if names.fullmatch(resource)), None)
+
+
+def read_nodes(objects: Iterable[Mapping[str, Any]]) -> tuple[Pool, ...]:
+    """The nodes among raw Node objects, without cordoned ones."""
+    return tuple(_node(each) for each in objects if not (each.get("spec") or {}).get("unschedulable"))
+
+
+def _node(raw: Mapping[str, Any]) -> Pool:
+    metadata = raw.get("metadata") or {}
+    labels = metadata.get("labels") or {}
+    status = raw.get("status") or {}
+    allocatable, info = status.get("allocatable") or {}, status.get("nodeInfo") or {}
+    versions = f"{info.get('kubeletVersion')} {info.get('osImage')}"
+    distribution = next((name for part, name in _DISTRIBUTIONS.items() if part in versions), "")
+    ram = int(amount_of(allocatable.get("memory")))
+    taints = (raw.get("spec") or {}).get("taints") or ()
+    counts = {name: int(amount_of(amount)) for name, amount in allocatable.items() if "/" in name}
+    return Pool(
+        name=str(metadata.get("name")),
+        cpu=amount_of(allocatable.get("cpu")),
+        memory=ram,
+        labels=labels,
+        annotations=metadata.get("annotations") or {},
+        taints=tuple(taint for taint in taints if taint.get("effect") != "PreferNoSchedule"),
+        accelerators={
+            name: read_accelerator(name, count, labels, ram=ram)
+            for name, count in counts.items()
+            if count > 0
+        },
+        distribution=distribution,
+        needs_nvidia_class=bool(distribution) and _has_optional_nvidia_handler(raw),
+        autoscaling=autoscaling_of(labels),
+    )
+
+
+def _has_optional_nvidia_handler(raw: Mapping[str, Any]) -> bool:
+    """False if the node lists its container runtimes without NVIDIA's, or k3s has that as the default."""
+    handlers = [each.get("name") for each in (raw.get("status") or {}).get("runtimeHandlers") or ()]
+    arguments = ((raw.get("metadata") or {}).get("annotations") or {}).get("k3s.io/node-args", "")
+    return "nvidia" in (handlers or ["nvidia"]) and not re.search(
+        r'--default-runtime[=", ]+nvidia', arguments
+    )
+
+
+def read_accelerator(resource: str, count: int, labels: Mapping[str, str], *, ram: int) -> Accelerator:
+    """Describe the devices behind a resource of which a node with these labels has `count`."""
+    prefix = resource.removesuffix(".shared")
+    shares = max(1, *(int(amount_of(labels.get(name))) for name in (f"{prefix}.replicas", _GKE_SHARES_LABEL)))
+    cards = max(1, count // shares) if vendor_of(resource) is Vendor.AMD else 1
+    device, source = read_device(prefix, vendor_of(resource) or Vendor.CPU, labels, ram=ram // cards)
+    # A Pod gains nothing from a second share, and engines can't span MIG devices.
+    sliced = "mig-" in f"{resource} {device.product}".lower() or bool(labels.get(GKE_PARTITION))
+    single = shares > 1 or prefix != resource or sliced
+    return Accelerator(
+        resource=resource,
+        count=1 if single else count,
+        pods=count,
+        memory=device.memory,
+        memory_source=source,
+        product=device.product,
+        shares_host_memory=device.shares_host_memory,
+        capability=device.capability,
+        gfx=device.gfx,
+        driver=device.driver,
+        selector=card_selector(prefix, labels),
+        shares=shares,
+        slots=shares if shares > 1 else 0,
+        sliced_cards=count // shares if shares > 1 and not sliced else 0,
+        mps=any(labels.get(name) == "mps" for name in (f"{prefix}.sharing-strategy", _GKE_STRATEGY_LABEL)),
+    )
+
+
+def card_selector(resource: str, labels: Mapping[str, str]) -> dict[str, str]:
+    """Choose the labels that lead to a node's card. Only for a node that stays may a DaemonSet's label do."""
+    return lasting_selector(labels) if autoscaling_of(labels) else product_label(resource, labels)
+
+
+def tolerates(toleration: Mapping[str, Any], taint: Mapping[str, Any]) -> bool:
+    """Whether a toleration matches a taint."""
+    same_value = (toleration.get("value") or "") == (taint.get("value") or "")
+    return (
+        toleration.get("effect") in {None, "", taint.get("effect")}
+        and toleration.get("key") in {None, "", taint.get("key")}
+        and (toleration.get("operator") == "Exists" or same_value)
+    )
+
+
+def amount_of(quantity: object) -> float:
+    """Read a quantity; 0 for anything else."""
+    try:
+        return float(parse_quantity(str(quantity)))
+    except ValueError:
+        return 0
