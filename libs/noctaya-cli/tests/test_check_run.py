@@ -14,8 +14,8 @@ import httpx
 import pytest
 from noctaya_cli.check import keeping, machine
 from noctaya_cli.check.report import Report
-from noctaya_cli.cluster.access import ClusterError
 from noctaya_cli.commands import check_standby
+from noctaya_cli.errors import ClusterError
 from noctaya_cli.local.runs import read_runs
 from noctaya_cli.main import app
 from noctaya_kit import Child, eventually

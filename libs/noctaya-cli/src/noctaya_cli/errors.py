@@ -1,4 +1,4 @@
-"""Errors of a model that can't be listed, downloaded or run as asked."""
+"""The errors that end a command: of a model, an option, a run or a cluster."""
 
 PER_MODEL = (
     "Each model has its own engine and args in the models file: `noctaya add MODEL -- ARGS`, "
@@ -17,3 +17,35 @@ class ModelUnavailable(Exception):
 
 class OptionError(Exception):
     """Something the user gave can't work; the message may have several lines, one a problem."""
+
+
+class ClusterError(Exception):
+    """The cluster can't be reached or answered with something that can't be used."""
+
+
+class NoCluster(ClusterError):
+    """This machine is not set up for any cluster: no kubeconfig, or no Kubernetes client."""
+
+
+class NoKubeconfig(NoCluster):
+    """No kubeconfig was named, and there is none in the usual place: this user may have no cluster."""
+
+
+class NotAllowed(ClusterError):
+    """The user has no right to this."""
+
+
+class NotThere(ClusterError):
+    """The object, or its kind, does not exist."""
+
+
+class Outdated(ClusterError):
+    """Somebody else changed the object first."""
+
+
+class Unreachable(ClusterError):
+    """The API server can't connect to a Pod."""
+
+
+class Silent(Unreachable):
+    """A request to a Pod has timed out."""

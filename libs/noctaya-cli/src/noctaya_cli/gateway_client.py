@@ -1,4 +1,4 @@
-"""The one client for gateways: their pages, and the two ways to reach them.
+"""The one client for gateways: their pages, and the way to a run's gateway.
 
 What a gateway answers is not trusted, since the owner of its Pod decides it.
 """
@@ -18,24 +18,14 @@ from typing import Any, Final, Generic, TypeVar
 from urllib.parse import urlencode, urlsplit
 
 from noctaya_api import names
-from noctaya_api._shared.gateway.operations_port import operations_port
 from noctaya_api._shared.turns.gateways import ActivityReport
 from noctaya_api._shared.usage.gateway_usage import GatewayUsage, NotAUsagePage, parse_gateway_usage
 from noctaya_api.gateway_activations import parse_activation_list
 from noctaya_api.gateway_services import parse_service_list
 
-from noctaya_cli.cluster.access import (
-    JSON,
-    LARGEST_TEXT,
-    TIMEOUT,
-    ClusterError,
-    NotThere,
-    Reader,
-    chunks_of,
-)
-from noctaya_cli.cluster.pod_port import PodPort
+from noctaya_cli.errors import ClusterError, NotThere
+from noctaya_cli.responses import JSON, LARGEST_TEXT, TIMEOUT, chunks_of
 from noctaya_cli.views.demand import MAX_COUNT
-from noctaya_cli.views.objects import Object, field, key_of
 
 T = TypeVar("T")
 
@@ -187,23 +177,3 @@ class RunGateway(GatewayClient):
         except (HTTPException, OSError, ValueError) as error:
             cause = str(error) or type(error).__name__
             raise ClusterError(f"the run gave no whole answer: {cause}") from error
-
-
-class PodGateway(GatewayClient):
-    """A Pod of a gateway or a scaler, through the API server's proxy or a port-forward."""
-
-    def __init__(self, cluster: Reader, pod: Object, *, service: str = "") -> None:
-        super().__init__(service)
-        is_scaler = names.LABEL_SCALER in field(pod, "metadata", "labels")
-        port = names.AGGREGATOR_PORT if is_scaler else operations_port(pod)
-        self._operations = PodPort(cluster, *key_of(pod), port)
-        self._clients = PodPort(cluster, *key_of(pod), names.GATEWAY_PORT)
-
-    def post(
-        self, path: str, body: Mapping[str, Any], headers: Mapping[str, str], timeout: float
-    ) -> Generator[bytes]:
-        """Ask the Pod's port for clients."""
-        return self._clients.post(path, body, headers, timeout)
-
-    def _get(self, page: Page[Any]) -> bytes:
-        return self._operations.get(page.path, self._query, largest=page.largest)

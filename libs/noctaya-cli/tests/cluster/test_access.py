@@ -11,15 +11,8 @@ from pathlib import Path
 import pytest
 import trustme
 import yaml
-from noctaya_cli.cluster.access import (
-    Cluster,
-    ClusterError,
-    NotAllowed,
-    NotThere,
-    connect,
-    credential_remark,
-    why,
-)
+from noctaya_cli.cluster.access import Cluster, connect, credential_remark, why
+from noctaya_cli.errors import ClusterError, NotAllowed, NotThere
 from noctaya_cli.main import app
 from noctaya_kit.socks_proxy import socks_proxy
 from typer.testing import CliRunner

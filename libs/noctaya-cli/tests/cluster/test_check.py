@@ -16,8 +16,8 @@ from noctaya_cli.check.asking import ask
 from noctaya_cli.check.privacy import Privacy
 from noctaya_cli.check.report import Report, Step, draw_markdown, failed
 from noctaya_cli.check.standby.swaps import Options, await_weights
-from noctaya_cli.cluster.access import ClusterError
 from noctaya_cli.control.cluster import ClusterControl
+from noctaya_cli.errors import ClusterError
 from noctaya_cli.main import app
 from noctaya_cli.views.remedies import REMEDIES
 from typer.testing import CliRunner, Result

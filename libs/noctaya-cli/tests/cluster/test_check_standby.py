@@ -13,9 +13,9 @@ import pytest
 from noctaya_cli.check.standby import swaps
 from noctaya_cli.check.standby.report import Report
 from noctaya_cli.check.standby.swaps import read_answer
-from noctaya_cli.cluster.access import ClusterError
 from noctaya_cli.commands import check_standby
 from noctaya_cli.control import choice
+from noctaya_cli.errors import ClusterError
 from noctaya_cli.main import app
 from typer.testing import CliRunner, Result
 

@@ -15,9 +15,11 @@ import pytest
 import trustme
 import yaml
 from noctaya_cli.cluster import pod_port
-from noctaya_cli.cluster.access import Cluster, ClusterError, Unreachable, connect
+from noctaya_cli.cluster.access import Cluster, connect
+from noctaya_cli.cluster.pod_port import PodGateway
 from noctaya_cli.cluster.route_memory import REMEMBERED, Route
-from noctaya_cli.gateway_client import METRICS, Page, PodGateway
+from noctaya_cli.errors import ClusterError, Unreachable
+from noctaya_cli.gateway_client import METRICS, Page
 from noctaya_cli.main import app
 from noctaya_kit import Handler, LocalServer
 from noctaya_kit.socks_proxy import socks_proxy

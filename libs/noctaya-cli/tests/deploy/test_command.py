@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 import yaml
-from noctaya_cli.cluster.access import SERVICES, ClusterError
+from noctaya_cli.cluster.access import SERVICES
 from noctaya_cli.deploy.following import FAILURE_GRACE, WaitTimeout, follow, follow_all
-from noctaya_cli.errors import OptionError
+from noctaya_cli.errors import ClusterError, OptionError
 
 from . import samples
 from .conftest import TOKEN, Deploy

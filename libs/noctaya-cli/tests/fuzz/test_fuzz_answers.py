@@ -15,7 +15,8 @@ import yaml
 from hypothesis import example, given
 from hypothesis import strategies as st
 from noctaya_cli.cluster import access
-from noctaya_cli.cluster.access import Cluster, ClusterError, connect
+from noctaya_cli.cluster.access import Cluster, connect
+from noctaya_cli.errors import ClusterError
 from noctaya_cli.main import app
 from noctaya_kit import Handler, LocalServer, closed_port
 from typer.testing import CliRunner

@@ -11,8 +11,9 @@ from xml.etree import ElementTree
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from noctaya_cli.cluster.access import ClusterError, NotAllowed, NotThere, Outdated, Upgraded
+from noctaya_cli.cluster.access import Upgraded
 from noctaya_cli.cluster.route_memory import Routes
+from noctaya_cli.errors import ClusterError, NotAllowed, NotThere, Outdated
 from noctaya_cli.main import app
 from noctaya_cli.views.hint import DEFAULT
 from typer.testing import CliRunner

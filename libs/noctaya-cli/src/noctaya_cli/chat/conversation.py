@@ -8,7 +8,7 @@ from typing import Final
 from noctaya_cli.chat.model import Model
 from noctaya_cli.chat.screen import Screen
 from noctaya_cli.chat.stream import ContextFull, KeptAsleep, read_pieces
-from noctaya_cli.cluster.access import lines_of
+from noctaya_cli.responses import lines_of
 from noctaya_cli.views.explain import wake_command
 from noctaya_cli.views.service_view import view_of
 from noctaya_cli.views.state import State

@@ -6,10 +6,10 @@ from dataclasses import dataclass
 from difflib import get_close_matches
 from fnmatch import fnmatchcase
 
-from noctaya_cli.cluster.access import ClusterError, NoCluster
 from noctaya_cli.control.choice import FIRST_STEPS, NO_RUN, Place, Purpose, choose, local_controls
 from noctaya_cli.control.interface import Control
 from noctaya_cli.control.local import LocalControl
+from noctaya_cli.errors import ClusterError, NoCluster
 from noctaya_cli.models.naming import name_meant
 from noctaya_cli.views.service_view import ServiceView, view_of
 

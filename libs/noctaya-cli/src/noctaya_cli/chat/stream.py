@@ -7,7 +7,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
-from noctaya_cli.cluster.access import CHUNK, ClusterError
+from noctaya_cli.errors import ClusterError
+from noctaya_cli.responses import CHUNK
 from noctaya_cli.views.waterfall import age
 
 _PHASES: Final = {

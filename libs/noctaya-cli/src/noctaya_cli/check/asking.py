@@ -19,8 +19,9 @@ from noctaya_cli.check.standby.swaps import (
     request_body,
     request_headers,
 )
-from noctaya_cli.cluster.access import ClusterError, lines_of
+from noctaya_cli.errors import ClusterError
 from noctaya_cli.gateway_client import GatewayClient
+from noctaya_cli.responses import lines_of
 
 TOKENS: Final = 8
 TASKS: Final = ("", Task.GENERATE, Task.EMBED, Task.RERANK)

@@ -14,9 +14,9 @@ from noctaya_api.keep import Keep
 
 from noctaya_cli.check.report import Report, Step, failed
 from noctaya_cli.check.site import wait_until
-from noctaya_cli.cluster.access import ClusterError
 from noctaya_cli.control import keeping
 from noctaya_cli.control.interface import Control
+from noctaya_cli.errors import ClusterError
 from noctaya_cli.views.service_view import ServiceView, view_of
 from noctaya_cli.views.state import State
 

@@ -15,8 +15,8 @@ from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_cli.check.report import Report, Verdict, failed, not_checked, passed
 from noctaya_cli.check.site import Engine, wait_until
 from noctaya_cli.check.standby.sizes import LARGE_BYTES, Comparison, Part, advice
-from noctaya_cli.cluster.access import ClusterError
 from noctaya_cli.control.local import LocalControl
+from noctaya_cli.errors import ClusterError
 from noctaya_cli.fit.size import Size
 from noctaya_cli.local.memory.reading import Reader, Reading, Usage
 from noctaya_cli.local.runs import RunningService

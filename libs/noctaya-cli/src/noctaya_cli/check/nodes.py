@@ -12,13 +12,15 @@ from noctaya_api.duration import format_duration
 
 from noctaya_cli.check.report import Report, Verdict, failed, not_checked, passed
 from noctaya_cli.check.site import Engine, wait_until
-from noctaya_cli.cluster.access import ClusterError, NotThere, core_path, service_path
+from noctaya_cli.cluster.access import core_path, service_path
+from noctaya_cli.cluster.autoscalers import read_autoscalers
 from noctaya_cli.cluster.explain import should_use_accelerators
 from noctaya_cli.cluster.node_keepers import Autoscalers
 from noctaya_cli.cluster.objects import path_of
 from noctaya_cli.cluster.pods import name_of, takes_requests
 from noctaya_cli.control.cluster import ClusterControl
-from noctaya_cli.doctor.node_checks import read_autoscalers, read_node_use
+from noctaya_cli.doctor.node_checks import read_node_use
+from noctaya_cli.errors import ClusterError, NotThere
 from noctaya_cli.nodes.autoscaling import autoscaling_of
 from noctaya_cli.nodes.labels import read_device
 from noctaya_cli.nodes.offers import vendor_of

@@ -37,10 +37,10 @@ from noctaya_cli.check.report import Report, Result, Step, Verdict, failed, not_
 from noctaya_cli.check.site import Engine, Site, wait_until
 from noctaya_cli.check.standby import report as swap_reports
 from noctaya_cli.check.standby import swaps
-from noctaya_cli.cluster.access import ClusterError
 from noctaya_cli.control.cluster import ClusterControl
 from noctaya_cli.control.interface import Control
 from noctaya_cli.control.local import LocalControl
+from noctaya_cli.errors import ClusterError
 from noctaya_cli.models.engines import keeps_weights_in_ram
 from noctaya_cli.text.status_text import window_in_force
 from noctaya_cli.text.words import counted, listed

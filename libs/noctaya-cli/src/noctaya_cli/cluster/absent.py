@@ -9,15 +9,8 @@ from contextlib import suppress
 from difflib import get_close_matches
 from typing import Final
 
-from noctaya_cli.cluster.access import (
-    ClusterError,
-    NotAllowed,
-    NotThere,
-    Reader,
-    gateways_path,
-    service_path,
-    services_path,
-)
+from noctaya_cli.cluster.access import Reader, gateways_path, service_path, services_path
+from noctaya_cli.errors import ClusterError, NotAllowed, NotThere
 from noctaya_cli.text.words import listed
 from noctaya_cli.views.objects import Object, key_of
 from noctaya_cli.views.remote import no_engine, remotes_of

@@ -11,7 +11,7 @@ import os
 import re
 import ssl
 import time
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from datetime import UTC, datetime, timedelta
 from email.utils import parsedate_to_datetime
@@ -23,21 +23,27 @@ from noctaya_api import names
 from noctaya_api._shared.weights.socks import standard_proxy_url
 
 from noctaya_cli.cluster.route_memory import Routes
+from noctaya_cli.errors import (
+    ClusterError,
+    NoCluster,
+    NoKubeconfig,
+    NotAllowed,
+    NotThere,
+    Outdated,
+    Silent,
+    Unreachable,
+)
 from noctaya_cli.installer import installer
+from noctaya_cli.responses import CHUNK, JSON, LARGEST_TEXT, TIMEOUT, chunks_of, lines_of
 from noctaya_cli.views.hint import DEFAULT, Target
 from noctaya_cli.views.objects import Object
 
-TIMEOUT: Final = 10.0
-"""Seconds for one request; what kubectl users wait before they look for another cause."""
 PAGE: Final = 500
 """Objects a list request, as kubectl asks for."""
 LARGEST: Final = 64 << 20
 """Bytes of one answer: a page of objects of 130 kB each, a hundred times what they have."""
-LARGEST_TEXT: Final = 4 << 20
-"""Bytes of an answer that comes from a Pod: its metrics are some 30 kB, and whoever runs the Pod decides."""
 LONGEST: Final = 60.0
 """Seconds one answer may take as a whole, however steadily it drips."""
-CHUNK: Final = 65_536
 LONGEST_QUOTE: Final = 600
 """Characters of what a server says of a refusal; a message may hold a million lines."""
 
@@ -53,42 +59,9 @@ _FORBIDDEN: Final = re.compile(
 )
 _TO_POD: Final = re.compile(r"/pods/[^/]+/(proxy/|portforward$)")
 SERVICES: Final = f"/apis/{names.API_VERSION}"
-JSON: Final = "application/json"
 MERGE: Final = "application/merge-patch+json"
 _MAX_ERROR_TEXT = 300
 """Characters to show of a text that was not written for people."""
-
-
-class ClusterError(Exception):
-    """The cluster can't be reached or answered with something that can't be used."""
-
-
-class NoCluster(ClusterError):
-    """This machine is not set up for any cluster: no kubeconfig, or no Kubernetes client."""
-
-
-class NoKubeconfig(NoCluster):
-    """No kubeconfig was named, and there is none in the usual place: this user may have no cluster."""
-
-
-class NotAllowed(ClusterError):
-    """The user has no right to this."""
-
-
-class NotThere(ClusterError):
-    """The object, or its kind, does not exist."""
-
-
-class Outdated(ClusterError):
-    """Somebody else changed the object first."""
-
-
-class Unreachable(ClusterError):
-    """The API server can't connect to a Pod."""
-
-
-class Silent(Unreachable):
-    """A request to a Pod has timed out."""
 
 
 class Upgraded:
@@ -380,25 +353,6 @@ def _new_client(file: str | None, context: str) -> Any:
     if settings.proxy:
         settings.proxy = standard_proxy_url(settings.proxy)
     return library.client.ApiClient(configuration=settings)
-
-
-def chunks_of(response: Any) -> Iterator[bytes]:
-    """Yield the body of a response of urllib3 or http.client as it arrives."""
-    with response:
-        while chunk := response.read1(CHUNK):
-            yield chunk
-
-
-def lines_of(chunks: Iterable[bytes]) -> Iterator[str]:
-    """Yield the lines of an answer as they arrive; a line without an end comes in pieces."""
-    rest = b""
-    for chunk in chunks:
-        *whole, rest = (rest + chunk).split(b"\n")
-        if len(rest) > CHUNK:
-            whole, rest = [*whole, rest], b""
-        yield from (line.decode("utf-8", "replace") for line in whole)
-    if rest:
-        yield rest.decode("utf-8", "replace")
 
 
 def _check_server(url: str) -> None:

@@ -13,9 +13,11 @@ from typing import Final
 
 from noctaya_api import names
 
-from noctaya_cli.cluster.access import ClusterError, NotAllowed, NotThere, Reader, core_path, end_of
+from noctaya_cli.cluster.access import Reader, core_path, end_of
+from noctaya_cli.cluster.pod_port import PodGateway
 from noctaya_cli.cluster.pods import gateway_pods, has_address, own_pods, pods_by_service
-from noctaya_cli.gateway_client import METRICS, PodGateway
+from noctaya_cli.errors import ClusterError, NotAllowed, NotThere
+from noctaya_cli.gateway_client import METRICS
 from noctaya_cli.views.finding import (
     Finding,
     good,

@@ -15,11 +15,12 @@ from noctaya_api._shared.engine.errors import MAX_LOG
 from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api.conditions import ObservationReason
 
-from noctaya_cli.cluster.access import ClusterError, NotThere, Reader, core_path, gateways_path
+from noctaya_cli.cluster.access import Reader, core_path, gateways_path
 from noctaya_cli.cluster.certificate_checks import check_certificates
+from noctaya_cli.cluster.objects import class_path, wanted_class
 from noctaya_cli.cluster.pods import gateway_pods_of, is_ready, takes_requests
 from noctaya_cli.cluster.status import ask_gateways
-from noctaya_cli.doctor.platform_checks import class_path, wanted_class
+from noctaya_cli.errors import ClusterError, NotThere
 from noctaya_cli.models.engines import keeps_weights_in_ram
 from noctaya_cli.views.explain import Explanation
 from noctaya_cli.views.finding import Level

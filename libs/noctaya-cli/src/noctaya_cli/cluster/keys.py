@@ -15,7 +15,8 @@ from urllib.parse import quote
 
 from noctaya_api.v1alpha1.llmservice_scaling import SecretKeyRef
 
-from noctaya_cli.cluster.access import WRITE_ATTEMPTS, Cluster, ClusterError, NotThere, Outdated, core_path
+from noctaya_cli.cluster.access import WRITE_ATTEMPTS, Cluster, core_path
+from noctaya_cli.errors import ClusterError, NotThere, Outdated
 from noctaya_cli.models.file.key_file import Merge, keys_in, merged
 from noctaya_cli.views.objects import Object
 

@@ -17,7 +17,8 @@ from noctaya_api.keep import time_text
 from noctaya_api.v1alpha1.llmservice_status import PrewarmState
 
 from noctaya_cli.cluster.absent import read_service
-from noctaya_cli.cluster.access import Cluster, ClusterError, NotAllowed, NotThere, core_path
+from noctaya_cli.cluster.access import Cluster, core_path
+from noctaya_cli.errors import ClusterError, NotAllowed, NotThere
 from noctaya_cli.views.objects import Object
 
 POLL_INTERVAL: Final = 1.0

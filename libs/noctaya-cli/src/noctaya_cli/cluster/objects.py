@@ -1,11 +1,13 @@
-"""Reads the objects that several checks look at."""
+"""Reads the objects that several commands look at."""
 
 from datetime import datetime
 from typing import Final
+from urllib.parse import quote
 
 from noctaya_api import names
 
 from noctaya_cli.cluster.access import Reader, core_path
+from noctaya_cli.nodes.storage import class_in_use
 from noctaya_cli.views.objects import Object, field, key_of
 
 OURS: Final = f"{names.LABEL_MANAGED_BY}={names.MANAGED_BY}"
@@ -33,3 +35,25 @@ def read_engines(cluster: Reader) -> dict[str, Object]:
     """List the Pod template of each service's engine, by NAMESPACE/NAME."""
     found = cluster.items(core_path("deployments", group="apps/v1"), labels=f"{OURS},{names.LABEL_RUNTIME}")
     return {path_of(each): field(each, "spec", "template") for each in found}
+
+
+def wanted_class(service: Object) -> str:
+    """The StorageClass that a service's cache names; empty when it needs none, or takes the default."""
+    return class_in_use(service, default="")
+
+
+def class_path(name: str) -> str:
+    """Where a StorageClass is."""
+    return f"{core_path('storageclasses', group='storage.k8s.io/v1')}/{quote(name, safe='')}"
+
+
+def condition(obj: Object, kind: str) -> str:
+    """Status of a condition, empty when it isn't there."""
+    return str(find_condition(obj, kind).get("status") or "")
+
+
+def find_condition(obj: Object, kind: str) -> Object:
+    """Return an object's condition of this type; empty if there is none."""
+    return next(
+        (each for each in field(obj, "status").get("conditions") or () if each.get("type") == kind), {}
+    )

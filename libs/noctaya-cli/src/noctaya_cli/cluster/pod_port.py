@@ -14,22 +14,14 @@ from typing import Any, Final, TypeVar
 from urllib.parse import urlencode
 
 from noctaya_api import names
+from noctaya_api._shared.gateway.operations_port import operations_port
 
-from noctaya_cli.cluster.access import (
-    JSON,
-    TIMEOUT,
-    Cluster,
-    ClusterError,
-    NotAllowed,
-    NotThere,
-    Reader,
-    Silent,
-    Unreachable,
-    chunks_of,
-    core_path,
-    read_whole,
-)
+from noctaya_cli.cluster.access import Cluster, Reader, core_path, read_whole
 from noctaya_cli.cluster.route_memory import Route
+from noctaya_cli.errors import ClusterError, NotAllowed, NotThere, Silent, Unreachable
+from noctaya_cli.gateway_client import GatewayClient, Page
+from noctaya_cli.responses import JSON, TIMEOUT, chunks_of
+from noctaya_cli.views.objects import Object, field, key_of
 
 T = TypeVar("T")
 
@@ -174,3 +166,23 @@ def _as_unreachable() -> Iterator[None]:
         raise
     except ClusterError as error:
         raise Unreachable(str(error)) from error
+
+
+class PodGateway(GatewayClient):
+    """A Pod of a gateway or a scaler, through the API server's proxy or a port-forward."""
+
+    def __init__(self, cluster: Reader, pod: Object, *, service: str = "") -> None:
+        super().__init__(service)
+        is_scaler = names.LABEL_SCALER in field(pod, "metadata", "labels")
+        port = names.AGGREGATOR_PORT if is_scaler else operations_port(pod)
+        self._operations = PodPort(cluster, *key_of(pod), port)
+        self._clients = PodPort(cluster, *key_of(pod), names.GATEWAY_PORT)
+
+    def post(
+        self, path: str, body: Mapping[str, Any], headers: Mapping[str, str], timeout: float
+    ) -> Generator[bytes]:
+        """Ask the Pod's port for clients."""
+        return self._clients.post(path, body, headers, timeout)
+
+    def _get(self, page: Page[Any]) -> bytes:
+        return self._operations.get(page.path, self._query, largest=page.largest)

@@ -17,7 +17,9 @@ from typing import Any, Final
 from websocket import ABNF, WebSocket, WebSocketConnectionClosedException, WebSocketException
 from websocket import WebSocketTimeoutException as WebSocketTimeout
 
-from noctaya_cli.cluster.access import CHUNK, ClusterError, Reader, Silent, Upgraded, short
+from noctaya_cli.cluster.access import Reader, Upgraded, short
+from noctaya_cli.errors import ClusterError, Silent
+from noctaya_cli.responses import CHUNK
 
 PROTOCOL: Final = "v4.channel.k8s.io"
 """Each message begins with its channel, and each channel begins with the port in two bytes."""

@@ -17,16 +17,11 @@ from typing import Final, TypeVar
 from noctaya_api import names
 
 from noctaya_cli.cluster.absent import NOT_INSTALLED, read_gateways
-from noctaya_cli.cluster.access import (
-    ClusterError,
-    NotAllowed,
-    NotThere,
-    Reader,
-    Unreachable,
-    services_path,
-)
+from noctaya_cli.cluster.access import Reader, services_path
+from noctaya_cli.cluster.pod_port import PodGateway
 from noctaya_cli.cluster.pods import ask_each, gateway_of, gateway_pods, gateways_of, is_ready, own_pods
-from noctaya_cli.gateway_client import ACTIVITY, METRICS, SERVICES, Metrics, Page, PodGateway
+from noctaya_cli.errors import ClusterError, NotAllowed, NotThere, Unreachable
+from noctaya_cli.gateway_client import ACTIVITY, METRICS, SERVICES, Metrics, Page
 from noctaya_cli.views.demand import GatewayNumbers, LastRequest, Line, last_request
 from noctaya_cli.views.gateway_view import gateway_view_of
 from noctaya_cli.views.objects import Object

@@ -14,7 +14,8 @@ from noctaya_api._shared.usage.gateway_usage import GatewayUsage
 from noctaya_api._shared.usage.traffic import TrafficReading, creation_time, reading_of, sums
 from noctaya_api.v1alpha1.llmservice_usage import TrafficStatus
 
-from noctaya_cli.cluster.access import Cluster, ClusterError, NotAllowed, Unreachable
+from noctaya_cli.cluster.access import Cluster
+from noctaya_cli.cluster.pod_port import PodGateway
 from noctaya_cli.cluster.pods import (
     Gateway,
     ask_each,
@@ -24,7 +25,8 @@ from noctaya_cli.cluster.pods import (
     has_address,
     name_of,
 )
-from noctaya_cli.gateway_client import OPENAPI, USAGE, InvalidPage, PodGateway
+from noctaya_cli.errors import ClusterError, NotAllowed, Unreachable
+from noctaya_cli.gateway_client import OPENAPI, USAGE, InvalidPage
 from noctaya_cli.views.objects import Object, field, key_of
 from noctaya_cli.views.usage.counting import Key, Reading, entries_of, report_of, some_of
 from noctaya_cli.views.usage.report import ServiceRow, Traffic, UsageReport

@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 
-from noctaya_cli.cluster.access import ClusterError
 from noctaya_cli.commands import options
 from noctaya_cli.commands.completion import service_names
 from noctaya_cli.commands.output import can_ask, complain, exit_on_error, fail, note, show
+from noctaya_cli.errors import ClusterError
 from noctaya_cli.views.naming import NotAName
 
 if TYPE_CHECKING:

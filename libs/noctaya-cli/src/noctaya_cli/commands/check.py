@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from noctaya_cli.cluster.access import ClusterError, NoCluster
 from noctaya_cli.commands import options
 from noctaya_cli.commands.check_standby import FILE_SUFFIXES, standby_options
 from noctaya_cli.commands.completion import service_names
@@ -30,6 +29,7 @@ from noctaya_cli.commands.output import (
     terminal_width,
 )
 from noctaya_cli.commands.run import ENGINE_ARGUMENTS
+from noctaya_cli.errors import ClusterError, NoCluster
 from noctaya_cli.views.naming import NotAName
 
 if TYPE_CHECKING:

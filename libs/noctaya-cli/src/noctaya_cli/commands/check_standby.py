@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 
-from noctaya_cli.cluster.access import ClusterError, NoCluster
 from noctaya_cli.commands.options import (
     Context,
     Format,
@@ -25,6 +24,7 @@ from noctaya_cli.commands.options import (
     place_of,
 )
 from noctaya_cli.commands.output import exit_on_error, note, show, show_json, terminal_width
+from noctaya_cli.errors import ClusterError, NoCluster
 from noctaya_cli.views.naming import NotAName, service_name
 
 if TYPE_CHECKING:

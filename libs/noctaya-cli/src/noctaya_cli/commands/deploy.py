@@ -16,7 +16,7 @@ from urllib.parse import urlsplit
 
 import typer
 
-from noctaya_cli.cluster.access import Cluster, ClusterError, NoCluster, connect
+from noctaya_cli.cluster.access import Cluster, connect
 from noctaya_cli.commands.options import (
     Context,
     Kubeconfig,
@@ -28,6 +28,7 @@ from noctaya_cli.commands.options import (
 )
 from noctaya_cli.commands.output import complain, confirm, exit_on_error, show
 from noctaya_cli.commands.run import RunCommand
+from noctaya_cli.errors import ClusterError, NoCluster
 from noctaya_cli.text.amounts import MAX_CONCURRENCY, tokens_of
 from noctaya_cli.views.hint import Target
 from noctaya_cli.views.naming import namespace_name

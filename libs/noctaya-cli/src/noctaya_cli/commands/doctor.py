@@ -11,9 +11,10 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from noctaya_cli.cluster.access import Cluster, NoCluster, connect
+from noctaya_cli.cluster.access import Cluster, connect
 from noctaya_cli.commands.options import Context, Format, Kubeconfig, ModelsPath, Output
 from noctaya_cli.commands.output import exit_on_error, show, show_json, terminal_width
+from noctaya_cli.errors import NoCluster
 
 if TYPE_CHECKING:
     from noctaya_cli.views.finding import Finding

@@ -7,7 +7,6 @@ from typing import Annotated
 
 import typer
 
-from noctaya_cli.cluster.access import ClusterError
 from noctaya_cli.commands.options import (
     Context,
     Kubeconfig,
@@ -25,6 +24,7 @@ from noctaya_cli.commands.output import (
     show_json,
     terminal_width,
 )
+from noctaya_cli.errors import ClusterError
 
 
 class Picture(StrEnum):

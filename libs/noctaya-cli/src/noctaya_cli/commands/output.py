@@ -16,8 +16,7 @@ from typing import Any, Final, NoReturn
 import typer
 from noctaya_api._shared.text.printable import printable
 
-from noctaya_cli.cluster.access import ClusterError, NotAllowed
-from noctaya_cli.errors import OptionError
+from noctaya_cli.errors import ClusterError, NotAllowed, OptionError
 from noctaya_cli.shipped import shipped
 
 MIN_WIDTH = 36

@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 from noctaya_api._shared.gateway.labels import distinct_label, short_label
 
-from noctaya_cli.cluster.access import ClusterError
 from noctaya_cli.commands.deploy import DEPLOYER
 from noctaya_cli.commands.options import Context, Kubeconfig, ModelsPath, Namespace, file_place
 from noctaya_cli.commands.output import can_ask, confirm, exit_on_error, fail, show
+from noctaya_cli.errors import ClusterError
 
 if TYPE_CHECKING:
     from noctaya_cli.control.choice import Place

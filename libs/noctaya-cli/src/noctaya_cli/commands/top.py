@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from noctaya_cli.cluster.access import ClusterError
 from noctaya_cli.commands.options import (
     Context,
     Everywhere,
@@ -27,6 +26,7 @@ from noctaya_cli.commands.output import (
     terminal_width,
 )
 from noctaya_cli.commands.status import draw_runs
+from noctaya_cli.errors import ClusterError
 
 if TYPE_CHECKING:
     from noctaya_cli.control.cluster import ClusterControl

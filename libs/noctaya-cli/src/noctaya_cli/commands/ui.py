@@ -8,9 +8,9 @@ from typing import Annotated
 
 import typer
 
-from noctaya_cli.cluster.access import NoCluster
 from noctaya_cli.commands.options import Context, Everywhere, Kubeconfig, Local, Namespace, place_of
 from noctaya_cli.commands.output import OBSERVER, exit_on_error
+from noctaya_cli.errors import NoCluster
 
 
 def ui(  # noqa: PLR0917 - typer turns parameters into options

@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 
-from noctaya_cli.cluster.access import ClusterError
 from noctaya_cli.commands.completion import service_names
 from noctaya_cli.commands.options import (
     Context,
@@ -26,6 +25,7 @@ from noctaya_cli.commands.options import (
     service_or_model,
 )
 from noctaya_cli.commands.output import OBSERVER, exit_on_error, note, show, show_json, terminal_width
+from noctaya_cli.errors import ClusterError
 
 if TYPE_CHECKING:
     from noctaya_cli.control.choice import Place

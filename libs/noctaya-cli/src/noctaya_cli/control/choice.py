@@ -13,9 +13,10 @@ from enum import Enum, auto
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from noctaya_cli.cluster.access import ClusterError, NoCluster, NoKubeconfig, connect
+from noctaya_cli.cluster.access import connect
 from noctaya_cli.control.interface import Control
 from noctaya_cli.control.local import LocalControl
+from noctaya_cli.errors import ClusterError, NoCluster, NoKubeconfig
 from noctaya_cli.local.machine import replica_logs
 from noctaya_cli.local.runs import Run, read_runs
 from noctaya_cli.text.words import listed

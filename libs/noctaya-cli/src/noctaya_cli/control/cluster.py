@@ -13,9 +13,10 @@ from noctaya_api.keep import Keep
 from noctaya_api.v1alpha1.llmservice_status import StopState
 
 from noctaya_cli.cluster.absent import find_remote, read_gateways, read_model, read_service
-from noctaya_cli.cluster.access import Cluster, ClusterError, NotAllowed, NotThere, service_path
+from noctaya_cli.cluster.access import Cluster, service_path
 from noctaya_cli.cluster.explain import explain
 from noctaya_cli.cluster.logs import read_logs
+from noctaya_cli.cluster.pod_port import PodGateway
 from noctaya_cli.cluster.pods import (
     gateway_of,
     gateway_pods,
@@ -26,7 +27,8 @@ from noctaya_cli.cluster.pods import (
 )
 from noctaya_cli.cluster.status import read_fleet, read_services
 from noctaya_cli.cluster.usage import read_usage
-from noctaya_cli.gateway_client import SERVICES, GatewayClient, PodGateway
+from noctaya_cli.errors import ClusterError, NotAllowed, NotThere
+from noctaya_cli.gateway_client import SERVICES, GatewayClient
 from noctaya_cli.views.explain import Explanation
 from noctaya_cli.views.objects import Object
 from noctaya_cli.views.remote import remotes_of

@@ -10,9 +10,9 @@ from noctaya_api.v1alpha1 import LLMGateway, LLMService
 from noctaya_api.v1alpha1.llmservice_scaling import Authentication
 from pydantic import ValidationError
 
-from noctaya_cli.cluster.access import Cluster, ClusterError, NotThere, gateways_path, services_path
+from noctaya_cli.cluster.access import Cluster, gateways_path, services_path
 from noctaya_cli.cluster.keys import edit_keys, read_keys, retry_conflicts, secret_of
-from noctaya_cli.errors import OptionError
+from noctaya_cli.errors import ClusterError, NotThere, OptionError
 from noctaya_cli.manifests.shared_gateway import keys_of, served_by
 from noctaya_cli.models.file.fields import suggestion
 from noctaya_cli.models.file.key_file import with_key, without_key

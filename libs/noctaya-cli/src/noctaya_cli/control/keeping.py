@@ -17,8 +17,9 @@ from noctaya_api.duration import parse_duration
 from noctaya_api.keep import Keep, KeepError, asleep, awake, keep_of, time_text
 from noctaya_api.v1alpha1.llmservice_status import StandbyState
 
-from noctaya_cli.cluster.access import WRITE_ATTEMPTS, ClusterError, Outdated
+from noctaya_cli.cluster.access import WRITE_ATTEMPTS
 from noctaya_cli.control.interface import Control
+from noctaya_cli.errors import ClusterError, Outdated
 from noctaya_cli.text.status_text import state_text, window_in_force
 from noctaya_cli.text.words import counted
 from noctaya_cli.views.hint import Target

@@ -14,7 +14,7 @@ from noctaya_api import names
 from noctaya_api.gateway_services import ListedService
 from noctaya_api.keep import Keep, keep_of, time_text
 
-from noctaya_cli.cluster.access import ClusterError, NotThere, Outdated
+from noctaya_cli.errors import ClusterError, NotThere, Outdated
 from noctaya_cli.gateway_client import ACTIVITY, SERVICES, USAGE, GatewayClient, RunGateway
 from noctaya_cli.local.request_files import RequestFiles
 from noctaya_cli.local.runs import Run, RunningService, RunState, read_run

@@ -11,7 +11,7 @@ from typing import Final
 
 from noctaya_api.keep import time_text
 
-from noctaya_cli.cluster.access import ClusterError
+from noctaya_cli.errors import ClusterError
 from noctaya_cli.local.machine import failed_log, replica_logs
 from noctaya_cli.local.replicas.log_tail import LogFollower
 from noctaya_cli.local.runs import Run, read_run

@@ -27,8 +27,8 @@ from noctaya_api._shared.usage.database import (
 from noctaya_api._shared.usage.gateway_usage import KeyUsage
 from noctaya_api._shared.usage.ledger import STATES
 
-from noctaya_cli.cluster.access import ClusterError
 from noctaya_cli.control.local import LocalControl
+from noctaya_cli.errors import ClusterError
 from noctaya_cli.state import state_directory
 from noctaya_cli.views.demand import MAX_COUNT
 from noctaya_cli.views.usage.counting import gaps, key_rows

@@ -10,23 +10,13 @@ from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
 from noctaya_api.v1alpha1.task import Task
 
 from noctaya_cli.cluster.absent import read_service
-from noctaya_cli.cluster.access import (
-    Cluster,
-    ClusterError,
-    NotAllowed,
-    NotThere,
-    Outdated,
-    core_path,
-    gateways_path,
-    service_path,
-    services_path,
-)
+from noctaya_cli.cluster.access import Cluster, core_path, gateways_path, service_path, services_path
 from noctaya_cli.deploy.fallbacks import lost_fallback_notes
 from noctaya_cli.deploy.gateways import alias_patch, aliases_of, recorded_aliases, update_gateway
 from noctaya_cli.deploy.lookup import find
 from noctaya_cli.deploy.ownership import digest_of, file_gateway, is_ours, marked, record_of, service_patch
 from noctaya_cli.deploy.target import RUNTIMES
-from noctaya_cli.errors import OptionError
+from noctaya_cli.errors import ClusterError, NotAllowed, NotThere, OptionError, Outdated
 from noctaya_cli.models.file.sources import canonical_uri
 from noctaya_cli.planner.manifests import token_secret_name, without_services
 from noctaya_cli.planner.planning import PlannedModel

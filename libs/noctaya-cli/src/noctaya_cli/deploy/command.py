@@ -12,14 +12,7 @@ from noctaya_api.manifests import printable
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
 
-from noctaya_cli.cluster.access import (
-    WRITE_ATTEMPTS,
-    Cluster,
-    ClusterError,
-    Outdated,
-    gateways_path,
-    service_path,
-)
+from noctaya_cli.cluster.access import WRITE_ATTEMPTS, Cluster, gateways_path, service_path
 from noctaya_cli.cluster.explain import cpu_line
 from noctaya_cli.deploy.applying import apply_plan, is_deployed, lacks_token
 from noctaya_cli.deploy.describing import add_description
@@ -36,7 +29,7 @@ from noctaya_cli.deploy.last_run import dropped, keeping, last_run
 from noctaya_cli.deploy.lookup import find, look_up, stored_model
 from noctaya_cli.deploy.ownership import essentials, is_ours, record_of
 from noctaya_cli.deploy.target import may_create_runtimes, read_target
-from noctaya_cli.errors import OptionError
+from noctaya_cli.errors import ClusterError, OptionError, Outdated
 from noctaya_cli.planner.engines import require_runtimes
 from noctaya_cli.planner.manifests import hub_aliases, token_secret_name, yaml_text
 from noctaya_cli.planner.notes import recovery_notes

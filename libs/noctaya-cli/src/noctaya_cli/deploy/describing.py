@@ -7,10 +7,10 @@ from typing import Final
 from noctaya_api import names
 from noctaya_api._shared.gateway.model_description import parse_description
 
-from noctaya_cli.cluster.access import Cluster, ClusterError, service_path
+from noctaya_cli.cluster.access import Cluster, service_path
 from noctaya_cli.deploy.lookup import look_up, stored_model
 from noctaya_cli.deploy.ownership import annotations_of
-from noctaya_cli.errors import OptionError
+from noctaya_cli.errors import ClusterError, OptionError
 from noctaya_cli.planner.arguments import flags_of
 from noctaya_cli.planner.planning import Plan, plan
 from noctaya_cli.planner.spec import ModelSpec

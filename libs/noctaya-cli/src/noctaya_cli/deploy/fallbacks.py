@@ -3,8 +3,9 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
-from noctaya_cli.cluster.access import Cluster, ClusterError, service_path, services_path
+from noctaya_cli.cluster.access import Cluster, service_path, services_path
 from noctaya_cli.deploy.ownership import file_gateway, record_of
+from noctaya_cli.errors import ClusterError
 from noctaya_cli.models.file.fields import FALLBACK_FIELDS
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import value_at

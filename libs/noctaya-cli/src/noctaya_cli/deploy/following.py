@@ -17,18 +17,9 @@ from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
 from noctaya_api.v1alpha1.llmservice_status import StandbyState
 from noctaya_api.v1alpha1.task import Task
 
-from noctaya_cli.cluster.access import (
-    WRITE_ATTEMPTS,
-    Cluster,
-    ClusterError,
-    NotAllowed,
-    NotThere,
-    Outdated,
-    core_path,
-    service_path,
-)
+from noctaya_cli.cluster.access import WRITE_ATTEMPTS, Cluster, core_path, service_path
 from noctaya_cli.deploy.ownership import PRELOADED, annotations_of
-from noctaya_cli.errors import OptionError
+from noctaya_cli.errors import ClusterError, NotAllowed, NotThere, OptionError, Outdated
 from noctaya_cli.nodes.autoscaling import NODE_MINUTES
 from noctaya_cli.planner.manifests import cache_strategy
 from noctaya_cli.planner.target import value_at

@@ -9,18 +9,9 @@ from noctaya_api._shared.gateway.aliases import Targets, parse_aliases
 from noctaya_api.v1alpha1 import LLMGateway
 from pydantic import ValidationError
 
-from noctaya_cli.cluster.access import (
-    WRITE_ATTEMPTS,
-    Cluster,
-    ClusterError,
-    NotAllowed,
-    NotThere,
-    Outdated,
-    Reader,
-    gateways_path,
-)
+from noctaya_cli.cluster.access import WRITE_ATTEMPTS, Cluster, Reader, gateways_path
 from noctaya_cli.deploy.ownership import ANNOTATION, is_ours
-from noctaya_cli.errors import OptionError
+from noctaya_cli.errors import ClusterError, NotAllowed, NotThere, OptionError, Outdated
 from noctaya_cli.planner.manifests import DRAIN, hub_aliases, object_manifest
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import value_at

@@ -12,9 +12,9 @@ from noctaya_api import names
 from noctaya_api._shared.standby.plan import pod_security_problem
 from noctaya_api.model_source import Scheme, parse_model_source
 
-from noctaya_cli.cluster.access import NotAllowed, NotThere, Reader, core_path
+from noctaya_cli.cluster.access import Reader, core_path
 from noctaya_cli.deploy.ownership import has_same_engine, record_of
-from noctaya_cli.errors import ModelUnavailable, OptionError
+from noctaya_cli.errors import ModelUnavailable, NotAllowed, NotThere, OptionError
 from noctaya_cli.models.on_disk.hub_cache import agent_environment
 from noctaya_cli.models.on_disk.projector import with_projector
 from noctaya_cli.planner.manifests import token_secret_name

@@ -15,17 +15,10 @@ from noctaya_api.v1alpha1.inference_runtime import SharingMethod
 from noctaya_api.v1alpha1.vendor import Vendor
 from pydantic import ValidationError
 
-from noctaya_cli.cluster.access import (
-    SERVICES,
-    Cluster,
-    ClusterError,
-    NotAllowed,
-    NotThere,
-    Reader,
-    core_path,
-)
+from noctaya_cli.cluster.access import SERVICES, Cluster, Reader, core_path
+from noctaya_cli.cluster.autoscalers import read_groups
 from noctaya_cli.cluster.node_keepers import CLUSTER_AUTOSCALER, Autoscalers
-from noctaya_cli.doctor.node_checks import read_groups
+from noctaya_cli.errors import ClusterError, NotAllowed, NotThere
 from noctaya_cli.nodes.autoscaling import Autoscaling
 from noctaya_cli.nodes.labels import INSTANCE_TYPE, NVIDIA_GPU, read_device
 from noctaya_cli.nodes.node_pools import NODE_POOLS, with_node_pools

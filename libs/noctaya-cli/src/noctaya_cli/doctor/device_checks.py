@@ -14,8 +14,9 @@ from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.inference_runtime import Accelerator, SharingMethod
 from pydantic import ValidationError
 
-from noctaya_cli.cluster.access import SERVICES, NotThere, Reader, core_path
+from noctaya_cli.cluster.access import SERVICES, Reader, core_path
 from noctaya_cli.cluster.objects import OURS, path_of
+from noctaya_cli.errors import NotThere
 from noctaya_cli.text.words import listed
 from noctaya_cli.views.finding import Finding, good, look, problem, warning
 from noctaya_cli.views.objects import Object, field, key_of

@@ -9,8 +9,9 @@ from typing import Final
 from noctaya_api import names
 from noctaya_api.conditions import ConditionType
 
-from noctaya_cli.cluster.access import ClusterError, NotAllowed, Reader
+from noctaya_cli.cluster.access import Reader
 from noctaya_cli.cluster.objects import path_of
+from noctaya_cli.cluster.pod_port import PodGateway
 from noctaya_cli.cluster.pods import (
     gateway_of,
     gateway_pods,
@@ -23,7 +24,8 @@ from noctaya_cli.cluster.pods import (
 from noctaya_cli.cluster.status import STREAMS, numbers_of
 from noctaya_cli.doctor.key_checks import key_file_findings
 from noctaya_cli.doctor.operator_checks import image_remedy, missing_image
-from noctaya_cli.gateway_client import METRICS, SERVICES, PodGateway
+from noctaya_cli.errors import ClusterError, NotAllowed
+from noctaya_cli.gateway_client import METRICS, SERVICES
 from noctaya_cli.text.words import counted, listed
 from noctaya_cli.views.finding import Finding, Level, good, problem, unknown, warning
 from noctaya_cli.views.gateway_view import NAMES, GatewayView, gateway_view_of

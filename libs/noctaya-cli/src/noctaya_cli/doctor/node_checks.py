@@ -11,15 +11,16 @@ from typing import Final, NamedTuple
 from noctaya_api import names
 from noctaya_api.duration import parse_duration
 
-from noctaya_cli.cluster.access import NotAllowed, NotThere, Reader, core_path
-from noctaya_cli.cluster.node_keepers import Autoscalers, Keeper, groups_of, pod_keepers
+from noctaya_cli.cluster.access import Reader, core_path
+from noctaya_cli.cluster.autoscalers import read_autoscalers, read_optional
+from noctaya_cli.cluster.node_keepers import Autoscalers, Keeper, pod_keepers
 from noctaya_cli.cluster.objects import OURS, path_of, seconds_since
 from noctaya_cli.cluster.pods import gateway_pods, is_ready
 from noctaya_cli.cluster.status import ask_gateways
 from noctaya_cli.doctor.device_checks import demands_of, read_runtimes
+from noctaya_cli.errors import NotAllowed
 from noctaya_cli.nodes.autoscaling import late_labels
 from noctaya_cli.nodes.labels import NVIDIA_GPU, product_label
-from noctaya_cli.nodes.node_pools import NODE_POOLS
 from noctaya_cli.nodes.offers import vendor_of
 from noctaya_cli.text.words import counted, listed
 from noctaya_cli.views.finding import Finding, good, look, unknown, warning
@@ -30,14 +31,13 @@ from noctaya_cli.views.service_view import ServiceView, view_of
 AREA: Final = "nodes"
 PLUGIN_GRACE: Final = 600.0
 """Seconds that a ready node may take to install its driver and start its device plugin."""
-_AUTOSCALER_STATUS: Final = f"{core_path('configmaps', 'kube-system')}/cluster-autoscaler-status"
 
 
 def check_nodes(cluster: Reader, services: Sequence[Object], *, now: datetime) -> Iterator[Finding]:
     """Check the accelerator nodes, and the runtimes that must bring such nodes back."""
     nodes = cluster.items(core_path("nodes"))
     autoscalers = read_autoscalers(cluster)
-    slices = _optional(cluster, core_path("resourceslices", group="resource.k8s.io/v1"))
+    slices = read_optional(cluster, core_path("resourceslices", group="resource.k8s.io/v1"))
     with_dra = {
         field(each, "spec").get("nodeName")
         for each in slices
@@ -55,26 +55,6 @@ def check_nodes(cluster: Reader, services: Sequence[Object], *, now: datetime) -
     yield from look(AREA, partial(_check_selectors, cluster, services, nodes, autoscalers))
     if accelerated:
         yield from _check_use(cluster, services, accelerated, autoscalers, now)
-
-
-def _optional(cluster: Reader, path: str) -> list[Object]:
-    """List a kind that the cluster may lack, or that the user may not be allowed to read."""
-    with suppress(NotThere, NotAllowed):
-        return cluster.items(path)
-    return []
-
-
-def read_groups(cluster: Reader) -> dict[str, Object]:
-    """Read the node groups that the Cluster Autoscaler may resize; none if its status can't be read."""
-    with suppress(NotThere, NotAllowed):
-        return groups_of(cluster.get(_AUTOSCALER_STATUS))
-    return {}
-
-
-def read_autoscalers(cluster: Reader) -> Autoscalers:
-    """Read the pools that may grow and shrink, as far as the user may."""
-    groups, pools = read_groups(cluster), _optional(cluster, NODE_POOLS)
-    return Autoscalers(node_pools={key_of(each)[1]: field(each, "spec") for each in pools}, groups=groups)
 
 
 def _devices(amounts: Object) -> int:
@@ -159,7 +139,7 @@ def _check_use(
         f"{counted(len(nodes), 'accelerator node')}, {len(rented)} of them from an autoscaler"
         + (f"; no model runs on {listed(free)}" if free else ""),
     )
-    budgets = _optional(cluster, core_path("poddisruptionbudgets", group="policy/v1")) if rented else []
+    budgets = read_optional(cluster, core_path("poddisruptionbudgets", group="policy/v1")) if rented else []
     for node in rented:
         if running := models.get(name := key_of(node)[1]):
             yield from look(AREA, partial(_check_idle_models, cluster, name, running, now))
@@ -191,7 +171,7 @@ def read_node_use(
 ) -> NodeUse:
     """Find a Pod that works on a node, and whatever else keeps the node."""
     pods, complete = _read_pods(cluster, [namespace], fields=f"spec.nodeName={key_of(node)[1]}")
-    budgets = _optional(cluster, core_path("poddisruptionbudgets", group="policy/v1"))
+    budgets = read_optional(cluster, core_path("poddisruptionbudgets", group="policy/v1"))
     keepers = pod_keepers(pods, autoscalers.of(node) or "the autoscaler", budgets, now)
     keeper = autoscalers.setting_that_keeps(node) or next(iter(keepers), None)
     return NodeUse(next(filter(_needs_node, pods), None), keeper, complete)

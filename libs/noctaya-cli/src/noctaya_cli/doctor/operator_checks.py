@@ -11,8 +11,9 @@ from noctaya_api import names
 from noctaya_api.pull_failure import FOR_THE_NODES, OTHER_PROCESSOR, is_for_other_processor, pull_cause
 
 from noctaya_cli import __version__
-from noctaya_cli.cluster.access import ClusterError, Reader, core_path
+from noctaya_cli.cluster.access import Reader, core_path
 from noctaya_cli.cluster.objects import container
+from noctaya_cli.errors import ClusterError
 from noctaya_cli.shipped import operator_install
 from noctaya_cli.views.finding import (
     Finding,

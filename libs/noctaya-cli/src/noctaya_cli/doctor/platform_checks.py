@@ -6,13 +6,19 @@ import re
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import Final
-from urllib.parse import quote
 
 from noctaya_api import names
 
-from noctaya_cli.cluster.access import NotAllowed, NotThere, Reader, core_path
-from noctaya_cli.cluster.objects import container, path_of
-from noctaya_cli.nodes.storage import class_in_use, provisioning_problem
+from noctaya_cli.cluster.access import Reader, core_path
+from noctaya_cli.cluster.objects import (
+    condition,
+    container,
+    find_condition,
+    path_of,
+    wanted_class,
+)
+from noctaya_cli.errors import NotAllowed, NotThere
+from noctaya_cli.nodes.storage import provisioning_problem
 from noctaya_cli.shipped import operator_install
 from noctaya_cli.text.words import counted
 from noctaya_cli.views.finding import Finding, good, problem, warning
@@ -196,31 +202,10 @@ def _unprovisioned(cluster: Reader, classes: list[Object]) -> Iterator[Finding]:
             yield warning("storage", cause, remedy=f"Caches may stay Pending: {remedy}.")
 
 
-def wanted_class(service: Object) -> str:
-    """The StorageClass that a service's cache names; empty when it needs none, or takes the default."""
-    return class_in_use(service, default="")
-
-
-def class_path(name: str) -> str:
-    """Where a StorageClass is."""
-    return f"{core_path('storageclasses', group='storage.k8s.io/v1')}/{quote(name, safe='')}"
-
-
-def condition(obj: Object, kind: str) -> str:
-    """Status of a condition, empty when it isn't there."""
-    return str(_condition(obj, kind).get("status") or "")
-
-
 def _message(obj: Object, kind: str) -> str:
-    if not (found := _condition(obj, kind)):
+    if not (found := find_condition(obj, kind)):
         return "no condition yet"
     return str(found.get("message") or found.get("reason") or "no reason given")
-
-
-def _condition(obj: Object, kind: str) -> Object:
-    return next(
-        (each for each in field(obj, "status").get("conditions") or () if each.get("type") == kind), {}
-    )
 
 
 def _keda_version(operator: Object) -> tuple[int, int] | None:

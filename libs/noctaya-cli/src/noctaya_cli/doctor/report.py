@@ -9,7 +9,7 @@ from datetime import datetime
 from functools import partial
 from typing import Any
 
-from noctaya_cli.cluster.access import ClusterError, NotThere, gateways_path, services_path
+from noctaya_cli.cluster.access import gateways_path, services_path
 from noctaya_cli.cluster.certificate_checks import check_certificates
 from noctaya_cli.doctor.device_checks import check_devices
 from noctaya_cli.doctor.fleet_checks import (
@@ -30,6 +30,7 @@ from noctaya_cli.doctor.platform_checks import (
 )
 from noctaya_cli.doctor.rights_checks import Reviewer, check_rights
 from noctaya_cli.doctor.standby_checks import check_standby
+from noctaya_cli.errors import ClusterError, NotThere
 from noctaya_cli.shipped import shipped
 from noctaya_cli.text.words import counted
 from noctaya_cli.views.finding import SIGN, Finding, Level, look, unknown

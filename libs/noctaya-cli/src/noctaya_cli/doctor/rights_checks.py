@@ -18,7 +18,7 @@ from noctaya_api._shared.cluster.operator_rights import (
     Rule,
 )
 
-from noctaya_cli.cluster.access import ClusterError, Reader, services_path
+from noctaya_cli.cluster.access import Reader, services_path
 from noctaya_cli.doctor.device_checks import demands_of, read_runtimes
 from noctaya_cli.doctor.operator_checks import (
     elects_leader,
@@ -26,6 +26,7 @@ from noctaya_cli.doctor.operator_checks import (
     flag_value,
     lease_namespace,
 )
+from noctaya_cli.errors import ClusterError
 from noctaya_cli.text.words import listed
 from noctaya_cli.views.finding import Finding, good, problem, warning
 from noctaya_cli.views.objects import Object, field, key_of

@@ -14,8 +14,8 @@ from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
 from pydantic import BaseModel, Field
 
-from noctaya_cli.cluster.access import ClusterError
 from noctaya_cli.control.interface import Control
+from noctaya_cli.errors import ClusterError
 from noctaya_cli.gateway_client import GatewayClient
 from noctaya_cli.ui.work import Busy, Threads
 from noctaya_cli.views.service_view import view_of

@@ -18,8 +18,8 @@ from starlette.responses import Response, StreamingResponse
 from starlette.routing import Route
 from starlette.types import Send
 
-from noctaya_cli.cluster.access import ClusterError, NotAllowed, NotThere
 from noctaya_cli.control.interface import Control
+from noctaya_cli.errors import ClusterError, NotAllowed, NotThere
 from noctaya_cli.ui import views
 from noctaya_cli.ui.answers import Answers, Question
 from noctaya_cli.ui.buttons import Button, Buttons

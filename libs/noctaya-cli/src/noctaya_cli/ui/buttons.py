@@ -9,10 +9,11 @@ from contextlib import suppress
 from functools import partial
 from typing import Final, Literal
 
-from noctaya_cli.cluster.access import TIMEOUT, ClusterError
 from noctaya_cli.control import keeping
 from noctaya_cli.control.interface import Control
 from noctaya_cli.control.keeping import restart_cause
+from noctaya_cli.errors import ClusterError
+from noctaya_cli.responses import TIMEOUT
 from noctaya_cli.ui.work import Busy, Threads
 from noctaya_cli.views.service_view import view_of
 

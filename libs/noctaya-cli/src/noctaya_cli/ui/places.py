@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from noctaya_cli.cluster.access import NotAllowed, NotThere
 from noctaya_cli.control.choice import Place, local_controls
 from noctaya_cli.control.cluster import ClusterControl
 from noctaya_cli.control.interface import Control
 from noctaya_cli.control.local import LocalControl
+from noctaya_cli.errors import NotAllowed, NotThere
 
 CLUSTER: Final = "cluster"
 """The id of the cluster; that of a run is its process id."""

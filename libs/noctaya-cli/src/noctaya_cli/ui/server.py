@@ -17,7 +17,7 @@ from typing import Final
 
 from noctaya_api.process.http_server import HttpServer
 
-from noctaya_cli.cluster.access import ClusterError
+from noctaya_cli.errors import ClusterError
 from noctaya_cli.ui.app import Page
 from noctaya_cli.ui.places import Places
 

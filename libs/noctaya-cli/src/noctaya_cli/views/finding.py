@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from enum import StrEnum
 
-from noctaya_cli.cluster.access import ClusterError
+from noctaya_cli.errors import ClusterError
 
 
 class Level(StrEnum):

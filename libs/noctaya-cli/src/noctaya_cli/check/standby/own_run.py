@@ -11,8 +11,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
-from noctaya_cli.cluster.access import ClusterError
 from noctaya_cli.control.local import LocalControl
+from noctaya_cli.errors import ClusterError
 from noctaya_cli.local.replicas.child import GuardedChild, spawn_guarded
 from noctaya_cli.local.runs import read_runs
 

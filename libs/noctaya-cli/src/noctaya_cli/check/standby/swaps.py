@@ -18,13 +18,14 @@ from noctaya_api.keep import KeepError, keep_of
 
 from noctaya_cli.check.standby.report import CPU, Kind, Report, Step
 from noctaya_cli.check.standby.sizes import Comparison, comparisons, has_measurement, has_remains
-from noctaya_cli.cluster.access import ClusterError, lines_of
 from noctaya_cli.control.interface import Control
 from noctaya_cli.control.local import LocalControl
+from noctaya_cli.errors import ClusterError
 from noctaya_cli.gateway_client import ACTIVATIONS, SERVICES, GatewayClient
 from noctaya_cli.local.request_files import RequestFiles
 from noctaya_cli.local.runs import RunState
 from noctaya_cli.local.supervision import CHECK_SLEEP_AFTER, POLICY_DELAY, policy_file
+from noctaya_cli.responses import lines_of
 from noctaya_cli.views.service_view import ServiceView, view_of
 
 INTERVAL: Final = 0.1

@@ -12,8 +12,9 @@ from noctaya_api import names
 from noctaya_api._shared.gateway.aliases import Targets
 from noctaya_api.manifests import printable
 
-from noctaya_cli.cluster.access import Cluster, NotAllowed, NotThere, services_path
+from noctaya_cli.cluster.access import Cluster, services_path
 from noctaya_cli.cluster.keys import secret_of
+from noctaya_cli.cluster.objects import condition
 from noctaya_cli.deploy import command
 from noctaya_cli.deploy.applying import apply_plan, free_name, remove_service, weights_on_deletion
 from noctaya_cli.deploy.describing import add_description
@@ -23,8 +24,7 @@ from noctaya_cli.deploy.file.planning import FilePlan, FileRequest, plan_file
 from noctaya_cli.deploy.following import WaitTimeout, open_warning
 from noctaya_cli.deploy.isolation import isolation_notes
 from noctaya_cli.deploy.target import read_target
-from noctaya_cli.doctor.platform_checks import condition
-from noctaya_cli.errors import OptionError
+from noctaya_cli.errors import NotAllowed, NotThere, OptionError
 from noctaya_cli.planner.manifests import yaml_text
 from noctaya_cli.planner.target import Target, value_at
 from noctaya_cli.views.objects import Object

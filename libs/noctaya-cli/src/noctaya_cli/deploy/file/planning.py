@@ -11,6 +11,7 @@ from typing import Final
 from noctaya_api.model_source import ModelSourceError, Scheme, parse_model_source
 
 from noctaya_cli.cluster.access import Cluster
+from noctaya_cli.cluster.objects import condition
 from noctaya_cli.deploy.applying import (
     check_plan,
     has_new_source,
@@ -22,7 +23,6 @@ from noctaya_cli.deploy.last_run import LastRun, dropped, keeping, last_run
 from noctaya_cli.deploy.lookup import look_up, stored_model
 from noctaya_cli.deploy.ownership import PRELOADED, annotations_of, record_of
 from noctaya_cli.deploy.target import may_create_runtimes
-from noctaya_cli.doctor.platform_checks import condition
 from noctaya_cli.errors import OptionError
 from noctaya_cli.manifests.templates import literal
 from noctaya_cli.models.file.key_file import read_key_file
