@@ -31,11 +31,11 @@ smartquotes = False
 NAVIGATION = {
     "Start": "getting-started cluster",
     "Guides": "guides/add-models guides/from-ollama guides/from-llama-swap guides/clients guides/keys "
-    "guides/share-a-gpu guides/rented-gpus guides/eks guides/eks-auto-mode guides/gke guides/aks "
-    "guides/fallbacks guides/busy-models guides/many-models "
+    "guides/service guides/share-a-gpu guides/rented-gpus guides/eks guides/eks-auto-mode guides/gke "
+    "guides/aks guides/fallbacks guides/busy-models guides/many-models "
     "guides/cold-starts guides/usage guides/slow-or-failed guides/manifests",
-    "Operate": "operate/install operate/upgrade operate/expose operate/security operate/monitoring "
-    "operate/reliability",
+    "Operate": "operate/install operate/upgrade operate/older-versions operate/expose operate/security "
+    "operate/monitoring operate/reliability",
     "Judge": "architecture comparison performance limits",
     "Reference": "reference/README reference/* /examples/** /charts/** /SECURITY /CHANGELOG",
     "Internals": "internals/README /CONTRIBUTING internals/* decisions/README decisions/0* "

@@ -37,6 +37,7 @@ ON_ONE_MACHINE: Final = (
     "docs/guides/slow-or-failed.md",
     "docs/guides/keys.md",
     "docs/guides/usage.md",
+    "docs/guides/service.md",
     *WITH_THEIR_OWN_FILE,
 )
 """The pages that machine.py runs, except for their sections with "cluster" in the heading."""

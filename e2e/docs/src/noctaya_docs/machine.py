@@ -56,6 +56,7 @@ SKIPPED: Final = {
     "noctaya ui": "needs a browser; `./dev ui` tests the page",
     "seq 600 ": "the batch takes minutes; the gateway's conformance tests have its turns",
     "systemctl ": "needs a user's systemd",
+    "journalctl ": "needs a user's systemd",
     "loginctl ": "needs a user's systemd",
 }
 """Beginnings of commands, and why."""
