@@ -34,6 +34,8 @@ NAVIGATION = {
     "guides/service guides/share-a-gpu guides/rented-gpus guides/eks guides/eks-auto-mode guides/gke "
     "guides/aks guides/fallbacks guides/busy-models guides/many-models "
     "guides/cold-starts guides/usage guides/slow-or-failed guides/manifests",
+    "Concepts": "concepts/runs concepts/engine-choice concepts/states concepts/live-changes concepts/turns "
+    "concepts/access concepts/cache concepts/deploying",
     "Operate": "operate/install operate/upgrade operate/older-versions operate/expose operate/security "
     "operate/monitoring operate/reliability",
     "Judge": "architecture comparison performance limits",
@@ -89,6 +91,8 @@ def read(_: Sphinx, page: str, source: list[str]) -> None:
         return f"[{words}]({target}/README.md)" if (folder / target / "README.md").exists() else words
 
     source[0] = re.sub(r"\[([^\[\]]+)\]\(([^()#:\s]+)\)", link, source[0])
+    if source[0].startswith("# Moved\n"):  # a former address stays out of the navigation and the search
+        source[0] = f"---\norphan: true\nnosearch: true\n---\n{source[0]}"
     if page == root_doc:
         for caption, names in NAVIGATION.items():
             pages = "\n".join(name[1:] if name[0] == "/" else f"docs/{name}" for name in names.split())

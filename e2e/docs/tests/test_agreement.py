@@ -45,6 +45,18 @@ def offered(surface: str, program: str) -> set[str]:
     return set(re.findall(rf"^{program} (noctaya_\w+)", listed, re.M | re.I))
 
 
+def test_the_page_of_options_has_every_option_under_its_command() -> None:
+    options = re.findall(
+        r"^(noctaya(?: \w[\w-]*)*) (-\S+)$", text("../e2e/promises/offered/commands.txt"), re.M
+    )
+    assert len(options) > 200
+    other_names = {"noctaya pull", "noctaya rm", "noctaya ls"}
+    for command, option in options:
+        if command not in other_names:
+            usages = re.findall(r"^\| `(.*?)`", section(command, "reference/options.md"), re.M)
+            assert option in re.findall(r"-[\w-]+", " ".join(usages)), command
+
+
 def first_column(table: str) -> set[str]:
     """The names in the first column of a table, completed with the prefix in its header."""
     header, *rows = re.findall(r"^\| (`.*?) \|", table, re.M)
@@ -74,6 +86,7 @@ def test_the_readme_or_the_references_index_links_every_page() -> None:
         page
         for page in PAGES
         if page.startswith("docs/")
+        and not text(f"../{page}").startswith("# Moved\n")
         and f"({page})" not in table
         and f"({posixpath.relpath(page, 'docs/reference')})" not in index
     ]

@@ -10,6 +10,8 @@ from noctaya_docs.commands import REPOSITORY
 
 POINTER = re.compile(r'(?:"(?P<heading>[^"]+)" in )?(?P<page>\bdocs/[\w/-]+\.md)(?:#(?P<anchor>[\w-]+))?')
 """Matches `docs/PAGE.md`, `docs/PAGE.md#anchor` and `"Heading" in docs/PAGE.md`."""
+ADDRESSES = (REPOSITORY / "e2e/docs/addresses.txt").read_text(encoding="utf-8").splitlines()
+"""The pointers of all releases. Installed alerts and charts outlive a release, so the list only grows."""
 
 
 def anchor_of(heading: str) -> str:
@@ -32,3 +34,11 @@ def test_what_users_read_outside_the_manual_points_into_it() -> None:
     pointers = [pointer for line in lines.splitlines() for pointer in POINTER.finditer(line)]
     assert len(pointers) > 10
     assert [pointer[0] for pointer in pointers if not leads_somewhere(pointer)] == []
+    assert {pointer[0] for pointer in pointers} - set(ADDRESSES) == set(), "add these to addresses.txt"
+
+
+def test_the_addresses_that_any_release_named_still_lead_somewhere() -> None:
+    for address in ADDRESSES:
+        pointer = POINTER.fullmatch(address)
+        assert pointer is not None, address
+        assert leads_somewhere(pointer), address

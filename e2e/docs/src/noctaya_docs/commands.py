@@ -14,6 +14,7 @@ PATTERNS: Final = (
     "SECURITY.md",
     "docs/*.md",
     "docs/guides/*.md",
+    "docs/concepts/*.md",
     "docs/operate/*.md",
     "docs/reference/*.md",
     "docs/internals/*.md",
