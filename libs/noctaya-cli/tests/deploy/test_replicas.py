@@ -1,6 +1,7 @@
 """`deploy` for models with several replicas, and for edits that must restart no engine."""
 
 import copy
+import json
 
 import pytest
 from noctaya_api import names
@@ -8,6 +9,7 @@ from noctaya_api.v1alpha1 import LLMService
 from noctaya_cli.cluster.access import SERVICES
 from noctaya_cli.deploy import lookup
 from noctaya_cli.deploy.following import follow
+from noctaya_cli.deploy.ownership import ANNOTATION
 from noctaya_cli.nodes.node_pools import NODE_POOLS
 from noctaya_cli.planner import manifests
 
@@ -189,9 +191,18 @@ def test_an_edit_is_planned_alike_whether_a_node_is_up(
 
 
 @pytest.mark.parametrize("size", [samples.QWEN3_8B_BYTES, 4 * 2**30], ids=["same", "smaller"])
-@pytest.mark.parametrize(("stored", "scales"), [(37, True), (22, False)])
-def test_a_stored_timeout_tells_whether_the_pool_scales(
-    api: Store, apply: Deploy, monkeypatch: pytest.MonkeyPatch, *, stored: int, scales: bool, size: int
+@pytest.mark.parametrize(
+    ("stored", "is_older", "scales"), [(37, True, True), (22, True, False), (37, False, False)]
+)
+def test_only_the_timeout_of_an_older_record_tells_whether_the_pool_scales(
+    api: Store,
+    apply: Deploy,
+    monkeypatch: pytest.MonkeyPatch,
+    *,
+    stored: int,
+    is_older: bool,
+    scales: bool,
+    size: int,
 ) -> None:
     """Releases have stored these minutes for this model, so they stay when the estimate changes."""
     worker, fields = (
@@ -203,6 +214,11 @@ def test_a_stored_timeout_tells_whether_the_pool_scales(
         former.setattr(manifests, "_start_minutes", lambda *_: stored)
         apply(chat(fields))
     assert specs(api)["chat"]["scaling"]["activationTimeout"] == f"{stored}m"
+    if is_older:
+        annotations = api.objects[f"{OWN_SERVICES}/chat"]["metadata"]["annotations"]
+        record = json.loads(annotations[ANNOTATION])
+        del record["pool_scales"], record["engine_request"]
+        annotations[ANNOTATION] = json.dumps(record)
     monkeypatch.setattr(lookup, "inspect_model", lambda *_, **__: samples.checkpoint(size=size))
     apply(chat(f"{fields}, maxReplicas: 2"))
     assert ("scaleUpStabilization" in specs(api)["chat"]["scaling"]) == scales

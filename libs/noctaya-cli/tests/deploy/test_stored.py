@@ -1,6 +1,7 @@
 """Today's `noctaya deploy` knows the objects that earlier commits made as its own."""
 
 import copy
+import json
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -9,6 +10,7 @@ import yaml
 from noctaya_api._shared.gateway.model_description import ModelDescription, parse_description
 from noctaya_api.names import ANNOTATION_DESCRIPTION as DESCRIPTION
 from noctaya_cli.deploy import lookup
+from noctaya_cli.deploy.ownership import ANNOTATION
 from noctaya_cli.errors import ModelUnavailable
 from noctaya_cli.nodes.node_pools import NODE_POOLS
 
@@ -168,3 +170,20 @@ def test_the_same_command_changes_nothing_of_3134a243(api: Store, deploy: Deploy
     uri, *words = command.split()
     done = deploy(*words, uri=uri)
     assert (done.exit_code, "already deployed" in done.stdout, api.writes) == (0, True, []), done.output
+
+
+@pytest.mark.usefixtures("both_engines")
+def test_the_first_change_turns_guesses_into_facts(
+    api: Store, deploy: Deploy, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    hold_only(api, WITH_REPLICAS / "deployed-singly.yaml")
+    path = f"{OWN_SERVICES}/c"
+    before = copy.deepcopy(api.objects[path]["spec"]["runtime"])
+    assert deploy("--max-replicas=2", uri="hf://org/c").exit_code == 0
+    for guess in ("guess_same_engine", "guess_pool_scales"):
+        monkeypatch.setattr(lookup, guess, Mock(side_effect=AssertionError))
+    assert deploy("--max-replicas=3", uri="hf://org/c").exit_code == 0
+    assert api.objects[path]["spec"]["runtime"] == before
+    # Clusters store this digest, so another value would restart their engines at the next edit.
+    record = json.loads(api.objects[path]["metadata"]["annotations"][ANNOTATION])
+    assert (record["engine_request"], record["pool_scales"]) == ("8a1b2c80387cf0db", False)

@@ -7,7 +7,6 @@ from typing import Final, NamedTuple
 
 from noctaya_api import names
 from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
-from noctaya_api.v1alpha1.task import Task
 
 from noctaya_cli.cluster.absent import read_service
 from noctaya_cli.cluster.access import Cluster, core_path, gateways_path, service_path, services_path
@@ -94,11 +93,11 @@ def check_plan(
     spec, patch, changed = model.spec, None, list[str]()
     namespace = spec.namespace or cluster.namespace
     if live is not None and (record := record_of(live)) is not None:
-        patch, changed = service_patch(spec, live, record, model.manifest)
+        patch, changed = service_patch(model, live, record)
     secret, secret_exists = _secret(cluster, spec, namespace)
     wanted = [*new_objects, *([secret] if secret and not secret_exists else [])]
     wanted += [] if live else [model.manifest]
-    wanted = [marked(each, spec, embeds=model.placement.model.task is Task.EMBED) for each in wanted]
+    wanted = [marked(each, model) for each in wanted]
     for obj in wanted:
         _create(cluster, obj, namespace, dry_run=True)
     return Writes(wanted, patch, changed, secret)

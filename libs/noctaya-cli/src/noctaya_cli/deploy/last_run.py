@@ -3,26 +3,21 @@
 import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from itertools import product
 from typing import Any, Final
 
 from noctaya_api import names
 from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api.engine.families import FAMILIES
-from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.inference_runtime import Family
 
-from noctaya_cli.deploy.gateways import GATEWAY_LABEL
-from noctaya_cli.deploy.ownership import Record, digest_of, options_of, record_of
+from noctaya_cli.deploy.older_records import guess_request
+from noctaya_cli.deploy.ownership import options_of, record_of
 from noctaya_cli.planner.arguments import flags_of, merged, without
-from noctaya_cli.planner.manifests import token_secret_name
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Target, engine_args_of, value_at
 from noctaya_cli.text.sizes import size_text
 from noctaya_cli.views.objects import Object
 
-_MOST_GENERATED_WORDS: Final = 16
-"""Of the arguments that `deploy` puts before the user's."""
 _CONSEQUENCES: Final = {
     "engine": "the engine is chosen anew",
     "runtime": "the runtime is chosen anew",
@@ -63,16 +58,17 @@ def last_run(name: str, live: Object, target: Target) -> LastRun | None:
     runtime_name = value_at(record.fields, "spec.runtime.name", "")
     runtime = engine.runtime if (engine := target.engine(runtime_name)) else None
     family, words = runtime.spec.family if runtime else None, tuple(engine_args_of(record.fields))
-    written = _written_request(name, record, live)
-    if record.options is not None:
-        own_words = words[-record.engine_words :] if record.engine_words else ()
-        found: ModelSpec | None = ModelSpec(
-            uri=written.uri, name=name, endpoint=written.endpoint, engine_args=own_words, **record.options
-        )
-    else:
-        candidates = _candidates(written, runtime, live)
-        found = next((each for each in candidates if digest_of(each) == record.request), None)
-    return LastRun(spec=found or written, fields=record.fields, family=family, exact=found is not None)
+    if record.options is None:
+        spec, exact = guess_request(name, record, runtime, live)
+        return LastRun(spec=spec, fields=record.fields, family=family, exact=exact)
+    spec = ModelSpec(
+        uri=value_at(record.fields, "spec.model.source.uri", ""),
+        name=name,
+        endpoint=value_at(record.fields, "spec.model.source.endpoint", ""),
+        engine_args=words[-record.engine_words :] if record.engine_words else (),
+        **record.options,
+    )
+    return LastRun(spec=spec, fields=record.fields, family=family)
 
 
 def keeping(last: LastRun, new: ModelSpec) -> ModelSpec:
@@ -159,46 +155,3 @@ def _choices(service: Object) -> dict[str, Any]:
         "runtime": value_at(service, "spec.runtime.name", ""),
         "accelerators": value_at(service, "spec.resources.accelerators", 0),
     }
-
-
-def _written_request(name: str, record: Record, live: Object) -> ModelSpec:
-    """A request that asks for everything that the record's fields have."""
-    fields = record.fields
-    secret = value_at(fields, "spec.model.source.secretRef.name", "")
-    labels = value_at(fields, "metadata.labels", dict[str, str]())
-    return ModelSpec(
-        uri=value_at(fields, "spec.model.source.uri", ""),
-        name=name,
-        endpoint=value_at(fields, "spec.model.source.endpoint", ""),
-        storage_class=value_at(fields, "spec.cache.storageClassName", ""),
-        secret="" if secret == token_secret_name(name) else secret,
-        gateway=value_at(labels, GATEWAY_LABEL, "")
-        or (value_at(live, "status.gateway", "") if labels else ""),
-        standby=value_at(fields, "spec.scaling.standby", ""),
-        engine_args=tuple(engine_args_of(fields)),
-        **_choices(fields),
-    )
-
-
-def _candidates(written: ModelSpec, runtime: InferenceRuntime | None, live: Object) -> Iterator[ModelSpec]:
-    """The command lines that may have led to a service whose record has only their digest.
-
-    They lack --accelerator-memory, whose value leaves no exact trace.
-    """
-    words = written.engine_args
-    values: dict[str, set[Any]] = {
-        "accelerators": {None, written.accelerators},
-        "storage_class": {"", written.storage_class},
-        "secret": {written.secret, value_at(live, "spec.model.source.secretRef.name", "")},
-        "gateway": {written.gateway, value_at(live, "status.gateway", ""), ""},
-        "engine_args": {words[start:] for start in range(_MOST_GENERATED_WORDS + 1)},
-    }
-    origins = [{"runtime": ""}, {"runtime": written.runtime}]
-    if runtime is not None:
-        origins.append({"runtime": "", "image": runtime.spec.container.image})
-        values["engine"] = {None, runtime.spec.family}
-        line = CommandLine((*runtime.spec.container.args, *words))
-        values["context_length"] = {0, FAMILIES[runtime.spec.family].settings(line).context}
-    for origin, choice in product(origins, product(*values.values())):
-        changes: dict[str, Any] = origin | dict(zip(values, choice, strict=True))
-        yield replace(written, **changes)

@@ -13,7 +13,8 @@ from noctaya_api._shared.standby.plan import pod_security_problem
 from noctaya_api.model_source import Scheme, parse_model_source
 
 from noctaya_cli.cluster.access import Reader, core_path
-from noctaya_cli.deploy.ownership import has_same_engine, record_of
+from noctaya_cli.deploy.older_records import guess_pool_scales, guess_same_engine
+from noctaya_cli.deploy.ownership import engine_digest, record_of
 from noctaya_cli.errors import ModelUnavailable, NotAllowed, NotThere, OptionError
 from noctaya_cli.models.on_disk.hub_cache import agent_environment
 from noctaya_cli.models.on_disk.projector import with_projector
@@ -65,12 +66,15 @@ def look_up(
 
 def stored_model(spec: ModelSpec, live: Object, *, is_current: bool = False) -> StoredModel:
     """Describe a service for the planner."""
-    record = record_of(live)
+    if (record := record_of(live)) is None:
+        return StoredModel(service=live, written={}, is_current=is_current)
+    fields, digest, scales = record.fields, record.engine_request, record.pool_scales
     return StoredModel(
         service=live,
-        written=record.fields if record else {},
+        written=fields,
         is_current=is_current,
-        has_same_engine=record is not None and has_same_engine(spec, record),
+        has_same_engine=digest == engine_digest(spec) if digest else guess_same_engine(spec, record),
+        pool_scales=lambda weights: guess_pool_scales(fields, weights) if scales is None else scales,
     )
 
 

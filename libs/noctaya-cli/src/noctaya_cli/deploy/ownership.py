@@ -4,20 +4,20 @@ import copy
 import json
 from collections.abc import Iterator, Mapping
 from dataclasses import asdict, dataclass, replace
-from itertools import product
 from typing import Any, Final
 
 from noctaya_api import names
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmservice_delivery import Cache, CacheStrategy
 from noctaya_api.v1alpha1.llmservice_scaling import Endpoint, Scaling
+from noctaya_api.v1alpha1.task import Task
 
 from noctaya_cli.errors import OptionError
-from noctaya_cli.models.file.fields import DEFAULT_SLEEP_AFTER
 from noctaya_cli.planner.arguments import masked, unmasked
 from noctaya_cli.planner.engines import ENV_LABEL, SELECTOR_LABEL
 from noctaya_cli.planner.manifests import cache_strategy
-from noctaya_cli.planner.spec import ModelSpec, duration_text, short_digest
+from noctaya_cli.planner.planning import PlannedModel
+from noctaya_cli.planner.spec import ModelSpec, engine_settings, short_digest
 from noctaya_cli.planner.target import engine_args_of, value_at
 from noctaya_cli.text.notes import SHORTAGE_ANNOTATION
 from noctaya_cli.views.objects import Object
@@ -77,7 +77,7 @@ FieldPath = tuple[str, ...]
 
 @dataclass(frozen=True, kw_only=True)
 class Record:
-    """The content of the annotation."""
+    """The content of the annotation. Releases ignore keys that they don't know, so a fact can be added."""
 
     request: str
     """The digest of the command line."""
@@ -93,6 +93,10 @@ class Record:
     """The LLMGateway whose models file made the service; empty for a single model."""
     stated: tuple[str, ...] | None = None
     """As in the spec; None in older records."""
+    engine_request: str = ""
+    """The `engine_digest` of the command line; empty before version 0.9."""
+    pool_scales: bool | None = None
+    """Whether the service was planned for nodes that an autoscaler adds; None before version 0.9."""
 
     def annotations(self) -> dict[str, str]:
         """The record as it is stored: without secrets among the engine's arguments."""
@@ -116,32 +120,9 @@ def digest_of(spec: ModelSpec) -> str:
     return short_digest(given, 16)
 
 
-def has_same_engine(spec: ModelSpec, record: Record) -> bool:
-    """Tell whether the last run asked for the same `engine_settings`, of which only a digest is stored."""
-    options = record.options or {}
-    scaling, endpoint = (
-        value_at(record.fields, f"spec.{part}", Object()) for part in ("scaling", "endpoint")
-    )
-    last = replace(
-        spec,
-        min_replicas=options.get("min_replicas"),
-        max_replicas=options.get("max_replicas", 0),
-        shared_storage_class=options.get("shared_storage_class", ""),
-        preload=options.get("preload", False),
-        isolate_engine=options.get("isolate_engine", False),
-        priority=scaling.get("priority", 0),
-        fallback=endpoint.get("fallback", ""),
-        fallback_after=endpoint.get("fallbackAfter", ""),
-        overflow_after=endpoint.get("overflowAfter", ""),
-        requests_to_wake=endpoint.get("requestsToWake", 0),
-    )
-    # Older records lack the idle time, which is a default or shows in the service.
-    idle_times = [options.get("sleep_after", ""), duration_text(DEFAULT_SLEEP_AFTER)]
-    idle_times += [scaling.get(name, "") for name in ("keepWarm", "scaleDownStabilization")]
-    return any(
-        digest_of(replace(last, sleep_after=idle, is_fallback=is_fallback)) == record.request
-        for idle, is_fallback in product(idle_times, (False, True))
-    )
+def engine_digest(spec: ModelSpec) -> str:
+    """Digest the settings whose change restarts the engine. Their values may be secrets."""
+    return digest_of(engine_settings(spec))
 
 
 def file_gateway(spec: ModelSpec) -> str:
@@ -164,6 +145,8 @@ def record_of(service: Object) -> Record | None:
             engine_words=value_at(stored, "engine_words", 0),
             file_gateway=value_at(stored, "file_gateway", ""),
             stated=None if (stated := stored.get("stated")) is None else tuple(map(str, stated)),
+            engine_request=value_at(stored, "engine_request", ""),
+            pool_scales=scales if isinstance(scales := stored.get("pool_scales"), bool) else None,
         )
     except (AttributeError, KeyError, TypeError, ValueError, OverflowError, RecursionError):
         return None
@@ -179,13 +162,12 @@ def is_ours(obj: Object) -> bool:
     return value_at(obj, "metadata.labels", Object()).get(LABEL) == CREATOR
 
 
-def marked(obj: Object, spec: ModelSpec, *, embeds: bool) -> Object:
+def marked(obj: Object, model: PlannedModel) -> Object:
     """The object as `deploy` creates it: labelled, and a service with its record."""
     metadata = {**obj["metadata"], "labels": {**obj["metadata"].get("labels", {}), LABEL: CREATOR}}
     if obj["kind"] == "LLMService":
-        metadata["annotations"] = (
-            annotations_of(obj) | _record(spec, _fields(obj), embeds=embeds).annotations()
-        )
+        record = _record(model, _fields(obj), embeds=model.placement.model.task is Task.EMBED)
+        metadata["annotations"] = annotations_of(obj) | record.annotations()
     return {**obj, "metadata": metadata}
 
 
@@ -200,13 +182,13 @@ def essentials(obj: Object) -> Object:
     return {"apiVersion": names.API_VERSION, "kind": obj["kind"], "metadata": metadata, "spec": obj["spec"]}
 
 
-def service_patch(spec: ModelSpec, live: Object, record: Record, wanted: Object) -> tuple[Object, list[str]]:
+def service_patch(model: PlannedModel, live: Object, record: Record) -> tuple[Object, list[str]]:
     """A merge patch of what differs from the last run, and those fields' names.
 
     Raises OptionError if one of them was edited since.
     """
-    fields = _fields(wanted)
-    before, after, now = (dict(_leaves(each)) for each in (record.fields, fields, live))
+    spec, wanted = model.spec, model.manifest
+    before, after, now = (dict(_leaves(each)) for each in (record.fields, _fields(wanted), live))
     # A claim can't shrink or move without losing the weights.
     cache = {path: value for path, value in before.items() if path[:2] == ("spec", "cache")}
     if cache_strategy(wanted) != cache_strategy(live):  # the operator makes this move
@@ -233,7 +215,7 @@ def service_patch(spec: ModelSpec, live: Object, record: Record, wanted: Object)
     resources = patch.get("spec", {}).get("resources", {})
     if resources.get("fraction") == {"memory": None}:
         resources["fraction"] = None
-    annotations: Object = _record(spec, _nested(after), embeds=record.embeds).annotations()
+    annotations: Object = _record(model, _nested(after), embeds=record.embeds).annotations()
     if SHORTAGE_ANNOTATION in annotations_of(live):
         annotations[SHORTAGE_ANNOTATION] = None
     annotations |= annotations_of(wanted)
@@ -247,7 +229,8 @@ def _is_edited(path: FieldPath, before: Mapping[FieldPath, Any], now: Mapping[Fi
     return now.get(path) not in (before.get(path), before.get(path, _DEFAULTS.get(path)))
 
 
-def _record(spec: ModelSpec, fields: Object, *, embeds: bool) -> Record:
+def _record(model: PlannedModel, fields: Object, *, embeds: bool) -> Record:
+    spec = model.spec
     return Record(
         request=digest_of(spec),
         fields=fields,
@@ -256,6 +239,8 @@ def _record(spec: ModelSpec, fields: Object, *, embeds: bool) -> Record:
         engine_words=len(spec.engine_args),
         file_gateway=file_gateway(spec),
         stated=spec.stated,
+        engine_request=engine_digest(spec),
+        pool_scales=model.pool_scales,
     )
 
 

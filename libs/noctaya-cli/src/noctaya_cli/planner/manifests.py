@@ -84,16 +84,17 @@ def service_manifest(
     *,
     runtime: str,
     stored: StoredModel | None,
+    scales: bool,
 ) -> Object:
-    """Make the LLMService. `stored` is the service that it will update. Raises OptionError."""
+    """Make the LLMService. Raises OptionError.
+
+    `stored` is the service that it will update, and `scales` says whether an autoscaler adds its nodes.
+    """
     model, arguments = placement.model, [_escaped(spec, word) for word in placement.arguments]
     # The model's files, the engine's flags or a wrapper may leave room for another task.
     tasks = placement.traits.settings(placement.line).tasks
     is_certain = model.task_is_certain and placement.engine.takes_flags and tasks <= {model.task}
     task = model.task if is_certain or (spec.task and model.task_is_certain) else None
-    is_staying = stored and value_at(stored.written, "spec.runtime.name", "") == runtime
-    former = stored.written["spec"] if stored and is_staying else None
-    scales = _pool_scales(placement, former)
     idle = idle_times(spec, target, scales=scales)
     scaling: Object = {"activationTimeout": f"{START_SECONDS}s", **idle}
     cache: Object = {"prewarm": spec.files.source is not None}
@@ -343,21 +344,6 @@ def _start_minutes(model: Model, accelerators: int) -> int:
     """Estimate the slowest start on a node that is there."""
     # Pulling the image of an engine for accelerators takes most of a first start.
     return (20 if accelerators else 10) + load_minutes(model)
-
-
-def _pool_scales(placement: Placement, former: Object | None) -> bool:
-    """Tell whether an autoscaler adds a model's nodes. `former` is its last spec on the same runtime.
-
-    Without a NodePool, a pool shows that it scales only by being empty. So a deployed model keeps the first
-    answer, and its activation timeout tells which that was: it has the time for a node, or it hasn't.
-    """
-    scales = any(pool.scales for pool in placement.engine.pools)
-    if former is None or (scales and not placement.engine.assumed):
-        return scales
-    start = _start_minutes(placement.model, value_at(former, "resources.accelerators", 0))
-    minutes = value_at(former, "scaling.activationTimeout", "").removesuffix("m")
-    # The nearer answer counts, since the former estimate may be that of other weights or another release.
-    return minutes.isdecimal() and int(minutes) > start + NODE_MINUTES / 2
 
 
 def _endpoint(spec: ModelSpec, target: Target, stored: StoredModel | None) -> Object:

@@ -55,6 +55,8 @@ class PlannedModel:
     """The service as it is to be written."""
     new_runtime: Object | None
     """The runtime as it is to be written; None if it exists."""
+    pool_scales: bool
+    """Whether an autoscaler adds its nodes."""
     notes: tuple[Note, ...]
 
 
@@ -280,7 +282,8 @@ def _write(
     if new and not target.is_machine and runtimes.setdefault(name, new) != new:
         name = f"{name[:54]}-{short_digest(new, 6)}"
         new = new | {"metadata": new["metadata"] | {"name": name}}
-    planned = service_manifest(spec, placement, launch, target, runtime=name, stored=stored)
+    scales = _pool_scales(placement, stored, runtime=name)
+    planned = service_manifest(spec, placement, launch, target, runtime=name, stored=stored, scales=scales)
     manifest = with_former_engine(planned, placement, stored)
     try:
         service = LLMService.model_validate(manifest)
@@ -313,8 +316,23 @@ def _write(
         runtime=runtime,
         manifest=manifest,
         new_runtime=new,
+        pool_scales=scales,
         notes=tuple(sorted(dict.fromkeys(notes), key=lambda each: each.level is Level.WARNING)),
     )
+
+
+def _pool_scales(placement: Placement, stored: StoredModel | None, *, runtime: str) -> bool:
+    """Tell whether an autoscaler adds a model's nodes.
+
+    Without a NodePool, a pool shows that it scales only by being empty. So a deployed model keeps the first
+    answer while it stays on its runtime.
+    """
+    scales = any(pool.scales for pool in placement.engine.pools)
+    if scales and not placement.engine.assumed:
+        return True
+    if stored and value_at(stored.written, "spec.runtime.name", "") == runtime:
+        return stored.pool_scales(placement.model.weights)
+    return scales
 
 
 def _check_for_machine(service: LLMService, runtime: InferenceRuntime) -> None:

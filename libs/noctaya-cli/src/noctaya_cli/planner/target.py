@@ -1,7 +1,7 @@
 """Where models are to run, as data: pools of devices, engines, and what differs on purpose."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any, Final, TypeVar
@@ -238,6 +238,8 @@ class StoredModel:
     """Whether it was made from the same spec. It then stays as it is, unless it must make room."""
     has_same_engine: bool = False
     """Whether its spec had the same `engine_settings`. Its engine then need not restart."""
+    pool_scales: Callable[[int], bool] = lambda _weights: False
+    """Whether it was planned for nodes that an autoscaler adds. An older record needs the weights' size."""
 
 
 def value_at(obj: Mapping[str, Any], path: str, default: T) -> T:
