@@ -103,7 +103,7 @@ def service_manifest(
     else:
         cache = {"size": _cache_size(placement), **_cache_place(spec, target, stored), **_given(**cache)}
         cache |= _given(replaceStranded=target.can_replace_caches)
-        minutes = _start_minutes(model, placement.count) + NODE_MINUTES * scales
+        minutes = _start_minutes(model, placement.count) + (NODE_MINUTES if scales else 0)
         # Only a fallback on CPUs stays awake unasked, since an accelerator may be rented.
         least = int(spec.is_fallback and not placement.count)
         scaling = {
@@ -221,7 +221,7 @@ def shared_storage_class(spec: ModelSpec, target: Target) -> str:
     classes, wanted = target.storage_classes, spec.shared_storage_class
     if not wanted or wanted in classes or "storage classes" in target.unreadable:
         return wanted
-    known = f"; give --shared-storage-class one of {', '.join(sorted(classes))}" * bool(classes)
+    known = f"; give --shared-storage-class one of {', '.join(sorted(classes))}" if classes else ""
     raise OptionError(f"there is no StorageClass {wanted}{known}")
 
 
@@ -326,7 +326,9 @@ def _cache_place(spec: ModelSpec, target: Target, stored: StoredModel | None) ->
     shared, present = shared_storage_class(spec, target), cache_strategy(stored.service) if stored else ""
     # A shared claim suits any number of replicas, and a strategy that the owner has set is not ours.
     if stored and (present == CacheStrategy.SHARED_PVC or present != cache_strategy(stored.written)):
-        return _given(strategy=present, storageClassName=shared * (present == CacheStrategy.SHARED_PVC))
+        return _given(
+            strategy=present, storageClassName=shared if present == CacheStrategy.SHARED_PVC else ""
+        )
     if spec.max_replicas < 2:
         return _given(storageClassName=storage_class(spec, target))
     if not shared:
@@ -418,7 +420,7 @@ def _pod_resources(placement: Placement) -> Object:
     # Pods on standby keep their cores while they hold none of the device.
     part = 1 if placement.sleepers else size.device / max(placement.fit.layout.memories)
     cores = min(4 * count, _SHARED_CPU * placement.pool.cpu * part * count / device.pods or 1)
-    host = size.host + size.device * count * device.shares_host_memory
+    host = size.host + (size.device * count if device.shares_host_memory else 0)
     return {
         "accelerators": count,
         "cpu": canonical_quantity(f"{max(1, int(100 * cores)) * 10}m"),
