@@ -68,7 +68,8 @@ class Activations:
         self._untold += 1
         if len(self._known) > REMEMBERED:
             _, oldest = self._known.popitem(last=False)
-            self._untold -= not oldest.told
+            if not oldest.told:
+                self._untold -= 1
         details = {"activation_id": name, "member": member}
         logger.info(
             "activation reported", extra=details if service == ANY else {**details, "llmservice": service}

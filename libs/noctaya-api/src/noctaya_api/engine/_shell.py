@@ -236,7 +236,10 @@ class Script:
         start, depth = self._at, 1
         while depth:
             part = self._expect(_NESTED_PART)
-            depth += (part == opening) - (part == closing)
+            if part == opening:
+                depth += 1
+            if part == closing:
+                depth -= 1
         return self._text[start : self._at - 1]
 
     def _match(self, pattern: re.Pattern[str]) -> str | None:

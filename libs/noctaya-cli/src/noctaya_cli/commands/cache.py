@@ -143,8 +143,8 @@ def _document(entry: Entry) -> dict[str, object]:
 def _row(entry: Entry) -> list[str]:
     state = [
         "complete" if entry.complete else "partial",
-        *["linked"] * bool(entry.links),
-        *["in use"] * entry.in_use,
+        *(["linked"] if entry.links else []),
+        *(["in use"] if entry.in_use else []),
     ]
     used = time.strftime("%Y-%m-%d", time.localtime(entry.used)) if entry.used else "-"
     return [entry.directory.name, _size(entry.size), used, ", ".join(state), entry.source]

@@ -87,7 +87,8 @@ def check(  # noqa: PLR0917 - typer turns parameters into options
     from noctaya_cli.check.standby.swaps import Options  # noqa: PLC0415
     from noctaya_cli.check.steps import Check  # noqa: PLC0415
 
-    if len(files) != 1 + standby or len(set(files)) < len(files):
+    expected = 2 if standby else 1
+    if len(files) != expected or len(set(files)) < len(files):
         raise typer.BadParameter("give one model, or two different models and --standby")
     if not re.fullmatch(r"[!-~]*", api_key):
         raise typer.BadParameter("--api-key must be printable ASCII without spaces")

@@ -269,7 +269,8 @@ def sentence(outcome: Outcome, target: Target) -> str:
     """What holds from now on."""
     where, keep = target.label(outcome.namespace, outcome.name), outcome.keep
     if keep is None:
-        follows = f"{where} wakes and sleeps by {'its schedules and ' * outcome.scheduled}its requests"
+        causes = "its schedules and its requests" if outcome.scheduled else "its requests"
+        follows = f"{where} wakes and sleeps by {causes}"
         idle = "; when idle, it goes on standby" if outcome.standby else ""
         return (
             f"{follows} again{idle}."

@@ -76,7 +76,7 @@ def deploy(spec: ModelSpec, cluster: Cluster, *, timeout: float | None, keep: bo
     """Deploy the model and follow it for `timeout` seconds; None for not at all."""
     namespace = spec.namespace or cluster.namespace
     spec = with_retries(partial(_plan_and_apply, spec, cluster, keep=keep), cluster, approve)
-    asked, preloads = spec.gateway, [spec.name] * spec.preload
+    asked, preloads = spec.gateway, [spec.name] if spec.preload else []
     if errors := await_services(cluster, namespace, [spec.name], asked, timeout, preloads=preloads):
         raise errors[spec.name]
     service = cluster.get(service_path(namespace, spec.name))

@@ -250,7 +250,8 @@ def _selectors(nodes: Sequence[Pool], own: Mapping[str, Accelerator]) -> Iterato
                 yield node.name, dict(own[node.name].selector)
                 continue
             keys = [*own[node.name].selector, f"{NVIDIA_GPU}.present"]
-            keys += [INSTANCE_TYPE, HOSTNAME] * (len(alike) < len(nodes))
+            if len(alike) < len(nodes):
+                keys += [INSTANCE_TYPE, HOSTNAME]
             labels = [(key, node.labels[key]) for key in keys if key in node.labels]
             yield node.name, dict([each for each in labels if each not in elsewhere][:1])
 

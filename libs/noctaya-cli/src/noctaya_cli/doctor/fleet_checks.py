@@ -71,7 +71,8 @@ def check_services(services: list[Object]) -> Iterator[Finding]:
                 f"{where}: its latest spec has not been reconciled",
                 remedy="Look at the operator's findings above.",
             )
-        well += not problems
+        if not problems:
+            well += 1
     if well:
         yield good("services", f"{well} of {len(services)} without a problem")
 
@@ -114,7 +115,8 @@ def check_streams(cluster: Reader, services: list[Object]) -> Iterator[Finding]:
                     f"{where}: demand of a cold request has waited {waiting:.0f} s for the scaler",
                     remedy=f"Look at Deployment {key[1]}-scaler and at NetworkPolicies for port 9091.",
                 )
-        heard += bool(streams)
+        if streams:
+            heard += 1
         if (fronts or scalers) and not streams and not unread and not view_of(service).paused:
             yield problem(
                 "demand",

@@ -85,9 +85,12 @@ def examine_machine(
 def _check_accelerators(hardware: Hardware, *, has_run: bool) -> Iterator[Finding]:
     for card in hardware.cards:
         facts = [size_text(card.memory) if card.memory else "unknown memory"]
-        facts += ["shared with the RAM"] * card.shares_host_memory
-        facts += [f"{size_text(card.free_memory)} free"] * bool(card.free_memory)
-        facts += [f"driver {version_text(card.driver)}"] * bool(card.driver)
+        if card.shares_host_memory:
+            facts.append("shared with the RAM")
+        if card.free_memory:
+            facts.append(f"{size_text(card.free_memory)} free")
+        if card.driver:
+            facts.append(f"driver {version_text(card.driver)}")
         what = f"{_name(card)}: {', '.join(facts)}"
         if 0 < card.free_memory < card.memory // 2 and not (has_run or card.shares_host_memory):
             remedy = "Other programs hold most of its memory. End them, or models get shorter contexts."
@@ -192,7 +195,8 @@ def _check_cache(needed: int) -> Iterator[Finding]:
         )
         return
     what = f"{root} holds {size_text(used)}, and its disk has {size_text(free)} free"
-    what += f"; up to {size_text(needed)} are still to be downloaded" * bool(needed)
+    if needed:
+        what += f"; up to {size_text(needed)} are still to be downloaded"
     if not is_writable:
         what = f"{existing} is no folder that you can write to, so no model can be downloaded"
         yield (problem if needed else warning)("cache", what, remedy=f"Change its rights, or {elsewhere}.")
@@ -207,7 +211,7 @@ def _check_run(control: LocalControl) -> Iterator[Finding]:
     state, services = control.run.state, control.fleet().services
     address = state.url or next((each.url for each in state.services), "")
     doing = "is stopping" if state.stopping else f"serves {counted(len(services), 'model')}"
-    yield good("run", f"process {state.pid} {doing}" + f" at {address}" * bool(address))
+    yield good("run", f"process {state.pid} {doing}" + (f" at {address}" if address else ""))
     if state.edit_refusal:
         yield problem("run", f"the last edit was refused: {state.edit_refusal}", remedy=_CORRECT)
     for name, reason in state.left_out.items():

@@ -96,7 +96,7 @@ def summary(findings: Iterable[Finding], *, of_cluster: bool = True) -> str:
     roles = (
         f"the roles noctaya-doctor and noctaya-observer grant access ({shipped('examples/security/roles')})"
     )
-    return f"{text}; {counts[Level.UNKNOWN]} could not be checked" + f": {roles}" * of_cluster
+    return f"{text}; {counts[Level.UNKNOWN]} could not be checked" + (f": {roles}" if of_cluster else "")
 
 
 def json_of(findings: Iterable[Finding]) -> list[dict[str, Any]]:

@@ -103,7 +103,7 @@ def bounded(fit: Fit, tokens: int, *, more_cache: int = 0, largest: int = 0) -> 
         context=0 if is_open and fit.context_source is not ContextSource.USER else tokens,
         context_is_minimum=False,
         cache=cache,
-        cache_tokens=(cache or stated) * count // (layout.token_size or 1) * use.counts_tokens,
+        cache_tokens=(cache or stated) * count // (layout.token_size or 1) if use.counts_tokens else 0,
         is_bounded=True,
         margin=_LEAST_MARGIN if layout.devices and use.takes_placement else 0,
         spilled=estimate.spilled,
@@ -183,7 +183,7 @@ def on_virtual_device(fit: Fit, memory: int) -> Fit:
 def size_of(fit: Fit) -> Size:
     """The size of a bounded fit, or of one with the user's own fraction, in whole MiB."""
     layout = fit.layout
-    host = fit.estimate.host.total + fit.choice.spare_host_memory * layout.use.keeps_prompts
+    host = fit.estimate.host.total + (fit.choice.spare_host_memory if layout.use.keeps_prompts else 0)
     if not layout.devices:
         return Size(host=_rounded(int(layout.settings.memory_fraction * layout.host_memory) or host))
     if layout.devices[0].vendor is Vendor.CPU:
@@ -211,7 +211,7 @@ def _cache(layout: Layout, tokens: int, more: int) -> int:
 def _on_each_device(fit: Fit) -> int:
     layout, main, count = fit.layout, fit.estimate.main, len(fit.layout.devices)
     if fraction := layout.settings.memory_fraction:
-        beyond = layout.use.device_overhead * layout.use.counts_tokens
+        beyond = layout.use.device_overhead if layout.use.counts_tokens else 0
         return min(int(fraction * min(layout.memories)) + beyond, *layout.memories) // MIB * MIB
     if fit.estimate.spilled:
         return layout.available // MIB * MIB
@@ -397,7 +397,8 @@ def _sized(member: Member, capacity: Capacity, tokens: int, more: int = 0) -> Si
 
 
 def _demand(sized: Sized) -> Demand:
-    return Demand(size=sized.size, count=len(sized.fit.layout.devices) * bool(sized.cards), cards=sized.cards)
+    count = len(sized.fit.layout.devices) if sized.cards else 0
+    return Demand(size=sized.size, count=count, cards=sized.cards)
 
 
 def _bytes(demand: Demand) -> int:

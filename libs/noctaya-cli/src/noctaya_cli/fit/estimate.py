@@ -97,7 +97,9 @@ class Layout:
     @cached_property
     def memories(self) -> tuple[int, ...]:
         """Each device's whole memory; 0 if unknown."""
-        return tuple(each.memory or self.host_memory * each.shares_host_memory for each in self.devices)
+        return tuple(
+            each.memory or (self.host_memory if each.shares_host_memory else 0) for each in self.devices
+        )
 
     @cached_property
     def rooms(self) -> tuple[int, ...]:
@@ -133,7 +135,7 @@ class Layout:
     @property
     def spare_host_memory(self) -> int:
         """The host's memory beside that of the devices."""
-        return max(0, self.host_memory - sum(self.memories) * self.shares_host_memory)
+        return max(0, self.host_memory - (sum(self.memories) if self.shares_host_memory else 0))
 
     @property
     def weights(self) -> int:
@@ -148,7 +150,7 @@ class Layout:
             return self.weights
         kept = self.settings.host_weights(self.model, len(self.devices))
         has_own_input = self.use.uses_ggml and not self.model.ties_embeddings
-        return min(self.weights, max(kept, self.model.input_weights * has_own_input))
+        return min(self.weights, max(kept, self.model.input_weights if has_own_input else 0))
 
     @property
     def device_capacity(self) -> int:
@@ -202,7 +204,7 @@ class Layout:
     @property
     def token_scores(self) -> int:
         """The RAM that each token of an embedder's input takes while the engine reads it."""
-        return _FLOAT * (self.model.vocabulary + self.model.hidden_size) * self.use.scores_all_tokens
+        return _FLOAT * (self.model.vocabulary + self.model.hidden_size) if self.use.scores_all_tokens else 0
 
     def buffers(self, tokens: int) -> int:
         """The compute buffer of ggml on each device: for the largest step of a batch."""
@@ -265,20 +267,21 @@ class Layout:
         cache, batch = max(cache, self.stated_cache), min(self.use.batch or tokens, tokens)
         engine += self.token_scores * min(batch, self.usual_input or batch)
         if not self.devices:
-            engine += _IMAGE_BUFFER * bool(self.model.projector)
+            if self.model.projector:
+                engine += _IMAGE_BUFFER
             host = Need(weights=self.weights, cache=cache, buffers=self.buffers(tokens), engine=engine)
             return Estimate(devices=(), host=host)
         layers, on_devices = self.model.layer_count, self.settings.gpu_layers
         host_cache = cache * max(0, layers - on_devices) // layers if layers and on_devices is not None else 0
         host_cache = cache if self.settings.cache_on_host else host_cache
-        mask = _FLOAT * batch * tokens * self.use.uses_ggml
+        mask = _FLOAT * batch * tokens if self.use.uses_ggml else 0
         return Estimate(
             devices=self._spread(self.weights - self.host_weights, cache - host_cache, tokens),
             host=Need(weights=self.host_weights, cache=host_cache, buffers=mask, engine=engine),
         )
 
     def _spread(self, weights: int, cache: int, tokens: int) -> tuple[Need, ...]:
-        images = _IMAGE_BUFFER * bool(self.model.projector) // len(self.devices)
+        images = (_IMAGE_BUFFER if self.model.projector else 0) // len(self.devices)
         fixed = Need(buffers=self.buffers(tokens), engine=self.use.device_overhead + images)
         parts = [max(1, room - fixed.total) if self.splits_layers else 1 for room in self.rooms]
         whole = sum(parts)

@@ -9,10 +9,10 @@ from noctaya_cli.text.sizes import size_text
 
 def fit_rows(fit: Fit) -> dict[str, str]:
     """The memory and the context, each under its label."""
-    prompts = fit.choice.spare_host_memory * fit.choice.is_bounded
+    prompts = fit.choice.spare_host_memory if fit.choice.is_bounded else 0
     # A model in RAM is counted with its prompt cache, so its sum must have that too.
     is_in_ram = all(each.vendor is Vendor.CPU for each in fit.layout.devices)
-    rows = {"needs": _needs(fit, prompts * is_in_ram), "context": _context(fit)}
+    rows = {"needs": _needs(fit, prompts if is_in_ram else 0), "context": _context(fit)}
     if fit.choice.slots:
         rows["slots"] = f"{fit.choice.slots} requests at once, each with a whole context"
     if prompts and not is_in_ram:

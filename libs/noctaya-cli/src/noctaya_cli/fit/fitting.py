@@ -116,6 +116,7 @@ def fit(
 
     def layout_on(group: tuple[Device, ...]) -> Layout:
         first = group[0] if group else None
+        stated_context = constraints.context or settings.context
         return Layout(
             model=model,
             use=traits.memory_use(model, first, constraints.build, line),
@@ -127,8 +128,7 @@ def fit(
             stated_share=settings.memory_fraction or constraints.share,
             splits_layers=traits.splits_layers,
             # A longer input is rare, and only a Pod is killed for exceeding its size.
-            usual_input=USUAL_INPUT
-            * (constraints.is_installed and not (constraints.context or settings.context)),
+            usual_input=USUAL_INPUT if constraints.is_installed and not stated_context else 0,
         )
 
     layouts = [
@@ -296,7 +296,7 @@ def _spare(layout: Layout, estimate: Estimate, constraints: Constraints) -> int:
 
 def spare_ram(layout: Layout, estimate: Estimate) -> int:
     """Return half of the RAM that a lone model leaves."""
-    used = estimate.host.total + estimate.main.total * layout.shares_host_memory
+    used = estimate.host.total + (estimate.main.total if layout.shares_host_memory else 0)
     return max(0, int(layout.host_memory * HOST_SHARE) - used) // 2
 
 

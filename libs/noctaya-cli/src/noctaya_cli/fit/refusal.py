@@ -57,7 +57,7 @@ def uneven_heads(model: Model, parts: int) -> Refusal:
     return Refusal(
         cause=Cause.HEADS,
         reason=f"{parts} accelerators can't share its {model.heads} attention heads"
-        f"{f' and {kv_heads} KV heads' * bool(kv_heads)} equally",
+        f"{f' and {kv_heads} KV heads' if kv_heads else ''} equally",
         remedies=(f"one of these numbers of accelerators: {counts}",),
     )
 

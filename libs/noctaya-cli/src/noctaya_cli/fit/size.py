@@ -111,7 +111,8 @@ def _pack(demands: Sequence[Demand], capacity: Capacity, *, spread: bool) -> Pac
         chosen = sorted(roomy, key=lambda card: -spare[card] if spread else spare[card])[: demand.count]
         for card in chosen:
             spare[card] -= needs[card]
-            host -= min(needs[card], capacity.host.usable) * capacity.shares_host_memory
+            if capacity.shares_host_memory:
+                host -= min(needs[card], capacity.host.usable)
         host -= size.host if size else 0 if demand.count else capacity.host.usable
         if len(chosen) < demand.count or host < 0:
             return None

@@ -128,7 +128,8 @@ def plan_entry(file: ModelsFile, entry: Entry, environment: Mapping[str, str]) -
     ).planned(replace(file, aliases={}, remotes=()), written, wait=None, entries=[entry])
     reasons = list(lineup.plan.failures.values() or lineup.left_out.values())
     if not lineup.plan.models:
-        stay = ["the newest version can't be used, so the earlier weights stay"] * lineup.lookups.has_updates
+        kept_weights = "the newest version can't be used, so the earlier weights stay"
+        stay = [kept_weights] if lineup.lookups.has_updates else []
         raise OptionError("\n".join((*reasons, *stay)))
     *plans, last = plan_run(written, _on_machine(options, lineup), path=environment["PATH"])
     warnings = (warning("left-out", f"left out: {each}") for each in reasons)
@@ -236,7 +237,8 @@ def _look_up(
     for (name, model), result in zip(models.items(), results, strict=True):
         if isinstance(result, Contents):
             specs.append(replace(defaults, uri=model.label, name=name, contents=result))
-            optional.update([name] * model.is_one_of_many)
+            if model.is_one_of_many:
+                optional.add(name)
         elif result.reason in _OUT_OF_REACH or model.is_one_of_many:
             left_out[name] = f"{model.label}: {result.message}"
         else:

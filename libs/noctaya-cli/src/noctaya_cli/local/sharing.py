@@ -71,7 +71,7 @@ def _lines(demands: Mapping[str, Demand], capacity: Capacity) -> Iterator[str]:
         whole = sum(each.usable for each in capacity.devices) or capacity.host.usable
         spare = sum(packing.spare) if capacity.devices else packing.spare_host
         is_sized = all(each.size for each in demands.values())
-        memory = f", in about {size_text(whole - spare)} of {size_text(whole)}" * is_sized
+        memory = f", in about {size_text(whole - spare)} of {size_text(whole)}" if is_sized else ""
         yield f"{_listed(list(demands))} fit together{memory}"
         return
     groups = _groups(demands, capacity)
@@ -81,7 +81,7 @@ def _lines(demands: Mapping[str, Demand], capacity: Capacity) -> Iterator[str]:
     leaving = [name for name in demands if name not in staying]
     roomy = replace(capacity, host=replace(capacity.host, total=1 << 60))
     lacks_host = not capacity.devices or pack(list(demands.values()), roomy) is not None
-    reason = f" in {size_text(capacity.host.usable)} of host memory" * lacks_host
+    reason = f" in {size_text(capacity.host.usable)} of host memory" if lacks_host else ""
     largest = sorted((demands[name] for name in leaving), key=_weight)[-2:]
     if len(largest) == 2 and pack(largest, capacity):
         yield f"{_listed(list(demands))} don't all fit at once{reason}, so idle ones make room"
@@ -110,7 +110,8 @@ def _groups(demands: Mapping[str, Demand], capacity: Capacity) -> list[list[str]
             group = fill(first, by_size, fits)
             groups.append(sorted(group, key=position.__getitem__))
             grouped.update(group)
-            shared += len(group) > 1
+            if len(group) > 1:
+                shared += 1
     return groups
 
 

@@ -140,10 +140,12 @@ def describe_shortage(vendor: Vendor, devices: tuple[str, ...] | None, *, asked:
     """
     (label, tool), variable = _NAMES[vendor], VARIABLES[vendor]
     if devices is None:
+        if asked <= 1:
+            return ""
         return (
             f"--accelerators {asked} can't be checked, as {tool} is missing or finds nothing: engines get "
             f"the first {asked} devices in {variable}, whether they exist or not"
-        ) * (asked > 1)
+        )
     if not devices:
         return f"no {label} is visible, so engines get none; check {variable}"
     if asked <= len(devices):
@@ -206,4 +208,4 @@ def _apple_silicon(host: HostMemory) -> Device:
 
 
 def _counted(vendor: Vendor, count: int) -> str:
-    return f"{count} {_NAMES[vendor][0]}{'s' * (count > 1)}"
+    return f"{count} {_NAMES[vendor][0]}{'s' if count > 1 else ''}"

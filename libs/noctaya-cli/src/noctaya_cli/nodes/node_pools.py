@@ -118,7 +118,7 @@ def _named_types(
         listed = {each.labels.get(key) for each in known}
         named = {value: described_node({**shared, key: value}, resource) for value in choices[key]}
         if any(map(_card_memory, named.values())):
-            keys = [key] * (len({each.accelerators[resource].device() for each in named.values()}) > 1)
+            keys = [key] if len({each.accelerators[resource].device() for each in named.values()}) > 1 else []
             return [_selected_by(pool, *keys) for value, pool in named.items() if value not in listed]
     return []
 

@@ -200,7 +200,8 @@ def _refusal(
             labels = selector_text(unknown.pool.labels)
             cause = f"no node has the labels {labels} now, and they name no card"
         example = "`acceleratorMemory: 24G`" if spec.from_file else "--accelerator-memory 24G"
-        example += ", or use CPUs with --accelerators 0" * on_cpus
+        if on_cpus:
+            example += ", or use CPUs with --accelerators 0"
         return f"{cause}\ngive each accelerator's memory, as in {example}"
     if not candidates and spec.standby and spec.accelerators != 0:
         asked = max([spec.accelerators or 0, *_devices_in_arguments(spec, engines)])
@@ -223,8 +224,10 @@ def _refusal(
     if refusal.cause is Cause.TOO_LARGE:
         reason += f"\n  checked on {hardware_text(closest)}"
         remedies = (*_with_room(closest, models, engines, target), *remedies)
-        remedies += ("a larger `memory`, or none",) * bool(spec.memory and closest.count)
-    remedies += ("this model on CPUs, slowly: --accelerators 0",) * on_cpus
+        if spec.memory and closest.count:
+            remedies += ("a larger `memory`, or none",)
+    if on_cpus:
+        remedies += ("this model on CPUs, slowly: --accelerators 0",)
     return refusal_text(spec.uri, replace(refusal, reason=reason, remedies=remedies))
 
 
@@ -247,7 +250,7 @@ def _with_room(
                 MIN_CONTEXT
             ):
                 remedy = closest.line.how_to_add(f"{memory_flag(closest.family)} {share:g}")
-                yield f"room for only {others} other model{'s' * (others > 1)} on standby: {remedy}"
+                yield f"room for only {others} other model{'s' if others > 1 else ''} on standby: {remedy}"
                 break
     elif device and device.shares > 1 and roomy(replace(spec, accelerator_memory=device.memory)):
         whole = f"--accelerator-memory {device.memory >> 20}Mi"
@@ -299,7 +302,7 @@ def _nowhere(
         yield f"no runtime runs {names} on CPUs; give --runtime or --image, or take a GGUF model"
         return
     subject = f"the runtime {spec.runtime} selects and tolerates" if spec.runtime else f"{names} can use"
-    where = f" on nodes with {spec.node_selector}" * bool(spec.node_selector)
+    where = f" on nodes with {spec.node_selector}" if spec.node_selector else ""
     yield f"the cluster has no accelerator that {subject}{where}; nothing was downloaded or created"
     for what in (DRA_DEVICES, KARPENTER_POOLS):
         if reason := target.unreadable.get(what):

@@ -68,7 +68,8 @@ def describe_placement(
 def _capabilities(placement: Placement, launch: Launch) -> Iterator[str]:
     model, files = placement.model, placement.spec.files
     if model.task not in {Task.GENERATE, None}:
-        yield from ["embedding"] * (model.task is Task.EMBED)
+        if model.task is Task.EMBED:
+            yield "embedding"
         return
     yield "completion"
     if model.sees_images and model.format is not Format.GGUF:  # a checkpoint needs no projector
@@ -78,7 +79,8 @@ def _capabilities(placement: Placement, launch: Launch) -> Iterator[str]:
     if placement.family is Family.OLLAMA:
         template = " ".join((files.ollama_template, *placement.line.words))
         yield from (word for variable, word in _GO_VARIABLES.items() if variable in template)
-        yield from ["tools"] * bool(files.ollama_settings.get("config", {}).get("parser"))
+        if files.ollama_settings.get("config", {}).get("parser"):
+            yield "tools"
     elif model.format is Format.GGUF and not files.listing.gguf.keys().isdisjoint(_INSERT_TOKENS):
         yield "insert"
 

@@ -144,7 +144,7 @@ def named_engine(name: str, target: Target) -> Engine:
     require_runtimes(target)
     if (engine := target.engine(name)) is None:
         known = ", ".join(sorted(each.runtime.name for each in target.engines))
-        raise OptionError(f"there is no InferenceRuntime {name}" + f"; there is {known}" * bool(known))
+        raise OptionError(f"there is no InferenceRuntime {name}" + (f"; there is {known}" if known else ""))
     return engine
 
 
@@ -428,7 +428,8 @@ def tolerations(
     usual = [{"key": key, "operator": "Exists"} for key in sorted(keys)]
     own = dict.fromkeys(text for node in nodes if node.is_coming for text in reserving_taints(node))
     for each in (*map(parse_toleration, own), *_asked_tolerations(spec)):
-        usual += [each] * (each not in usual)
+        if each not in usual:
+            usual.append(each)
     return usual
 
 

@@ -37,7 +37,9 @@ def choose_families(spec: ModelSpec, target: Target) -> dict[Family, Model]:
     if spec.engine is not None:
         found = {spec.engine: _model_for(spec, spec.engine, models, list(found), target)}
     if not found:
-        remedy = f"; to try an engine anyway, name it with {spec.option('engine')}" * target.is_machine
+        remedy = (
+            f"; to try an engine anyway, name it with {spec.option('engine')}" if target.is_machine else ""
+        )
         raise OptionError(
             f"{spec.uri}: no engine serves {models[0].format} weights for the task {models[0].task}{remedy}"
         )

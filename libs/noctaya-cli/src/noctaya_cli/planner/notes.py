@@ -85,7 +85,7 @@ def cluster_notes(
     if engine.manifest and placement.spec.env:
         yield note("variable", "`env` is stored in the runtime, which users of other namespaces may read")
     if cache_strategy(service) != CacheStrategy.PER_REPLICA and (left := nodes_left(engine, former, target)):
-        where = f"node {left[0]}" + f" and {len(left) - 1} more" * (len(left) > 1)
+        where = f"node {left[0]}" + (f" and {len(left) - 1} more" if len(left) > 1 else "")
         remedy = "if its weights are on a disk there, it won't start until you remove it and deploy again"
         if target.can_replace_caches and engine.is_rented:
             remedy = "if its weights are on a node's own disk, it won't start until that node is deleted"
@@ -186,13 +186,15 @@ def _machine_text(placement: Placement, launch: Launch, target: Target) -> str:
     if not products:
         place = "the CPU"
     elif not all(products):
-        place = f"{len(products)} of " * bool(accelerator and accelerator.count > 1) + placement.pool.name
+        is_part = accelerator and accelerator.count > 1
+        place = f"{len(products)} of {placement.pool.name}" if is_part else placement.pool.name
     elif len(products) > 1 and len(set(products)) == 1:
         place = f"{len(products)} x {products[0]}"
     else:
         place = " and ".join(products)
     purposes = ", ".join(dict.fromkeys(filter(None, (_PURPOSES.get(placement.model.task), *launch.features))))
-    return f"runs with {target.name_of(placement.family)} on {place}" + f", for {purposes}" * bool(purposes)
+    runs = f"runs with {target.name_of(placement.family)} on {place}"
+    return f"{runs}, for {purposes}" if purposes else runs
 
 
 def _cluster_choices(placement: Placement, launch: Launch, fields: Object) -> dict[str, str]:
@@ -208,7 +210,7 @@ def _cluster_choices(placement: Placement, launch: Launch, fields: Object) -> di
     if launch.features:
         reason += f"; with {', '.join(launch.features)}"
     origin = "new" if engine.manifest else "already in the cluster"
-    files = f"{len(listing.files)} file{'s' * (len(listing.files) != 1)}"
+    files = f"{len(listing.files)} file{'s' if len(listing.files) != 1 else ''}"
     hardware = hardware_text(placement)
     if fit.layout.available:
         hardware = f"{size_text(fit.layout.available)} on {hardware}"
@@ -249,7 +251,7 @@ def _standby_text(placement: Placement) -> str:
     if placement.size or not placement.sleepers:
         return text
     whole = max(placement.device_memory, placement.accelerator.memory if placement.accelerator else 0)
-    others = f"{placement.sleepers} other model{'s' * (placement.sleepers > 1)}"
+    others = f"{placement.sleepers} other model{'s' if placement.sleepers > 1 else ''}"
     which = "each" if placement.count > 1 else "the"
     left = whole - placement.fit.layout.available // max(1, placement.count)
     return f"{text}; {size_text(left)} of {which} device are left for {others}"

@@ -280,7 +280,9 @@ def _for_each_count(spec: ModelSpec, model: Model, engine: Engine, target: Targe
         return max(accelerator.count, accelerator.sliced_cards) if asked else 1
 
     most = min(max(map(available, engine.pools)), _MOST_ACCELERATORS)
-    for count in [asked] * (asked <= most) if asked else device_counts(model, engine.traits, most):
+    if asked and asked > most:
+        return
+    for count in [asked] if asked else device_counts(model, engine.traits, most):
         # The scheduler passes over a node without the RAM, but not one with a smaller device.
         kinds: dict[tuple[Device, int, bool], list[Pool]] = {}
         for pool in sorted(engine.pools, key=lambda pool: (-pool.memory, pool.name)):

@@ -74,7 +74,8 @@ def machine_warnings(models: Sequence[tuple[ModelSpec, Placement]], target: Targ
         if spec.max_replicas > 1 and (room := _machine_room(placement, spec.max_replicas, target)):
             text = f"this machine has room for {room} of its {spec.max_replicas} replicas"
             if room < spec.max_replicas:
-                remedy = "; a smaller `memory` may let more fit" * (spec.from_file and bool(target.capacity))
+                can_shrink = spec.from_file and target.capacity
+                remedy = "; a smaller `memory` may let more fit" if can_shrink else ""
                 found[spec.name] = warning(NO_ROOM, text + remedy)
         if not spec.min_replicas:
             continue
@@ -83,7 +84,7 @@ def machine_warnings(models: Sequence[tuple[ModelSpec, Placement]], target: Targ
             kept = wanted
             keepers.append(spec.name)
         else:
-            beside = f" beside the minimum of {', '.join(keepers[:5])}" * bool(keepers)
+            beside = f" beside the minimum of {', '.join(keepers[:5])}" if keepers else ""
             text = f"{spec.option('minReplicas')} {spec.min_replicas} doesn't fit this machine{beside}"
             found[spec.name] = warning(NO_ROOM, f"{text}, so fewer will run; lower it")
     return found

@@ -188,16 +188,18 @@ class _Group:
                 fixed.append(demand_of(result[name], self.capacity))
             elif reason := _why_whole(each):
                 fixed.append(demand_of(each, self.capacity))
-                said = [note("alone", f"it runs alone, as {reason}")] * target.is_machine  # else in `lines`
+                # On a cluster, `lines` says so.
+                said = [note("alone", f"it runs alone, as {reason}")] if target.is_machine else []
                 result[name] = replace(each, notes=(*each.notes, *said))
             else:
                 fit = (each.unshared or each).fit
                 most = most_sleepers(target, each.accelerator, min(fit.layout.memories, default=0))
+                sleepers = min(most, residents - 1 if sleeps else residents)
                 members[name] = Member(
                     fit=fit,
                     cards=_suitable(each, self.capacity) if on_cards else (),
                     asleep=asleep,
-                    remains=target.defaults.sleeper_bytes * min(most, residents - sleeps) * on_cards,
+                    remains=target.defaults.sleeper_bytes * sleepers if on_cards else 0,
                     leaves_room=leaves_room,
                 )
         return result | self._divided(self._with_slack(members, fixed), fixed)

@@ -66,7 +66,7 @@ def state_text(standby: Mapping[str, Any]) -> str:
 def failures_text(standby: Mapping[str, Any]) -> str:
     """The failed wakes and sleeps, as in `2 failed wakes, 1 failed sleep`; empty without any."""
     counts = ((standby.get("failedWakes"), "wake"), (standby.get("failedSleeps"), "sleep"))
-    return ", ".join(f"{count} failed {what}{'s' * (count != 1)}" for count, what in counts if count)
+    return ", ".join(f"{count} failed {what}{'s' if count != 1 else ''}" for count, what in counts if count)
 
 
 def standby_text(standby: Mapping[str, Any]) -> str:

@@ -10,4 +10,4 @@ def listed(names: Sequence[str], *, most: int = 5) -> str:
 
 def counted(count: int, noun: str) -> str:
     """Write a number with its noun."""
-    return f"{count} {noun}{'s' * (count != 1)}"
+    return f"{count} {noun}{'s' if count != 1 else ''}"

@@ -94,7 +94,7 @@ def draw_explanation(found: Explanation, *, width: int) -> Iterator[str]:
     """Draw the page."""
     service, local = found.service, found.target.local
     replicas = f", {service.ready} of at most {service.maximum} replicas ready"
-    yield f"{found.target.label(*service.key)}: {service.state}{replicas * (service.maximum > 1)}"
+    yield f"{found.target.label(*service.key)}: {service.state}{replicas if service.maximum > 1 else ''}"
     for label, text in facts_of(found).items():
         yield from folded(text, width=width, first=f"  {label.lower():<9}", rest=" " * 11)
     if service.stale:

@@ -157,7 +157,7 @@ def _parts(device: DeviceMemory, *, most: int | None) -> list[_Part]:
             STANDBY_SIGN if each.on_standby else next(signs),
             each.size,
             each.service,
-            "on standby, " * each.on_standby + each.origin,
+            ("on standby, " if each.on_standby else "") + each.origin,
         )
         for each in holders[:shown]
     ]

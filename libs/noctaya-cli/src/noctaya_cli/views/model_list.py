@@ -92,7 +92,7 @@ def draw_loaded(rows: Sequence[ModelRow], *, now: datetime, width: int | None) -
         (
             row.name,
             view.state,
-            *[f"{view.ready}/{view.maximum}"] * has_replicas,
+            *([f"{view.ready}/{view.maximum}"] if has_replicas else []),
             _processor(view) or "-",
             amount_text([each for name, each in view.memory.items() if name != RAM and not each.is_unused]),
             amount_text([each for name, each in view.memory.items() if name == RAM]),
@@ -104,7 +104,7 @@ def draw_loaded(rows: Sequence[ModelRow], *, now: datetime, width: int | None) -
     header = (
         "NAME",
         "STATE",
-        *["REPLICAS"] * has_replicas,
+        *(["REPLICAS"] if has_replicas else []),
         "PROCESSOR",
         "GPU MEMORY",
         "RAM",

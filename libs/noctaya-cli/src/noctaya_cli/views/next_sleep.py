@@ -118,7 +118,10 @@ def sleep_sentence(sleep: NextSleep, now: datetime) -> str:
     if sleep.is_never:
         return "never, unless another model needs its memory" if sleep.kept_warm else "never"
     has_standby = sleep.on_standby or sleep.standby_at < math.inf
-    steps = ((f"{State.STANDBY} ", sleep.standby_at), (f"{State.ASLEEP} " * has_standby, sleep.zero_at))
+    steps = (
+        (f"{State.STANDBY} ", sleep.standby_at),
+        (f"{State.ASLEEP} " if has_standby else "", sleep.zero_at),
+    )
     times = (
         f"{step}{_from_now(at, now)}" + (f" ({_time(at)})" if at > now.timestamp() else "")
         for step, at in steps

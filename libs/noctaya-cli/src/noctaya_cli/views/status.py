@@ -99,7 +99,7 @@ def _draw_services(fleet: Fleet, *, now: datetime, everywhere: bool, width: int 
     cells: dict[str, Callable[[ServiceView], object]] = {
         "NAMESPACE": lambda each: each.namespace,
         "NAME": lambda each: each.name,
-        "STATE": lambda each: each.state + "*" * each.stale,
+        "STATE": lambda each: each.state + ("*" if each.stale else ""),
         "REPLICAS": lambda each: "-" if each.remote else f"{each.ready}/{each.maximum}",
         "DEMAND": lambda each: each.numbers.demand if each.numbers else "-",
         "REQUESTS": lambda each: each.numbers.running_cell if each.numbers else "-",

@@ -220,9 +220,10 @@ def _standby_remarks(record: ActivationRecord) -> Iterator[str]:
 def summary_parts(picture: Waterfall) -> list[str]:
     """Say in a few words how long a start took, and then each of its phases."""
     phases = [
-        f"{bar.label} {bar.seconds:.2f}{' …' * (bar.going_on and picture.going_on)}" for bar in picture.bars
+        f"{bar.label} {bar.seconds:.2f}{' …' if bar.going_on and picture.going_on else ''}"
+        for bar in picture.bars
     ]
-    return [picture.headline + ":" * bool(phases), *phases[:1], *(f"→ {phase}" for phase in phases[1:])]
+    return [picture.headline + (":" if phases else ""), *phases[:1], *(f"→ {phase}" for phase in phases[1:])]
 
 
 def draw_text(picture: Waterfall, *, width: int = 80, meanings: Mapping[str, str] = MEANING) -> Iterator[str]:

@@ -80,7 +80,8 @@ def with_stop(snapshot: FrontendSnapshot, stop: Stop, observed: Observed) -> tup
     if orders.draining is not None and orders.draining.stopped_at is not None:
         return replace(orders, stop=stop.status), RECHECK  # a handover keeps its pause
     timeout = observed.policy.scaling.yield_timeout
-    deadline = stop.since + (YIELD_TIMEOUT if timeout is None else timeout.seconds) * stop.request.drain
+    drain_seconds = YIELD_TIMEOUT if timeout is None else timeout.seconds
+    deadline = stop.since + (drain_seconds if stop.request.drain else 0)
     if stop.status.state is StopState.DRAINING:
         status = _after_draining(stop, observed, snapshot, deadline=deadline)
     else:

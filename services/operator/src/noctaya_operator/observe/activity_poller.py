@@ -130,7 +130,8 @@ class ActivityPoller(Poller[_Gateway]):
             if before != (gateway.services, gateway.silent):
                 self._changed(pod)
             with suppress(TimeoutError):
-                async with asyncio.timeout(max(gateway.interval, SILENT_AFTER * gateway.silent, pause)):
+                silence = SILENT_AFTER if gateway.silent else 0
+                async with asyncio.timeout(max(gateway.interval, silence, pause)):
                     await gateway.hurry.wait()
 
 

@@ -307,7 +307,10 @@ def _overlapping(record: ActivationRecord, gateways: Iterable[ListedActivation])
         for activation in gateways
         if (activation.ended is None or activation.ended >= begun)
         # The kubelet's time is cut to whole seconds. But a wake in that second is the next activation.
-        and (ready is None or activation.requested <= ready + timedelta(seconds=not activation.resident))
+        and (
+            ready is None
+            or activation.requested <= ready + timedelta(seconds=0 if activation.resident else 1)
+        )
     ]
 
 

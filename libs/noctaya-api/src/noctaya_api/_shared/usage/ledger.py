@@ -102,7 +102,7 @@ def totals(usage: UsageStatus, now: datetime) -> Totals:
         starts=usage.starts,
         wakes=usage.wakes,
         waits=usage.waits,
-        wait_seconds=round(usage.wait_seconds + elapsed * _waiting(usage.history), 3),
+        wait_seconds=round(usage.wait_seconds + (elapsed if _waiting(usage.history) else 0), 3),
     )
 
 
@@ -135,7 +135,7 @@ def record(
             "replicas": replicas,
             "starts": before.starts + starts,
             "wakes": before.wakes + wakes,
-            "waits": before.waits + (_waiting(history) and not _waiting(before.history)),
+            "waits": before.waits + (1 if _waiting(history) and not _waiting(before.history) else 0),
             "history": history,
         }
     )

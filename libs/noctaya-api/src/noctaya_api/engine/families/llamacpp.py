@@ -197,7 +197,7 @@ def _launch(model: Model, choice: Choice, line: CommandLine, path: FilePath) -> 
     notes = job.notes
     if model.sees_images and not sees and not line.has(_NO_PROJECTOR):
         notes += (f"it reads no images, since llama.cpp needs a projector file; pass --mmproj FILE {_WHERE}",)
-    features = job.features + ("images",) * sees
+    features = job.features + (("images",) if sees else ())
     return Launch(args=args, features=features, notes=notes, concurrency=1 if has_spare_slots else 0)
 
 

@@ -58,7 +58,7 @@ def add_store(path: Path, settings: Mapping[str, Any], *, say: Callable[[str], N
             continue
         if key not in present:
             new[distinct_label(model.name)] = model
-        say(f"{entry.name}: {model.uri}" + " (already in the file)" * (key in present))
+        say(f"{entry.name}: {model.uri}" + (" (already in the file)" if key in present else ""))
         for note in (each for each in plans[key].notes if each.level is not Level.CHOICE):
             say(f"  {note}")
         if (first := first_users.setdefault(model.files("model")[0], entry.name)) != entry.name:

@@ -137,14 +137,14 @@ async def _list_models(url: str, key: bytes | None) -> list[str]:
     except TimeoutError:
         raise OptionError(f"{url} did not answer within {TIMEOUT:g} s") from None
     except httpx.ConnectError as error:
-        advice = "; SSL_CERT_FILE names a private CA" * ("CERTIFICATE_VERIFY" in str(error))
+        advice = "; SSL_CERT_FILE names a private CA" if "CERTIFICATE_VERIFY" in str(error) else ""
         raise OptionError(f"{url} can't be reached: {error}{advice}") from None
     except (httpx.HTTPError, httpx.InvalidURL, ValueError, ImportError) as error:
         raise OptionError(f"{url} can't be reached ({type(error).__name__}); check any HTTPS_PROXY") from None
     if status in {HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN}:
         cause = "refuses the key" if key else "asks for a key; save the key in a file, and give --key-file"
         raise OptionError(
-            f"{url} {cause} (HTTP {status})" + f". {_BY_HAND}" * (status == HTTPStatus.FORBIDDEN)
+            f"{url} {cause} (HTTP {status})" + (f". {_BY_HAND}" if status == HTTPStatus.FORBIDDEN else "")
         )
     if httpx.codes.is_redirect(status):
         raise OptionError(f"{url} redirects, and no redirect is followed; give the API's final address")

@@ -115,7 +115,7 @@ def capacity_of(hardware: Hardware, host: HostMemory) -> Capacity:
     shared = all(card.shares_host_memory and card.memory <= host.total for card in hardware.cards)
     devices = []
     for card in hardware.cards:
-        total = card.memory or host.total * card.shares_host_memory
+        total = card.memory or (host.total if card.shares_host_memory else 0)
         free = min(card.free_memory or total, int(SHARED_SHARE * host.total) if shared else total)
         devices.append(Memory(total=total, foreign=total - free))
     return Capacity(
@@ -141,6 +141,7 @@ def _written_demands(written: Manifests, hardware: Hardware) -> Iterator[Demand]
             int(resources.fraction.memory.amount) if resources.fraction and resources.fraction.memory else 0
         )
         if Vendor.CPU in {vendors.get(service.spec.runtime.name or ""), hardware.vendor}:
-            yield from [Demand(size=Size(host=max(part, host)))] * bool(part)
+            if part:
+                yield Demand(size=Size(host=max(part, host)))
         elif resources.accelerators:
             yield Demand(size=Size(device=part, host=host) if part else None, count=resources.accelerators)

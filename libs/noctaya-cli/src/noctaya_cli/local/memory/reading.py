@@ -108,7 +108,7 @@ def _usage(pid: int, allocations: Collection[_Allocation]) -> Usage:
         return Usage()
     pids, cards = {process.pid for process in tree}, Counter[str]()
     for owner, card, size in allocations:
-        cards[card] += size * (owner in pids)
+        cards[card] += size if owner in pids else 0
     parts = [_host_bytes(process) for process in tree]
     private = [part for _, part in parts if part is not None]
     return Usage(

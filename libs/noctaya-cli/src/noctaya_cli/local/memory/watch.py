@@ -157,7 +157,7 @@ class MemoryWatch:
                 usage = reading.engines.get(engine.pid, Usage())
                 # What an integrated GPU takes from the host shows in no process.
                 hidden = capacity.shares_host_memory and bool(engine.devices)
-                counted = host.total if size is None else size.host + size.device * hidden
+                counted = host.total if size is None else size.host + (size.device if hidden else 0)
                 is_exact = usage.private is not None and rests and not hidden
                 private = usage.private or 0
                 bounds.append((private, private) if is_exact else (0, max(counted, usage.host)))

@@ -167,7 +167,7 @@ def _url(value: Any) -> str:
         raise ValueError("this is the place of a model's files; use source in place of url")
     if problem := url_problem(url):
         has_extras = url.startswith("http") and not {"@", "?"}.isdisjoint(url) and "api-version=" not in url
-        raise ValueError(problem + "; a key belongs in a file, which keyFile names" * has_extras)
+        raise ValueError(problem + ("; a key belongs in a file, which keyFile names" if has_extras else ""))
     if found := _REQUEST_PATH.search(url):
         raise ValueError(f"leave out {found[0]}; the URL is the base of the API, which often ends in /v1")
     return url

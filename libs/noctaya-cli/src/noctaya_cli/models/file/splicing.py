@@ -187,7 +187,8 @@ class _Editor:
     def _replace(self, key: _Span, old: _Span, value: Any, *, in_block: bool) -> str:
         colon, end = self._text.find(":", key.end) + 1, self._line_end(old.end)
         if not old.is_block and not (in_block and isinstance(value, dict)):
-            return self._splice((old.start, old.end, " " * (old.start == old.end) + self._flow(value)))
+            space = " " if old.start == old.end else ""
+            return self._splice((old.start, old.end, space + self._flow(value)))
         column = self._column(key) + self._indent
         if (first_end := self._line_end(colon)) == end:
             return self._splice((colon, old.end, ""), (end, end, self._block(value, column)))

@@ -25,7 +25,9 @@ class HubCache:
     @property
     def arguments(self) -> list[str]:
         """The same as arguments of the agent."""
-        switches = ["--offline"] * self.offline + ["--prefer-offline"] * self.prefer_offline
+        switches = ["--offline"] if self.offline else []
+        if self.prefer_offline:
+            switches.append("--prefer-offline")
         return [f"--hub-cache={self.directory}", *switches]
 
 
