@@ -10,7 +10,7 @@ from noctaya_apiserver import ControlPlane
 from noctaya_apiserver.noctaya import OPERATOR
 from noctaya_apiserver.world import World
 from noctaya_kit import Object, Refused, until
-from noctaya_operator.decide.room import Room, pod_of_template
+from noctaya_operator.decide.room import ClusterRoom, pod_of_template
 from noctaya_operator.decide.room_requests import accelerators_of
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.observe.caches import Caches
@@ -75,7 +75,7 @@ def test_the_operator_reads_the_room_for_a_pod_that_a_quota_refuses(
             lambda: pod_of_template(bench.await_object("apps/v1/deployments", "chat")), what="a refusal"
         )
 
-        async def read() -> Room:
+        async def read() -> ClusterRoom:
             client = await KubeClient.connect(workshop.kubeconfig(OPERATOR))
             try:
                 return await RoomReader(client, Caches(client, WATCHES)).read([waiting], [])

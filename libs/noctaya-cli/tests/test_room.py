@@ -10,7 +10,7 @@ from noctaya_api.turns._victims import smallest_cover
 from noctaya_cli.control.crowding import crowding
 from noctaya_cli.fit.size import Capacity, Memory, Size
 from noctaya_cli.local.replicas.child import Exit
-from noctaya_cli.local.scaling.room import Holding, Limits, Need, Room
+from noctaya_cli.local.scaling.room import Holding, Limits, MachineRoom, Need
 from noctaya_cli.views.memory import DeviceMemory, Holder
 from noctaya_kit.simulation.clock import now, virtual_time
 from noctaya_kit.simulation.run import Model, Simulation, simulation
@@ -112,8 +112,8 @@ def test_the_host_memory_of_a_model_without_a_size_counts(
         Limits(count=1, capacity=machine(*devices, host=8)),
         Holding(need=sized, devices=frozenset()),
     )
-    assert Room(limits, [sized, whole], [], wanting={"whole"}).free_node(whole) == "0"
-    assert Room(limits, [sized, whole], [holding], wanting={"whole"}).free_node(whole) is None
+    assert MachineRoom(limits, [sized, whole], [], wanting={"whole"}).free_node(whole) == "0"
+    assert MachineRoom(limits, [sized, whole], [holding], wanting={"whole"}).free_node(whole) is None
 
 
 @pytest.mark.slow

@@ -10,7 +10,7 @@ from fake_apiserver import FakeApiServer
 from noctaya_api import names
 from noctaya_api.turns import Place
 from noctaya_operator import kinds
-from noctaya_operator.decide.room import Room, pod_of_template
+from noctaya_operator.decide.room import ClusterRoom, pod_of_template
 from noctaya_operator.kube.objects import Key, Object, key_of
 from noctaya_operator.kube.pods import finished
 from noctaya_operator.kube.resources import PODS, Resource
@@ -154,16 +154,16 @@ class World:
         engines = (each for each in cached if "devices" in each["spec"] and not finished(each))
         return [each for each in engines if bool(each["spec"]["nodeName"]) == placed]
 
-    async def read(self) -> Room:
+    async def read(self) -> ClusterRoom:
         return await self.reader.read(
             [*self.engines(placed=False), *self.stand_ins], self.engines(placed=True)
         )
 
-    async def read_later(self) -> Room:
+    async def read_later(self) -> ClusterRoom:
         await asyncio.sleep(FRESH)
         return await self.read()
 
-    def fits(self, room: Room, waiting: Object, *stopped: Object) -> set[str]:
+    def fits(self, room: ClusterRoom, waiting: Object, *stopped: Object) -> set[str]:
         """The nodes that have room for a Pod once these replicas have stopped."""
         used: dict[Place, int] = {}
         for replica in self.engines(placed=True):

@@ -10,7 +10,7 @@ from cluster import Cluster, running, waiting
 from hypothesis import given
 from hypothesis import strategies as st
 from noctaya_operator.kube.resources import PODS
-from noctaya_operator.observe.activation_poller import WATCHFUL, activations_url
+from noctaya_operator.observe.activation_poller import FAILING_INTERVAL, activations_url
 from noctaya_operator.report.notices import failure_change
 
 FAILURE, OF = "serving.noctaya.io/activation-failure", "serving.noctaya.io/activation-failure-of"
@@ -91,7 +91,7 @@ async def test_g9_the_next_activation_is_told_what_stands_within_seconds_and_onc
         await cluster.settle(20)
         assert told(cluster) == (before, FIRST)
         says(cluster, ADDRESS, SECOND, FIRST)
-        await cluster.settle(WATCHFUL + 0.5)
+        await cluster.settle(FAILING_INTERVAL + 0.5)
         after, of = told(cluster)
         assert of == SECOND
         assert after != before
@@ -107,11 +107,11 @@ async def test_g9_each_gateway_is_told_for_its_own_activation() -> None:
         await failing(cluster, ADDRESS, OTHER)
         says(cluster, ADDRESS, SECOND, FIRST)
         before = told(cluster, OTHER)
-        await cluster.settle(WATCHFUL + 0.5)
+        await cluster.settle(FAILING_INTERVAL + 0.5)
         assert told(cluster)[1] == SECOND
         assert told(cluster, OTHER) == before
         says(cluster, OTHER, THIRD, FIRST)
-        await cluster.settle(WATCHFUL + 0.5)
+        await cluster.settle(FAILING_INTERVAL + 0.5)
         assert told(cluster, OTHER)[1] == THIRD
         assert told(cluster)[1] == SECOND
 
@@ -125,7 +125,7 @@ async def test_g9_another_operator_knows_what_was_told() -> None:
         await cluster.settle(60)
         assert cluster.writes() == []
         says(cluster, ADDRESS, SECOND, FIRST)
-        await cluster.settle(WATCHFUL + 0.5)
+        await cluster.settle(FAILING_INTERVAL + 0.5)
         assert told(cluster)[1] == SECOND
 
 

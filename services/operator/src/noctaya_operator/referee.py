@@ -29,7 +29,7 @@ from noctaya_operator.decide.contenders import (
     confirmed_warm_at,
     contender_of,
 )
-from noctaya_operator.decide.room import Room, why_unplaced
+from noctaya_operator.decide.room import ClusterRoom, why_unplaced
 from noctaya_operator.decide.room_claims import awaits_claim
 from noctaya_operator.decide.room_pods import MEMORY
 from noctaya_operator.decide.room_quotas import REFUSED_BY
@@ -263,7 +263,7 @@ class Referee:
         return busy + clock() - began
 
     def _orders_of(
-        self, decision: Decision, observed: Mapping[Key, Observed], room: Room, now: float
+        self, decision: Decision, observed: Mapping[Key, Observed], room: ClusterRoom, now: float
     ) -> dict[Key, TurnOrders]:
         blockers = {
             name for wait in decision.waits if wait.obstacle is Obstacle.PROTECTED for name in wait.blockers
@@ -287,7 +287,7 @@ class Referee:
             )
         return orders
 
-    def _cause(self, wait: Wait, pod: Object, room: Room) -> str:
+    def _cause(self, wait: Wait, pod: Object, room: ClusterRoom) -> str:
         if wait.obstacle is Obstacle.UNPLACED:
             return why_unplaced(pod)
         if wait.obstacle is Obstacle.TOO_FEW:

@@ -13,7 +13,7 @@ from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
 
 from noctaya_cli.check.report import Report, Verdict, failed, not_checked, passed
-from noctaya_cli.check.site import Engine, wait_until
+from noctaya_cli.check.site import RunningEngine, wait_until
 from noctaya_cli.check.standby.sizes import LARGE_BYTES, Comparison, Part, advice
 from noctaya_cli.control.local import LocalControl
 from noctaya_cli.errors import ClusterError
@@ -49,8 +49,8 @@ class Machine:
         report.facts["machine"] = f"{platform.system()} {platform.machine()} with {ram} of RAM"
         report.facts["cards"] = "; ".join(cards) or "none"
 
-    def rent(self) -> str:
-        """Rent nothing."""
+    def rent_warning(self) -> str:
+        """Return no warning, since a run rents nothing."""
         return ""
 
     def before_start(self) -> None:
@@ -58,7 +58,7 @@ class Machine:
         self._free_before = dict(self._read([]).free)
         self._others_before = self._other_replicas()
 
-    def engine(self) -> Engine:
+    def engine(self) -> RunningEngine:
         """Read the engine's processes."""
         service, command = self._service(), list[str]()
         with suppress(psutil.Error, IndexError):
@@ -70,7 +70,7 @@ class Machine:
         with suppress(ValueError):  # a runtime of the user's has no version
             version = installed_build(Family(service.family), os.environ, self._hardware.cards).version
         self._report.facts["engine"] = f"{service.family or service.view.runtime} {_dotted(version)}".strip()
-        return Engine(
+        return RunningEngine(
             command=command,
             has_accelerator=service.vendor not in {"", Vendor.CPU},
             concurrency=service.concurrency,

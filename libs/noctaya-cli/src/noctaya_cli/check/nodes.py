@@ -11,7 +11,7 @@ from noctaya_api import names
 from noctaya_api.duration import format_duration
 
 from noctaya_cli.check.report import Report, Verdict, failed, not_checked, passed
-from noctaya_cli.check.site import Engine, wait_until
+from noctaya_cli.check.site import RunningEngine, wait_until
 from noctaya_cli.cluster.access import core_path, service_path
 from noctaya_cli.cluster.autoscalers import read_autoscalers
 from noctaya_cli.cluster.explain import should_use_accelerators
@@ -56,7 +56,7 @@ class Nodes:
         with suppress(ClusterError):
             report.facts["Kubernetes"] = str(self._cluster.get("/version").get("gitVersion"))
 
-    def rent(self) -> str:
+    def rent_warning(self) -> str:
         """Look for an autoscaler. Where nodes can't be listed, there may be one."""
         with suppress(ClusterError):
             nodes, autoscalers = self._nodes(), read_autoscalers(self._cluster)
@@ -77,7 +77,7 @@ class Nodes:
             self._pods()
             self._nodes()
 
-    def engine(self) -> Engine:
+    def engine(self) -> RunningEngine:
         """Read the engine's Pod and its node."""
         self._pod = next(filter(takes_requests, self._pods()), {})
         containers = field(self._pod, "spec").get("containers") or ()
@@ -99,7 +99,7 @@ class Nodes:
         command = [*(container.get("command") or ()), *(container.get("args") or ())]
         scaling = field(self._cluster.get(service_path(self._namespace, self._name)), "spec", "scaling")
         concurrency = integer_of(scaling.get("concurrency"))
-        return Engine(
+        return RunningEngine(
             command=command, has_accelerator=has_accelerator, concurrency=concurrency, pod=name_of(self._pod)
         )
 

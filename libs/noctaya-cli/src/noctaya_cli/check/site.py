@@ -13,7 +13,7 @@ INTERVAL: Final = 0.25
 
 
 @dataclass(frozen=True, kw_only=True)
-class Engine:
+class RunningEngine:
     """A running engine."""
 
     command: Sequence[str] = ()
@@ -30,13 +30,13 @@ class Engine:
 class Site(Protocol):
     """The hardware of one model. Methods raise ClusterError for what they may not read."""
 
-    def rent(self) -> str:
+    def rent_warning(self) -> str:
         """Say what a start may rent; empty if nothing."""
 
     def before_start(self) -> None:
         """Note how things are while the model sleeps."""
 
-    def engine(self) -> Engine:
+    def engine(self) -> RunningEngine:
         """Look at the running engine, and add its versions and cards to the report."""
 
     def memory(self) -> Verdict:

@@ -34,7 +34,7 @@ from noctaya_cli.check.keeping import (
 from noctaya_cli.check.machine import Machine
 from noctaya_cli.check.nodes import Nodes
 from noctaya_cli.check.report import Report, Result, Step, Verdict, failed, not_checked, passed
-from noctaya_cli.check.site import Engine, Site, wait_until
+from noctaya_cli.check.site import RunningEngine, Site, wait_until
 from noctaya_cli.check.standby import report as swap_reports
 from noctaya_cli.check.standby import swaps
 from noctaya_cli.control.cluster import ClusterControl
@@ -78,7 +78,7 @@ class Check:
         self._name = models[0]
         self._options = options
         self._progress = progress
-        self._engine = Engine()
+        self._engine = RunningEngine()
         self._log = ""
         self._found = [_checkable(control, name) for name in models]
         self.report = _new_report(self._found[0], options.api_key)
@@ -100,7 +100,7 @@ class Check:
                 said.append(f"{view.name} is kept {kept}. That is lifted until the check ends.")
         if rivals := self._rivals():
             said.append(f"{listed(rivals)} may be stopped to make room.")
-        return [*said, *filter(None, [self._site.rent()])]
+        return [*said, *filter(None, [self._site.rent_warning()])]
 
     def run(self) -> None:
         """Fill the report. Raises ClusterError if the check can't begin."""

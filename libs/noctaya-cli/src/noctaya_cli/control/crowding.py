@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from noctaya_cli.local.runs import Needs
-from noctaya_cli.local.scaling.room import Holding, Limits, Need, Room, devices_of
+from noctaya_cli.local.scaling.room import Holding, Limits, MachineRoom, Need, devices_of
 
 
 class _Crowding(NamedTuple):
@@ -49,8 +49,8 @@ def _by_memory(name: str, own: Needs, others: Mapping[str, Needs]) -> _Crowding:
     }
     placed: list[Holding] = []
 
-    def room_for(service: str) -> Room:
-        return Room(limits, needs.values(), placed, wanting={service})
+    def room_for(service: str) -> MachineRoom:
+        return MachineRoom(limits, needs.values(), placed, wanting={service})
 
     for service, each in services.items():
         for _ in range(each.kept_replicas):

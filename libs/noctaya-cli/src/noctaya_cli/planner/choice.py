@@ -150,7 +150,7 @@ def _best(candidates: Iterable[Placement], families: Sequence[Family], former: s
     Nodes that are paid for anyway come before rented ones, and of those the cheapest come first.
     """
 
-    def rent(each: Placement) -> tuple[object, ...]:
+    def rent_order(each: Placement) -> tuple[object, ...]:
         if not (each.count and each.pool.scales and (rules := each.pool.autoscaling)):
             return ()
         is_reserved = bool(reserving_taints(each.pool)) and not each.spec.toleration
@@ -165,7 +165,7 @@ def _best(candidates: Iterable[Placement], families: Sequence[Family], former: s
             not each.is_roomy,
             0 < stated < each.device_memory,  # --accelerator-memory overrules a label only if it must
             not each.engine.shares_memory,
-            rent(each),
+            rent_order(each),
             each.engine.manifest is not None,
             families.index(each.family) if each.family in families else 0,
             shortcomings(each.fit),

@@ -82,7 +82,7 @@ class Executor:
             decision.status.last_activation,
             notices.gateways,
             shared=document.addresses if document is not None else (),
-            watchful=notices.failure is not None,
+            is_failing=notices.failure is not None,
             resident=notices.resident,
         )
         if document is not None:

@@ -21,7 +21,7 @@ from noctaya_api.v1alpha1.llmservice_scaling import Scaling
 from noctaya_api.v1alpha1.llmservice_status import ActivationRecord, LLMServiceStatus
 from pydantic import ValidationError
 
-from noctaya_operator.decide.room import Room
+from noctaya_operator.decide.room import ClusterRoom
 from noctaya_operator.decide.room_requests import main_resource
 from noctaya_operator.kube.objects import (
     Object,
@@ -176,7 +176,12 @@ def confirmed_warm_at(observed: Observed, now: float) -> float:
 
 
 def contender_of(
-    observed: Observed, room: Room, *, waiting_since: float | None, now: float, takes_warm: bool = False
+    observed: Observed,
+    room: ClusterRoom,
+    *,
+    waiting_since: float | None,
+    now: float,
+    takes_warm: bool = False,
 ) -> Contender:
     """The input of the rules for one service. `takes_warm` offers its unplaced Pod the room of warm ones."""
     scaling, live, unplaced, turn = observed.policy.scaling, observed.live, observed.unplaced, observed.turn
@@ -229,7 +234,7 @@ def _expected_gone(pod: Object) -> float | None:
     return None if latest is None else latest - max(0.0, grace - YIELD_TIMEOUT)
 
 
-def _replicas(observed: Observed, room: Room) -> list[Replica]:
+def _replicas(observed: Observed, room: ClusterRoom) -> list[Replica]:
     replicas = [
         Replica(
             name=key_of(pod).name,

@@ -41,7 +41,7 @@ MAX_MESSAGE: Final = 300
 _EXCEEDED: Final = re.compile(r"exceeded quota: (?P<quota>[^\s,]+), requested: (?P<requested>\S+), used: ")
 
 
-class Room:
+class ClusterRoom:
     """The pools of nodes, shared GPUs and quotas, and what each Pod uses or needs of them.
 
     Args:
@@ -180,7 +180,9 @@ class WarmRoom:
     It spares the gateways' polls and a decision about all services for Pods that no turn would help.
     """
 
-    def __init__(self, room: Room, placed: Mapping[Key, Sequence[Object]], warm: Collection[Key]) -> None:
+    def __init__(
+        self, room: ClusterRoom, placed: Mapping[Key, Sequence[Object]], warm: Collection[Key]
+    ) -> None:
         self._free, self._freeable = Counter(room.capacity), Counter[Place]()
         self._holders = defaultdict[Place, set[Key]](set)
         for service, pods in placed.items():

@@ -28,11 +28,11 @@ from noctaya_operator.report.outage import health_of
 log = logging.getLogger(__name__)
 
 SHORTEST: Final = 1.0
-"""Seconds between questions after something new was heard."""
+"""Seconds between polls after a change."""
 LONGEST: Final = 15.0
-"""The same after a while of silence."""
-WATCHFUL: Final = 2.0
-"""The same while activations are known to fail: who begins one is to be told before long."""
+"""Seconds between polls after a while without a change."""
+FAILING_INTERVAL: Final = 2.0
+"""Poll this often while activations fail, so that a new request learns the cause soon."""
 SLOWER: Final = 1.5
 """How much longer each wait is than the one before."""
 AFTER_READY: Final = 120.0
@@ -100,11 +100,11 @@ class ActivationPoller(Poller[_Target]):
         addresses: Sequence[tuple[str, int]],
         *,
         shared: Sequence[tuple[str, int]] = (),
-        watchful: bool = False,
+        is_failing: bool = False,
         resident: bool = False,
     ) -> None:
         """Ask the gateways at `addresses`, and at `shared` those of many services, as long as there is
-        something to hear of an activation; often all the time if `watchful`, and without end if `resident`.
+        something to hear of an activation; often all the time if `is_failing`, and without end if `resident`.
         """
         if not resident and (record is None or not (addresses or shared) or not self._wanted(record)):
             self.forget(service)
@@ -115,7 +115,7 @@ class ActivationPoller(Poller[_Target]):
         target = self._targets.get(service)
         # A replica may answer and yield before the kubelet's next probe. Then only gateways see it ready.
         loading = in_progress and not resident and record is not None and record.started is not None
-        longest = SHORTEST if loading else WATCHFUL if watchful else LONGEST
+        longest = SHORTEST if loading else FAILING_INTERVAL if is_failing else LONGEST
         asked = (urls, in_progress, resident, loading)
         if target is not None and (target.urls, target.in_progress, target.resident, target.loading) == asked:
             target.longest = longest
@@ -140,7 +140,7 @@ class ActivationPoller(Poller[_Target]):
         wait = SHORTEST
         elapsed = 0.0
         while target.in_progress or elapsed < AFTER_READY:
-            answers = await asyncio.gather(*(self._one(url, target) for url in target.urls))
+            answers = await asyncio.gather(*(self._read_activations(url, target) for url in target.urls))
             answered = {
                 url: answer for url, answer in zip(target.urls, answers, strict=True) if answer is not None
             }
@@ -180,17 +180,17 @@ class ActivationPoller(Poller[_Target]):
         """The service's entry at the gateway of `url`. If it has news, the activations are read too."""
         try:
             body = await self._get(url.replace(names.PATH_ACTIVATIONS, names.PATH_SERVICES))
-            entry = next(map(_lasting, parse_service_list(body).services), None)
+            entry = next(map(_stable_fields, parse_service_list(body).services), None)
         except (Unanswered, NotAServiceList) as error:
             log.debug("%s does not list its service: %s", url, error)
             return None
         if entry is not None and entry != former:
-            if (activations := await self._one(url, target)) is None:
+            if (activations := await self._read_activations(url, target)) is None:
                 return None
             target.listed[url] = activations
         return entry
 
-    async def _one(self, url: str, target: _Target) -> tuple[ListedActivation, ...] | None:
+    async def _read_activations(self, url: str, target: _Target) -> tuple[ListedActivation, ...] | None:
         try:
             answer = parse_activation_list(await self._get(url))
             behind = self._now() - answer.now
@@ -205,8 +205,8 @@ class ActivationPoller(Poller[_Target]):
             return None
 
 
-def _lasting(entry: ListedService) -> ListedService:
-    """The entry without what changes with each request, and is no reason for a pass."""
+def _stable_fields(entry: ListedService) -> ListedService:
+    """Drop the fields that change with each request, since they are no reason for a pass."""
     standby = entry.standby and entry.standby.model_copy(update={"memory_bytes": None})
     update = {"activating": entry.activating, "moments": entry.moments, "standby": standby}
     return health_of(entry).model_copy(update=update)

@@ -15,7 +15,7 @@ from contextlib import aclosing
 from functools import partial
 from typing import Any, Final
 
-from noctaya_operator.decide.room import Room
+from noctaya_operator.decide.room import ClusterRoom
 from noctaya_operator.decide.room_claims import Wanted, device_class_of
 from noctaya_operator.decide.room_nodes import Candidates, Load, NodePools, load_of
 from noctaya_operator.decide.room_pods import FOREIGN, MEMORY, is_replica
@@ -53,14 +53,14 @@ _Keep = Callable[[Object], Object | None]
 
 
 class RoomReader:
-    """Builds the `Room` for the Pods that wait. Call `read` from one task at a time."""
+    """Builds the `ClusterRoom` for the Pods that wait. Call `read` from one task at a time."""
 
     def __init__(self, client: KubeClient, caches: Caches) -> None:
         self._client = client
         self._caches = caches
         self._reads = ReadCache()
         self._devices = DeviceReader(client, caches, self._reads)
-        self._room = Room()
+        self._room = ClusterRoom()
         self._hosts: set[str] = set()
         """Nodes that have had replicas. A foreign Pod that leaves an emptied one unused gets no other."""
         self._changed_at = -math.inf
@@ -75,7 +75,7 @@ class RoomReader:
         self.hidden = False
         """Whether the operator may not read nodes."""
 
-    async def read(self, waiting: Sequence[Object], replicas: Sequence[Object]) -> Room:
+    async def read(self, waiting: Sequence[Object], replicas: Sequence[Object]) -> ClusterRoom:
         """The room for Pods without a node, or their stand-ins, beside the replicas that have a node."""
         now = asyncio.get_running_loop().time()
         waiting, replicas = list(waiting), list(replicas)
@@ -122,7 +122,7 @@ class RoomReader:
             pools = NodePools(candidates, loads, unread, accounts.pools)
         room = self._room
         if (pools, quotas, requests, accounts) != (room.nodes, room.quotas, room.requests, room.accounts):
-            self._room = Room(pools, quotas, requests, accounts)
+            self._room = ClusterRoom(pools, quotas, requests, accounts)
         self.again_in = min(FRESH, self._reads.min_age) if self._reads.predates(self._changed_at) else FRESH
         self._reads.forget_unwanted()
         self._waiting, self._replicas, self._read_at = waiting, replicas, now

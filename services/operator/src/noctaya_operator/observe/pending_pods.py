@@ -22,7 +22,7 @@ from noctaya_api._shared.turns.messages import OTHER_WORKLOAD
 from noctaya_api.process.supervisor import Supervisor
 from noctaya_api.turns import Contender
 
-from noctaya_operator.decide.room import Room, WarmRoom, lacks_room
+from noctaya_operator.decide.room import ClusterRoom, WarmRoom, lacks_room
 from noctaya_operator.decide.room_pods import is_replica
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.errors import ApiError, Forbidden
@@ -250,7 +250,7 @@ class KeepWarm:
                 self._batch.append(group)
         return [group.pod for group in self._batch]
 
-    def examine(self, room: Room, unplaced: Mapping[Key, Object], now: float) -> list[Contender]:
+    def examine(self, room: ClusterRoom, unplaced: Mapping[Key, Object], now: float) -> list[Contender]:
         """The selected Pods that a turn may help, or is going on for."""
         self.in_the_way, hopeful = set(), dict[Group, list[Contender]]()
         if self._batch or (unplaced and self._warm):

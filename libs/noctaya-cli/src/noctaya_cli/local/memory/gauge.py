@@ -30,7 +30,7 @@ _AT_REST: Final = frozenset({SupervisorState.AWAKE, SupervisorState.STANDBY})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Engine:
+class EngineProcess:
     """A process of a replica at one moment."""
 
     pid: int
@@ -85,12 +85,12 @@ class Gauge:
         return size if known.device or known.host else None
 
     @property
-    def engines(self) -> list[Engine]:
+    def engines(self) -> list[EngineProcess]:
         """Its processes now."""
         standby, devices = self._standby, self.claim.replicas.devices
         state = SupervisorState.AWAKE if standby is None else standby.state
         return [
-            Engine(
+            EngineProcess(
                 pid=replica.pid,
                 devices=devices[replica.name],
                 state=state if _is_typical(replica) and state in _AT_REST else "",
@@ -99,7 +99,7 @@ class Gauge:
             if replica.pid is not None
         ]
 
-    def size_of(self, engine: Engine) -> Size | None:
+    def size_of(self, engine: EngineProcess) -> Size | None:
         """Return what a process is counted with. An outdated replica keeps its size."""
         claim = self.claim
         needs = (claim.holdings[each.name].need for each in claim.replicas.replicas if each.pid == engine.pid)
@@ -180,7 +180,7 @@ class Gauge:
         """Whether the memory that was free at a failure is still to be read."""
         return self._failure is not None
 
-    def take(self, reading: Reading, engines: Collection[Engine], *, after_failure: bool) -> None:
+    def take(self, reading: Reading, engines: Collection[EngineProcess], *, after_failure: bool) -> None:
         """Learn from a reading, during which these engines stayed as they were."""
         if after_failure and self._failure is not None:
             self._judge_failure(reading, *self._failure)

@@ -17,7 +17,7 @@ from noctaya_cli.devices.host import HOST_MEMORY_VARIABLE
 from noctaya_cli.fit.size import Capacity, Memory, Size
 from noctaya_cli.local.events import EventLog
 from noctaya_cli.local.memory.experience import Store, foreign_use
-from noctaya_cli.local.memory.gauge import Engine, Gauge, RunParts
+from noctaya_cli.local.memory.gauge import EngineProcess, Gauge, RunParts
 from noctaya_cli.local.memory.reading import Reader, Reading, Usage
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.service_plan import ServicePlan
@@ -137,7 +137,9 @@ class MemoryWatch:
         is_crowded = not claim.amount or any(each.foreign > DRIVER_USE for each in capacity.devices)
         return is_crowded or self._rotation.free_node(claim) is not None
 
-    def _capacity(self, reading: Reading, uses: Collection[tuple[Engine, Size | None, bool]]) -> Capacity:
+    def _capacity(
+        self, reading: Reading, uses: Collection[tuple[EngineProcess, Size | None, bool]]
+    ) -> Capacity:
         """`uses` has each engine with its size, and whether its memory was at rest during the reading."""
         capacity = self._rotation.limits.capacity
         devices = list(capacity.devices)

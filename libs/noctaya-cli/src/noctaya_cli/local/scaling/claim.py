@@ -29,7 +29,7 @@ from noctaya_cli.local.plan.service_plan import TurnPolicy
 from noctaya_cli.local.replicas.accelerators import Accelerators
 from noctaya_cli.local.replicas.replica import ReplicaPhase
 from noctaya_cli.local.replicas.replica_set import ReplicaSet
-from noctaya_cli.local.scaling.room import HERE, RESOURCE, Holding, Need, Portion, Room, devices_of
+from noctaya_cli.local.scaling.room import HERE, RESOURCE, Holding, MachineRoom, Need, Portion, devices_of
 from noctaya_cli.text.status_text import turn_text
 
 NO_TURNS: Final = "waits for a free accelerator, and takes no turns (scaling.turns: false)"
@@ -297,7 +297,7 @@ class Claim:
         """Whether it is idle, and runs only because it is kept warm."""
         return self._scaling.warm and self._idle is not None
 
-    def contender(self, now: float, room: Room, *, any_warm: bool) -> Contender:
+    def contender(self, now: float, room: MachineRoom, *, any_warm: bool) -> Contender:
         """The facts for the rules, after `observe`. `any_warm` says whether some service is `warm`."""
         policy, turn, holdings = self._policy, self.turn, self.holdings
         self._wake = next((room.wake_option(holdings[each.name]) for each in self.replicas.live), None)
@@ -350,7 +350,7 @@ class Claim:
             start_limit=policy.start_limit + self._start_waits.seconds,
         )
 
-    def shortage(self, room: Room, node: str = "") -> str:
+    def shortage(self, room: MachineRoom, node: str = "") -> str:
         """The memory that its next replica lacks, in words; empty for whole accelerators."""
         return "" if self._size is None else room.shortage(self._options, node)
 

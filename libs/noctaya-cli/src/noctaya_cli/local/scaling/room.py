@@ -109,7 +109,7 @@ class Portion:
     kept: bool = False
 
 
-class Room:
+class MachineRoom:
     """The pools at one moment. `needs` are of all services, `wanting` names those that ask for a replica."""
 
     def __init__(

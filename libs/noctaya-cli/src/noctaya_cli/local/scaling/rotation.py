@@ -26,7 +26,7 @@ from noctaya_cli.local.replicas.accelerators import Accelerators, Share
 from noctaya_cli.local.replicas.replica import Replica
 from noctaya_cli.local.runs import Needs
 from noctaya_cli.local.scaling.claim import Cause, Claim
-from noctaya_cli.local.scaling.room import Limits, Room, device_name
+from noctaya_cli.local.scaling.room import Limits, MachineRoom, device_name
 from noctaya_cli.views.memory import RAM, DeviceMemory, Holder
 
 ReadActivity = Callable[[], Awaitable[Mapping[str, Activity] | None]]
@@ -57,7 +57,7 @@ class Starts:
         self._since: dict[Replica, float] = {}
         """When each replica was queued, and then when it was admitted."""
 
-    def admit(self, claims: Collection[Claim], room: Room, now: float) -> dict[str, tuple[Wait, str]]:
+    def admit(self, claims: Collection[Claim], room: MachineRoom, now: float) -> dict[str, tuple[Wait, str]]:
         """Admit what may start, and return the waits of the others by service, each with its reason.
 
         A replica that no longer fits beside the others is stopped, and so asks for room anew.
@@ -289,9 +289,9 @@ class Rotation:
             self._fill_spare_room(decision)
         return decision
 
-    def _room(self, *, wanting: str = "") -> Room:
+    def _room(self, *, wanting: str = "") -> MachineRoom:
         claims = self._claims.values()
-        return Room(
+        return MachineRoom(
             self.limits,
             (claim.need for claim in claims),
             (each for claim in claims if claim.takes_part for each in claim.holdings.values()),
@@ -355,7 +355,7 @@ class Rotation:
         self._events.emit(EventKind.AWAITS_ACCELERATORS, details, service=claim.name)
 
 
-def _holder(claim: Claim, room: Room, device: int | None) -> Holder:
+def _holder(claim: Claim, room: MachineRoom, device: int | None) -> Holder:
     """A service's part of an accelerator, or with None of the host's memory."""
     size, sleeps = claim.need.size or Size(), claim.on_standby
     live = claim.replicas.live
