@@ -137,7 +137,8 @@ class ReportHandler:
         self._note_activations(request, report)  # before KEDA can be told of them
         recorded = self._aggregate.record(report)
         self._metrics.reports[recorded.outcome] += 1
-        self._metrics.clamped += recorded.clamped
+        if recorded.clamped:
+            self._metrics.clamped += 1
         if recorded.outcome is Outcome.CAPACITY:
             raise Refusal(429, "capacity", "too many gateway members are known")
         return _ACCEPTED

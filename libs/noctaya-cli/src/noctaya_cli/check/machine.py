@@ -20,7 +20,7 @@ from noctaya_cli.errors import ClusterError
 from noctaya_cli.fit.size import Size
 from noctaya_cli.local.memory.reading import Reader, Reading, Usage
 from noctaya_cli.local.runs import RunningService
-from noctaya_cli.machine.builds import installed_build
+from noctaya_cli.machine.builds import installed_build, version_text
 from noctaya_cli.machine.hardware import detect_hardware
 from noctaya_cli.models.engines import GGUF_FAMILIES
 from noctaya_cli.text.sizes import size_text
@@ -42,7 +42,7 @@ class Machine:
         self._others_before: set[str] = set()
         cards = [
             f"{card.product or card.vendor} with {size_text(card.memory)}"
-            + (f", driver {_dotted(card.driver)}" if card.driver else "")
+            + (f", driver {version_text(card.driver)}" if card.driver else "")
             for card in self._hardware.cards
         ]
         ram = size_text(self._hardware.host_memory)
@@ -69,7 +69,9 @@ class Machine:
         version: tuple[int, ...] = ()
         with suppress(ValueError):  # a runtime of the user's has no version
             version = installed_build(Family(service.family), os.environ, self._hardware.cards).version
-        self._report.facts["engine"] = f"{service.family or service.view.runtime} {_dotted(version)}".strip()
+        self._report.facts["engine"] = (
+            f"{service.family or service.view.runtime} {version_text(version)}".strip()
+        )
         return RunningEngine(
             command=command,
             has_accelerator=service.vendor not in {"", Vendor.CPU},
@@ -164,7 +166,3 @@ def _estimate(service: RunningService) -> Size:
     """Read the estimate of a model that runs alone, and so was given no size."""
     described = ModelDescription.model_validate_json(service.description or "{}")
     return Size(device=described.device_memory, host=described.memory - described.device_memory)
-
-
-def _dotted(version: tuple[int, ...]) -> str:
-    return ".".join(map(str, version))

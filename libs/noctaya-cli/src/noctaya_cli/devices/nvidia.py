@@ -123,13 +123,14 @@ def _card(row: _Row, host: HostMemory) -> Device:
     unreported = row.get("memory.total") in {"[N/A]", "[Not Supported]"} and name and not product.pattern
     shared = product.shares_host_memory or bool(unreported and row.get("mig.mode.current") != "Enabled")
     free = row.get("memory.free", "")
+    # At least one byte, since zero stands for unknown.
+    free_on_card = max(1, min(memory, number(free) << 20)) if free.isdecimal() else 0
     return Device(
         vendor=Vendor.NVIDIA,
         id=row["index"],
         product=name,
         memory=host.total if shared else memory or memory_by_name(name),
-        # Zero would stand for unknown.
-        free_memory=host.free if shared else max(1, min(memory, number(free) << 20)) * free.isdecimal(),
+        free_memory=host.free if shared else free_on_card,
         shares_host_memory=shared,
         capability=parse_version(row.get("compute_cap", "")) or product.capability,
         driver=parse_version(row.get("driver_version", "")),
