@@ -20,7 +20,7 @@ from noctaya_cli.local.plan.scaling_policy import Scaling, ScalingPolicy
 from noctaya_cli.planner.manifests import idle_times, replica_fields
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Target
-from noctaya_gateway.services.load import LoadMeter, Requests
+from noctaya_gateway.demand.load import LoadMeter, Requests
 from noctaya_operator.plan.autoscaling import MAX_POLLING_SECONDS
 
 from .rates import Rates

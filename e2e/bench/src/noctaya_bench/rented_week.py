@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from noctaya_cli.local.plan.scaling_policy import Scaling, ScalingPolicy
-from noctaya_gateway.services.demand import DemandMeter
+from noctaya_gateway.demand.meter import DemandMeter
 from noctaya_kit.simulation.clock import now, virtual_time
 from noctaya_operator.plan.autoscaling import MAX_POLLING_SECONDS
 

@@ -15,6 +15,7 @@ from unittest.mock import Mock
 
 from noctaya_gateway.backends.balancer import Address
 from noctaya_gateway.backends.pool import UpstreamPool
+from noctaya_gateway.bodies.budget import BufferBudget
 from noctaya_gateway.client.conversation import Client
 from noctaya_gateway.client.request import Request
 from noctaya_gateway.client.wire import chunk
@@ -23,7 +24,6 @@ from noctaya_gateway.documents.document import ServiceDocument
 from noctaya_gateway.exchange.context import ProxyContext
 from noctaya_gateway.routing.router import RoutingDispatcher
 from noctaya_gateway.routing.table import ServiceTable, model_names
-from noctaya_gateway.services.budget import BufferBudget
 from noctaya_gateway.services.service import Service
 from noctaya_gateway.services.settings import ServiceSettings
 

@@ -21,9 +21,9 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from noctaya_api.process.lifecycle import Stop
 from noctaya_api.process.telemetry import TracingUnusable, configure_tracing
 
+from noctaya_gateway.demand.delivery import Delivery, watch
 from noctaya_gateway.errors import Draining
 from noctaya_gateway.reports.tracing import Tracing
-from noctaya_gateway.services.delivery import Delivery, watch
 from noctaya_gateway.settings import GatewaySettings
 from noctaya_gateway.wiring import Gateway, build_gateway
 

@@ -51,8 +51,8 @@ from noctaya_gateway.reports.status import (
     report_activity,
     report_usage,
 )
-from noctaya_gateway.services.only import Services
 from noctaya_gateway.services.service import Service
+from noctaya_gateway.services.single_service import Services
 
 PATHS = frozenset(
     {

@@ -23,8 +23,8 @@ from noctaya_api.process.token_file import TokenFile
 from pydantic import AfterValidator, Field, field_validator, model_validator
 from pydantic_settings import BaseSettings
 
+from noctaya_gateway.catalogue.model_names import ModelNames
 from noctaya_gateway.keys.shared_file import EngineKeyFile
-from noctaya_gateway.services.models import ModelNames
 from noctaya_gateway.services.settings import (
     Listed,
     NotNegative,

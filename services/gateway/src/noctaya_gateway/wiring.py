@@ -23,6 +23,7 @@ from starlette.types import ASGIApp
 from noctaya_gateway.backends.endpoint_files import EndpointFiles
 from noctaya_gateway.backends.pool import Pools, UpstreamPool
 from noctaya_gateway.backends.remote_pool import RemotePool
+from noctaya_gateway.bodies.budget import BufferBudget, Share, body_budget
 from noctaya_gateway.client.conversation import Dispatcher
 from noctaya_gateway.exchange.context import ProxyContext
 from noctaya_gateway.exchange.exchange import ServiceDispatcher
@@ -33,10 +34,9 @@ from noctaya_gateway.reports.access_log import NONE, AccessLog
 from noctaya_gateway.reports.line_writer import LineWriter
 from noctaya_gateway.reports.metrics import PREFIX, GatewayMetrics
 from noctaya_gateway.reports.tracing import Tracing
-from noctaya_gateway.services.budget import BufferBudget, Share, body_budget
-from noctaya_gateway.services.only import OnlyService, Services
 from noctaya_gateway.services.service import Service
 from noctaya_gateway.services.settings import ServiceSettings
+from noctaya_gateway.services.single_service import OnlyService, Services
 from noctaya_gateway.settings import DEMAND_TOKEN_LENGTH, GatewaySettings
 
 if TYPE_CHECKING:

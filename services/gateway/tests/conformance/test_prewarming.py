@@ -8,7 +8,7 @@ import time
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from noctaya_gateway.services.prewarming import INTERVAL
+from noctaya_gateway.activation.prewarming_file import INTERVAL
 
 from .conftest import COLD, Start
 from .harness.client import STREAM_BODY, connected

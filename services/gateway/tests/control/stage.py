@@ -10,12 +10,12 @@ from typing import Any
 from fastapi import FastAPI
 from noctaya_api.process.http_server import HttpServer
 from noctaya_gateway.backends.pool import UpstreamPool
+from noctaya_gateway.bodies.budget import BufferBudget
+from noctaya_gateway.catalogue.model_names import ModelNames
 from noctaya_gateway.client.tunnel import tunnel_protocol
 from noctaya_gateway.exchange.context import ProxyContext
 from noctaya_gateway.exchange.exchange import ServiceDispatcher
 from noctaya_gateway.listeners import model_protocol
-from noctaya_gateway.services.budget import BufferBudget
-from noctaya_gateway.services.models import ModelNames
 from noctaya_gateway.services.service import Service
 from noctaya_gateway.services.settings import ServiceSettings
 from noctaya_kit import WAIT_SECONDS, eventually

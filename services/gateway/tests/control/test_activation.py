@@ -1,14 +1,14 @@
 from __future__ import annotations
 
 import pytest
-from noctaya_gateway.errors import ActivationFailed
-from noctaya_gateway.services.activation import (
+from noctaya_gateway.activation.lease import (
     BACKOFF_LIMIT,
     RETRY_AFTER_LIMIT,
     RETRY_AFTER_UNKNOWN,
     Activation,
     Outcome,
 )
+from noctaya_gateway.errors import ActivationFailed
 
 from .clock import ManualTimers
 

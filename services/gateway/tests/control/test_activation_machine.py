@@ -7,10 +7,10 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 from noctaya_api.demand.signal import DemandSignal
+from noctaya_gateway.activation.lease import Activation
+from noctaya_gateway.demand.meter import SETTLE, DemandMeter
 from noctaya_gateway.errors import ActivationFailed
 from noctaya_gateway.line.admission import Admission, Slot
-from noctaya_gateway.services.activation import Activation
-from noctaya_gateway.services.demand import SETTLE, DemandMeter
 
 from .clock import ManualTimers
 

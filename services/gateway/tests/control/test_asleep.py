@@ -6,11 +6,11 @@ import json
 from pathlib import Path
 
 import pytest
+from noctaya_gateway.activation.lease import Outcome
+from noctaya_gateway.activation.prewarming_file import DEFAULT_ASLEEP, RETRY_UNKNOWN, parse_notice
+from noctaya_gateway.catalogue.model_names import State
 from noctaya_gateway.errors import ActivationFailed, Asleep
-from noctaya_gateway.services.activation import Outcome
-from noctaya_gateway.services.cold import cold_error
-from noctaya_gateway.services.models import State
-from noctaya_gateway.services.prewarming import DEFAULT_ASLEEP, RETRY_UNKNOWN, parse_notice
+from noctaya_gateway.services.cold_answers import cold_error
 
 from .notices import notice
 from .test_service import TIMEOUT, Rig

@@ -3,8 +3,8 @@ from __future__ import annotations
 import asyncio
 
 import pytest
-from noctaya_gateway.services import delivery as delivery_module
-from noctaya_gateway.services.delivery import SCALER_SILENCE_LIMIT, Delivery, watch
+from noctaya_gateway.demand import delivery as delivery_module
+from noctaya_gateway.demand.delivery import SCALER_SILENCE_LIMIT, Delivery, watch
 from noctaya_kit import eventually
 
 

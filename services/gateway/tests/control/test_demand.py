@@ -4,9 +4,9 @@ import asyncio
 import random
 
 from noctaya_api.demand.signal import DemandSignal
+from noctaya_gateway.activation.lease import Activation
+from noctaya_gateway.demand.meter import SETTLE, DemandMeter, MeterSource
 from noctaya_gateway.line.admission import Admission
-from noctaya_gateway.services.activation import Activation
-from noctaya_gateway.services.demand import SETTLE, DemandMeter, MeterSource
 from noctaya_kit import WAIT_SECONDS
 
 from .clock import ManualTimers

@@ -5,11 +5,11 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from noctaya_gateway.activation.lease import RETRY_AFTER_LIMIT
+from noctaya_gateway.activation.prewarming_file import RETRY_UNKNOWN, parse_notice
+from noctaya_gateway.catalogue.model_names import State
 from noctaya_gateway.errors import ActivationFailed
-from noctaya_gateway.services.activation import RETRY_AFTER_LIMIT
-from noctaya_gateway.services.cold import cold_error
-from noctaya_gateway.services.models import State
-from noctaya_gateway.services.prewarming import RETRY_UNKNOWN, parse_notice
+from noctaya_gateway.services.cold_answers import cold_error
 
 from .notices import notice
 from .test_service import TIMEOUT, Rig

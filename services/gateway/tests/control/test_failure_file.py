@@ -4,7 +4,7 @@ import json
 from pathlib import Path
 
 import pytest
-from noctaya_gateway.services.failure_file import LIMIT, FailureFile
+from noctaya_gateway.activation.failure_file import LIMIT, FailureFile
 
 from .clock import ManualTimers
 

@@ -12,7 +12,7 @@ from pathlib import Path
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
-from noctaya_gateway.services.failure_file import INTERVAL, FailureFile
+from noctaya_gateway.activation.failure_file import INTERVAL, FailureFile
 
 from .clock import ManualTimers
 

@@ -5,7 +5,7 @@ from unittest.mock import Mock
 
 import pytest
 from noctaya_api.demand.signal import FULL_REPLICA
-from noctaya_gateway.services.load import LoadMeter, Requests
+from noctaya_gateway.demand.load import LoadMeter, Requests
 
 from .virtual import World
 

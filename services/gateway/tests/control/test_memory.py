@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 from noctaya_api._shared.process.cgroup import memory_limit
-from noctaya_gateway.services.budget import DEFAULT_BUDGET, LEAST_BUDGET, body_budget
+from noctaya_gateway.bodies.budget import DEFAULT_BUDGET, LEAST_BUDGET, body_budget
 
 MIB = 1024 * 1024
 

@@ -10,10 +10,10 @@ import httpx
 import ollama
 import pytest
 from noctaya_api._shared.gateway.model_description import ModelDescription
+from noctaya_gateway.catalogue.entries import CONTEXT_MEMBERS, parse_list
+from noctaya_gateway.catalogue.model_list import ModelList
+from noctaya_gateway.catalogue.model_names import ModelNames, State
 from noctaya_gateway.errors import ModelNotFound
-from noctaya_gateway.services.catalogue import CONTEXT_MEMBERS, parse_list
-from noctaya_gateway.services.model_list import ModelList
-from noctaya_gateway.services.models import ModelNames, State
 
 CREATED = 1_700_000_000
 KNOWN = ModelNames(("Org/A", "lora"), ("Org/A", "lora"), ("gpt", "claude-*"), ("a", "default/a"))

@@ -9,12 +9,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 from noctaya_gateway.backends.response_head import MalformedResponseError, filter_response_head
 from noctaya_gateway.bodies.body import SMALLEST_PART, BodyDeadline, RequestBody
+from noctaya_gateway.bodies.budget import BufferBudget
 from noctaya_gateway.client.conversation import BODILESS, UNKNOWN
 from noctaya_gateway.client.request import NOTABLE, Request
 from noctaya_gateway.client.wire import chunk, last_chunk, render_head, render_request_head
 from noctaya_gateway.errors import BackendUnavailable, BufferFull, RequestTooLarge
 from noctaya_gateway.exchange.sse import Reframing, asks_for_stream, closing_error
-from noctaya_gateway.services.budget import BufferBudget
 from noctaya_kit import eventually
 
 

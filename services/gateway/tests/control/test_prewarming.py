@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from noctaya_gateway.services.prewarming import DEFAULT_MESSAGE, LIMIT, PrewarmingFile, parse_notice
+from noctaya_gateway.activation.prewarming_file import DEFAULT_MESSAGE, LIMIT, PrewarmingFile, parse_notice
 
 from .clock import ManualTimers
 

@@ -13,8 +13,8 @@ from typing import Any
 import pytest
 from noctaya_gateway.backends import remote_pool
 from noctaya_gateway.backends.balancer import Address
+from noctaya_gateway.catalogue.model_names import ModelNames
 from noctaya_gateway.exchange import remote_upstream
-from noctaya_gateway.services.models import ModelNames
 from noctaya_gateway.services.settings import ServiceSettings
 from noctaya_kit import eventually
 

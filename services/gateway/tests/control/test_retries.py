@@ -1,6 +1,6 @@
 """Which refused clients are still expected back."""
 
-from noctaya_gateway.services.activation import MAX_EXPECTED, ExpectedRetries
+from noctaya_gateway.activation.lease import MAX_EXPECTED, ExpectedRetries
 
 
 def test_g13_a_retry_is_expected_until_it_comes_or_is_late_by_the_grace() -> None:

@@ -13,11 +13,11 @@ import pytest
 from noctaya_api.process.supervisor import Supervisor
 from noctaya_gateway.backends.balancer import Address, Balancer
 from noctaya_gateway.backends.json_client import Unreadable
+from noctaya_gateway.catalogue.entries import Catalogue, Entry
+from noctaya_gateway.catalogue.model_list import ModelList
+from noctaya_gateway.engines import room_reader
+from noctaya_gateway.engines.room_reader import RoomReader, Source, llamacpp_slots, sglang_slots, source_of
 from noctaya_gateway.line.shared_context import SharedContext
-from noctaya_gateway.services import room_reader
-from noctaya_gateway.services.catalogue import Catalogue, Entry
-from noctaya_gateway.services.model_list import ModelList
-from noctaya_gateway.services.room_reader import RoomReader, Source, llamacpp_slots, sglang_slots, source_of
 from noctaya_kit import eventually
 
 A, B = Address("a", 1), Address("b", 1)

@@ -3,10 +3,10 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from noctaya_gateway.catalogue.model_names import ModelNames, State
 from noctaya_gateway.client.request import Request
 from noctaya_gateway.errors import ActivationFailed, ActivationTimeout, ColdStart, Prewarming
-from noctaya_gateway.services.cold import answer_unwoken, cold_error
-from noctaya_gateway.services.models import ModelNames, State
+from noctaya_gateway.services.cold_answers import answer_unwoken, cold_error
 from noctaya_gateway.services.service import Service
 from noctaya_gateway.services.settings import ServiceSettings
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-from noctaya_gateway.services.activation import Outcome
-from noctaya_gateway.services.timeline import REMEMBERED, ActivationTimeline
+from noctaya_gateway.activation.lease import Outcome
+from noctaya_gateway.activation.timeline import REMEMBERED, ActivationTimeline
 
 TRACE = "0af7651916cd43dd8448eb211c80319c"
 

@@ -5,9 +5,9 @@ import time
 from collections.abc import Iterator
 
 import pytest
+from noctaya_gateway.activation.timeline import ActivationTimeline, Moments, Swap
 from noctaya_gateway.keys.usage import NO_USAGE, Usage
 from noctaya_gateway.reports.tracing import Tracing
-from noctaya_gateway.services.timeline import ActivationTimeline, Moments, Swap
 from opentelemetry.sdk.trace import ReadableSpan, SpanProcessor, TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter

@@ -11,17 +11,17 @@ from typing import Any
 
 import pytest
 from noctaya_api._shared.turns.gateways import RENEW_SECONDS, STALE_SECONDS, Activity, Drain, TurnNotice
+from noctaya_gateway.activation.prewarming_file import PrewarmingFile
+from noctaya_gateway.activation.turns import INTERVAL
+from noctaya_gateway.catalogue.model_names import State
 from noctaya_gateway.client.frames import FrameBoundaries, close_frame
 from noctaya_gateway.errors import ActivationFailed, ActivationTimeout, Asleep
 from noctaya_gateway.exchange.exchange import Exchange
 from noctaya_gateway.line.queue_clock import QUEUE_LIMIT
 from noctaya_gateway.reports.status import activity_of, report_activity
-from noctaya_gateway.services.cold import cold_error, progress_comment
-from noctaya_gateway.services.models import State
-from noctaya_gateway.services.prewarming import PrewarmingFile
+from noctaya_gateway.services.cold_answers import cold_error, progress_comment
 from noctaya_gateway.services.service import Service
 from noctaya_gateway.services.settings import ServiceSettings
-from noctaya_gateway.services.turns import INTERVAL
 from noctaya_kit import eventually
 
 from .clock import ManualTimers

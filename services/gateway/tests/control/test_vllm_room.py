@@ -7,8 +7,8 @@ from collections import deque
 from dataclasses import dataclass, field, replace
 
 import pytest
-from noctaya_gateway.services.room_reader import INTERVAL
-from noctaya_gateway.services.vllm_room import (
+from noctaya_gateway.engines.room_reader import INTERVAL
+from noctaya_gateway.engines.vllm_room import (
     MOST_DEFAULT_SLOTS,
     Estimate,
     Load,

@@ -8,10 +8,10 @@ from collections import deque
 
 from noctaya_gateway.backends.balancer import Address
 from noctaya_gateway.backends.pool import UpstreamPool
+from noctaya_gateway.bodies.budget import BufferBudget
 from noctaya_gateway.client.request import Request
 from noctaya_gateway.exchange.context import ProxyContext
 from noctaya_gateway.exchange.exchange import ServiceDispatcher
-from noctaya_gateway.services.budget import BufferBudget
 from noctaya_gateway.services.service import Service
 from noctaya_gateway.services.settings import ServiceSettings
 

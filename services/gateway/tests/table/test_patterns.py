@@ -5,9 +5,9 @@ import re
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from noctaya_gateway.catalogue import patterns
+from noctaya_gateway.catalogue.patterns import LONGEST_NAME, Patterns
 from noctaya_gateway.routing.names import Names
-from noctaya_gateway.services import patterns
-from noctaya_gateway.services.patterns import LONGEST_NAME, Patterns
 
 from .described import service
 

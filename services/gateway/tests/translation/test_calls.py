@@ -8,12 +8,12 @@ from typing import Any
 
 import pytest
 from noctaya_gateway.bodies.body import MEBIBYTE, RequestBody
+from noctaya_gateway.bodies.budget import BufferBudget
 from noctaya_gateway.errors import BadRequest, EngineError, InputTooLong
 from noctaya_gateway.ollama.answers import encode
 from noctaya_gateway.ollama.calls import ROUTES, Call, Calls
 from noctaya_gateway.ollama.options import Engine
 from noctaya_gateway.ollama.requests import MOST_LEVELS, MOST_VALUES, read_request
-from noctaya_gateway.services.budget import BufferBudget
 
 HI = [{"role": "user", "content": "hi"}]
 TOOL = {"type": "function", "function": {"name": "f", "parameters": {"type": "object", "required": None}}}

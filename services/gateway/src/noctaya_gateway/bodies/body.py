@@ -10,10 +10,10 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterable, Sequence
 
+from noctaya_gateway.bodies.budget import BufferBudget
 from noctaya_gateway.bodies.members import MemberReader, reader_for
 from noctaya_gateway.client.conversation import Client
 from noctaya_gateway.errors import RequestTooLarge
-from noctaya_gateway.services.budget import BufferBudget
 
 MEBIBYTE = 1024 * 1024
 

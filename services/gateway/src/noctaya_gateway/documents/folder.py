@@ -25,11 +25,11 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Any, Final, NamedTuple, TypeVar
 
+from noctaya_gateway.activation.volume_files import SWAPPED, lacks_links, version_of
 from noctaya_gateway.documents.contents import Change, Contents, Removed
 from noctaya_gateway.documents.document import Problem
 from noctaya_gateway.documents.reader import LARGEST_FILE, may_ask_for_keys, read_services
 from noctaya_gateway.services.settings import ServiceSettings
-from noctaya_gateway.services.volume import SWAPPED, lacks_links, version_of
 
 log = logging.getLogger(__name__)
 

@@ -25,9 +25,9 @@ from pydantic import AfterValidator, BeforeValidator, Field, ValidationError
 from pydantic.alias_generators import to_camel
 
 from noctaya_gateway.backends.discovery import NO_ENDPOINTS
+from noctaya_gateway.catalogue.patterns import LONGEST_NAME
 from noctaya_gateway.documents.document import Problem, ServiceDocument
 from noctaya_gateway.documents.hosts import parse_host
-from noctaya_gateway.services.patterns import LONGEST_NAME
 from noctaya_gateway.services.settings import Listed, ServiceSettings
 
 LARGEST_FILE: Final = 1 << 20

@@ -5,11 +5,11 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING, Protocol
 
+from noctaya_gateway.bodies.budget import BufferBudget, SharesBySize
 from noctaya_gateway.client.outbox import Outbox
 from noctaya_gateway.exchange.stalls import StallWatch, Watched
 from noctaya_gateway.exchange.stored import StoredObjects
 from noctaya_gateway.exchange.uploads import Uploads
-from noctaya_gateway.services.budget import BufferBudget, SharesBySize
 from noctaya_gateway.services.counts import Counts
 
 if TYPE_CHECKING:

@@ -23,7 +23,7 @@ from noctaya_gateway.fallback.tries import refusal_of
 from noctaya_gateway.keys.authenticator import CREDENTIAL_HEADERS
 from noctaya_gateway.keys.usage import Tally
 from noctaya_gateway.line.replica_choice import Preference
-from noctaya_gateway.services.choice import can_stand_in
+from noctaya_gateway.services.target_choice import can_stand_in
 
 if TYPE_CHECKING:
     from noctaya_api._shared.keys.key_file import ClientKey

@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING
 
 from noctaya_gateway.backends.response_head import MalformedResponseError
 from noctaya_gateway.bodies.body import MEBIBYTE
+from noctaya_gateway.catalogue.ollama import GENERATE_PATHS, MANAGEMENT_PATHS
 from noctaya_gateway.client.conversation import Client, ModelConversation
 from noctaya_gateway.client.request import Request
 from noctaya_gateway.client.responses import HEARTBEAT
@@ -49,10 +50,9 @@ from noctaya_gateway.keys.admin_routes import refuse_model_change
 from noctaya_gateway.keys.usage import Tally
 from noctaya_gateway.keys.web_guard import WebGuard
 from noctaya_gateway.line.admission import Poll, Slot
-from noctaya_gateway.services.cold import answer_unwoken, progress_comment, unwoken_error
-from noctaya_gateway.services.entry import take_slot, take_slot_without_waking
-from noctaya_gateway.services.ollama import GENERATE_PATHS, MANAGEMENT_PATHS
+from noctaya_gateway.services.cold_answers import answer_unwoken, progress_comment, unwoken_error
 from noctaya_gateway.services.service import Service
+from noctaya_gateway.services.slots import take_slot, take_slot_without_waking
 
 if TYPE_CHECKING:
     from noctaya_gateway.backends.balancer import Address

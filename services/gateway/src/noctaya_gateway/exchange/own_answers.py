@@ -9,13 +9,13 @@ from noctaya_api._shared.keys.key_file import ClientKey
 
 from noctaya_gateway.bodies.body import RequestBody
 from noctaya_gateway.bodies.model_name import syntax_error
+from noctaya_gateway.catalogue import ollama
+from noctaya_gateway.catalogue.model_names import State, answer_check, is_check
 from noctaya_gateway.client.request import Request
 from noctaya_gateway.client.responses import Reply
 from noctaya_gateway.errors import BadRequest, GatewayError, ObjectNotFound, StaysLoaded
 from noctaya_gateway.exchange.stored import may_return, stored_path
-from noctaya_gateway.services import ollama
 from noctaya_gateway.services.inference import MAIN_PATHS, wrong_task
-from noctaya_gateway.services.models import State, answer_check, is_check
 from noctaya_gateway.services.service import Service
 
 _READS: Final = (b"GET", b"HEAD")

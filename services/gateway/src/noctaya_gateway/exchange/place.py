@@ -5,16 +5,16 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final, Protocol
 
 from noctaya_gateway.errors import GatewayError, ServiceRemoved
-from noctaya_gateway.services.entry import replica_for, take_slot
+from noctaya_gateway.services.slots import replica_for, take_slot
 from noctaya_gateway.services.stopping import long_sleep
 
 if TYPE_CHECKING:
+    from noctaya_gateway.activation.timeline import Origin
     from noctaya_gateway.backends.balancer import Address
     from noctaya_gateway.line.admission import Slot
     from noctaya_gateway.line.room import Work
     from noctaya_gateway.line.waiting import Ticket
     from noctaya_gateway.services.service import Service
-    from noctaya_gateway.services.timeline import Origin
 
 _SHORTEST_WAIT: Final = 0.01
 """Seconds. Any request that is released spends a moment in a line whose model is ready."""

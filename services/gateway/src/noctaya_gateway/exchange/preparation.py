@@ -11,18 +11,18 @@ from noctaya_gateway.bodies.members import is_coded, reader_for
 from noctaya_gateway.bodies.model_name import body_fault, place_model, whole_model
 from noctaya_gateway.bodies.refusals import has_sealed_thoughts
 from noctaya_gateway.bodies.renamed_request import PLAIN_LIMIT, rename_request
+from noctaya_gateway.catalogue.ollama import DELETE_PATH, MANAGEMENT_PATHS
 from noctaya_gateway.errors import BadRequest, GatewayError, LookupUnavailable
 from noctaya_gateway.exchange.own_answers import is_show
 from noctaya_gateway.exchange.stored import response_path
 from noctaya_gateway.keys.authenticator import CREDENTIAL_HEADERS
 from noctaya_gateway.line.replica_choice import Preference
-from noctaya_gateway.services.ollama import DELETE_PATH, MANAGEMENT_PATHS
 
 if TYPE_CHECKING:
     from noctaya_gateway.bodies.members import NamedModel
+    from noctaya_gateway.catalogue.model_names import ModelNames
     from noctaya_gateway.client.responses import Reply
     from noctaya_gateway.exchange.transaction import Transaction
-    from noctaya_gateway.services.models import ModelNames
     from noctaya_gateway.services.service import Service
 
 

@@ -10,14 +10,14 @@ from __future__ import annotations
 from typing import Final
 from urllib.parse import unquote_to_bytes
 
+from noctaya_gateway.catalogue import ollama
+from noctaya_gateway.catalogue.model_names import CHECK_PATHS, LIST_PATH
 from noctaya_gateway.client.request import Request
 from noctaya_gateway.errors import AdminRoute, ClosedRoute
 from noctaya_gateway.exchange.own_answers import is_show
 from noctaya_gateway.exchange.stored import stored_path
 from noctaya_gateway.keys.admin_routes import admin_routes, is_ambiguous
-from noctaya_gateway.services import ollama
 from noctaya_gateway.services.inference import InferencePaths
-from noctaya_gateway.services.models import CHECK_PATHS, LIST_PATH
 
 READS: Final = frozenset(
     (

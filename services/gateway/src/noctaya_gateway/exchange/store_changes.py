@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from noctaya_api._shared.keys.key_file import ClientKey
 
+from noctaya_gateway.catalogue import ollama
 from noctaya_gateway.client.request import Request
 from noctaya_gateway.errors import FixedModel, GatewayError
 from noctaya_gateway.exchange.own_answers import answer_pull
 from noctaya_gateway.exchange.preparation import Preparation, Prepared
 from noctaya_gateway.exchange.translation import engine_kind
-from noctaya_gateway.services import ollama
-from noctaya_gateway.services.cold import unwoken_error
+from noctaya_gateway.services.cold_answers import unwoken_error
 from noctaya_gateway.services.service import Service
 
 

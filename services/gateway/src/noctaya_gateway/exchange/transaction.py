@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 
     from noctaya_api._shared.keys.key_file import ClientKey
 
+    from noctaya_gateway.activation.timeline import Moments
     from noctaya_gateway.backends.balancer import Address
     from noctaya_gateway.client.responses import Reply
     from noctaya_gateway.exchange.context import ProxyContext
@@ -28,7 +29,6 @@ if TYPE_CHECKING:
     from noctaya_gateway.line.replica_choice import Preference
     from noctaya_gateway.reports.tracing import RequestTrace
     from noctaya_gateway.services.service import Service
-    from noctaya_gateway.services.timeline import Moments
 
 
 class Transaction:

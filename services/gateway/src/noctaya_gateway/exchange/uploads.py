@@ -10,8 +10,8 @@ from collections.abc import Hashable
 from time import monotonic
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from noctaya_gateway.bodies.budget import BufferBudget, Share
 from noctaya_gateway.keys.authenticator import CREDENTIAL_HEADERS
-from noctaya_gateway.services.budget import BufferBudget, Share
 
 if TYPE_CHECKING:
     from noctaya_gateway.exchange.transaction import Transaction

@@ -26,19 +26,19 @@ from noctaya_gateway.exchange.stored import Location, response_path
 from noctaya_gateway.exchange.uploads import SMALL_BODY
 from noctaya_gateway.fallback.consent import RESPONSES_PATHS, credentials_of
 from noctaya_gateway.fallback.tries import NOT_NOW, Tries
-from noctaya_gateway.services.choice import why_unable
-from noctaya_gateway.services.cold import cold_error
+from noctaya_gateway.services.cold_answers import cold_error
 from noctaya_gateway.services.settings import REMOTE_STALL_TIMEOUT
 from noctaya_gateway.services.stopping import check_stop
+from noctaya_gateway.services.target_choice import why_unable
 
 if TYPE_CHECKING:
+    from noctaya_gateway.activation.timeline import Moments
     from noctaya_gateway.backends.balancer import Address
     from noctaya_gateway.exchange.translation import Translation
     from noctaya_gateway.exchange.upstream import Upstream
     from noctaya_gateway.keys.usage import Tally
     from noctaya_gateway.line.admission import Slot
     from noctaya_gateway.services.service import Service
-    from noctaya_gateway.services.timeline import Moments
 
 RELEASE_SECONDS: Final = 1.0
 """The least wait for a ready replica that could not be connected to, since a probe is about to decide."""

@@ -15,9 +15,9 @@ from msgspec import Raw, Struct
 from noctaya_gateway.bodies.body import MEBIBYTE
 from noctaya_gateway.client.dialects import JSON_LINES
 from noctaya_gateway.client.responses import Header, upstream_error
+from noctaya_gateway.engines.reasoning_cache import Thoughts, joined_details
 from noctaya_gateway.errors import BackendInterrupted, EngineError, GatewayError, retry_after
 from noctaya_gateway.ollama.requests import Chat, Embed, Generation, OldEmbed
-from noctaya_gateway.services.thoughts import Thoughts, joined_details
 
 _JSON: Final = b"application/json; charset=utf-8"
 _UNREADABLE: Final = (ValueError, RecursionError, msgspec.MsgspecError)

@@ -14,6 +14,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from noctaya_gateway.catalogue.ollama import done_reply
 from noctaya_gateway.client.responses import Reply, json_reply
 from noctaya_gateway.errors import BackendUnavailable, BadRequest, EngineError, GatewayError, InputTooLong
 from noctaya_gateway.ollama.answers import Keep, Lines, Reader, Vectors, encode
@@ -29,7 +30,6 @@ from noctaya_gateway.ollama.options import (
     token_limit,
 )
 from noctaya_gateway.ollama.requests import Chat, Embed, Generate, Generation, Inference, Message, OldEmbed
-from noctaya_gateway.services.ollama import done_reply
 
 COMPLETION_TOKENS: Final = 4096
 """The limit of a completion that sets none. Without a limit, engines other than llama-server stop at 16."""

@@ -6,9 +6,9 @@ import math
 from collections.abc import Sequence
 from typing import Any, Final, NamedTuple
 
+from noctaya_gateway.engines.reasoning_cache import KeptThoughts
 from noctaya_gateway.errors import BadRequest
 from noctaya_gateway.ollama.requests import Generation, Options
-from noctaya_gateway.services.thoughts import KeptThoughts
 
 LLAMACPP, VLLM, SGLANG, REMOTE = "llamacpp", "vllm", "sglang", "remote"
 

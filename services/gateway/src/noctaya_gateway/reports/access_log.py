@@ -12,11 +12,11 @@ from collections.abc import Callable
 from json.encoder import encode_basestring_ascii
 from typing import Final, NamedTuple
 
+from noctaya_gateway.activation.timeline import Moments
 from noctaya_gateway.backends.balancer import Address
 from noctaya_gateway.client.request import Request
 from noctaya_gateway.keys.usage import Usage
 from noctaya_gateway.reports.line_writer import LineWriter
-from noctaya_gateway.services.timeline import Moments
 
 ALL, COLD, NONE = "all", "cold", "none"
 

@@ -29,9 +29,9 @@ from noctaya_api.names import HEADER_ACTIVATION_ID
 from noctaya_api.process.supervisor import Supervisor
 from noctaya_api.process.token_file import TokenFile, TokenUnavailable
 
-from noctaya_gateway.services.delivery import Delivery
+from noctaya_gateway.activation.timeline import Moments
+from noctaya_gateway.demand.delivery import Delivery
 from noctaya_gateway.services.service import Service
-from noctaya_gateway.services.timeline import Moments
 
 log = logging.getLogger(__name__)
 

@@ -30,13 +30,13 @@ from noctaya_api.gateway_services import (
 from noctaya_api.process.supervisor import Supervisor
 from pydantic import BaseModel, Field
 
+from noctaya_gateway.activation.timeline import ActivationTimeline, Moments, Swap
 from noctaya_gateway.backends.probe import REASONS
 from noctaya_gateway.keys.usage import Tally
 from noctaya_gateway.line.clients import ClientId, client_label
 from noctaya_gateway.reports.time_slice import TimeSlice
-from noctaya_gateway.services.only import Services
 from noctaya_gateway.services.service import Service
-from noctaya_gateway.services.timeline import ActivationTimeline, Moments, Swap
+from noctaya_gateway.services.single_service import Services
 
 BUSY_SECONDS = 10
 """A replica that has sent a byte within this time is too busy for its probes, and not unresponsive."""

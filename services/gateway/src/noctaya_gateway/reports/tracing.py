@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from opentelemetry.sdk.trace import TracerProvider
     from opentelemetry.trace import Link, Span, Tracer
 
-    from noctaya_gateway.services.timeline import Moments
+    from noctaya_gateway.activation.timeline import Moments
 
 
 _NAMED: Final = {path for api in APIS.values() for path in api if "*" not in path} | {"/v1/models"}

@@ -14,8 +14,8 @@ from noctaya_api._shared.usage.writer import UsageWriter
 
 from noctaya_gateway.reports.status import fallback_usage, key_usage
 from noctaya_gateway.reports.time_slice import TimeSlice
-from noctaya_gateway.services.only import Services
 from noctaya_gateway.services.service import Service
+from noctaya_gateway.services.single_service import Services
 
 log = logging.getLogger(__name__)
 

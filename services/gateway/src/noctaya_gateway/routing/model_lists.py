@@ -6,13 +6,13 @@ from collections.abc import Callable, Sequence
 
 from noctaya_api.v1alpha1.task import Task
 
+from noctaya_gateway.catalogue import ollama
+from noctaya_gateway.catalogue.entries import Entry, json_text
+from noctaya_gateway.catalogue.model_list import describe_model
+from noctaya_gateway.catalogue.model_names import quoted
 from noctaya_gateway.routing.names import Names
-from noctaya_gateway.services import ollama
-from noctaya_gateway.services.catalogue import Entry, json_text
-from noctaya_gateway.services.choice import choose_target
-from noctaya_gateway.services.model_list import describe_model
-from noctaya_gateway.services.models import quoted
 from noctaya_gateway.services.service import Service
+from noctaya_gateway.services.target_choice import choose_target
 
 
 def describe_service(

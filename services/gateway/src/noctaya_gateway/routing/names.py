@@ -21,10 +21,10 @@ from typing import NamedTuple
 
 from noctaya_api._shared.gateway.labels import spellings
 
+from noctaya_gateway.catalogue.model_names import LATEST, other_spelling
+from noctaya_gateway.catalogue.patterns import Patterns, is_pattern
 from noctaya_gateway.documents.document import ServiceDocument
 from noctaya_gateway.documents.hosts import comparable_host
-from noctaya_gateway.services.models import LATEST, other_spelling
-from noctaya_gateway.services.patterns import Patterns, is_pattern
 
 log = logging.getLogger(__name__)
 

@@ -17,6 +17,9 @@ from noctaya_gateway.bodies.body import MEBIBYTE
 from noctaya_gateway.bodies.conversation import carries_conversation, read_conversation
 from noctaya_gateway.bodies.members import CompressedReader, is_coded
 from noctaya_gateway.bodies.model_name import find_model, locate_model, plain_model
+from noctaya_gateway.catalogue.model_list import model_in_path
+from noctaya_gateway.catalogue.model_names import LIST_PATH, answer_check, is_check
+from noctaya_gateway.catalogue.ollama import MANAGEMENT_PATHS, older_name
 from noctaya_gateway.client.conversation import Client, ModelConversation
 from noctaya_gateway.client.request import NOTABLE, Request
 from noctaya_gateway.client.responses import Reply
@@ -43,12 +46,9 @@ from noctaya_gateway.keys.authenticator import CREDENTIAL_HEADERS
 from noctaya_gateway.keys.web_guard import WebGuard
 from noctaya_gateway.reports.time_slice import TimeSlice
 from noctaya_gateway.routing.table import ServiceTable
-from noctaya_gateway.services.choice import suited_targets
 from noctaya_gateway.services.inference import MAIN_PATHS, is_responses_socket
-from noctaya_gateway.services.model_list import model_in_path
-from noctaya_gateway.services.models import LIST_PATH, answer_check, is_check
-from noctaya_gateway.services.ollama import MANAGEMENT_PATHS, older_name
 from noctaya_gateway.services.service import Service
+from noctaya_gateway.services.target_choice import suited_targets
 
 _MODEL_FIELD = b"model="
 

@@ -12,6 +12,9 @@ from typing import Any, Final
 from noctaya_api._shared.keys.key_file import ClientKey
 from noctaya_api.process.supervisor import Supervisor
 
+from noctaya_gateway.catalogue import ollama
+from noctaya_gateway.catalogue.model_list import list_reply, model_in_path
+from noctaya_gateway.catalogue.model_names import LIST_PATH, ModelNames, text_reply
 from noctaya_gateway.client.request import Request
 from noctaya_gateway.client.responses import Reply
 from noctaya_gateway.documents.contents import Change, Removed
@@ -30,12 +33,9 @@ from noctaya_gateway.keys.shared_file import Credentials
 from noctaya_gateway.routing.access import Access
 from noctaya_gateway.routing.model_lists import describe_name, describe_service
 from noctaya_gateway.routing.names import Names
-from noctaya_gateway.services import ollama
-from noctaya_gateway.services.choice import choose_target, suited_targets
-from noctaya_gateway.services.model_list import list_reply, model_in_path
-from noctaya_gateway.services.models import LIST_PATH, ModelNames, text_reply
 from noctaya_gateway.services.service import Service
 from noctaya_gateway.services.settings import ServiceSettings
+from noctaya_gateway.services.target_choice import choose_target, suited_targets
 from noctaya_gateway.timers import Timers
 
 log = logging.getLogger(__name__)

@@ -12,8 +12,8 @@ from urllib.parse import urlsplit
 from msgspec import Raw
 from noctaya_api.process.logs import about
 
+from noctaya_gateway.engines.reasoning_cache import KeptThoughts
 from noctaya_gateway.services.settings import ServiceSettings
-from noctaya_gateway.services.thoughts import KeptThoughts
 
 log = logging.getLogger(__name__)
 

@@ -21,10 +21,22 @@ from noctaya_api.externalscaler.sources import ServiceSource
 from noctaya_api.process.logs import about
 from noctaya_api.process.supervisor import Supervisor
 
+from noctaya_gateway.activation.failure_file import FailureFile
+from noctaya_gateway.activation.lease import RETRY_AFTER_LIMIT, Activation, Outcome
+from noctaya_gateway.activation.prewarming_file import Notice, PrewarmingFile
+from noctaya_gateway.activation.timeline import ActivationTimeline, Origin
+from noctaya_gateway.activation.turns import TurnWatch
+from noctaya_gateway.activation.unloading import Unloading
 from noctaya_gateway.backends.balancer import Address, Balancer
 from noctaya_gateway.backends.endpoint_files import EndpointFiles
 from noctaya_gateway.backends.pool import UpstreamPool
+from noctaya_gateway.bodies.budget import BufferBudget
+from noctaya_gateway.catalogue.model_list import ModelList
+from noctaya_gateway.catalogue.model_names import NO_NAMES, ModelNames, State
 from noctaya_gateway.client.request import NOTABLE
+from noctaya_gateway.demand.delivery import SCALER_SILENCE_LIMIT, Delivery
+from noctaya_gateway.demand.load import LoadMeter, Requests
+from noctaya_gateway.demand.meter import DemandMeter, MeterSource, NoDemand
 from noctaya_gateway.errors import ActivationFailed, ActivationTimeout, GatewayError
 from noctaya_gateway.fallback.link import Fallback
 from noctaya_gateway.keys.admin_routes import admin_routes
@@ -38,25 +50,13 @@ from noctaya_gateway.line.pacer import Pacer
 from noctaya_gateway.line.queue_clock import QueueClock
 from noctaya_gateway.line.room import Room
 from noctaya_gateway.line.waiting import WaitingLine
-from noctaya_gateway.services.activation import RETRY_AFTER_LIMIT, Activation, Outcome
-from noctaya_gateway.services.budget import BufferBudget
 from noctaya_gateway.services.counts import NO_SILENCE, Counts
-from noctaya_gateway.services.delivery import SCALER_SILENCE_LIMIT, Delivery
-from noctaya_gateway.services.demand import DemandMeter, MeterSource, NoDemand
-from noctaya_gateway.services.failure_file import FailureFile
 from noctaya_gateway.services.inference import inference_paths, refused_paths
-from noctaya_gateway.services.load import LoadMeter, Requests
-from noctaya_gateway.services.model_list import ModelList
-from noctaya_gateway.services.models import NO_NAMES, ModelNames, State
-from noctaya_gateway.services.prewarming import Notice, PrewarmingFile
 from noctaya_gateway.services.provider import Provider
+from noctaya_gateway.services.replica_watch import Watch
 from noctaya_gateway.services.settings import ServiceSettings
 from noctaya_gateway.services.standby import Standby
 from noctaya_gateway.services.stopping import drain_in_force, drop_demand, keep_replicas, long_sleep
-from noctaya_gateway.services.timeline import ActivationTimeline, Origin
-from noctaya_gateway.services.turns import TurnWatch
-from noctaya_gateway.services.unloading import Unloading
-from noctaya_gateway.services.watch import Watch
 from noctaya_gateway.timers import Timers
 
 log = logging.getLogger(__name__)

@@ -19,6 +19,9 @@ from noctaya_api._shared.standby.messages import Acquisition, Reply, SupervisorS
 from noctaya_api.process.supervisor import Supervisor
 from noctaya_api.process.token_file import TokenFile, TokenUnavailable
 
+from noctaya_gateway.activation.lease import Activation
+from noctaya_gateway.activation.timeline import ActivationTimeline, Swap
+from noctaya_gateway.activation.turns import TurnWatch
 from noctaya_gateway.backends.balancer import Address, Balancer
 from noctaya_gateway.backends.json_client import Unreadable
 from noctaya_gateway.backends.probe import Failing, Outcome
@@ -27,11 +30,8 @@ from noctaya_gateway.backends.supervisor_link import Contact, Demand, Supervisor
 from noctaya_gateway.line.admission import Admission
 from noctaya_gateway.line.queue_clock import QueueClock
 from noctaya_gateway.line.waiting import WaitingLine
-from noctaya_gateway.services.activation import Activation
 from noctaya_gateway.services.counts import Counts
 from noctaya_gateway.services.settings import ServiceSettings
-from noctaya_gateway.services.timeline import ActivationTimeline, Swap
-from noctaya_gateway.services.turns import TurnWatch
 
 log = logging.getLogger(__name__)
 

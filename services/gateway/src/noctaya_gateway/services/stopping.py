@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Final
 
 from noctaya_api._shared.turns.gateways import Drain
 
+from noctaya_gateway.activation.prewarming_file import Notice
+from noctaya_gateway.engines.room_reader import source_of
 from noctaya_gateway.errors import TurnTimeout
-from noctaya_gateway.services.prewarming import Notice
-from noctaya_gateway.services.room_reader import source_of
 
 if TYPE_CHECKING:
     from noctaya_gateway.services.service import Service

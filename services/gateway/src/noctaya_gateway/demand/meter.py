@@ -18,8 +18,8 @@ from collections.abc import Callable
 
 from noctaya_api.demand.signal import FULL_REPLICA, DemandSignal, DemandState
 
+from noctaya_gateway.activation.lease import Activation
 from noctaya_gateway.line.admission import Admission
-from noctaya_gateway.services.activation import Activation
 from noctaya_gateway.timers import Timer, Timers
 
 SETTLE = 0.1

@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterable
 
 from noctaya_api.process.logs import about
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("noctaya_gateway.services.delivery")
 
 SCALER_SILENCE_LIMIT = 6.0
 """Co-located scaler: seconds KEDA may stay silent while it has no stream open."""

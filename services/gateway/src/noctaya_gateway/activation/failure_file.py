@@ -25,12 +25,12 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+from noctaya_gateway.activation.lease import LONG_PAUSE, RETRY_AFTER_LIMIT
+from noctaya_gateway.activation.volume_files import version_of
 from noctaya_gateway.errors import ActivationFailed
-from noctaya_gateway.services.activation import LONG_PAUSE, RETRY_AFTER_LIMIT
-from noctaya_gateway.services.volume import version_of
 from noctaya_gateway.timers import Timer, Timers
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("noctaya_gateway.services.failure_file")
 
 INTERVAL = 0.25
 """Seconds between looks, each the `stat` of one file."""

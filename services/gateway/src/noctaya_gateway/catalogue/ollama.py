@@ -14,10 +14,10 @@ from noctaya_api._shared.gateway.model_description import NEVER, ModelDescriptio
 from noctaya_api.v1alpha1.task import Task
 from pydantic_core import from_json
 
+from noctaya_gateway.catalogue.entries import Entry, json_text
+from noctaya_gateway.catalogue.model_names import text_reply, with_tag
 from noctaya_gateway.client.dialects import JSON_LINES
 from noctaya_gateway.client.responses import Reply, json_reply
-from noctaya_gateway.services.catalogue import Entry, json_text
-from noctaya_gateway.services.models import text_reply, with_tag
 
 TAGS_PATH: Final = b"/api/tags"
 RUNNING_PATH: Final = b"/api/ps"

@@ -8,10 +8,10 @@ from typing import Any
 
 from noctaya_api._shared.standby.messages import SupervisorState
 
+from noctaya_gateway.catalogue.model_names import answer_check, is_check
 from noctaya_gateway.client.request import Request
 from noctaya_gateway.client.responses import Reply
 from noctaya_gateway.errors import ColdStart, GatewayError, PageNotFound
-from noctaya_gateway.services.models import answer_check, is_check
 from noctaya_gateway.services.service import Service
 
 

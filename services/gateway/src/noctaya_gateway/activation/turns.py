@@ -16,12 +16,12 @@ from noctaya_api._shared.turns.gateways import STALE_SECONDS, Drain, TurnNotice
 from noctaya_api.process.logs import about
 from pydantic import ValidationError
 
+from noctaya_gateway.activation.prewarming_file import LIMIT, PrewarmingFile, parse_notice, spoken
 from noctaya_gateway.backends.balancer import Balancer
 from noctaya_gateway.line.queue_clock import QueueClock
-from noctaya_gateway.services.prewarming import LIMIT, PrewarmingFile, parse_notice, spoken
 from noctaya_gateway.timers import Timer, Timers
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("noctaya_gateway.services.turns")
 
 INTERVAL: Final = 0.5
 """Seconds between two reads of the file."""

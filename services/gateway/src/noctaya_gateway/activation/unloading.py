@@ -9,7 +9,7 @@ from typing import Final
 from noctaya_gateway.line.admission import Admission
 from noctaya_gateway.timers import Timer, Timers
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("noctaya_gateway.services.unloading")
 
 INTERVAL: Final = 0.1
 """Seconds between two looks at the requests of a model that is to be unloaded."""

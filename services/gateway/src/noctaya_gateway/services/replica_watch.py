@@ -19,10 +19,10 @@ from noctaya_gateway.backends.json_client import Unreadable, has_object, read_bo
 from noctaya_gateway.backends.probe import Failing, HttpProbe, Outcome
 from noctaya_gateway.backends.readiness import Prober
 from noctaya_gateway.backends.search_domains import machine_search_domains
+from noctaya_gateway.catalogue.model_list import ModelList
+from noctaya_gateway.engines.catalogue_reader import CatalogueReader
+from noctaya_gateway.engines.room_reader import Limits, RoomReader, source_of
 from noctaya_gateway.errors import AuthenticationUnavailable
-from noctaya_gateway.services.catalogue_reader import CatalogueReader
-from noctaya_gateway.services.model_list import ModelList
-from noctaya_gateway.services.room_reader import Limits, RoomReader, source_of
 from noctaya_gateway.services.settings import ServiceSettings
 from noctaya_gateway.services.standby import Standby
 

@@ -14,11 +14,9 @@ from noctaya_api._shared.gateway.labels import spellings
 from noctaya_api._shared.gateway.model_description import NO_DESCRIPTION, ModelDescription
 from noctaya_api.v1alpha1.task import Task
 
-from noctaya_gateway.client.responses import Reply
-from noctaya_gateway.errors import ModelNotFound, ModelRequired
-from noctaya_gateway.services import ollama
-from noctaya_gateway.services.catalogue import NO_ENTRY, Catalogue, Entry, Members, json_text
-from noctaya_gateway.services.models import (
+from noctaya_gateway.catalogue import ollama
+from noctaya_gateway.catalogue.entries import NO_ENTRY, Catalogue, Entry, Members, json_text
+from noctaya_gateway.catalogue.model_names import (
     LIST_PATH,
     NO_NAMES,
     ModelNames,
@@ -28,6 +26,8 @@ from noctaya_gateway.services.models import (
     text_reply,
     with_tag,
 )
+from noctaya_gateway.client.responses import Reply
+from noctaya_gateway.errors import ModelNotFound, ModelRequired
 
 _MODEL_PATH: Final = LIST_PATH + b"/"
 _STATED_COUNTS: Final = {"size": "size", "embedding_length": "n_embd"}

@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from functools import cached_property
 from itertools import filterfalse
 
+from noctaya_gateway.catalogue.patterns import Patterns, is_pattern
 from noctaya_gateway.client.request import SAFE_METHODS, Request
 from noctaya_gateway.client.responses import Reply, json_reply
-from noctaya_gateway.services.patterns import Patterns, is_pattern
 
 LIST_PATH = b"/v1/models"
 LATEST = ":latest"

@@ -25,11 +25,11 @@ from pathlib import Path
 
 from noctaya_api import names
 
+from noctaya_gateway.activation.lease import RETRY_AFTER_LIMIT
 from noctaya_gateway.errors import ActivationFailed, Asleep, Prewarming
-from noctaya_gateway.services.activation import RETRY_AFTER_LIMIT
 from noctaya_gateway.timers import Timers
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("noctaya_gateway.services.prewarming")
 
 INTERVAL = 0.1
 """Seconds for which a look counts, and for which somebody may be refused for a reason that has just gone."""

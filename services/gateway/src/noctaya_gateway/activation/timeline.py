@@ -18,7 +18,7 @@ from typing import NamedTuple, Protocol
 
 from noctaya_api._shared.standby.messages import Acquisition
 
-from noctaya_gateway.services.activation import Outcome
+from noctaya_gateway.activation.lease import Outcome
 
 REMEMBERED = 8
 """Activations that are kept, the current one among them."""

@@ -18,13 +18,13 @@ from pydantic_core import from_json
 
 from noctaya_gateway.backends.balancer import Address, Balancer
 from noctaya_gateway.backends.json_client import Unreadable
+from noctaya_gateway.catalogue.entries import Catalogue
+from noctaya_gateway.catalogue.model_list import ModelList
+from noctaya_gateway.engines.catalogue_reader import SHORTEST_INTERVAL
+from noctaya_gateway.engines.vllm_room import Estimate, after_reading, after_rest, parse_load
 from noctaya_gateway.line.shared_context import SharedContext, read_context
-from noctaya_gateway.services.catalogue import Catalogue
-from noctaya_gateway.services.catalogue_reader import SHORTEST_INTERVAL
-from noctaya_gateway.services.model_list import ModelList
-from noctaya_gateway.services.vllm_room import Estimate, after_reading, after_rest, parse_load
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("noctaya_gateway.services.room_reader")
 
 INTERVAL: Final = 0.5
 """Seconds between two readings of a busy vLLM."""

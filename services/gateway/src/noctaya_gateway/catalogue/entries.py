@@ -10,8 +10,8 @@ from typing import Any, Final
 
 from pydantic_core import to_json
 
-from noctaya_gateway.services.models import other_spelling
-from noctaya_gateway.services.patterns import LONGEST_NAME
+from noctaya_gateway.catalogue.model_names import other_spelling
+from noctaya_gateway.catalogue.patterns import LONGEST_NAME
 
 MOST_LISTED_NAMES: Final = 1000
 

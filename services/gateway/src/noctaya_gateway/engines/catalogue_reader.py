@@ -14,10 +14,10 @@ from noctaya_api.process.supervisor import Supervisor
 
 from noctaya_gateway.backends.balancer import Address, Balancer
 from noctaya_gateway.backends.json_client import LARGEST_RESPONSE, Unreadable
-from noctaya_gateway.services.catalogue import Catalogue, parse_list, with_ollama_details, with_ollama_lists
-from noctaya_gateway.services.model_list import ModelList
+from noctaya_gateway.catalogue.entries import Catalogue, parse_list, with_ollama_details, with_ollama_lists
+from noctaya_gateway.catalogue.model_list import ModelList
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("noctaya_gateway.services.catalogue_reader")
 
 INTERVAL: Final = 30.0
 """Seconds between two reads while nothing suggests a change."""

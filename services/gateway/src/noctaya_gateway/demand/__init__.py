@@ -1,0 +1,1 @@
+"""How much a model is wanted, and whether the scaler knows it."""
