@@ -7,7 +7,7 @@ from unittest.mock import Mock, patch
 
 import pytest
 from noctaya_gateway.line.replica_choice import Preference
-from noctaya_gateway.line.room import Work
+from noctaya_gateway.line.work import Work
 
 from .virtual import World
 

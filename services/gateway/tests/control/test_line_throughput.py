@@ -3,7 +3,8 @@
 import pytest
 from noctaya_api._shared.gateway.loads import Load
 from noctaya_gateway.backends.balancer import Address, Balancer
-from noctaya_gateway.line.room import Room, Work
+from noctaya_gateway.line.room import Room
+from noctaya_gateway.line.work import Work
 
 REPLICA = Address("engine", 80)
 STREAM = b'{"stream":true}'

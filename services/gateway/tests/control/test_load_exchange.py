@@ -12,7 +12,7 @@ from noctaya_api.process.supervisor import Supervisor
 from noctaya_api.process.token_file import TokenFile
 from noctaya_gateway.backends.balancer import Address
 from noctaya_gateway.line.clients import ACTIVE_SECONDS
-from noctaya_gateway.line.room import Work
+from noctaya_gateway.line.work import Work
 from noctaya_gateway.reports.peers import BoardClient, Peers
 from noctaya_gateway.services.service import Service
 from noctaya_gateway.services.settings import ServiceSettings

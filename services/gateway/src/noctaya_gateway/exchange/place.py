@@ -12,8 +12,8 @@ if TYPE_CHECKING:
     from noctaya_gateway.activation.timeline import Origin
     from noctaya_gateway.backends.balancer import Address
     from noctaya_gateway.line.admission import Slot
-    from noctaya_gateway.line.room import Work
     from noctaya_gateway.line.waiting import Ticket
+    from noctaya_gateway.line.work import Work
     from noctaya_gateway.services.service import Service
 
 _SHORTEST_WAIT: Final = 0.01

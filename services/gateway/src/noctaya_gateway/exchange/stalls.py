@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from noctaya_gateway.backends.connection import UpstreamConnection
     from noctaya_gateway.bodies.body import RequestBody
     from noctaya_gateway.exchange.answer import Answer
-    from noctaya_gateway.line.room import Work
+    from noctaya_gateway.line.work import Work
     from noctaya_gateway.services.service import Service
 
 log = logging.getLogger(__name__)

@@ -11,8 +11,8 @@ from noctaya_gateway.client.conversation import Client, Header
 from noctaya_gateway.client.request import Request
 from noctaya_gateway.errors import BadRequest, BodyTimeout, GatewayError
 from noctaya_gateway.exchange.answer import Answer
-from noctaya_gateway.line.room import Work
 from noctaya_gateway.line.shared_context import read_need
+from noctaya_gateway.line.work import Work
 from noctaya_gateway.reports.access_log import AccessRecord
 from noctaya_gateway.services.inference import runs_model
 

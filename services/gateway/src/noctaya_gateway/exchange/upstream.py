@@ -46,7 +46,7 @@ if TYPE_CHECKING:
     from noctaya_gateway.backends.balancer import Address
     from noctaya_gateway.backends.connection import UpstreamConnection
     from noctaya_gateway.exchange.transaction import Transaction
-    from noctaya_gateway.line.room import Work
+    from noctaya_gateway.line.work import Work
     from noctaya_gateway.services.service import Service
 
 _NO_SUCH_SOCKET = frozenset((400, 403, 404, 405, 501))

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Final, Generic, Protocol, TypeVar
 
 if TYPE_CHECKING:
-    from noctaya_gateway.line.room import Work
+    from noctaya_gateway.line.work import Work
 
 ACTIVE_SECONDS: Final = 30.0
 """How long a client counts as active after its last request: a person reads an answer, and asks again."""

@@ -1,4 +1,4 @@
-"""The room of a model's replicas, and the requests that fill it.
+"""The room of a model's replicas, and which request may take it.
 
 The gateway counts its own requests. An engine is asked only for its limit, and other gateways only say how
 much they want, so no request ever waits for an answer of either.
@@ -18,98 +18,16 @@ from noctaya_api._shared.gateway.loads import Load
 from noctaya_gateway.backends.balancer import Address, Balancer
 from noctaya_gateway.line.bursts import Bursts
 from noctaya_gateway.line.clients import Client, ClientId, Clients
-from noctaya_gateway.line.fairness import AHEAD_SECONDS, SPARED_PART, is_heavy, share_of, spared_slots
+from noctaya_gateway.line.fairness import SPARED_PART, is_heavy, share_of, spared_slots
 from noctaya_gateway.line.replica_choice import Preference, Replica, choose_replica
-from noctaya_gateway.line.shared_context import UNKNOWN_NEED, SharedContext, fits_beside
-
-_MOST_AHEAD: Final = 16
-"""A replica with a smaller limit gets at most so many requests beyond it, since the next ones may be long."""
-OVERTAKING_SECONDS: Final = 5.0
-"""How long light requests may keep an engine from all heavy ones. An engine's priorities don't age."""
+from noctaya_gateway.line.shared_context import SharedContext, fits_beside
+from noctaya_gateway.line.work import ReplicaLoad, Work
 
 _FAST_BYTES_A_SECOND: Final = 200_000
 """How fast a prompt counts as read if its answer is not streamed. It only steers the choice of a replica."""
 
 _STREAM: Final = re.compile(rb'"stream"\s*:\s*true')
-_LINK: Final = re.compile(rb'url"\s*:\s*"https?:')
 _NO_PREFERENCE: Final = Preference()
-
-
-class _ReplicaLoad:
-    """This gateway's requests at one replica."""
-
-    __slots__ = (
-        "address", "counted_since", "fetching", "finished", "finished_before", "heavy", "overtaking",
-        "overtaking_since", "pending", "running", "sharing", "turn",
-    )  # fmt: skip
-
-    def __init__(self, address: Address) -> None:
-        self.address = address
-        self.running = 0
-        self.sharing: set[Work] = set()
-        """The running requests, if others may join them in a shared context."""
-        self.fetching: set[Work] = set()
-        """The requests with a link and no first token. An engine fetches an image before it gives a slot."""
-        self.heavy = 0
-        """How many of the running requests have the low priority."""
-        self.overtaking: set[Work] = set()
-        """The light requests that came after a heavy one, and have no first token yet."""
-        self.overtaking_since = 0.0
-        """Since when there have been such requests, and no heavy one has got a first token."""
-        self.pending = 0
-        self.turn = 0
-        self.finished = 0
-        self.finished_before = 0
-        """The answers in the second since `counted_since`, and in the second before."""
-        self.counted_since = -math.inf
-
-    def count_answer(self, began_at: float, now: float) -> None:
-        if now - began_at >= 2:  # long answers that end together are no steady rate
-            return
-        if (age := now - self.counted_since) >= 1:
-            self.finished_before = self.finished if age < 2 else 0
-            self.finished = 0
-            self.counted_since = now
-        self.finished += 1
-
-    def may_overtake(self, now: float) -> bool:
-        return not (self.heavy and self.overtaking) or now - self.overtaking_since < OVERTAKING_SECONDS
-
-    def ahead(self, limit: int, now: float) -> int:
-        rate = max(self.finished, self.finished_before) if now - self.counted_since < 2 else 0
-        return min(int(rate * AHEAD_SECONDS) + min(len(self.fetching), limit), max(limit, _MOST_AHEAD))
-
-
-class Work:
-    """A request that runs the model. It takes room from `Room.begin` until `Room.end`."""
-
-    __slots__ = (
-        "began_at",
-        "cached",
-        "client",
-        "client_id",
-        "is_answered",
-        "is_heavy",
-        "need",
-        "preference",
-        "replica",
-        "starting",
-    )
-
-    def __init__(self, client_id: ClientId, preference: Preference | None = None) -> None:
-        self.client_id = client_id
-        self.preference = preference
-        self.need = UNKNOWN_NEED
-        self.client: Client[Any] | None = None
-        self.replica: _ReplicaLoad | None = None
-        """Both are set while it runs."""
-        self.began_at = 0.0
-        self.cached = 0
-        self.starting = 0
-        """The bytes of its prompt that count as pending, until its first token."""
-        self.is_answered = False
-        self.is_heavy = False
-        """Whether an engine with priorities should take other requests first. `Room.begin` sets it."""
 
 
 class Room:
@@ -130,7 +48,7 @@ class Room:
         self.contexts: dict[Address, SharedContext] = {}
         """The context of each replica whose spare slots share one."""
         self._limits: dict[Address, int] = {}
-        self._loads: dict[Address, _ReplicaLoad] = {}
+        self._loads: dict[Address, ReplicaLoad] = {}
         self._first_token_due: list[tuple[float, int, Work]] = []
         self._turn = 0
         self._bursts = Bursts()
@@ -338,9 +256,8 @@ class Room:
         if not self._peers:
             return 0, 0
         name, peers = str(address), self._peers.values()
-        return sum(peer.running.get(name, 0) for peer in peers), sum(
-            peer.pending.get(name, 0) for peer in peers
-        )
+        running = sum(peer.running.get(name, 0) for peer in peers)
+        return running, sum(peer.pending.get(name, 0) for peer in peers)
 
     # A request's time at a replica
 
@@ -351,13 +268,10 @@ class Room:
         load = work.replica = self._loads.get(address) or self._load_at(address)
         now = work.began_at = self._clock()
         if self.has_priorities:
-            self._set_priority(work, load, now)
+            known = self.clients.open.get(work.client_id)
+            load.set_priority(work, now, is_client_heavy=known is not None and self._is_heavy(known))
         client = work.client = self.clients.start_running(work.client_id)
-        if address in self.contexts and not self.concurrency:
-            load.sharing.add(work)
-        if any(map(_LINK.search, body)):
-            load.fetching.add(work)
-        load.running += 1
+        load.add(work, body, shares_context=address in self.contexts and not self.concurrency)
         self.running += 1
         load.turn = self._turn = self._turn + 1
         if self._balancer.streaks.open:
@@ -372,27 +286,13 @@ class Room:
             else:  # no first token shows how long the engine reads it
                 heapq.heappush(self._first_token_due, (now + size / _FAST_BYTES_A_SECOND, self._turn, work))
 
-    def _set_priority(self, work: Work, load: _ReplicaLoad, now: float) -> None:
-        client = self.clients.open.get(work.client_id)
-        work.is_heavy = (client is not None and self._is_heavy(client)) or not load.may_overtake(now)
-        if work.is_heavy:
-            load.heavy += 1
-        elif load.heavy:
-            if not load.overtaking:
-                load.overtaking_since = now
-            load.overtaking.add(work)
-
     def first_token(self, work: Work) -> None:
         """Note that the engine has read the request's prompt."""
         if (load := work.replica) is None:
             return
         now = self._clock()
-        load.overtaking.discard(work)
-        load.fetching.discard(work)
-        if work.is_heavy:
-            load.overtaking_since = now
+        load.note_first_token(work, now)
         self._bursts.note_first_token(work.client_id, now)
-        self._end_prompt(work)
         self.on_change(False)
 
     def end(self, work: Work, *, has_moved: bool = True) -> None:
@@ -405,20 +305,12 @@ class Room:
             load.count_answer(work.began_at, now)
         self.on_change(has_moved)
 
-    def _leave(self, work: Work, load: _ReplicaLoad) -> float:
+    def _leave(self, work: Work, load: ReplicaLoad) -> float:
         assert work.client is not None
         now = self._clock()
-        if work.starting:
-            self._end_prompt(work)
+        load.remove(work)
         self.clients.stop_running(work.client, now)
         work.replica = work.client = None
-        load.overtaking.discard(work)
-        load.fetching.discard(work)
-        if work.is_heavy:
-            work.is_heavy = False
-            load.heavy -= 1
-        load.sharing.discard(work)
-        load.running -= 1
         self.running -= 1
         if not self.running:
             self._first_token_due.clear()
@@ -426,20 +318,14 @@ class Room:
             self._loads.pop(load.address, None)
         return now
 
-    def _end_prompt(self, work: Work) -> None:
-        if work.starting and work.replica is not None and work.client is not None:
-            work.replica.pending -= work.starting
-            work.client.starting.pop(work, None)
-            work.starting = 0
-
     def _end_overdue_prompts(self, now: float) -> None:
         due = self._first_token_due
         while due and due[0][0] <= now:
-            self._end_prompt(heapq.heappop(due)[2])
+            heapq.heappop(due)[2].end_prompt()
 
-    def _load_at(self, address: Address) -> _ReplicaLoad:
+    def _load_at(self, address: Address) -> ReplicaLoad:
         if address not in self._loads:
-            self._loads[address] = _ReplicaLoad(address)
+            self._loads[address] = ReplicaLoad(address)
         return self._loads[address]
 
     def _forget(self, address: Address) -> None:

@@ -19,7 +19,8 @@ from noctaya_gateway.errors import GatewayError
 from noctaya_gateway.line.clients import ClientId, insert_in_order
 from noctaya_gateway.line.pacer import Pacer
 from noctaya_gateway.line.queue_clock import QueueClock
-from noctaya_gateway.line.room import Room, Work
+from noctaya_gateway.line.room import Room
+from noctaya_gateway.line.work import Work
 from noctaya_gateway.timers import Timer, Timers
 
 LOOK_SECONDS: Final = 0.01

@@ -9,7 +9,7 @@ from noctaya_gateway.backends.balancer import Address
 from noctaya_gateway.client.request import Request
 from noctaya_gateway.errors import QueueFull
 from noctaya_gateway.line.admission import Poll, Slot
-from noctaya_gateway.line.room import Work
+from noctaya_gateway.line.work import Work
 from noctaya_gateway.services.service import Service
 
 LASTING = 1.0
