@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING, Final, Protocol
 
 from noctaya_gateway.errors import GatewayError, ServiceRemoved
 from noctaya_gateway.services.slots import replica_for, take_slot
-from noctaya_gateway.services.stopping import long_sleep
 
 if TYPE_CHECKING:
     from noctaya_gateway.activation.timeline import Origin
@@ -64,7 +63,7 @@ class Place:
         if self.address is None and service.removed:
             raise ServiceRemoved(service.name)
         joins_backlog = self.address is None and self._ticket is None and service.waiting
-        if joins_backlog and (notice := long_sleep(service)) is not None:
+        if joins_backlog and (notice := service.held_requests.long_sleep()) is not None:
             raise service.prewarming.refusal(notice)
         if not service.balancer.trusted:
             service.begin_activation(origin)

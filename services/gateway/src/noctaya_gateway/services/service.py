@@ -6,7 +6,6 @@ ready and which, what does a cold service say, how long to wait.
 
 from __future__ import annotations
 
-import logging
 import math
 import random
 import ssl
@@ -22,6 +21,7 @@ from noctaya_api.process.logs import about
 from noctaya_api.process.supervisor import Supervisor
 
 from noctaya_gateway.activation.failure_file import FailureFile
+from noctaya_gateway.activation.held_requests import HeldRequests
 from noctaya_gateway.activation.lease import RETRY_AFTER_LIMIT, Activation, Outcome
 from noctaya_gateway.activation.prewarming_file import Notice, PrewarmingFile
 from noctaya_gateway.activation.timeline import ActivationTimeline, Origin
@@ -37,7 +37,7 @@ from noctaya_gateway.client.request import NOTABLE
 from noctaya_gateway.demand.delivery import SCALER_SILENCE_LIMIT, Delivery
 from noctaya_gateway.demand.load import LoadMeter, Requests
 from noctaya_gateway.demand.meter import DemandMeter, MeterSource, NoDemand
-from noctaya_gateway.errors import ActivationFailed, ActivationTimeout, GatewayError
+from noctaya_gateway.errors import ActivationTimeout, GatewayError
 from noctaya_gateway.fallback.link import Fallback
 from noctaya_gateway.keys.admin_routes import admin_routes
 from noctaya_gateway.keys.authenticator import Authenticator, log_key_problem
@@ -56,15 +56,8 @@ from noctaya_gateway.services.provider import Provider
 from noctaya_gateway.services.replica_watch import Watch
 from noctaya_gateway.services.settings import ServiceSettings
 from noctaya_gateway.services.standby import Standby
-from noctaya_gateway.services.stopping import drain_in_force, drop_demand, keep_replicas, long_sleep
+from noctaya_gateway.services.stopping import drain_in_force, drop_demand, keep_replicas
 from noctaya_gateway.timers import Timers
-
-log = logging.getLogger(__name__)
-
-LEFTOVER = 1.0
-"""Seconds: a held request whose own deadline is this near when its activation fails is left to time out by
-itself.
-"""
 
 
 class Service:
@@ -83,8 +76,8 @@ class Service:
     __slots__ = (
         "__weakref__", "_queue", "_ready_at", "_timers", "activation", "admin_routes", "admission",
         "auth", "balancer", "budget", "cors", "cors_enabled", "counts", "delivery", "demand", "failures",
-        "fallback", "heartbeats", "inference", "key", "leaving", "limits", "line", "load", "log_name",
-        "models", "name", "names", "namespace", "notable", "pool", "prewarming", "progress",
+        "fallback", "heartbeats", "held_requests", "inference", "key", "leaving", "limits", "line", "load",
+        "log_name", "models", "name", "names", "namespace", "notable", "pool", "prewarming", "progress",
         "refused_paths", "reject_cold", "remote", "removed", "room", "settings", "silence", "source",
         "standby", "timeline", "turn", "unloading", "watch",
     )  # fmt: skip
@@ -192,6 +185,17 @@ class Service:
             on_failure=self.activation.fail_pending,
             on_generation=self.activation.forget_failures,
         )
+        self.held_requests = HeldRequests(
+            line=self.line,
+            activation=self.activation,
+            balancer=balancer,
+            prewarming=self.prewarming,
+            failures=self.failures,
+            retry_after=self.retry_after,
+            why_unready=lambda: self.why_unready,
+            clock=timers.time,
+            log_name=self.log_name,
+        )
         self.models = ModelList(created=int(time.time()), on_names=partial(setattr, self, "names"))
         self.standby: Standby | None = None
         """None for a service without standby."""
@@ -204,11 +208,11 @@ class Service:
             begin=self._activation_begun,
             change=self._demand_changed,
             end=self._activation_ended,
-            resume=self._backoff_ended,
+            resume=self.held_requests.backoff_ended,
         )
         balancer.subscribe(
             ready=self._backend_ready,
-            cold=self._backend_cold,
+            cold=self.held_requests.backend_cold,
             drain=self._drain_changed,
             removed=self.line.forget,
         )
@@ -501,8 +505,6 @@ class Service:
             if self.watch is not None:
                 self.watch.wake()
 
-    # What happens to held requests and the activation when replicas come, go or drain
-
     def _backend_ready(self) -> None:
         """A replica became ready: end the activation and release the line, unless the replica is drained."""
         self.turn.look()
@@ -513,42 +515,14 @@ class Service:
             self.activation.became_ready()
             self.line.pump()
 
-    def _backend_cold(self) -> None:
-        """The last ready replica was lost or drained: held requests need a start."""
-        if self.balancer.withheld:
-            return
-        with about(self.log_name):
-            log.info("no backend is ready any more", extra={"held": len(self.line)})
-        if not self.line:
-            return
-        if (notice := long_sleep(self, fresh=True)) is not None:
-            self.line.fail_all(lambda: self.prewarming.refusal(notice))
-        else:
-            self._activate()
-
     def _drain_changed(self) -> None:
-        """All replicas were drained, or are not any more. If none is left, waiting requests need a start."""
         self.demand.hold(self.balancer.all_drained)
-        if self.balancer.ready or self.balancer.withheld or self.activation.pending:
-            return
-        if not (self.line or self.activation.retry_expected):
-            return
-        notice = self.prewarming.notice()
-        if notice is not None and notice.outlasts(self.activation.timeout):
-            self.activation.forget_retry()
-            self.line.fail_all(lambda: self.prewarming.refusal(notice))
-        else:
-            self._activate()
+        self.held_requests.drain_changed()
 
     def queue_changed(self) -> None:
         """The service entered or left the queue for accelerators, which moves all deadlines."""
         self.activation.reschedule()
         self.line.reschedule()
-
-    def _backoff_ended(self) -> None:
-        """The pause after a failed start is over."""
-        if self.line:
-            self.activation.begin()
 
     def _timeout_error(self, waited: float) -> GatewayError:
         """The error for a request that was held for `waited` seconds in vain."""
@@ -557,39 +531,7 @@ class Service:
         return ActivationTimeout(waited=waited, retry_seconds=self.retry_after(), why=self.why_unready)
 
     def _activation_ended(self, outcome: Outcome, why: str) -> None:
-        """Count an activation; if it failed, refuse the held requests."""
-        now = self._timers.time()
         self.failures.end()
         self.counts.activation(outcome.value)
-        if outcome is Outcome.READY:
-            return
-        self.failures.watch_generation(self.activation.backoff_until)
-        details = {"reason": why, "failures": self.activation.failures, "held": len(self.line)}
-        with about(self.log_name):
-            log.warning("activation failed", extra=details)
-        seconds = self.retry_after()
-        notice = self.prewarming.notice(fresh=True)
-        if notice is not None and outcome is not Outcome.EXPIRED and not notice.asleep:
-            notice = None
-        if outcome is Outcome.EXPIRED and (cause := self.why_unready):
-            why = f"{why}; {cause}"
-
-        why = why.removesuffix(".")  # an engine's last words may end with their own
-
-        def refusal() -> GatewayError:
-            if notice is not None:
-                return self.prewarming.refusal(notice)
-            return ActivationFailed(f"The model could not be started: {why}.", retry_seconds=seconds)
-
-        self.line.fail_all(refusal, deadline_after=now + LEFTOVER if outcome is Outcome.EXPIRED else 0.0)
-
-    def _activate(self) -> None:
-        """Begin an activation for requests that are held already, or refuse them if none may begin."""
-        self.failures.check_generation()
-        try:
-            self.activation.begin(max_wait=self.activation.timeout if self.line else 0.0)
-        except ActivationFailed as error:
-            message, seconds = error.message, self.retry_after()
-            self.line.fail_all(lambda: ActivationFailed(message, retry_seconds=seconds))
-        if not self.activation.pending:
-            self.activation.forget_retry()
+        if outcome is not Outcome.READY:
+            self.held_requests.activation_failed(outcome, why)

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Final
 
 from noctaya_api._shared.turns.gateways import Drain
 
-from noctaya_gateway.activation.prewarming_file import Notice
 from noctaya_gateway.engines.room_reader import source_of
 from noctaya_gateway.errors import TurnTimeout
 
@@ -56,18 +55,12 @@ def drop_demand(service: Service) -> None:
         activation.call_off("the model was stopped on request")
 
 
-def long_sleep(service: Service, *, fresh: bool = False) -> Notice | None:
-    """Return the notice of a sleep that lasts longer than a request may wait."""
-    notice = service.prewarming.notice(fresh=fresh)
-    return notice if notice and notice.asleep and notice.outlasts(service.activation.timeout) else None
-
-
 def keep_replicas(service: Service) -> bool:
     """Let the replicas that leave for a sleep take the waiting requests, and tell whether any are left."""
     addresses = service.balancer.ready_addresses
     if not addresses or not (service.line or service.pool.is_connecting(addresses)):
         return False
-    if long_sleep(service, fresh=True) is None:
+    if service.held_requests.long_sleep(fresh=True) is None:
         return False
     if source_of(service.models, 0).engine in _DRAIN_THEMSELVES:
         for address in addresses:
