@@ -34,13 +34,12 @@ log = logging.getLogger(__name__)
 
 T = TypeVar("T")
 
-GOODBYE = 0.5
-"""Seconds before the end of the drain budget at which held requests are told; nothing would become of them.
-"""
-FAREWELL = 0.5
-"""Seconds beyond the drain budget for those to read it who were told at its end."""
+REFUSE_BEFORE_END = 0.5
+"""Seconds before the end of the drain budget at which held requests are refused."""
+READ_AFTER_END = 0.5
+"""Seconds beyond the drain budget in which clients can read an error that was sent at its end."""
 SCALER_GRACE = 2.0
-"""Seconds KEDA's streams have to end after they were told."""
+"""Seconds that KEDA's streams get to end."""
 LINE_INTERVAL = 0.25
 """Seconds between looks at the waiting requests."""
 
@@ -117,12 +116,12 @@ async def drain(settings: GatewaySettings, gateway: Gateway) -> None:
     refusing = asyncio.create_task(_refuse_stranded(gateway))
     await _unless(hurry, _serve_backlog(gateway, settings.backlog_timeout))
     budget = settings.drain_timeout
-    if not await _unless(hurry, listeners.settle(max(0.0, budget - GOODBYE))):
+    if not await _unless(hurry, listeners.settle(max(0.0, budget - REFUSE_BEFORE_END))):
         for service in services:
             service.line.fail_all(Draining)
-        if not await _unless(hurry, listeners.settle(min(GOODBYE, budget))):
+        if not await _unless(hurry, listeners.settle(min(REFUSE_BEFORE_END, budget))):
             gateway.context.part()
-    if cut := await listeners.drain(FAREWELL):
+    if cut := await listeners.drain(READ_AFTER_END):
         log.warning("connections were cut at the end of the drain", extra={"connections": cut})
     handing_over.cancel()
     refusing.cancel()
@@ -201,7 +200,7 @@ async def _close(gateway: Gateway) -> None:
     if gateway.reporter is not None and not await gateway.reporter.withdraw():
         log.warning("the demand report could not be withdrawn; it expires by itself")
     if gateway.operations_server is not None:  # only now, so that metrics cover the drain
-        await gateway.operations_server.drain(FAREWELL)
+        await gateway.operations_server.drain(READ_AFTER_END)
     await gateway.services.stop()
     if gateway.usage_saver is not None:
         await gateway.usage_saver.save(last=True)

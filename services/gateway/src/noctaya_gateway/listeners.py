@@ -109,7 +109,7 @@ class Listeners:
         return all(await asyncio.gather(*(server.settle(seconds) for server in self.servers)))
 
     async def drain(self, seconds: float) -> int:
-        """The same, then cut the rest; how many connections were."""
+        """Let requests end within `seconds`, then cut the remaining connections and return their number."""
         return sum(await asyncio.gather(*(server.drain(seconds) for server in self.servers)))
 
     async def _open(self, service: Service, server: HttpServer, attempts: int = 1) -> None:

@@ -36,7 +36,7 @@ from noctaya_gateway.reports.metrics import PREFIX, GatewayMetrics
 from noctaya_gateway.reports.tracing import Tracing
 from noctaya_gateway.services.service import Service
 from noctaya_gateway.services.settings import ServiceSettings
-from noctaya_gateway.services.single_service import OnlyService, Services
+from noctaya_gateway.services.single_service import Services, SingleService
 from noctaya_gateway.settings import DEMAND_TOKEN_LENGTH, GatewaySettings
 
 if TYPE_CHECKING:
@@ -152,7 +152,7 @@ def _one_service(
     service.turn.on_expiry = partial(context.end_for_turn, service)
     if peers is not None:
         peers.follow(service)
-    services = OnlyService(service, supervisor, tls=service.pool.tls)
+    services = SingleService(service, supervisor, tls=service.pool.tls)
     # Either side brings about 10 MB of libraries that the other has no use for.
     if settings.demand_aggregator_url:
         from noctaya_gateway.reports.reporter import OneService  # noqa: PLC0415

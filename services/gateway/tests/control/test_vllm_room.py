@@ -11,10 +11,10 @@ from noctaya_gateway.engines.room_reader import INTERVAL
 from noctaya_gateway.engines.vllm_room import (
     MOST_DEFAULT_SLOTS,
     Estimate,
-    Load,
+    Reading,
     after_reading,
     after_rest,
-    parse_load,
+    parse_reading,
 )
 
 METRICS = b"""vllm:num_requests_running{engine="0",model_name="a} 9 b"} 3.0
@@ -71,7 +71,7 @@ class Replica:
             while self.now < due:
                 self._fill(sizes)
                 self._step()
-            load = Load(
+            load = Reading(
                 running=len(self.running),
                 waiting=len(self.waiting),
                 waiting_for_capacity=len(self.waiting),
@@ -127,7 +127,7 @@ alone_and_shared = pytest.mark.parametrize("shared", [False, True], ids=["alone"
 
 
 def test_the_metrics_of_all_engines_are_summed() -> None:
-    assert parse_load(METRICS) == Load(
+    assert parse_reading(METRICS) == Reading(
         running=7,
         waiting=3,
         waiting_for_capacity=2,
@@ -137,15 +137,15 @@ def test_the_metrics_of_all_engines_are_summed() -> None:
         answers=3,
         engines=2,
     )
-    assert after_reading(Estimate(), parse_load(METRICS), sent=9).limit == 2 * MOST_DEFAULT_SLOTS
+    assert after_reading(Estimate(), parse_reading(METRICS), sent=9).limit == 2 * MOST_DEFAULT_SLOTS
 
 
 @pytest.mark.parametrize("value", [b"NaN", b"+Inf", b"-1", b"many", b"75", b"9" * 9999])
 def test_nonsense_is_refused(value: bytes) -> None:
     with pytest.raises(ValueError, match=r"/metrics|convert"):
-        parse_load(METRICS.replace(b"0.75", value))
+        parse_reading(METRICS.replace(b"0.75", value))
     with pytest.raises(ValueError, match="no usable gauges"):
-        parse_load(value)
+        parse_reading(value)
 
 
 @seeds
@@ -188,7 +188,7 @@ def test_a_small_budget_that_looks_like_few_slots_is_found_out(shared: bool) -> 
     assert replica.serve(SHORT, 2)[-1] >= 64
 
 
-def steady(estimate: Estimate, load: Load, *, sent: int, readings: int = 4) -> Estimate:
+def steady(estimate: Estimate, load: Reading, *, sent: int, readings: int = 4) -> Estimate:
     """Read the same gauges several times, while short prompts get long answers."""
     for step in range(readings):
         counted = replace(load, prompt_tokens=100 * step, output_tokens=1000 * step)
@@ -197,27 +197,27 @@ def steady(estimate: Estimate, load: Load, *, sent: int, readings: int = 4) -> E
 
 
 def test_a_deferred_request_sets_no_limit() -> None:
-    assert steady(Estimate(), Load(running=3, waiting=1), sent=4).limit >= MOST_DEFAULT_SLOTS
+    assert steady(Estimate(), Reading(running=3, waiting=1), sent=4).limit >= MOST_DEFAULT_SLOTS
 
 
 @pytest.mark.parametrize(("running", "usage", "limit"), [(256, 0.3, 290), (16, 0.99, 20)])
 def test_a_full_vllm_is_noticed_whatever_reason_it_gives(running: int, usage: float, limit: int) -> None:
-    load = Load(running=running, waiting=500, cache_usage=usage)
+    load = Reading(running=running, waiting=500, cache_usage=usage)
     assert steady(Estimate(), load, sent=running + 500).limit == limit
 
 
 def test_one_reading_heals_too_few_slots() -> None:
-    estimate = steady(Estimate(), Load(running=3, waiting=1, waiting_for_capacity=1), sent=4)
+    estimate = steady(Estimate(), Reading(running=3, waiting=1, waiting_for_capacity=1), sent=4)
     assert estimate.limit == 5
-    assert after_reading(estimate, Load(running=5), sent=5).limit == MOST_DEFAULT_SLOTS
+    assert after_reading(estimate, Reading(running=5), sent=5).limit == MOST_DEFAULT_SLOTS
 
 
 def test_a_shared_prefix_that_fills_the_cache_limits_only_for_seconds() -> None:
-    estimate = steady(Estimate(), Load(running=2, waiting=1, cache_usage=0.95), sent=3)
+    estimate = steady(Estimate(), Reading(running=2, waiting=1, cache_usage=0.95), sent=3)
     assert estimate.limit == 4
     for _ in range(4):
         estimate = after_reading(
-            estimate, Load(running=estimate.limit, cache_usage=0.95), sent=estimate.limit
+            estimate, Reading(running=estimate.limit, cache_usage=0.95), sent=estimate.limit
         )
     assert estimate.limit > 100
 
@@ -228,7 +228,7 @@ def test_a_shared_prefix_that_fills_the_cache_limits_only_for_seconds() -> None:
     ids=["fetching images", "a lagging gauge", "many sequences in a request", "hung"],
 )
 def test_requests_in_the_front_end_take_no_room(running: int, sent: int, readings: int, limit: int) -> None:
-    assert steady(Estimate(stated=16), Load(running=running), sent=sent, readings=readings).limit == limit
+    assert steady(Estimate(stated=16), Reading(running=running), sent=sent, readings=readings).limit == limit
 
 
 def test_a_rest_lifts_the_cache_ceiling_and_keeps_the_slots() -> None:
@@ -243,7 +243,7 @@ def test_a_rest_lifts_the_cache_ceiling_and_keeps_the_slots() -> None:
 def test_no_readings_give_a_limit_below_what_runs(stated: int) -> None:
     chance, estimate = random.Random(stated), Estimate(stated=stated)
     for step in range(5000):
-        load = Load(
+        load = Reading(
             running=chance.choice((0, 1, 8, 8, 8)),
             waiting=chance.choice((0, 1, 500)),
             waiting_for_capacity=chance.choice((0, 1)),

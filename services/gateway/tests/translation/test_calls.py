@@ -12,7 +12,7 @@ from noctaya_gateway.bodies.budget import BufferBudget
 from noctaya_gateway.errors import BadRequest, EngineError, InputTooLong
 from noctaya_gateway.ollama.answers import encode
 from noctaya_gateway.ollama.calls import ROUTES, Call, Calls
-from noctaya_gateway.ollama.options import Engine
+from noctaya_gateway.ollama.options import EngineTraits
 from noctaya_gateway.ollama.requests import MOST_LEVELS, MOST_VALUES, read_request
 
 HI = [{"role": "user", "content": "hi"}]
@@ -28,7 +28,7 @@ def plan(route: str, request: dict[str, Any] | bytes, kind: str = "llamacpp", **
         body.arrived(data[start : start + 1001], True, True)
     form, calls = ROUTES[f"/api/{route}".encode()]
     return calls(
-        read_request(body.parts, form), Engine(kind, "served", "asked", asks_for_usage=False, **known)
+        read_request(body.parts, form), EngineTraits(kind, "served", "asked", asks_for_usage=False, **known)
     )
 
 

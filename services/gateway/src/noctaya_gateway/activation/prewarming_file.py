@@ -3,7 +3,7 @@ still being downloaded, or could not be, or it is kept asleep.
 
 The operator keeps it there for that time, so a cold request can't be served before it is over. It writes when
 that is, and the gateway decides by it: a request that can wait so long is held as ever, one that can't is
-refused at once with an honest `Retry-After`; so is one for a sleep without an end, or when nobody knows when
+refused at once with an honest `Retry-After`; so is one for a sleep without an end, or if it is unknown when
 the download is tried again. The file is looked at when a cold request asks, at most ten times a second.
 
 The same file carries turn notices, which `turns` follows. Here they count as an empty file.
@@ -32,7 +32,7 @@ from noctaya_gateway.timers import Timers
 log = logging.getLogger("noctaya_gateway.services.prewarming")
 
 INTERVAL = 0.1
-"""Seconds for which a look counts, and for which somebody may be refused for a reason that has just gone."""
+"""Seconds for which a look counts, and for which a request may be refused for a reason that has just gone."""
 RETRY_UNKNOWN = 30
 """Seconds advised while the download's duration is unknown."""
 RETRY_LIMIT = 3600

@@ -1,6 +1,6 @@
 """The moments of the last activations, and the id of each: requested, told, ready, first byte (rule T1).
 
-Exported as wall-clock times, so that whoever watches the rest of the way - KEDA, the scheduler, the
+Exported as wall-clock times, so that a program that watches the rest of the way - KEDA, the scheduler, the
 kubelet, or `noctaya run` - can put the gateway's moments on one line with its own. The id is made here,
 where an activation begins: it is the trace id of the request that began it, or a random one of the same
 form, and names the activation in responses, logs, reports, exemplars, spans and the service's status.

@@ -38,7 +38,7 @@ class TurnWatch:
     Args:
         file: holds the notice.
         timers: the event loop, or a clock for tests.
-        balancer: is told which replicas drain.
+        balancer: learns which replicas drain.
         queue: runs while the notice says `queued`.
         in_use: whether the service has requests or an activation.
         on_queue: called after `queue` was started or stopped.

@@ -4,7 +4,7 @@ The parser (llhttp, strict) only tells where a response's head and end are and h
 what came with one read is delivered together after it was parsed, so a small response costs its receiver
 one write. A connection is fit for another request only when the response ended exactly where its framing
 said, the request was sent whole, and both sides may keep it open. Anything else - a malformed response,
-bytes nobody asked for - ends it. A response that repeats an earlier head skips the parser (`head_pattern`).
+unexpected bytes - ends it. A response that repeats an earlier head skips the parser (`head_pattern`).
 """
 
 from __future__ import annotations

@@ -10,13 +10,13 @@ stay.
 
 Where the operator tells which replicas run (`ReplicasFile`), one that starts is known before DNS has it,
 which names only those that the kubelet calls ready; once it was named there, DNS decides. The Service's own
-address is then used only if somebody waits and none is known, and the name of a sleeping service is seldom
+address is then used only if a client waits and none is known, and the name of a sleeping service is seldom
 asked for.
 
 A replica that is stopped gets no new request as soon as the operator says so. Until it is gone
 the Service's own address is not used either: without a ready pod kube-proxy leads to the one that leaves.
 
-A file holds one `host:port` a line and is replaced as a whole by whoever runs the backends without a
+A file holds one `host:port` a line and is replaced as a whole by the program that runs the backends without a
 cluster; `endpoint_files` says when it is looked at. A missing file means "no backend"; one that can't be
 parsed means nothing, and the addresses stay.
 """
@@ -47,13 +47,13 @@ log = logging.getLogger(__name__)
 RESOLVE_INTERVAL = 5.0
 """Seconds between look-ups, the TTL cluster DNS gives out."""
 RESOLVE_FAST_INTERVAL = 0.1
-"""The same while an activation is pending: the first byte shall follow readiness within 100 ms (G6)."""
+"""Look up this often during an activation, so that the first byte follows readiness within 100 ms (G6)."""
 RESOLVE_WITH_FILE_INTERVAL = 0.5
-"""The same where the operator tells of replicas that start."""
+"""Look up this often during an activation if the operator lists the replicas that start."""
 RESOLVE_SLEEPING_INTERVAL = 120.0
-"""The same of a service that sleeps there: for the case that the operator is away."""
+"""Look up a sleeping service with such a list this often, in case the operator is away."""
 SLEEPING_LOOK = 1.0
-"""Seconds between looks whether a replica of a service that sleeps is started for somebody else."""
+"""Seconds between looks whether a replica of a service that sleeps is started without this gateway."""
 
 _NO_SUCH_NAME = frozenset({socket.EAI_NONAME, getattr(socket, "EAI_NODATA", socket.EAI_NONAME)})
 
@@ -65,9 +65,9 @@ Resolve = Callable[[str, int], Awaitable[Sequence[Address]]]
 REPLICAS_INTERVAL = 0.25
 """Seconds between looks at a `ReplicasFile`; a replica gets SIGTERM two seconds after the operator knows."""
 REPLICAS_FAST_INTERVAL = 0.1
-"""The same while a request waits for a backend, at most."""
+"""The most seconds between looks at the file while a request waits for a backend."""
 REPLICAS_FAST_SHARE = 0.01
-"""The same for each service of the process that waits, so that one looks often and hundreds cost little."""
+"""Seconds between looks for each waiting service, so that one looks often and hundreds cost little."""
 REPLICAS_LIMIT = 64 * 1024
 """Bytes that are read: the addresses of a thousand replicas."""
 
@@ -300,7 +300,7 @@ class Discovery:
 
     @property
     def _sleeps(self) -> bool:
-        """Whether the operator would tell of a backend, there is none, and nobody waits for one."""
+        """Whether the operator would tell of a backend, there is none, and no request waits for one."""
         return self._running.configured and not (self._running.hosts or self._found or self._is_urgent())
 
     def _needs_service(self, found: Sequence[Address]) -> bool:
@@ -353,7 +353,7 @@ class Discovery:
         """See EndpointsFile."""
         path = self._endpoints.file
         if path is not None and ((stamp := _stamp(path)) != self._stamp or stamp == ()):
-            # What begins here logs for this service, whoever looks.
+            # What begins here logs for this service, whichever task looks.
             self._context.run(self._read, path, stamp)
 
     def _read(self, path: Path, stamp: tuple[int, ...] | None) -> None:
@@ -411,7 +411,7 @@ class Discovery:
 
 
 def _stamp(path: Path) -> tuple[int, ...] | None:
-    """Changes whenever the file is replaced; None without a file, `()` when it can't be told."""
+    """Return a value that changes when the file is replaced; None without a file, `()` if unknown."""
     try:
         found = os.stat(path)  # noqa: PTH116  takes half the time
     except FileNotFoundError:

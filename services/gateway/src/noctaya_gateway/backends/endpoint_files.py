@@ -16,7 +16,7 @@ from noctaya_api.process.supervisor import Supervisor
 INTERVAL = 0.1
 """Seconds between two rounds."""
 IDLE_INTERVAL = 1.0
-"""The same while many services sleep and none is awake."""
+"""Seconds between two rounds while many services sleep and none is awake."""
 ASLEEP = 100
 """Files of sleeping services that are looked at in a round."""
 

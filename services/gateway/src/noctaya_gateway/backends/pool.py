@@ -2,7 +2,7 @@
 
 Per address a stack, not a queue: the connection used last is the one least likely to have been closed
 meanwhile, and the surplus of a busy minute ages at the bottom until it is dropped. Connecting is the only
-thing in the data path that takes a task; a connect nobody waits for any more is called off.
+thing in the data path that takes a task; a connect that no request waits for any more is called off.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ _TIMES = {"TCP_KEEPIDLE": 30, "TCP_KEEPALIVE": 30, "TCP_KEEPINTVL": 10, "TCP_KEE
 _KEEPALIVE = tuple((getattr(socket, name), value) for name, value in _TIMES.items() if hasattr(socket, name))
 """A backend whose node vanished is noticed after a minute, however long its answer may take."""
 SILENT_SECONDS = 60.0
-"""The same for one that vanished before it confirmed a request."""
+"""Give up after this long on a backend that vanished before it confirmed a request."""
 
 
 def keep_alive(sock: socket.socket) -> None:

@@ -3,8 +3,8 @@
 Every known address has one watcher. It probes slowly while nothing hangs on the answer, and fast while
 an activation is pending or the data path just failed to connect there. A ready address becomes unready
 only after `fall` bad probes in a row, so that neither one slow probe nor a client that left makes a
-warm service cold; an unready one becomes ready after `rise` good ones. A service at zero that somebody
-else brings up is noticed by the slow probes. After a drain, one new probe decides.
+warm service cold; an unready one becomes ready after `rise` good ones. A service at zero that another
+program brings up is noticed by the slow probes. After a drain, one new probe decides.
 
 A frozen engine soon leaves the addresses. It is probed for as long as it stays silent, so that the error of a
 held request can name it.

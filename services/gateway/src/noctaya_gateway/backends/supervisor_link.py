@@ -69,7 +69,7 @@ class Contact(NamedTuple):
     pause: float
     """After a failure."""
     fast_pause: float
-    """The same after the first failure, and while the model is wanted."""
+    """The pause after the first failure, and while the model is wanted."""
 
 
 class Owner(Protocol):

@@ -102,7 +102,7 @@ def is_within_string(data: bytes) -> bool:
 
 def cut_escape(data: bytes) -> bytes:
     """Return the backslash at the end of `data` whose character is still to come; else nothing."""
-    return b"\\" * ((len(data) - len(data.rstrip(b"\\"))) % 2)
+    return b"\\" if (len(data) - len(data.rstrip(b"\\"))) % 2 else b""
 
 
 class NamedModel(NamedTuple):
@@ -266,7 +266,8 @@ class MemberReader:
             self.give_up(f"The body has too many top-level fields; only the first {MEMBER_LIMIT} are read.")
         if sign == b'"':
             return used + 2
-        self._depth += sign is not None
+        if sign is not None:
+            self._depth += 1
         return used + 1
 
     def _take_model(self, number: int) -> None:

@@ -64,7 +64,7 @@ def locate_model(body: Body) -> NamedModel | None:
 
 
 def place_model(body: Body, name: str) -> NamedModel | None:
-    """The same where `name` is the body's `whole_model`."""
+    """Locate the model in a body whose `whole_model` is `name`."""
     if name:
         # The decoder gives no place. It is certain if the text stands once, and no escape can spell it too.
         data, quoted = body.parts[0], b'"%b"' % name.encode()
@@ -80,7 +80,7 @@ def _may_be_escaped(name: str, data: bytes) -> bool:
 
 
 def find_model(body: Body, names: Callable[[], Iterable[str]]) -> NamedModel | None:
-    """The same for a body that must name one; None while that is still to come.
+    """Locate the model in a body that must name one; None while that is still to come.
 
     Raises:
         ModelRequired: there is none; the error lists `names()`.

@@ -21,7 +21,7 @@ RUNNING = "Ollama is running"
 quoted = json.JSONEncoder(ensure_ascii=False).encode
 
 CHECK_PATHS = frozenset((b"/", b"/health", b"/v1/health", b"/ping"))
-"""Where load balancers and uptime checks ask unless told otherwise."""
+"""Where load balancers and uptime checks ask by default."""
 
 
 class State(enum.StrEnum):

@@ -76,7 +76,7 @@ def asks_to_unload(request: dict[str, Any]) -> bool:
 
 
 def capabilities_of(about: ModelDescription) -> tuple[str, ...]:
-    """Name the capabilities that clients are told of, on every route."""
+    """Name the capabilities that clients see, on every route."""
     if about.capabilities is not None:
         return about.capabilities
     # llama-server needs no flag for tools, so nothing says that its model lacks them.
@@ -129,7 +129,7 @@ def show_reply(entry: Entry, about: ModelDescription, created: int) -> Reply:
     shown = {
         "parameters": "\n".join(filter(None, (context, about.parameters))),
         # Continue sends a suffix only if the template has this variable.
-        "template": "{{ .Prompt }}" + "{{ .Suffix }}" * ("insert" in capabilities),
+        "template": "{{ .Prompt }}{{ .Suffix }}" if "insert" in capabilities else "{{ .Prompt }}",
         "details": _details(about),
         "model_info": {"general.architecture": kind, **known} if known else {},
         "capabilities": capabilities,

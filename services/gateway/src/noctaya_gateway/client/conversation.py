@@ -46,7 +46,7 @@ class Client(Protocol):
 
         `lines` are the headers, without line ends. `length` is the number
         of body bytes, which the headers announce too, or UNKNOWN, or BODILESS. With `close` the connection
-        ends after this response, and the client is told so.
+        ends after this response, and the head says so.
         """
 
     def send_body(self, data: bytes) -> None:

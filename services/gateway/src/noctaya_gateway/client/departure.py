@@ -1,7 +1,7 @@
 """Noticing that a client left while it is not being read (rule G5).
 
 A connection whose reading is paused reports neither the end nor a reset of its peer: both stand in line
-behind bytes nobody takes. The kernel knows all the same, so a paused connection is looked at a few times a
+behind unread bytes. The kernel knows all the same, so a paused connection is looked at a few times a
 second. What can't be seen this way is an end that is still behind bytes the client's own kernel could not
 send.
 """

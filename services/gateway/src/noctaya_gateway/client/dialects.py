@@ -29,7 +29,7 @@ class Dialect:
     document: Callable[[int, Members], dict[str, Any]]
     """The JSON document for a status and an error."""
     event: Callable[[int, Members], dict[str, Any]]
-    """The same on a stream."""
+    """The event for a status and an error in a stream."""
     opening: bytes
     """What stands before the document on a stream."""
     closing: bytes

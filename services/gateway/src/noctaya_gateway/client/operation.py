@@ -2,7 +2,7 @@
 
 It is handed to the ASGI application with uvicorn's own request cycle, so that operational endpoints behave
 as on any uvicorn server. The connection treats it like an exchange: it waits for its turn when requests are
-pipelined, is told when the client leaves, and says when it is done.
+pipelined, learns when the client leaves, and says when it is done.
 """
 
 from __future__ import annotations

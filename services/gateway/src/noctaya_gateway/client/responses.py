@@ -29,7 +29,7 @@ STREAM_HEADERS: tuple[Header, ...] = (
 """Head of a stream the gateway commits to before the backend answered."""
 
 LONGEST_RETRY = 60
-"""Seconds; for a longer `Retry-After` the SDKs of OpenAI and Anthropic are told to raise the error, as they
+"""Seconds; for a longer `Retry-After` the SDKs of OpenAI and Anthropic are asked to raise the error, as they
 would sleep within the call, without a word to the program that made it."""
 
 _NO_RETRY: tuple[Header, ...] = ((b"x-should-retry", b"false"), (b"retry-after-ms", b"500"))

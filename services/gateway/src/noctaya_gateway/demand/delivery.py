@@ -2,7 +2,7 @@
 
 A cold request is admitted in good faith that a model will be started. When the aggregate scaler
 can't be reached, or KEDA does not ask the co-located scaler, that request waits in vain; this must be
-visible within seconds in a metric, in `/readyz` and in the log. `Delivery` is told what was handed over
+visible within seconds in a metric, in `/readyz` and in the log. `Delivery` records what was handed over
 and when; `watch` has it write the log.
 """
 

@@ -36,7 +36,7 @@ class ServiceDocument:
 
     @property
     def key(self) -> str:
-        """`namespace/name`, by which services are told apart."""
+        """`namespace/name`, which identifies the service."""
         return f"{self.namespace}/{self.name}"
 
     @property

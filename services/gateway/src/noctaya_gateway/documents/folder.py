@@ -53,7 +53,7 @@ KEY_LAG: Final = 2.0
 _AT_A_TIME: Final = 200
 """Files that are looked at before others have their turn."""
 _READ_AT_A_TIME: Final = 20
-"""The same for files that are read."""
+"""Files that are read before other tasks have their turn."""
 _LONGEST_REVISION: Final = 1000
 _LARGE: Final = 16 * 1024
 """Bytes of a file above which it is read in a thread: YAML takes up to seven milliseconds a kilobyte."""
@@ -271,7 +271,7 @@ class ServiceFolder:
                 await asyncio.sleep(0)
             try:
                 stamp = _stamp(folder + name)
-            except OSError as error:  # it can't be told whether anything has changed
+            except OSError as error:  # it is unknown whether anything has changed
                 if name not in stamps:
                     self._unreadable(name, error)
                 continue

@@ -25,7 +25,7 @@ def comparable_host(text: str) -> str:
 
 
 def parse_host(text: str) -> str:
-    """The same for a host that somebody wrote down; a port is left out.
+    """Return the comparable form of a host in a document, without its port.
 
     Raises:
         ValueError: it is no host name and no IP address.

@@ -295,7 +295,7 @@ def _text_of(name: str, value: Any) -> Any:
 
 
 def _key(value: Mapping[str, Any]) -> str:
-    """The service that a faulty document is about, as far as that can be told."""
+    """Return the key of the service that a faulty document seems to describe."""
     name, namespace = value.get("name"), value.get("namespace") or "default"
     return f"{namespace}/{name}" if isinstance(name, str) and isinstance(namespace, str) else ""
 

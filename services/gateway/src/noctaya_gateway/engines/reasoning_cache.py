@@ -1,7 +1,7 @@
 """The thoughts that a provider wants back with the results of its tool calls.
 
 Ollama's API has no place for a signature, and many clients drop the thoughts and even the ids of calls.
-So the gateway keeps them, under a digest of the client's key and of all that the model was told.
+So the gateway keeps them, under a digest of the client's key and of all of the model's input.
 """
 
 from __future__ import annotations
@@ -47,13 +47,13 @@ class KeptThoughts:
 
     def restore(self, messages: Sequence[dict[str, Any]], credentials: object) -> bytes:
         """Give the answers in `messages` their thoughts back, and return the key for the next answer."""
-        told = hashlib.blake2b(msgspec.json.encode(credentials), digest_size=16)
+        history = hashlib.blake2b(msgspec.json.encode(credentials), digest_size=16)
         for message in messages:
             if message["role"] != "assistant":  # clients trim the text of answers
-                told.update(msgspec.json.encode(message["content"]))
-            elif "tool_calls" in message and (text := self._kept.get(told.digest())):
+                history.update(msgspec.json.encode(message["content"]))
+            elif "tool_calls" in message and (text := self._kept.get(history.digest())):
                 _restore(message, msgspec.json.decode(text, type=Thoughts))
-        return told.digest()
+        return history.digest()
 
 
 def _restore(message: dict[str, Any], thoughts: Thoughts) -> None:

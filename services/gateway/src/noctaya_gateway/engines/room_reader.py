@@ -21,7 +21,7 @@ from noctaya_gateway.backends.json_client import Unreadable
 from noctaya_gateway.catalogue.entries import Catalogue
 from noctaya_gateway.catalogue.model_list import ModelList
 from noctaya_gateway.engines.catalogue_reader import SHORTEST_INTERVAL
-from noctaya_gateway.engines.vllm_room import Estimate, after_reading, after_rest, parse_load
+from noctaya_gateway.engines.vllm_room import Estimate, after_reading, after_rest, parse_reading
 from noctaya_gateway.line.shared_context import SharedContext, read_context
 
 log = logging.getLogger("noctaya_gateway.services.room_reader")
@@ -275,7 +275,7 @@ class RoomReader:
         running = self._room.running_at(address)
         # Under a low limit, one request may be this gateway's whole share.
         if running > 1 or (running and replica.estimate.limit <= FEW_SLOTS):
-            load = parse_load(await self._read(address, "/metrics"))
+            load = parse_reading(await self._read(address, "/metrics"))
             sent = min(running, self._room.running_at(address))
             replica.estimate = after_reading(replica.estimate, load, sent=sent)
             replica.failures = 0

@@ -29,7 +29,7 @@ _SAMPLE: Final = re.compile(
 
 
 @dataclass(frozen=True, kw_only=True)
-class Load:
+class Reading:
     """One reading of the metrics. It counts the sequences of all gateways, at all data-parallel engines."""
 
     running: int = 0
@@ -60,7 +60,7 @@ class Estimate:
     """The requests that ran when others waited for a slot; 0 if that has not happened."""
     fitting: int = 0
     """The requests that the KV cache holds; 0 until it is full."""
-    plateau: Load | None = None
+    plateau: Reading | None = None
     """The last reading, if requests waited then although the cache had space."""
     outside: tuple[int, int] = (0, 0)
     """At the last two readings, the requests that took no room: in vLLM's front end, or deferred."""
@@ -86,8 +86,8 @@ def _with_margin(requests: int) -> int:
     return requests + requests // MARGIN_PART + 2
 
 
-def parse_load(metrics: bytes) -> Load:
-    """Read the load from the text of `/metrics`.
+def parse_reading(metrics: bytes) -> Reading:
+    """Parse the text of `/metrics`.
 
     Raises:
         ValueError: a gauge is missing or makes no sense.
@@ -102,7 +102,7 @@ def parse_load(metrics: bytes) -> Load:
     running, usage = values[b"num_requests_running"], values[b"kv_cache_usage_perc"]
     if not (running and usage and values[b"num_requests_waiting"]) or max(usage) > 1:
         raise ValueError("/metrics: no usable gauges of requests and of the KV cache")
-    return Load(
+    return Reading(
         running=int(sum(running)),
         waiting=int(sum(values[b"num_requests_waiting"])),
         waiting_for_capacity=int(sum(values[b"num_requests_waiting_by_reason"])),
@@ -114,18 +114,18 @@ def parse_load(metrics: bytes) -> Load:
     )
 
 
-def after_reading(estimate: Estimate, load: Load, *, sent: int) -> Estimate:
+def after_reading(estimate: Estimate, reading: Reading, *, sent: int) -> Estimate:
     """Return the estimate with one more reading, during which the replica had `sent` requests."""
-    queued = _waiting_for_room(load, estimate.stated)
-    plateau = load if queued and not load.is_cache_full else None
+    queued = _waiting_for_room(reading, estimate.stated)
+    plateau = reading if queued and not reading.is_cache_full else None
     return replace(
         estimate,
-        engines=load.engines,
-        most_running=max(estimate.most_running, load.running),
-        found_slots=_found_slots(estimate, load, is_plateau=plateau is not None),
-        fitting=_fitting(estimate, load, queued),
+        engines=reading.engines,
+        most_running=max(estimate.most_running, reading.running),
+        found_slots=_found_slots(estimate, reading, is_plateau=plateau is not None),
+        fitting=_fitting(estimate, reading, queued),
         plateau=plateau,
-        outside=(estimate.outside[1], max(sent - load.running - queued, 0)),
+        outside=(estimate.outside[1], max(sent - reading.running - queued, 0)),
     )
 
 
@@ -134,33 +134,35 @@ def after_rest(estimate: Estimate) -> Estimate:
     return replace(estimate, fitting=0, plateau=None, outside=(0, 0))
 
 
-def _waiting_for_room(load: Load, stated: int) -> int:
+def _waiting_for_room(reading: Reading, stated: int) -> int:
     # A request with a grammar counts as deferred until it runs, even if it lacks only room by then.
-    may_be_full = load.is_cache_full or load.running >= (stated or FEWEST_DEFAULT_SLOTS * load.engines)
-    return load.waiting if may_be_full else load.waiting_for_capacity
+    slots = stated or FEWEST_DEFAULT_SLOTS * reading.engines
+    may_be_full = reading.is_cache_full or reading.running >= slots
+    return reading.waiting if may_be_full else reading.waiting_for_capacity
 
 
-def _found_slots(estimate: Estimate, load: Load, *, is_plateau: bool) -> int:
+def _found_slots(estimate: Estimate, reading: Reading, *, is_plateau: bool) -> int:
     """Take the most requests that ever ran for the slots if others wait beside them, until more run."""
     if found := estimate.found_slots:
         # A reading misses the requests that its step has ended, so a few more disprove nothing.
-        return found if load.running <= found + found // MARGIN_PART else 0
+        return found if reading.running <= found + found // MARGIN_PART else 0
     before = estimate.plateau
-    if before is None or not is_plateau or not 0 < load.running == estimate.most_running:
+    if before is None or not is_plateau or not 0 < reading.running == estimate.most_running:
         return 0
     # Each step gives a token to each request that still runs after it, and to those that it ends.
-    steps = (load.output_tokens - before.output_tokens - (load.answers - before.answers)) / load.running
+    ended = reading.answers - before.answers
+    steps = (reading.output_tokens - before.output_tokens - ended) / reading.running
     # A prompt counts only once it has been read whole. Without any, a long prompt may be filling the steps.
-    has_budget = 0 < load.prompt_tokens - before.prompt_tokens < HEAVY_STEP * steps
-    return load.running if has_budget else 0
+    has_budget = 0 < reading.prompt_tokens - before.prompt_tokens < HEAVY_STEP * steps
+    return reading.running if has_budget else 0
 
 
-def _fitting(estimate: Estimate, load: Load, queued: int) -> int:
+def _fitting(estimate: Estimate, reading: Reading, queued: int) -> int:
     """Count how many requests of the present mean size fit, which grows as soon as shorter requests come."""
-    if not estimate.fitting and not (queued and load.is_cache_full):
+    if not estimate.fitting and not (queued and reading.is_cache_full):
         return 0
-    is_empty = not (load.running and load.cache_usage)
-    fitting = 2 * max(estimate.fitting, load.running) if is_empty else load.running / load.cache_usage
-    if not queued and load.running > estimate.fitting:
-        fitting = max(fitting, 2 * load.running)  # requests that share a prefix need less than their mean
+    running, usage = reading.running, reading.cache_usage
+    fitting = running / usage if running and usage else 2 * max(estimate.fitting, running)
+    if not queued and running > estimate.fitting:
+        fitting = max(fitting, 2 * running)  # requests that share a prefix need less than their mean
     return int(fitting) if fitting < estimate.slots else 0

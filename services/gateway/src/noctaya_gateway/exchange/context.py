@@ -89,7 +89,7 @@ class ProxyContext:
         self.loop.call_later(SILENCE, self._look_again)
 
     def cover_silence(self) -> None:
-        """Send heartbeats to whoever has waited for a ready backend since the last look.
+        """Send heartbeats to the clients that have waited for a ready backend since the last look.
 
         A look at all of them now and then costs less than a timer for each.
         """

@@ -121,7 +121,7 @@ class _Replica:
         self.silent: int | None = None
         """Seconds since its last byte; None before the first."""
         self.unanswered = 0
-        """The same, or since it answered a check."""
+        """Seconds since its last byte, or since it answered a check."""
         self._check: asyncio.Task[bool] | None = None
         self._hangs = False
 

@@ -26,7 +26,7 @@ from noctaya_gateway.keys.cors import RESPONSE_HEADERS as CORS_OWNED
 from noctaya_gateway.keys.usage import NO_USAGE
 from noctaya_gateway.ollama.answers import Figures, Reader, encode, engine_error
 from noctaya_gateway.ollama.calls import ROUTES, Call, Calls
-from noctaya_gateway.ollama.options import OPTIONAL_FIELDS, REMOTE, Engine
+from noctaya_gateway.ollama.options import OPTIONAL_FIELDS, REMOTE, EngineTraits
 from noctaya_gateway.ollama.requests import read_request
 
 if TYPE_CHECKING:
@@ -92,7 +92,7 @@ def _plan(service: Service, transaction: Transaction) -> Calls:
         request.truncate = False
     name = request.model or names.main
     about = service.models.about(name)
-    engine = Engine(
+    engine = EngineTraits(
         kind=engine_kind(service),
         model=names.for_engine(name) if names.knows_in_any_case(name) else name,
         client_model=transaction.answer.client_model or name,

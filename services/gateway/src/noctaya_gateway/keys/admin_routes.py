@@ -173,7 +173,7 @@ def is_ambiguous(path: bytes) -> bool:
 
 
 def _refuse_unreadable_head(request: Request) -> None:
-    """cpp-httplib rejects such a head, and then reads its body as another request, which nobody checked."""
+    """Refuse a head that cpp-httplib rejects, since it then reads the body as an unchecked request."""
     if request.method not in _METHODS:
         raise AdminRoute(f"The method {_text(request.method)}")
     if len(request.passing) > _MOST_HEADERS or max(map(len, request.passing)) > _LONGEST_LINE:

@@ -5,7 +5,7 @@ for a WebSocket, as a subprotocol (`subprotocols`); only the first header of eac
 authentication on, the credential headers never reach the backend; with it off they pass through. An engine
 that has a key of its own is shown that one instead.
 
-A key file that is missing or has no usable key lets nobody in.
+A key file that is missing or has no usable key lets no client in.
 """
 
 from __future__ import annotations

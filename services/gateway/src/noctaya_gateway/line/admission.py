@@ -2,8 +2,8 @@
 
 A slot covers a request from the moment its body is in until its last response byte, held or forwarded, so
 the bound is also the warm concurrency cap of this gateway. Safe methods never take one (rule G3). A quiet
-slot counts towards the bound and is no demand. Admission is the only source of "pending" demand; whoever
-listens is told after every change.
+slot counts towards the bound and is no demand. Admission is the only source of "pending" demand; its
+listener is called after every change.
 """
 
 from __future__ import annotations

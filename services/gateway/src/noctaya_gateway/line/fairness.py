@@ -45,4 +45,4 @@ def share_of(room: int, gateway: str, wanted: Mapping[str, int]) -> int:
             break
         left -= wanted[other]
     each, odd = divmod(left, len(sharing))
-    return each + (sorted(sharing).index(gateway) < odd)
+    return each + 1 if sorted(sharing).index(gateway) < odd else each

@@ -105,7 +105,7 @@ class WaitingLine:
         balancer.subscribe(ready=self._follow_readiness, cold=self._follow_readiness)
 
     def change(self, *, pacer: Pacer, timeout: float) -> None:
-        """Go on with other settings. Who is held already keeps the deadline, and nobody's comes before it."""
+        """Go on with other settings. Held requests keep their deadlines, and no new one comes earlier."""
         self._pacer = pacer
         self._timeout = timeout
         self._room_changed(False)

@@ -23,7 +23,7 @@ from noctaya_gateway.ollama.options import (
     LLAMACPP,
     SGLANG,
     VLLM,
-    Engine,
+    EngineTraits,
     divide_stops,
     shared_fields,
     thinking_fields,
@@ -70,13 +70,13 @@ def _length_refusal(error: EngineError | InputTooLong) -> EngineError:
 
 
 def _stream(
-    path: bytes, fields: dict[str, Any], request: Generation, engine: Engine, keep: Keep | None = None
+    path: bytes, fields: dict[str, Any], request: Generation, engine: EngineTraits, keep: Keep | None = None
 ) -> Call:
     stops = divide_stops(request, engine)[1]
     return Call(path, fields, Lines(request, engine.client_model, stops, keep=keep))
 
 
-def _chat(request: Chat, engine: Engine) -> Calls:
+def _chat(request: Chat, engine: EngineTraits) -> Calls:
     # Continue sends earlier thoughts in this role, which Ollama's templates skip and other servers refuse.
     messages = [message for message in request.messages or () if message.role != "thinking"]
     if not messages:
@@ -89,7 +89,7 @@ def _chat(request: Chat, engine: Engine) -> Calls:
 
 
 def _chat_calls(
-    request: Generation, conversation: list[Message], fields: dict[str, Any], engine: Engine
+    request: Generation, conversation: list[Message], fields: dict[str, Any], engine: EngineTraits
 ) -> Iterator[Call]:
     if any(message.images for message in conversation):
         engine.require("vision")
@@ -114,7 +114,7 @@ def _chat_calls(
         messages = [] if request.truncate is False else without_oldest(messages, engine.context)
 
 
-def _generate(request: Generate, engine: Engine) -> Calls:
+def _generate(request: Generate, engine: EngineTraits) -> Calls:
     if not request.prompt:
         return done_reply(b"/api/generate", engine.client_model, "load")
     has_context = bytes(request.context).strip(b"[] \t\r\n") not in (b"null", b"")
@@ -131,7 +131,7 @@ def _generate(request: Generate, engine: Engine) -> Calls:
     return (yield from _attempt(_chat_calls(request, messages, {}, engine)))
 
 
-def _completion_calls(request: Generate, engine: Engine) -> Iterator[Call]:
+def _completion_calls(request: Generate, engine: EngineTraits) -> Iterator[Call]:
     if request.images or request.logprobs:
         raise BadRequest("Only Ollama takes `images` or `logprobs` together with `raw` or `suffix`.")
     path, fields = b"/v1/completions", shared_fields(request, engine) | {"prompt": request.prompt}
@@ -153,7 +153,7 @@ def _completion_calls(request: Generate, engine: Engine) -> Iterator[Call]:
         tokens //= 2
 
 
-def _embed(request: Embed | OldEmbed, engine: Engine) -> Calls:
+def _embed(request: Embed | OldEmbed, engine: EngineTraits) -> Calls:
     given = request.input if isinstance(request, Embed) else request.prompt
     if not given:
         empty = {"model": engine.client_model, "embeddings": []}
@@ -181,7 +181,7 @@ def _embed(request: Embed | OldEmbed, engine: Engine) -> Calls:
     return None
 
 
-def _input_limit(error: GatewayError, engine: Engine) -> int:
+def _input_limit(error: GatewayError, engine: EngineTraits) -> int:
     """Return the most tokens of an input to llama-server; 0 if that is unknown."""
     if isinstance(error, InputTooLong):
         return error.limit or engine.context
@@ -207,7 +207,7 @@ def _shorten(text: str, limit: int) -> Generator[Call, bytes, str | msgspec.Raw]
     return text if len(tokens) <= limit else msgspec.Raw(encode([*tokens[: limit - 1], tokens[-1]]))
 
 
-ROUTES: Final[dict[bytes, tuple[type[Inference], Callable[[Any, Engine], Calls]]]] = {
+ROUTES: Final[dict[bytes, tuple[type[Inference], Callable[[Any, EngineTraits], Calls]]]] = {
     b"/api/chat": (Chat, _chat),
     b"/api/generate": (Generate, _generate),
     b"/api/embed": (Embed, _embed),

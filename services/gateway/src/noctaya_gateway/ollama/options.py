@@ -30,7 +30,7 @@ _MOST_STOPS: Final = 64
 _LONGEST_STOP: Final = 256
 
 
-class Engine(NamedTuple):
+class EngineTraits(NamedTuple):
     """What a translation knows about the server that answers."""
 
     kind: str
@@ -58,7 +58,7 @@ class Engine(NamedTuple):
             raise BadRequest(f'"{self.client_model}" does not support {capability}')
 
 
-def shared_fields(request: Generation, engine: Engine) -> dict[str, Any]:
+def shared_fields(request: Generation, engine: EngineTraits) -> dict[str, Any]:
     """Make the fields of chats and completions. Only a stream shows when the first token came."""
     options = request.options or Options()
     fields: dict[str, Any] = {"model": engine.model, "stream": True}
@@ -78,7 +78,7 @@ def shared_fields(request: Generation, engine: Engine) -> dict[str, Any]:
     return fields | _format(request, engine)
 
 
-def divide_stops(request: Generation, engine: Engine) -> tuple[list[str], list[str]]:
+def divide_stops(request: Generation, engine: EngineTraits) -> tuple[list[str], list[str]]:
     """Return the stop strings for the engine, and those that are searched for in its answer."""
     given = (request.options and request.options.stop) or []
     stops = [stop for stop in ([given] if isinstance(given, str) else given) if stop]
@@ -94,7 +94,7 @@ def token_limit(request: Generation) -> int:
     return max(int((request.options and request.options.num_predict) or 0), 0)
 
 
-def _format(request: Generation, engine: Engine) -> dict[str, Any]:
+def _format(request: Generation, engine: EngineTraits) -> dict[str, Any]:
     text = bytes(request.format)
     if text in (b"null", b'""'):
         return {}
@@ -110,7 +110,7 @@ def _format(request: Generation, engine: Engine) -> dict[str, Any]:
     return {"response_format": {"type": "json_schema", "json_schema": schema}}
 
 
-def thinking_fields(think: bool | str | None, engine: Engine) -> dict[str, Any]:
+def thinking_fields(think: bool | str | None, engine: EngineTraits) -> dict[str, Any]:
     """Make the fields that switch thinking on or off, or set its level."""
     if think:
         engine.require("thinking")

@@ -116,9 +116,10 @@ def render(record: AccessRecord, request: Request, *, now: float, stamp: str) ->
         line += f',"code":"{record.code}"'
     if record.llmservice:
         line += f',"llmservice":"{record.llmservice}"'
-        line += record.fallback and f',"fallback":"{record.fallback}"'
+        if record.fallback:
+            line += f',"fallback":"{record.fallback}"'
     problem = record.fallback_problem
-    line += problem and f',"fallback_problem":{encode_basestring_ascii(problem)}'
+    line += f',"fallback_problem":{encode_basestring_ascii(problem)}' if problem else ""
     if record.key:
         line += f',"key":"{record.key}"'
     if record.usage is not None:

@@ -145,7 +145,7 @@ class GatewayMetrics:
         self.families(lambda: (GaugeMetricFamily(PREFIX + name, documentation, value=read()),))
 
     def counter(self, name: str, documentation: str, read: Callable[[], float]) -> None:
-        """The same for what never falls, as the counter `noctaya_gateway_<name>_total`."""
+        """Export a value that never falls as the counter `noctaya_gateway_<name>_total`."""
         self.families(lambda: (CounterMetricFamily(PREFIX + name, documentation, value=read()),))
 
     def families(self, collect: Callable[[], Iterable[Metric]]) -> None:

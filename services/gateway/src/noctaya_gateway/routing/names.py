@@ -3,7 +3,7 @@
 A client may call a service `namespace/name`, by its name, by a name that its engine serves, or by an alias;
 its `Host` header may name it too. Of two services that claim one name the older has it: the one that was
 created first, or that this process has known longer where a document does not say. When that one goes, the
-name is the other's. `namespace/name` is a service's own, and nobody else gets it.
+name is the other's. `namespace/name` is a service's own, and no other service gets it.
 
 Services that give one alias a rank share it as the targets of a list. A name that no document has may be one
 that an engine lists, and after that may match a pattern.
@@ -116,7 +116,7 @@ class _Entry:
 
 
 class Names:
-    """The names of all services; services are told by their key, `namespace/name`.
+    """The names of all services. A service is known by its key, `namespace/name`.
 
     Args:
         now: the wall clock in Unix seconds, with which `created` is compared.

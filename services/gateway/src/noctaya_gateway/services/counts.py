@@ -15,7 +15,7 @@ from noctaya_gateway.keys.usage import Tally
 WAIT_BUCKETS = (0.01, 0.1, 1.0, 5.0, 15.0, 30.0, 60.0, 120.0, 300.0)
 """Upper bounds in seconds of `noctaya_gateway_activation_wait_seconds` and `line_wait_seconds`."""
 SWAP_BUCKETS = (0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 120.0, 300.0)
-"""The same of `noctaya_gateway_swap_phase_seconds`."""
+"""Upper bounds in seconds of `noctaya_gateway_swap_phase_seconds`."""
 
 
 class Example(NamedTuple):

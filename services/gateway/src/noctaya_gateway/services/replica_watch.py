@@ -27,7 +27,7 @@ from noctaya_gateway.services.settings import ServiceSettings
 from noctaya_gateway.services.standby import Standby
 
 
-class Watch:
+class ReplicaWatch:
     """Discovery and probes of one service.
 
     Args:
@@ -195,7 +195,7 @@ class Watch:
             supervisor=self._supervisor,
         )
         await self._reader.before_ready(address)
-        await self._room_reader.before_ready(address)  # the list has told which engine this is
+        await self._room_reader.before_ready(address)  # the list has shown which engine this is
 
     def _permitted(self, address: Address) -> AbstractContextManager[None]:
         return nullcontext() if self._standby is None else self._standby.reading(address)

@@ -53,7 +53,7 @@ from noctaya_gateway.line.waiting import WaitingLine
 from noctaya_gateway.services.counts import NO_SILENCE, Counts
 from noctaya_gateway.services.inference import inference_paths, refused_paths
 from noctaya_gateway.services.provider import Provider
-from noctaya_gateway.services.replica_watch import Watch
+from noctaya_gateway.services.replica_watch import ReplicaWatch
 from noctaya_gateway.services.settings import ServiceSettings
 from noctaya_gateway.services.standby import Standby
 from noctaya_gateway.services.stopping import drain_in_force, drop_demand, keep_replicas
@@ -108,7 +108,7 @@ class Service:
         self.leaving = False
         """Whether it moves to another gateway and is served here until it has."""
         self.removed = False
-        self.watch: Watch | None = None
+        self.watch: ReplicaWatch | None = None
         """Finds and probes the replicas, from `start` on."""
         self._timers = timers
         self.counts = Counts()
@@ -299,7 +299,8 @@ class Service:
 
     @property
     def _in_line(self) -> int:
-        return self.line.length - (self.fallback is not None and self.fallback.in_line)
+        has_placeholder = self.fallback is not None and self.fallback.in_line
+        return self.line.length - 1 if has_placeholder else self.line.length
 
     @property
     def idle(self) -> float:
@@ -359,7 +360,7 @@ class Service:
         return target.partition(b"?")[0] in self.refused_paths and not self.models.has_several
 
     def begin_activation(self, origin: Origin | None = None) -> None:
-        """A cold request wants a backend; raises its refusal when it can't have one in time.
+        """Ask for a backend for a cold request, or raise its refusal if none can come in time.
 
         An activation that begins here gets the trace id of `origin`, the request's trace, if there is one.
 
@@ -417,7 +418,7 @@ class Service:
         self.auth.look()
         if self.remote is not None:
             return
-        self.watch = Watch(
+        self.watch = ReplicaWatch(
             self.settings,
             balancer=self.balancer,
             models=self.models,
@@ -434,7 +435,7 @@ class Service:
             self.watch.start()
 
     def look_at_replicas(self) -> None:
-        """What the operator tells of replicas may have changed."""
+        """Read the operator's list of replicas again."""
         if self.watch is not None:
             with about(self.log_name):
                 self.watch.look_at_replicas()
@@ -506,7 +507,7 @@ class Service:
                 self.watch.wake()
 
     def _backend_ready(self) -> None:
-        """A replica became ready: end the activation and release the line, unless the replica is drained."""
+        """End the activation and release the line, unless the ready replica is drained."""
         self.turn.look()
         if self.balancer.ready:
             self._ready_at = self._timers.time()
@@ -520,12 +521,12 @@ class Service:
         self.held_requests.drain_changed()
 
     def queue_changed(self) -> None:
-        """The service entered or left the queue for accelerators, which moves all deadlines."""
+        """Move all deadlines, since the service entered or left the queue for accelerators."""
         self.activation.reschedule()
         self.line.reschedule()
 
     def _timeout_error(self, waited: float) -> GatewayError:
-        """The error for a request that was held for `waited` seconds in vain."""
+        """Return the error for a request that was held for `waited` seconds in vain."""
         if (notice := self.prewarming.notice()) is not None:
             return self.prewarming.refusal(notice, waited=waited)
         return ActivationTimeout(waited=waited, retry_seconds=self.retry_after(), why=self.why_unready)

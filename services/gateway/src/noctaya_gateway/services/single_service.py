@@ -48,7 +48,7 @@ class Services(Protocol):
         """End everything that goes on for them."""
 
 
-class OnlyService:
+class SingleService:
     """The only service of a gateway; `tls` is for a backend that speaks https."""
 
     give_address: Callable[[Service, str], None]

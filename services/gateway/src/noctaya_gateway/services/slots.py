@@ -12,7 +12,7 @@ from noctaya_gateway.line.admission import Poll, Slot
 from noctaya_gateway.line.work import Work
 from noctaya_gateway.services.service import Service
 
-LASTING = 1.0
+DEMAND_AFTER = 1.0
 """Seconds after which a request on another path than those of inference counts as demand: a scanner's is
 refused at once, and one that takes longer has found work to do."""
 
@@ -40,5 +40,5 @@ def take_slot_without_waking(service: Service, request: Request, *, polls: bool)
         return service.admission.poll() if polls and not request.quiet else None
     slot = service.admission.admit(quiet=True)
     if not request.quiet:
-        asyncio.get_running_loop().call_later(LASTING, slot.become_demand)
+        asyncio.get_running_loop().call_later(DEMAND_AFTER, slot.become_demand)
     return slot

@@ -66,7 +66,7 @@ class _Inner(msgspec.Struct, gc=False):
 
 
 class Event(Report, gc=False):
-    """The same of one event or line of a stream."""
+    """The report in one event or line of a stream."""
 
     type: str | None = None
     stop: bool | None = None

@@ -127,7 +127,7 @@ class RunningCounts(_Wrapper):
     def rest(self) -> bytes:
         """The engine sends no more; returns what the client has yet to get."""
         held, self._held = bytes(self._held), bytearray()
-        return (held and self._reader.feed(held)) + self._reader.rest()
+        return (self._reader.feed(held) if held else b"") + self._reader.rest()
 
     def usage(self, *, ended: bool) -> Usage | None:
         """The final counts, or else the last running ones."""
