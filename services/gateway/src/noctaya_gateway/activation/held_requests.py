@@ -1,16 +1,19 @@
-"""What happens to held requests when their replicas go or an activation fails."""
+"""What happens to held requests when their replicas go, an activation fails, or the model is stopped."""
 
 import logging
+import math
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from noctaya_api._shared.turns.gateways import Drain
 from noctaya_api.process.logs import about
 
 from noctaya_gateway.activation.failure_file import FailureFile
 from noctaya_gateway.activation.lease import Activation, Outcome
 from noctaya_gateway.activation.prewarming_file import Notice, PrewarmingFile
+from noctaya_gateway.activation.turns import TurnWatch
 from noctaya_gateway.backends.balancer import Balancer
-from noctaya_gateway.errors import ActivationFailed, GatewayError
+from noctaya_gateway.errors import ActivationFailed, GatewayError, TurnTimeout
 from noctaya_gateway.line.waiting import WaitingLine
 
 log = logging.getLogger("noctaya_gateway.services.service")
@@ -27,6 +30,7 @@ class HeldRequests:
     activation: Activation
     balancer: Balancer
     prewarming: PrewarmingFile
+    turn: TurnWatch
     failures: FailureFile
     retry_after: Callable[[], int]
     why_unready: Callable[[], str]
@@ -91,6 +95,31 @@ class HeldRequests:
             return ActivationFailed(f"The model could not be started: {why}.", retry_seconds=seconds)
 
         self.line.fail_all(refusal, deadline_after=now + NEAR_DEADLINE if outcome is Outcome.EXPIRED else 0.0)
+
+    def drain_in_force(self, drain: Drain | None) -> Drain | None:
+        """Return `drain`, or None while it is a stop and requests from before that stop still wait for room.
+
+        They were accepted as the running requests were, so the same replicas answer them, and they end
+        together when the stop allows no more time. Later requests stay in line.
+        """
+        line = self.line
+        if drain is None or not drain.stop:
+            line.cut_off(math.inf)
+            return drain
+        if self.balancer.ready:
+            line.cut_off(min(line.cutoff, self.clock()))
+        if line.cutoff == math.inf:  # its requests wait for a start, and get the next one
+            return drain
+        if drain.expired:
+            why, seconds = self.turn.message, self.retry_after()
+            line.fail_all(lambda: TurnTimeout(why, retry_seconds=seconds), arrived_before=line.cutoff)
+        return None if self.balancer.ready and line.has_request_before_cutoff else drain
+
+    def check_stop(self, *, accepted: float) -> None:
+        """Raise TurnTimeout for a request from before a stop that allows no more time."""
+        drain = self.turn.drain
+        if drain is not None and drain.expired and accepted < self.line.cutoff < math.inf:
+            raise TurnTimeout(self.turn.message, retry_seconds=self.retry_after())
 
     def _activate(self) -> None:
         """Begin an activation for requests that are held already, or refuse them if none may begin."""

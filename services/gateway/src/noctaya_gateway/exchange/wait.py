@@ -28,7 +28,6 @@ from noctaya_gateway.fallback.consent import RESPONSES_PATHS, credentials_of
 from noctaya_gateway.fallback.tries import NOT_NOW, Tries
 from noctaya_gateway.services.cold_answers import cold_error
 from noctaya_gateway.services.settings import REMOTE_STALL_TIMEOUT
-from noctaya_gateway.services.stopping import check_stop
 from noctaya_gateway.services.target_choice import why_unable
 
 if TYPE_CHECKING:
@@ -153,7 +152,7 @@ class Wait:
         """Return a replica of the model, or None if the fallback has one first. Raises a refusal."""
         place, service, transaction = self._place, self._service, self._transaction
         if unread_seconds := transaction.context.uploads.seconds_unread(transaction):
-            check_stop(service, accepted=self._now - unread_seconds)
+            service.held_requests.check_stop(accepted=self._now - unread_seconds)
         # It may have got a replica while it was at the fallback, or a refusal from `start`.
         if (address := place.take_address()) is None and not place.is_in_line:
             place.claim(transaction.work, transaction.trace)

@@ -43,8 +43,8 @@ class Bursts:
         while latest and now - next(iter(latest.values())).began_at >= PACED_SECONDS * SPARED_PART:
             latest.popitem(last=False)
         burst = latest.setdefault(client.id, _Burst(now))
-        oldest = next(iter(client.starting))
-        if now - burst.began_at >= PACED_SECONDS or now - oldest.began_at >= SLOW_SECONDS:
+        oldest = next(iter(client.starting.values()))
+        if now - burst.began_at >= PACED_SECONDS or now - oldest >= SLOW_SECONDS:
             burst.is_paced = False
         while burst.first_tokens and now - burst.first_tokens[0] > AHEAD_SECONDS:
             burst.first_tokens.popleft()

@@ -8,10 +8,7 @@ from __future__ import annotations
 import math
 from collections import OrderedDict
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Final, Generic, Protocol, TypeVar
-
-if TYPE_CHECKING:
-    from noctaya_gateway.line.work import Work
+from typing import Final, Generic, Protocol, TypeVar
 
 ACTIVE_SECONDS: Final = 30.0
 """How long a client counts as active after its last request: a person reads an answer, and asks again."""
@@ -64,8 +61,8 @@ class Client(Generic[Place]):
         """When it last had no request left."""
         self.running = 0
         self.waiting: OrderedDict[Place, None] = OrderedDict()
-        self.starting: dict[Work, None] = {}
-        """Its streams that have no first token yet, the oldest first."""
+        self.starting: dict[object, float] = {}
+        """When each of its streams without a first token began, the oldest first."""
 
 
 class _Ranking(Generic[Place]):

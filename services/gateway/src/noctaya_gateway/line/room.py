@@ -282,7 +282,7 @@ class Room:
             work.starting = size = max(sum(map(len, body)) - work.cached, 1)
             load.pending += size
             if work not in load.fetching and any(map(_STREAM.search, body)):
-                client.starting[work] = None
+                client.starting[work] = now
             else:  # no first token shows how long the engine reads it
                 heapq.heappush(self._first_token_due, (now + size / _FAST_BYTES_A_SECOND, self._turn, work))
 

@@ -37,6 +37,7 @@ from noctaya_gateway.client.request import NOTABLE
 from noctaya_gateway.demand.delivery import SCALER_SILENCE_LIMIT, Delivery
 from noctaya_gateway.demand.load import LoadMeter, Requests
 from noctaya_gateway.demand.meter import DemandMeter, MeterSource, NoDemand
+from noctaya_gateway.engines.room_reader import source_of
 from noctaya_gateway.errors import ActivationTimeout, GatewayError
 from noctaya_gateway.fallback.link import Fallback
 from noctaya_gateway.keys.admin_routes import admin_routes
@@ -56,8 +57,10 @@ from noctaya_gateway.services.provider import Provider
 from noctaya_gateway.services.replica_watch import ReplicaWatch
 from noctaya_gateway.services.settings import ServiceSettings
 from noctaya_gateway.services.standby import Standby
-from noctaya_gateway.services.stopping import drain_in_force, drop_demand, keep_replicas
 from noctaya_gateway.timers import Timers
+
+_DRAIN_THEMSELVES = ("vllm", "sglang")
+"""In a terminating Pod these engines may take requests for only two more seconds, but finish their queue."""
 
 
 class Service:
@@ -170,8 +173,8 @@ class Service:
             in_use=lambda: self.admission.pending > 0 or self.activation.pending,
             on_queue=self.queue_changed,
             before_release=self._refresh_addresses,
-            on_stop=partial(drop_demand, self),
-            in_force=lambda drain: drain_in_force(self, drain, timers.time()),
+            on_stop=self._drop_demand,
+            in_force=lambda drain: self.held_requests.drain_in_force(drain),  # noqa: PLW0108  made below
             service=self.log_name,
         )
         self.source = ServiceSource(
@@ -185,11 +188,12 @@ class Service:
             on_failure=self.activation.fail_pending,
             on_generation=self.activation.forget_failures,
         )
-        self.held_requests = HeldRequests(
+        self.held_requests: HeldRequests = HeldRequests(
             line=self.line,
             activation=self.activation,
             balancer=balancer,
             prewarming=self.prewarming,
+            turn=self.turn,
             failures=self.failures,
             retry_after=self.retry_after,
             why_unready=lambda: self.why_unready,
@@ -403,7 +407,7 @@ class Service:
         self._use_pool(pool)
         self.budget = budget
         self.balancer.subscribe(removed=self._backend_left)
-        self.balancer.keep_addresses = partial(keep_replicas, self)
+        self.balancer.keep_addresses = self._keep_replicas
         self.line.crowded = lambda: self.pool.crowded
 
     def start(
@@ -469,6 +473,26 @@ class Service:
         self.demand.update()
         if self.standby is not None:
             self.standby.demand_changed()
+
+    def _drop_demand(self) -> None:
+        """End the demand that no client is behind, since it would start a stopped model again."""
+        activation = self.activation
+        if self.fallback is not None:
+            self.fallback.drop_demand()
+        if not (self.line or activation.retries.outstanding(grace=activation.grace)):
+            activation.call_off("the model was stopped on request")
+
+    def _keep_replicas(self) -> bool:
+        """Let the replicas that leave for a sleep take the waiting requests; tell whether any are left."""
+        addresses = self.balancer.ready_addresses
+        if not addresses or not (self.line or self.pool.is_connecting(addresses)):
+            return False
+        if self.held_requests.long_sleep(fresh=True) is None:
+            return False
+        if source_of(self.models, 0).engine in _DRAIN_THEMSELVES:
+            for address in addresses:
+                self.room.set_limit(address, None)
+        return True
 
     def _measure_load(self) -> int:
         # A model that fails to start would fail on further replicas too, and each may rent a node.
