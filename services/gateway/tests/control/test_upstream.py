@@ -98,7 +98,7 @@ async def test_idle_connections_age(stage: MakeStage, backend: MakeBackend) -> N
     gateway.warm(server)
     await gateway.ask(post())
     await eventually(lambda: server.open == 0)
-    assert gateway.pool.idle_connections == 0
+    assert not any(gateway.pool._idle.values())
 
 
 async def test_slow_reader_stops_the_backend(stage: MakeStage, backend: MakeBackend) -> None:

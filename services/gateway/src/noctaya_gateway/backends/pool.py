@@ -136,11 +136,6 @@ class UpstreamPool:
         """Whether as many connects are under way as should be at once."""
         return len(self._connecting) >= CONNECTS
 
-    @property
-    def idle_connections(self) -> int:
-        """Connections open and unused."""
-        return sum(len(stack) for stack in self._idle.values())
-
     def checkout(self, address: Address) -> UpstreamConnection | None:
         """The idle connection to `address` that was used last, or None."""
         stack = self._idle.get(address)

@@ -336,7 +336,7 @@ class Exchange:
         if not answer.awaits_events or not (answer.status or expects_events(request, body)):
             service.heartbeats.stop(self)
             return
-        wanted = service.progress if request.progress is None else request.progress
+        wanted = service.settings.progress if request.progress is None else request.progress
         comment = (
             progress_comment(service, self._seconds_in_line())
             if wanted and self._phase is HELD

@@ -80,7 +80,7 @@ class Service:
         "__weakref__", "_queue", "_ready_at", "_timers", "activation", "admin_routes", "admission",
         "auth", "balancer", "budget", "cors", "cors_enabled", "counts", "delivery", "demand", "failures",
         "fallback", "heartbeats", "held_requests", "inference", "key", "leaving", "limits", "line", "load",
-        "log_name", "models", "name", "names", "namespace", "notable", "pool", "prewarming", "progress",
+        "log_name", "models", "name", "names", "namespace", "notable", "pool", "prewarming",
         "refused_paths", "reject_cold", "remote", "removed", "room", "settings", "silence", "source",
         "standby", "timeline", "turn", "unloading", "watch",
     )  # fmt: skip
@@ -278,8 +278,6 @@ class Service:
         self.cors_enabled = self.cors.enabled
         self.reject_cold = settings.coldstart_mode == "reject"
         """NOCTAYA_COLDSTART_MODE=reject: cold requests begin an activation and are refused at once."""
-        self.progress = settings.progress
-        """NOCTAYA_PROGRESS: heartbeats say how far the cold start has come; a request may say otherwise."""
 
     @property
     def ready(self) -> bool:

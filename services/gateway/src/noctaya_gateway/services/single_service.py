@@ -57,6 +57,8 @@ class SingleService:
     def __init__(self, service: Service, supervisor: Supervisor, *, tls: ssl.SSLContext | None) -> None:
         self.service = service
         self.catch_all: Service | None = service
+        self.problems: tuple[str, ...] = ()
+        self.revisions: Mapping[str, str] = {}
         self._supervisor = supervisor
         self._tls = tls
 
@@ -74,16 +76,6 @@ class SingleService:
     def unreachable(self, key: str) -> dict[str, str]:
         """See Services; everything leads to the only one."""
         del key
-        return {}
-
-    @property
-    def problems(self) -> tuple[str, ...]:
-        """See Services; there are no documents."""
-        return ()
-
-    @property
-    def revisions(self) -> Mapping[str, str]:
-        """See Services."""
         return {}
 
     async def start(self) -> None:
