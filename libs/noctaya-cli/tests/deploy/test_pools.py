@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 from noctaya_cli.cluster.access import SERVICES
 from noctaya_cli.deploy import lookup
-from noctaya_cli.models.file.selector import labels_of
+from noctaya_cli.models.settings.selector import labels_of
 from noctaya_cli.nodes.autoscaling import NODE_POOL, admits
 from noctaya_cli.nodes.node_pools import NODE_POOLS, with_node_pools
 

@@ -384,7 +384,7 @@ def _device_bytes(text: str) -> int:
 
 
 def _node_selector(labels: list[str]) -> str:
-    from noctaya_cli.models.file.selector import labels_of  # noqa: PLC0415
+    from noctaya_cli.models.settings.selector import labels_of  # noqa: PLC0415
     from noctaya_cli.planner.spec import selector_text  # noqa: PLC0415
 
     try:

@@ -13,7 +13,7 @@ from noctaya_api.v1alpha1.task import Task
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.models.file.fields import DEFAULT_SLEEP_AFTER, Settings, replicas_problem
-from noctaya_cli.models.file.selector import LABEL_KEY, LABEL_WORD, labels_of
+from noctaya_cli.models.settings.selector import LABEL_KEY, LABEL_WORD, labels_of
 from noctaya_cli.text.notes import Note
 from noctaya_cli.weights.companions import Companions
 from noctaya_cli.weights.contents import Contents

@@ -28,13 +28,13 @@ from noctaya_cli.local.preparation import plan_entry
 from noctaya_cli.local.replicas.child import base_environment
 from noctaya_cli.local.runs import Run
 from noctaya_cli.local.weights import DownloadProgress, describe_location, fetch_weights, is_complete
-from noctaya_cli.models.file.arguments import arguments_in, variables_in, with_home
 from noctaya_cli.models.file.editing import Editor, with_model
 from noctaya_cli.models.file.fields import Settings
 from noctaya_cli.models.file.reading import Entry, ModelsFile, path_in, too_like
 from noctaya_cli.models.file.sources import resolve_source
 from noctaya_cli.models.file.splicing import with_value
 from noctaya_cli.models.naming import full_name, name_meant
+from noctaya_cli.models.settings.arguments import arguments_in, variables_in, with_home
 from noctaya_cli.views.service_view import view_of
 from noctaya_cli.weights.weights_cache import marked_revision
 

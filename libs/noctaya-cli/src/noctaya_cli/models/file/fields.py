@@ -25,8 +25,8 @@ from pydantic.alias_generators import to_camel
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.models.engines import PROGRAMS, parse_engine
-from noctaya_cli.models.file.arguments import variables_of, words_of
-from noctaya_cli.models.file.selector import labels_of
+from noctaya_cli.models.settings.arguments import variables_of, words_of
+from noctaya_cli.models.settings.selector import labels_of
 from noctaya_cli.text.amounts import (
     MAX_CONCURRENCY,
     MAX_REPLICAS,

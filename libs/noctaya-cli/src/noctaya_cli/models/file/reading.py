@@ -19,7 +19,6 @@ from pydantic import ValidationError
 from pydantic.alias_generators import to_snake
 
 from noctaya_cli.errors import OptionError
-from noctaya_cli.models.file.arguments import arguments_in, has_keys_line, variables_in, with_home
 from noctaya_cli.models.file.fields import (
     FALLBACK_FIELDS,
     MAX_MODELS,
@@ -37,6 +36,7 @@ from noctaya_cli.models.file.remote import RemoteEntry, fallback_problems, plain
 from noctaya_cli.models.file.values import MAX_EXPANDED, TOO_LARGE, ValueReader
 from noctaya_cli.models.naming import service_name, services_meant, services_of
 from noctaya_cli.models.on_disk.folders import files_below
+from noctaya_cli.models.settings.arguments import arguments_in, has_keys_line, variables_in, with_home
 from noctaya_cli.text.amounts import YEAR
 
 MAX_CHARACTERS: Final = 1 << 20

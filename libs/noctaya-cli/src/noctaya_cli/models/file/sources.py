@@ -18,7 +18,6 @@ from noctaya_api._shared.weights.hub_page import read_address
 from noctaya_api.model_source import ModelSource, ModelSourceError, Scheme, parse_model_source
 
 from noctaya_cli.errors import OptionError
-from noctaya_cli.models.file.arguments import with_home
 from noctaya_cli.models.file.numbered_names import name_in, numbered, numbered_names, remembered
 from noctaya_cli.models.file.reading import Entry, ModelsFile, size_of
 from noctaya_cli.models.file.values import MAX_EXPANDED, TOO_LARGE
@@ -31,6 +30,7 @@ from noctaya_cli.models.on_disk.other_sources import (
     advice_on_name,
     name_on_ollama_page,
 )
+from noctaya_cli.models.settings.arguments import with_home
 
 GGUF_MAGIC: Final = b"GGUF"
 MANIFEST_SUFFIXES: Final = frozenset({".yaml", ".yml", ".json"})

@@ -8,7 +8,7 @@ import yaml
 from noctaya_api._shared.manifests.files import UNDECODABLE
 from noctaya_api.yaml_documents import Document, YamlError
 
-from noctaya_cli.models.file.arguments import (
+from noctaya_cli.models.settings.arguments import (
     SPLIT_FLAGS,
     TEXT_FLAGS,
     has_comment,

@@ -1,0 +1,1 @@
+"""The settings of a model, each declared once for the models file and the commands."""
