@@ -16,8 +16,11 @@ import httpx
 import pytest
 from noctaya_api._shared.usage.database import BUSY_WAITS, RowKey
 from noctaya_api._shared.usage.writer import Batch, write_batch
+from noctaya_api.duration import parse_duration
 from noctaya_cli.main import app
 from noctaya_cli.models.file.reading import read_models_file
+from noctaya_cli.models.settings.declared import FILE_SETTINGS, GivenSettings
+from noctaya_cli.models.settings.selector import labels_of
 from noctaya_kit import Child, free_ports, until
 from noctaya_kit.child import start_server
 from noctaya_promises.servers import serve_provider
@@ -74,11 +77,22 @@ def usage() -> Any:
     return json.loads(noctaya("usage", "--local", "--since", "2026-01-01", "-o", "json"))
 
 
+def stored_form(settings: GivenSettings) -> dict[str, Any]:
+    """Write settings as `models.json` has them: durations in seconds, and None for what is left out."""
+    values = {name: getattr(settings, name) for name in settings.given}
+    for name in values.keys() & {"sleep_after", "standby", "fallback_after", "overflow_after"}:
+        values[name] = parse_duration(values[name] or "0s")
+    if "node_selector" in values:
+        values["node_selector"] = labels_of(settings.node_selector)
+    always = {"args": list(settings.engine_args), "env": settings.env, "priority": settings.priority}
+    return dict.fromkeys(FILE_SETTINGS) | values | always | {"context": values.get("context_length")}
+
+
 def read(path: Path) -> dict[str, Any]:
     """Read a models file into the form of `models.json`. Usage and clusters know a model by its `service`."""
     file = read_models_file(path)
     models = {
-        each.name: {"service": each.service, "source": each.source, **each.settings.model_dump(mode="json")}
+        each.name: {"service": each.service, "source": each.source, **stored_form(each.settings)}
         for each in file.entries
     }
     remotes = {

@@ -36,10 +36,10 @@ def test_values_stay_as_written_and_follow_the_defaults(tmp_path: Path, encoding
     assert is_models_file(path)
     file = read_models_file(path)
     chat, coder = (each.settings for each in file.entries)
-    assert (chat.standby, chat.sleep_after, chat.args) == (8 * 3600, 600, ("--threads", "2"))
-    assert coder.args == ("--threads", "2", "--flash-attn", "on", "--top-p", "0.90")
+    assert (chat.standby, chat.sleep_after, chat.engine_args) == ("8h", "10m", ("--threads", "2"))
+    assert coder.engine_args == ("--threads", "2", "--flash-attn", "on", "--top-p", "0.90")
     assert coder.env == {"A": "1", "B": "010"}
-    assert (coder.context, coder.memory, coder.standby) == (65536, 6 << 30, 0)
+    assert (coder.context_length, coder.memory, coder.standby) == (65536, 6 << 30, "")
     assert file.aliases == {"Coder3.5": ("coder3-5",), "claude-*": ("coder3-5",)}
     assert file.keys == tmp_path / "keys.txt"
 
@@ -176,12 +176,12 @@ def test_a_prompt_may_speak_of_keys(args: str) -> None:
     (entry,) = parse_models_file(
         f"models:\n  a:\n    source: a.gguf\n    args: >\n      {args}", Path("f")
     ).entries
-    assert entry.settings.args[-1].endswith("Use the keys: a")
+    assert entry.settings.engine_args[-1].endswith("Use the keys: a")
 
 
 def test_values_that_may_be_one_or_two_stay_two_with_a_warning() -> None:
     file = parse_models_file("models:\n  a:\n    source: a.gguf\n    args: [--x,a,b]", Path("f"))
-    assert file.entries[0].settings.args == ("--x", "a", "b")
+    assert file.entries[0].settings.engine_args == ("--x", "a", "b")
     assert [each.partition(";")[0] for each in file.warnings] == [
         "f:4: --x gets its values as separate words"
     ]

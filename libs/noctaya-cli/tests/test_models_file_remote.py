@@ -6,7 +6,6 @@ import pytest
 from noctaya_cli.errors import OptionError
 from noctaya_cli.models.file.reading import parse_models_file, settings_here
 from noctaya_cli.models.file.remote import read_remote_key
-from noctaya_cli.text.amounts import YEAR
 
 KEY = "sk-Zq7secret"
 FILE = """\
@@ -28,7 +27,7 @@ aliases: {cloud: hosted}
 def test_a_remote_model_and_a_fallback_are_read(tmp_path: Path) -> None:
     file = parse_models_file(FILE, tmp_path / "f")
     (chat,), (hosted,) = (each.settings for each in file.entries), file.remotes
-    assert (chat.fallback, chat.fallback_after, chat.requests_to_wake) == ("hosted", 2, 3)
+    assert (chat.fallback, chat.fallback_after, chat.requests_to_wake) == ("hosted", "2s", 3)
     assert (hosted.url, hosted.model) == ("https://api.example.com/v1", "qwen3-32b")
     assert (hosted.key_file, file.aliases, file.warnings) == (
         tmp_path / "hosted.key",
@@ -67,7 +66,7 @@ def test_a_remote_model_needs_only_its_url() -> None:
         ("requestsToWake: 3", "task: embed", 4, "an embedder"),
         ("fallback: hosted", "priority: 1", 5, "needs `fallback`"),
         ("2s", "2", 5, "write 2s"),
-        ("Wake: 3", "Wake: 0", 6, "greater than or equal to 1"),
+        ("Wake: 3", "Wake: 0", 6, "a whole number from 1 to 1000"),
         ("context: 8k", "fallback: hosted", 11, "belongs under each model"),
     ],
 )
@@ -114,15 +113,13 @@ def test_an_unusable_key_file_is_refused_without_its_key(tmp_path: Path, content
 @pytest.mark.parametrize(
     ("own", "expected"),
     [
-        ("", (True, YEAR)),
-        (", sleepAfter: 1h, preload: false", (False, 3600)),
-        (", preload: false", (False, 600)),
-        (", fallback: chat", (None, 600)),
+        ("", (True, "8760h")),
+        (", sleepAfter: 1h, preload: false", (False, "1h")),
+        (", preload: false", (False, "10m")),
+        (", fallback: chat", (False, "10m")),
     ],
 )
-def test_an_own_fallback_stays_loaded_unless_it_says_otherwise(
-    own: str, expected: tuple[object, int]
-) -> None:
+def test_an_own_fallback_stays_loaded_unless_it_says_otherwise(own: str, expected: tuple[bool, str]) -> None:
     text = f"defaults: {{sleepAfter: 10m}}\nmodels:\n  small: {{source: hf://a/s{own}}}\n"
     file = parse_models_file(text + "  chat: {source: hf://a/b, fallback: small}", Path("f"))
     small = settings_here(file, file.entries[0])

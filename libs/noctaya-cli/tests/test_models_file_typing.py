@@ -10,11 +10,11 @@ import yaml
 from noctaya_api._shared.gateway.labels import distinct_label
 from noctaya_cli.errors import OptionError
 from noctaya_cli.models.file.editing import with_model, without_model
-from noctaya_cli.models.file.fields import Settings
 from noctaya_cli.models.file.reading import is_models_file, parse_models_file, settings_here
 from noctaya_cli.models.file.schema import SCHEMA_FILE
 from noctaya_cli.models.file.sources import resolve_source
 from noctaya_cli.models.naming import service_name, services_of
+from noctaya_cli.models.settings.declared import Settings
 
 SCHEMA = jsonschema_rs.validator_for(json.loads(SCHEMA_FILE.read_text()))
 LONG = "Mistral-Small-3.2-24B-Instruct-2506-abliterated-imatrix"
@@ -30,21 +30,21 @@ def settings_of(lines: str, folder: Path = Path("/nowhere")) -> Settings:
 @pytest.mark.parametrize(
     ("line", "field", "value"),
     [
-        ("sleepAfter: 1 hour", "sleep_after", 3600),
-        ("sleepAfter: 30min", "sleep_after", 1800),
-        ("sleepAfter: 1d 2 Hours", "sleep_after", 26 * 3600),
-        ("sleepAfter: never", "sleep_after", 8760 * 3600),
-        ("sleep_after: 1.5h", "sleep_after", 5400),
-        ("standby: never", "standby", 0),
-        ("standby: 2 days", "standby", 48 * 3600),
+        ("sleepAfter: 1 hour", "sleep_after", "1h"),
+        ("sleepAfter: 30min", "sleep_after", "30m"),
+        ("sleepAfter: 1d 2 Hours", "sleep_after", "26h"),
+        ("sleepAfter: never", "sleep_after", "8760h"),
+        ("sleep_after: 1.5h", "sleep_after", "1h30m"),
+        ("standby: never", "standby", ""),
+        ("standby: 2 days", "standby", "48h"),
         ("memory: 8gb", "memory", 8 * 10**9),
         ("memory: 512 mib", "memory", 512 << 20),
-        ("context: 32K", "context", 32768),
-        ("context: 32,768", "context", 32768),
-        ("context: 1M", "context", 1 << 20),
-        ("context: auto", "context", None),
-        ("context:", "context", None),
-        ("args:\n  # - --mlock", "args", ()),
+        ("context: 32K", "context_length", 32768),
+        ("context: 32,768", "context_length", 32768),
+        ("context: 1M", "context_length", 1 << 20),
+        ("context: auto", "context_length", 0),
+        ("context:", "context_length", 0),
+        ("args:\n  # - --mlock", "engine_args", ()),
         ("preload: yes", "preload", True),
         ("task: embeddings", "task", "embed"),
         ("env: A=1 B='x y'", "env", {"A": "1", "B": "x y"}),
@@ -87,7 +87,7 @@ def test_variables_in_braces_stay_text() -> None:
     ],
 )
 def test_args_reach_the_engine_as_they_are_meant(written: str, words: str) -> None:
-    assert "|".join(settings_of(f"args: {written}").args) == words
+    assert "|".join(settings_of(f"args: {written}").engine_args) == words
 
 
 def test_a_pasted_command_line_is_refused_without_its_key() -> None:
@@ -100,7 +100,7 @@ def test_paths_begin_at_the_files_folder_or_at_home(tmp_path: Path, monkeypatch:
     (tmp_path / "t.jinja").touch()
     args = "--a t.jinja --b=~/b --c ./new.log --alias t.jinja --d org/name --e ."
     settings = settings_of(f"args: {args}\nenv: {{A: ~/a}}", tmp_path)
-    assert " ".join(settings.args) == (
+    assert " ".join(settings.engine_args) == (
         f"--a {tmp_path}/t.jinja --b=/home/ann/b --c {tmp_path}/new.log --alias t.jinja --d org/name --e ."
     )
     assert settings.env == {"A": "/home/ann/a"}
@@ -125,7 +125,10 @@ aliases: {1e3: 3.10}
     SCHEMA.validate({"x-small": {}, "defaults": None})
     file = parse_models_file(text, path)
     assert [each.name for each in file.entries] == ["3.10", "no", "kind"]
-    assert (file.entries[0].settings.context, file.entries[0].settings.args[0]) == (8192, "--json")
+    assert (file.entries[0].settings.context_length, file.entries[0].settings.engine_args[0]) == (
+        8192,
+        "--json",
+    )
     assert file.aliases["1e3"] == ("model-3-10",)
 
 

@@ -177,8 +177,8 @@ def test_a_gateway_is_joined_by_its_own_selector_or_made_with_one(api: Store, de
 @pytest.mark.parametrize(
     ("words", "variables", "said"),
     [
-        (["--accelerator-memory=24"], {}, "give a unit"),
-        (["--engine=vlm"], {}, "vllm, sglang"),
+        (["--accelerator-memory=24"], {}, "with its unit"),
+        (["--engine=vlm"], {}, "did you mean vllm?"),
         (["--context-length=4q"], {}, "such as 32768 or 32k"),
         (["--cache-type-k", "q8_0"], {}, "engine go after --"),
         (["--name=8b"], {}, "begin with a letter"),

@@ -8,11 +8,13 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from noctaya_cli.commands.setting_options import read_settings
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.loading import make_plans
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.preparation import with_arguments
+from noctaya_cli.models.settings.declared import SETTINGS
 from noctaya_kit import beside
 from noctaya_model_hub import Hub, running_hub
 
@@ -20,6 +22,7 @@ CONFIG = json.dumps({"architectures": ["LlamaForCausalLM"]})
 TRANSFORMERS = {"config.json": CONFIG, "model.safetensors": "weights"}
 GGUF = b"GGUF\x03\0\0\0" + bytes(16)
 """A file without tensors and metadata."""
+RUN_SETTINGS = {name for name, each in SETTINGS.items() if "run" in each.flags}
 OPTIONS = RunOptions(
     files=[],
     volumes={},
@@ -62,10 +65,17 @@ class Host:
         self, *words: str, engine: str | None = None, env: dict[str, str] | None = None, **options: Any
     ) -> RunOptions:
         split = words.index("--") if "--" in words else len(words)
+        typed = {name: options.pop(name) for name in list(options) if name in RUN_SETTINGS} | {
+            "engine": engine
+        }
+        typed |= {
+            name: f"{typed[name]}s" for name in ("standby", "sleep_after") if typed.get(name) is not None
+        }
+        settings = read_settings({name: str(each) for name, each in typed.items() if each is not None}, "run")
         return with_arguments(
             replace(OPTIONS, **options),
             words[:split],
-            engine=engine,
+            settings=settings,
             engine_arguments=words[split + 1 :],
             environment={"PATH": self.path, **(env or {})},
         )

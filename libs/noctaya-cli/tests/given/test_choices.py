@@ -48,7 +48,6 @@ def test_each_model_gets_the_best_installed_engine(host: Host) -> None:
         (["b"], "llamacpp", ["llama-server can't load", "vllm, sglang or"]),
         (["a.gguf"], "vllm", ["vllm can't load", "llama-server or ollama can"]),
         (["a.gguf"], "ollama", ["needs ollama", "https://ollama.com/install.sh | sh"]),
-        (["a.gguf"], "vlm", ["choose from vllm, sglang"]),
         (["s-00001-of-00002.gguf"], None, ["s-00002-of-00002.gguf is missing"]),
         (["m.yaml"], "vllm", ["spec.runtime"]),
         (["m.yaml", "--", "-c"], None, ["spec.runtime"]),

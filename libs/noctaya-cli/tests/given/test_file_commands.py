@@ -329,11 +329,11 @@ def test_a_similar_name_replaces_nothing_and_paths_work_from_any_folder(host: Ho
     noctaya("add a.gguf --name chat.v1 -- --chat-template-file b.gguf")
     assert "too like chat.v1" in noctaya("add b.gguf --name Chat_v1 --replace", code=1)
     (entry,) = read_models_file(default_path()).entries
-    assert (entry.source, entry.settings.args[1]) == (f"{host.folder}/a.gguf", f"{host.folder}/b.gguf")
+    assert (entry.source, entry.settings.engine_args[1]) == (f"{host.folder}/a.gguf", f"{host.folder}/b.gguf")
 
 
 @pytest.mark.parametrize("command", ["validate", "run --dry-run"])
 def test_an_idle_time_of_0_is_at_once_and_both_readings_are_named(host: Host, command: str) -> None:
     noctaya("add a.gguf --name chat --sleep-after 0")
-    assert read_models_file(default_path()).entries[0].settings.sleep_after == 0
+    assert read_models_file(default_path()).entries[0].settings.sleep_after == "0s"
     assert "write 0s if you mean that, or never" in noctaya(command)

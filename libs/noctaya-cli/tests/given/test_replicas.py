@@ -44,7 +44,7 @@ def test_a_model_overrules_the_defaults() -> None:
     text = "models: {a: {source: a.gguf, maxReplicas: 2, minReplicas: 0, standby: false}, b: b.gguf}\n"
     file = parse_models_file(text + "defaults: {standby: 1h, minReplicas: 1}", Path("models.yaml"))
     found = [(each.settings.min_replicas, each.settings.max_replicas) for each in file.entries]
-    assert found == [(0, 2), (1, None)]
+    assert found == [(0, 2), (1, 0)]
 
 
 async def test_an_edit_of_the_replicas_keeps_the_engine(host: Host) -> None:

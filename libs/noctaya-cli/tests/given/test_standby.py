@@ -154,12 +154,12 @@ def test_a_resident_keeps_its_period_and_one_replica_until_its_engine_is_replace
 @pytest.mark.parametrize(
     ("option", "message"),
     [
-        ("--standby=soon", "expected a duration from 1s to 8760h"),
+        ("--standby=soon", "in whole seconds up to 365 days"),
         ("--standby=1y", "such as 30m, 8h or 2d"),
-        ("--standby=0s", "expected a duration from 1s to 8760h"),
-        ("--standby=9000h", "expected a duration from 1s to 8760h"),
-        ("--sleep-after=9000h", "expected a duration from 0s to 8760h"),
-        ("--sleep-after=1m", "a manifest has scaling.scaleDownStabilization"),
+        ("--standby=500ms", "in whole seconds up to 365 days"),
+        ("--standby=9000h", "in whole seconds up to 365 days"),
+        ("--sleep-after=9000h", "in whole seconds up to 365 days"),
+        ("--sleep-after=1m", "manifests, which have scaling.scaleDownStabilization"),
     ],
 )
 def test_bad_durations_are_refused(host: Host, option: str, message: str) -> None:

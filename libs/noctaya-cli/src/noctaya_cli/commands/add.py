@@ -6,10 +6,12 @@ from typing import Annotated, Any
 
 import typer
 
-from noctaya_cli.commands.options import MaxReplicas, MinReplicas, ModelsPath
+from noctaya_cli.commands.options import ModelsPath
 from noctaya_cli.commands.output import exit_on_error, fail, show
 from noctaya_cli.commands.run import ENGINE_ARGUMENTS
+from noctaya_cli.commands.setting_options import Typed, read_settings, with_settings
 from noctaya_cli.errors import OptionError
+from noctaya_cli.models.settings.declared import FILE_SETTINGS
 from noctaya_cli.text.table import draw_table
 
 
@@ -17,7 +19,15 @@ def _option(metavar: str, text: str) -> Any:
     return typer.Option(metavar=metavar, help=text)
 
 
+@with_settings(
+    "add",
+    before={
+        "model": "engine task context_length concurrency memory env sleep_after standby "
+        "preload priority fallback"
+    },
+)
 def add(  # noqa: PLR0917 - typer turns parameters into options
+    typed: Typed,
     invocation: typer.Context,
     files: Annotated[
         str | None,
@@ -32,23 +42,8 @@ def add(  # noqa: PLR0917 - typer turns parameters into options
     ] = False,
     file: ModelsPath = None,
     replace: Annotated[bool, typer.Option("--replace", help="Replace another source of that name.")] = False,
-    engine: Annotated[str | None, _option("NAME", "vllm, sglang, llamacpp, ollama, tei or tgi.")] = None,
-    task: Annotated[str | None, _option("NAME", "What the model is for, if its files don't say.")] = None,
-    context: Annotated[str | None, _option("TOKENS", "The context, such as 32768 or 32k.")] = None,
-    concurrency: Annotated[str | None, _option("NUMBER", "Requests that it works on at once.")] = None,
-    memory: Annotated[str | None, _option("SIZE", "The memory that the model takes, such as 6Gi.")] = None,
-    env: Annotated[list[str] | None, _option("NAME=VALUE", "For the engine; may be repeated.")] = None,
-    sleep_after: Annotated[
-        str | None, _option("DURATION", "Idle time until it stops; 1h by default.")
-    ] = None,
-    standby: Annotated[str | None, _option("DURATION", "Experimental: idle time in host memory.")] = None,
-    preload: Annotated[bool | None, typer.Option(help="Start it without a request, if it fits.")] = None,
-    priority: Annotated[int | None, typer.Option(help="A higher number gets room first.")] = None,
-    fallback: Annotated[str | None, _option("NAME", "A model that answers while this model can't.")] = None,
     model: Annotated[str | None, _option("NAME", "A remote model's name on its server.")] = None,
     key_file: Annotated[str | None, _option("FILE", "A file with the key for that server.")] = None,
-    min_replicas: MinReplicas = None,
-    max_replicas: MaxReplicas = None,
 ) -> None:
     """Check that a model fits, download it, and add it to the models file. A run serves it at once.
 
@@ -66,25 +61,7 @@ def add(  # noqa: PLR0917 - typer turns parameters into options
     noctaya add ./my-model.gguf --context 32k -- --cache-type-k q8_0
     noctaya add https://api.example.com/v1 --name hosted --model qwen3-32b --key-file hosted.key
     """
-    if not all("=" in each for each in env or ()):
-        raise typer.BadParameter("--env: expected NAME=VALUE")
-    given = {
-        "engine": engine,
-        "task": task,
-        "context": context,
-        "concurrency": concurrency,
-        "minReplicas": None if min_replicas is None else str(min_replicas),
-        "maxReplicas": None if max_replicas is None else str(max_replicas),
-        "memory": memory,
-        "sleepAfter": sleep_after,
-        "standby": standby,
-        "preload": None if preload is None else str(preload).lower(),
-        "priority": None if priority is None else str(priority),
-        "fallback": fallback,
-        "args": invocation.meta.get(ENGINE_ARGUMENTS) or None,
-        "env": dict(each.split("=", 1) for each in env) if env else None,
-    }
-    settings = {field: value for field, value in given.items() if value is not None}
+    settings = _fields(typed, invocation.meta.get(ENGINE_ARGUMENTS))
     if from_ollama and (files is not None or name or replace or model or key_file):
         raise typer.BadParameter("--from-ollama takes no SOURCE, --name, --replace, --model or --key-file")
     if files is None and not from_ollama:
@@ -118,11 +95,24 @@ def add(  # noqa: PLR0917 - typer turns parameters into options
                     model=model,
                     key_file=key_file,
                     replace=replace,
-                    context=context,
+                    context=settings.get("context"),
                 )
                 add_remote(wanted, say=_say)
     except OptionError as error:
         fail(str(error))
+
+
+def _fields(typed: Typed, arguments: list[str] | None) -> dict[str, Any]:
+    """Check the options, and return them as the file is to have them: as typed, with the long ones last."""
+    if not all("=" in each for each in typed.get("env", ())):
+        raise typer.BadParameter("--env: expected NAME=VALUE")
+    variables = read_settings(typed, "add").env
+    fields: dict[str, Any] = {FILE_SETTINGS[name].name: typed[name] for name in typed if name != "env"}
+    if arguments:
+        fields["args"] = arguments
+    if variables:
+        fields["env"] = variables
+    return fields
 
 
 def _say(line: str) -> None:

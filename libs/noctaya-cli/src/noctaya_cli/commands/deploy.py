@@ -7,8 +7,7 @@ import ipaddress
 import os
 import re
 import sys
-from collections.abc import Callable, Mapping
-from contextlib import suppress
+from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Final
@@ -20,16 +19,14 @@ from noctaya_cli.cluster.access import Cluster, connect
 from noctaya_cli.commands.options import (
     Context,
     Kubeconfig,
-    MaxReplicas,
-    MinReplicas,
     Namespace,
     named,
-    parse_seconds,
 )
 from noctaya_cli.commands.output import complain, confirm, exit_on_error, show
 from noctaya_cli.commands.run import RunCommand
+from noctaya_cli.commands.setting_options import Typed, read_settings, with_settings
 from noctaya_cli.errors import ClusterError, NoCluster
-from noctaya_cli.text.amounts import MAX_CONCURRENCY, tokens_of
+from noctaya_cli.models.settings.declared import CLUSTER_SETTINGS, FILE_SETTINGS, SETTINGS, Settings
 from noctaya_cli.views.hint import Target
 from noctaya_cli.views.naming import namespace_name
 
@@ -39,7 +36,6 @@ if TYPE_CHECKING:
 
 DEPLOYER: Final = "noctaya-deployer"
 TIMED_OUT: Final = 3
-_LONGEST_STANDBY: Final = 8760 * 3600
 _PUBLIC_HUB: Final = "https://huggingface.co"
 _ENDPOINT: Final = re.compile(r"https?://[^/?#@\s]+(/[^?#@\s]*)?")
 _SERVICE_NAME: Final = re.compile(r"[a-z]([-a-z0-9]{0,52}[a-z0-9])?")
@@ -53,24 +49,19 @@ class DeployCommand(RunCommand):
         return "Options for the model's engine go after --, or into `args` in a models file."
 
 
-def _context_length(text: str) -> int:
-    with suppress(ValueError):
-        if 1 <= int(text) <= 1 << 30:
-            return int(text)
-    try:
-        return 0 if text.lower() == "auto" else tokens_of(text)
-    except ValueError as error:
-        raise typer.BadParameter(str(error)) from error
-
-
-def _object_name(flag: str, text: str) -> typer.models.OptionInfo:
-    option: typer.models.OptionInfo = typer.Option(
-        flag, metavar="NAME", help=text, callback=named(namespace_name)
-    )
-    return option
-
-
+@with_settings(
+    "deploy",
+    before={
+        "endpoint": "engine runtime image accelerators accelerator_memory context_length concurrency "
+        "storage_class secret",
+        "wait": "gateway",
+        "keep": "standby",
+        "prune": "toleration runtime_class",
+        "min_replicas": "preload keep_image node_selector",
+    },
+)
 def deploy(  # noqa: PLR0917 - typer turns parameters into options
+    typed: Typed,
     model: Annotated[
         str, typer.Argument(metavar="MODEL", help="An hf://, modelscope:// or s3:// URI, or a models file.")
     ],
@@ -79,49 +70,18 @@ def deploy(  # noqa: PLR0917 - typer turns parameters into options
     ] = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Print the manifests; change nothing.")] = False,
     name: Annotated[
-        str | None, _object_name("--name", "Name of the service; defaults to the model's.")
-    ] = None,
-    engine: Annotated[
         str | None,
-        typer.Option("--engine", metavar="FAMILY", help="vllm, sglang, llamacpp, ollama, tgi or tei."),
-    ] = None,
-    runtime: Annotated[str | None, _object_name("--runtime", "Use this InferenceRuntime.")] = None,
-    image: Annotated[str, typer.Option("--image", metavar="IMAGE", help="The engine's image.")] = "",
-    accelerators: Annotated[
-        int | None,
-        typer.Option("--accelerators", min=0, max=64, metavar="N", help="How many to use; 0 for CPUs."),
-    ] = None,
-    accelerator_memory: Annotated[
-        str, typer.Option("--accelerator-memory", metavar="SIZE", help="Memory of each, such as 24G.")
-    ] = "",
-    context_length: Annotated[
-        int | None,
         typer.Option(
-            "--context-length",
-            parser=_context_length,
-            metavar="TOKENS",
-            help="Context to serve, such as 32k.",
+            "--name",
+            metavar="NAME",
+            help="Name of the service; defaults to the model's.",
+            callback=named(namespace_name),
         ),
-    ] = None,
-    concurrency: Annotated[
-        int | None,
-        typer.Option(
-            min=1, max=MAX_CONCURRENCY, metavar="NUMBER", help="Requests that a replica works on at once."
-        ),
-    ] = None,
-    storage_class: Annotated[
-        str | None, _object_name("--storage-class", "StorageClass of the cache.")
-    ] = None,
-    secret: Annotated[
-        str | None, _object_name("--secret", "Secret with the key `token`, instead of HF_TOKEN.")
     ] = None,
     endpoint: Annotated[
         str,
         typer.Option("--endpoint", metavar="URL", help="Hub mirror or S3 server; defaults to HF_ENDPOINT."),
     ] = "",
-    gateway: Annotated[
-        str | None, _object_name("--gateway", "Serve it behind this LLMGateway; for a file, `models`.")
-    ] = None,
     wait: Annotated[bool, typer.Option("--wait/--no-wait", help="Follow the download.")] = True,
     timeout: Annotated[
         str, typer.Option("--timeout", metavar="DURATION", help="Time limit for that.")
@@ -129,109 +89,49 @@ def deploy(  # noqa: PLR0917 - typer turns parameters into options
     namespace: Namespace = None,
     kubeconfig: Kubeconfig = None,
     context: Context = None,
-    standby: Annotated[
-        str | None,
-        typer.Option(
-            "--standby", metavar="DURATION", help="Keep it in RAM for this long when idle (experimental)."
-        ),
-    ] = None,
     keep: Annotated[
         bool, typer.Option("--keep", help="Keep the last run's options; those given here win.")
     ] = False,
     yes: Annotated[
         bool, typer.Option("--yes", "-y", help="Drop options of the last run without asking.")
     ] = False,
-    toleration: Annotated[
-        list[str] | None,
-        typer.Option("--toleration", metavar="KEY[=VALUE]", help="Tolerate this taint; may be repeated."),
-    ] = None,
-    runtime_class: Annotated[
-        str | None, _object_name("--runtime-class", "RuntimeClass of the engine, or none.")
-    ] = None,
     prune: Annotated[
         bool,
         typer.Option("--prune", help="Delete models whose name or source left the file, with their weights."),
     ] = False,
-    preload: Annotated[
-        bool, typer.Option("--preload", help="Start it once, show the engine's error, and keep it warm.")
-    ] = False,
-    keep_image: Annotated[
-        bool, typer.Option("--keep-image", help="Have a new runtime keep its image on the nodes.")
-    ] = False,
-    node_selector: Annotated[
-        list[str] | None,
-        typer.Option(
-            "--node-selector", metavar="KEY=VALUE", help="Run on nodes with this label; may be repeated."
-        ),
-    ] = None,
-    min_replicas: MinReplicas = None,
-    max_replicas: MaxReplicas = None,
-    sleep_after: Annotated[
-        str | None, typer.Option(metavar="DURATION", help="Idle time until it stops; 10m by default.")
-    ] = None,
-    shared_storage_class: Annotated[
-        str | None,
-        _object_name(
-            "--shared-storage-class", "ReadWriteMany StorageClass for the cache of several replicas."
-        ),
-    ] = None,
-    isolate_engine: Annotated[
-        bool, typer.Option("--isolate-engine", help="Admit only the gateway to the engine.")
-    ] = False,
 ) -> None:
     """Deploy a model or a models file on a cluster. The same command again changes nothing."""
-    from noctaya_api.v1alpha1.inference_runtime import Family  # noqa: PLC0415 - pydantic models
-
     from noctaya_cli.deploy import command, following, target  # noqa: PLC0415
     from noctaya_cli.deploy.file import command as file_command  # noqa: PLC0415
     from noctaya_cli.errors import OptionError  # noqa: PLC0415
     from noctaya_cli.models.naming import service_name  # noqa: PLC0415
     from noctaya_cli.planner.spec import ModelSpec  # noqa: PLC0415
 
-    _check_runtime(runtime, image=image, has_placement=bool(toleration or runtime_class or node_selector))
-    _check_model_options(name, engine, standby, engine_args)
-    if preload and not wait:
+    settings = read_settings(typed, "deploy")
+    _check_runtime(settings)
+    _check_model_options(name, engine_args)
+    if settings.preload and not wait:
         raise typer.BadParameter("--preload waits for the start; leave --no-wait out")
     is_file = _is_file(model)
     if prune and not is_file:
         raise typer.BadParameter("--prune needs a models file; `noctaya remove` deletes one model")
-    if is_file and (name or engine or context_length or standby or engine_args):
+    if is_file and (name or settings.engine or settings.context_length or settings.standby or engine_args):
         raise typer.BadParameter(
             "deploy takes one models file, which sets each model's name, engine, context, standby and args; "
             "write them there, for all models under `defaults`"
         )
-    fields = {"concurrency": concurrency, "minReplicas": min_replicas, "maxReplicas": max_replicas}
-    _refuse_fields(fields | {"sleepAfter": sleep_after} if is_file else {})
+    if is_file:
+        _refuse_fields(settings)
     seconds = _seconds(timeout)
     spec = ModelSpec(
         uri=model,
         endpoint="" if is_file else _endpoint(model, endpoint),
         name=name or service_name(model),
         namespace=namespace or "",
-        engine=Family(engine) if engine else None,
-        runtime=runtime or "",
-        image=image,
-        accelerators=accelerators,
-        accelerator_memory=_device_bytes(accelerator_memory),
-        context_length=context_length or 0,
-        concurrency=concurrency or 0,
-        min_replicas=min_replicas,
-        max_replicas=max_replicas or 0,
-        sleep_after=_idle_time(sleep_after),
-        storage_class=storage_class or "",
-        shared_storage_class=shared_storage_class or "",
-        secret=secret or "",
-        gateway=gateway or "",
-        standby=standby or "",
-        node_selector=_node_selector(node_selector or []),
-        toleration=_tolerations(toleration or []),
-        runtime_class=runtime_class or "",
-        keep_image=keep_image,
-        isolate_engine=isolate_engine,
-        preload=preload,
+        turned_off=_turned_off(typed, settings),
         engine_args=tuple(engine_args or ()),
         has_templates=True,
-    )
+    ).taking(settings, settings.given)
     with exit_on_error(role=DEPLOYER):
         try:
             if is_file:
@@ -302,47 +202,33 @@ def _read_file(options: "ModelSpec", endpoint: str) -> "FileRequest":
     return file_request(file, options, partial(_endpoint, given=endpoint))
 
 
-def _refuse_fields(options: Mapping[str, object]) -> None:
-    """Refuse the options that are given, each under the name of its field in a models file."""
-    for field, value in options.items():
-        if value is not None:
-            option = re.sub("[A-Z]", r"-\g<0>", field).lower()
-            raise typer.BadParameter(f"--{option}: write `{field}` in the models file instead")
+def _refuse_fields(settings: Settings) -> None:
+    """Refuse the options whose place is in the models file."""
+    for name, field in FILE_SETTINGS.items():
+        if name not in {*CLUSTER_SETTINGS, "preload"} and settings.has(name):
+            flag = SETTINGS[name].flag("deploy")
+            raise typer.BadParameter(f"{flag}: write `{field.name}` in the models file instead")
 
 
-def _idle_time(text: str | None) -> str:
-    from noctaya_cli.models.file.fields import sleep_after_of  # noqa: PLC0415
-    from noctaya_cli.planner.spec import duration_text  # noqa: PLC0415
-
-    try:
-        return "" if text is None else duration_text(sleep_after_of(text))
-    except ValueError as error:
-        raise typer.BadParameter(f"--sleep-after: {error}") from error
+def _turned_off(typed: Typed, settings: Settings) -> tuple[str, ...]:
+    """Name the options with a value such as `auto`. An empty value, as of an unset variable, says nothing."""
+    return tuple(name for name, text in typed.items() if any(text) and not settings.has(name))
 
 
-def _check_runtime(runtime: str | None, *, image: str, has_placement: bool) -> None:
-    if runtime and image:
+def _check_runtime(settings: Settings) -> None:
+    if settings.runtime and settings.image:
         raise typer.BadParameter("--runtime has its own image; give --runtime or --image")
-    if runtime and has_placement:
+    if settings.runtime and (settings.toleration or settings.runtime_class or settings.node_selector):
         raise typer.BadParameter("--runtime has its own nodes, tolerations and runtime class; set them there")
 
 
-def _check_model_options(
-    name: str | None, engine: str | None, standby: str | None, args: list[str] | None
-) -> None:
-    from noctaya_api.v1alpha1.inference_runtime import Family  # noqa: PLC0415
-
-    families = [family.value for family in Family if family is not Family.CUSTOM]
-    if engine not in {None, *families}:
-        raise typer.BadParameter(f"--engine must be one of {', '.join(families)}")
+def _check_model_options(name: str | None, args: list[str] | None) -> None:
     if name and not _SERVICE_NAME.fullmatch(name):
         raise typer.BadParameter(
             "--name must begin with a letter, and have no dots and at most 54 characters"
         )
     if args and re.match(r"(hf|huggingface|modelscope|s3)://", args[0]):
         raise typer.BadParameter("deploy takes one model at a time, or a models file with several")
-    if standby is not None and not 1 <= parse_seconds(standby, "--standby") <= _LONGEST_STANDBY:
-        raise typer.BadParameter("--standby must be from 1s to 8760h, such as 8h")
 
 
 def _endpoint(uri: str, given: str) -> str:
@@ -369,40 +255,6 @@ def _is_loopback(url: str) -> bool:
         return host == "localhost" or ipaddress.ip_address(host).is_loopback
     except ValueError:
         return False
-
-
-def _device_bytes(text: str) -> int:
-    from noctaya_api.quantity import parse_quantity  # noqa: PLC0415
-
-    try:
-        size = int(parse_quantity(text.removesuffix("B"))) if text else 0
-    except ValueError as error:
-        raise typer.BadParameter(f"--accelerator-memory: {error}") from error
-    if text and size < 1 << 28:
-        raise typer.BadParameter("--accelerator-memory is too small; give a unit, as in 24G or 23028Mi")
-    return size
-
-
-def _node_selector(labels: list[str]) -> str:
-    from noctaya_cli.models.settings.selector import labels_of  # noqa: PLC0415
-    from noctaya_cli.planner.spec import selector_text  # noqa: PLC0415
-
-    try:
-        return selector_text(labels_of(labels))
-    except ValueError as error:
-        raise typer.BadParameter(f"--node-selector: {error}") from error
-
-
-def _tolerations(taints: list[str]) -> str:
-    from noctaya_cli.planner.spec import parse_toleration  # noqa: PLC0415
-
-    each = sorted({taint for text in taints for taint in text.split(",")})
-    try:
-        for taint in each:
-            parse_toleration(taint)
-    except ValueError as error:
-        raise typer.BadParameter(f"--toleration: {error}") from error
-    return ",".join(each)
 
 
 def _seconds(text: str) -> float:

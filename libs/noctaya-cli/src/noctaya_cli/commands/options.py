@@ -12,7 +12,6 @@ import typer
 from noctaya_api._shared.gateway.labels import MAX_NAME_LENGTH
 
 from noctaya_cli.commands.completion import service_names
-from noctaya_cli.text.amounts import MAX_REPLICAS
 from noctaya_cli.views.naming import NotAName, namespace_name, service_name
 
 if TYPE_CHECKING:
@@ -53,14 +52,6 @@ def service_or_model(text: str) -> str:
     return known or service_name(text)
 
 
-MinReplicas = Annotated[
-    int | None,
-    typer.Option(min=0, max=MAX_REPLICAS, metavar="NUMBER", help="Replicas that run even without requests."),
-]
-MaxReplicas = Annotated[
-    int | None,
-    typer.Option(min=1, max=MAX_REPLICAS, metavar="NUMBER", help="Replicas under load; 1 by default."),
-]
 Kubeconfig = Annotated[
     Path | None,
     typer.Option(

@@ -48,8 +48,8 @@ def _from_file(given: Path | None, names: Sequence[str], place: Place) -> None:
     from noctaya_cli.control.file.following import command_for  # noqa: PLC0415
     from noctaya_cli.control.file.removing import find_entry, remove_entries  # noqa: PLC0415
     from noctaya_cli.models.file.editing import Editor  # noqa: PLC0415
-    from noctaya_cli.models.file.fields import suggestion  # noqa: PLC0415
     from noctaya_cli.models.file.reading import default_path, read_models_file  # noqa: PLC0415
+    from noctaya_cli.models.settings.kinds import suggestion  # noqa: PLC0415
 
     file = read_models_file(given) if given else Editor(default_path()).preview(lambda text: text)
     found = {name: find_entry(file, name) for name in names}

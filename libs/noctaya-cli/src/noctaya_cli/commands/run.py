@@ -2,23 +2,23 @@
 
 import os
 import sys
+from itertools import pairwise
 from pathlib import Path
 from typing import Annotated, Any
 
 import typer
 from typer.core import TyperCommand
 
-from noctaya_cli.commands.options import MaxReplicas, MinReplicas
 from noctaya_cli.commands.output import abandon_standard_output, fail, show
+from noctaya_cli.commands.setting_options import Typed, read_settings, with_settings
 from noctaya_cli.errors import PER_MODEL, OptionError
 from noctaya_cli.local.options import (
     RunOptions,
     parse_aliases,
     parse_mapping,
-    parse_seconds,
     parse_settings,
 )
-from noctaya_cli.text.amounts import MAX_CONCURRENCY
+from noctaya_cli.models.settings.kinds import SWITCH_WORDS
 
 ENGINE_ARGUMENTS = "noctaya.engine_arguments"
 Arguments = Annotated[
@@ -40,7 +40,9 @@ class RunCommand(TyperCommand):
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         """Where no argument comes before `--`, it only ends the options, as usual."""
-        own = args[: args.index("--")] if "--" in args else args
+        end = args.index("--") if "--" in args else len(args)
+        own, switches = _switch_values(args[:end], self.params)
+        args = [*own, *args[end:]]
         try:
             files = self.make_parser(ctx).parse_args(list(own))[0].get("files")
         except Exception as error:
@@ -50,19 +52,36 @@ class RunCommand(TyperCommand):
             raise
         if files and "--" in args:
             ctx.meta[ENGINE_ARGUMENTS], args = args[len(own) + 1 :], own
-        return super().parse_args(ctx, args)
+        rest = super().parse_args(ctx, args)
+        ctx.params.update(switches)
+        return rest
 
 
+def _switch_values(words: list[str], parameters: list[Any]) -> tuple[list[str], dict[str, bool]]:
+    """Take the values out of `--preload false` and `--preload=no`, which the parser doesn't know."""
+    switches = {
+        spelling: each
+        for each in parameters
+        if getattr(each, "is_flag", False)
+        for spelling in (*each.opts, *each.secondary_opts)
+    }
+    kept, values = list[str](), dict[str, bool]()
+    for previous, word in pairwise(["", *words]):
+        flag, equals, text = word.partition("=")
+        if not equals and not os.path.lexists(word):
+            flag, text = previous, word
+        if flag in switches and (is_on := SWITCH_WORDS.get(text.lower())) is not None:
+            values[switches[flag].name] = is_on if flag in switches[flag].opts else not is_on
+        else:
+            kept.append(word)
+    return kept, values
+
+
+@with_settings("run", before={"volume": "engine", "residents": "preload standby sleep_after concurrency"})
 def run(  # noqa: PLR0917 - typer turns parameters into options
+    typed: Typed,
     context: typer.Context,
     files: Arguments = None,
-    engine: Annotated[
-        str | None,
-        typer.Option(
-            metavar="NAME",
-            help="vllm, sglang, llamacpp, ollama, tei or tgi; by default the best one that is installed.",
-        ),
-    ] = None,
     volume: Annotated[
         list[str] | None,
         typer.Option(metavar="CLAIM=DIR", help="Directory for a pvc:// claim; may be repeated."),
@@ -94,30 +113,6 @@ def run(  # noqa: PLR0917 - typer turns parameters into options
     host_memory: Annotated[
         str | None,
         typer.Option(metavar="SIZE", help="RAM that the models may take together, such as 32Gi."),
-    ] = None,
-    preload: Annotated[
-        bool, typer.Option("--preload", help="Start the models at once, as far as they fit.")
-    ] = False,
-    standby: Annotated[
-        str | None,
-        typer.Option(
-            metavar="DURATION",
-            help="Experimental: keep idle vLLM and SGLang models in host memory this long, such as 8h.",
-        ),
-    ] = None,
-    sleep_after: Annotated[
-        str | None,
-        typer.Option(
-            metavar="DURATION",
-            help="Idle time until a given model stops or goes on standby; 5m by default, "
-            "1h in a models file.",
-        ),
-    ] = None,
-    concurrency: Annotated[
-        int | None,
-        typer.Option(
-            min=1, max=MAX_CONCURRENCY, metavar="NUMBER", help="Requests that a given model works on at once."
-        ),
     ] = None,
     residents: Annotated[
         int | None,
@@ -151,8 +146,6 @@ def run(  # noqa: PLR0917 - typer turns parameters into options
         bool,
         typer.Option("--dry-run", help="Print what would be chosen, and the manifests; download no weights."),
     ] = False,
-    min_replicas: MinReplicas = None,
-    max_replicas: MaxReplicas = None,
 ) -> None:
     """Serve models on this machine, each started by its first request. Arguments after -- go to the engine.
 
@@ -167,6 +160,7 @@ def run(  # noqa: PLR0917 - typer turns parameters into options
     from noctaya_cli.local.preparation import START_WAIT, with_arguments  # noqa: PLC0415
     from noctaya_cli.local.replicas.child import base_environment  # noqa: PLC0415
 
+    settings = read_settings(typed, "run")
     try:
         if host_memory is not None:
             os.environ[HOST_MEMORY_VARIABLE] = str(parse_size(host_memory, label="--host-memory "))
@@ -184,20 +178,14 @@ def run(  # noqa: PLR0917 - typer turns parameters into options
             gateway_settings=parse_settings(gateway_env or []),
             aliases=parse_aliases(alias or []),
             accelerators=accelerators,
-            standby=parse_seconds(standby, option="--standby", least="1s", most="8760h"),
-            sleep_after=parse_seconds(sleep_after, option="--sleep-after", least="0s", most="8760h"),
-            concurrency=concurrency or 0,
-            min_replicas=min_replicas,
-            max_replicas=max_replicas or 0,
             residents=residents,
-            preload=preload,
             operations_port=operations_port,
             expose_engines=expose_engines,
         )
         options = with_arguments(
             options,
             files or [],
-            engine=engine,
+            settings=settings,
             engine_arguments=context.meta.get(ENGINE_ARGUMENTS, ()),
             environment=environment,
             wait=None if dry_run else START_WAIT,

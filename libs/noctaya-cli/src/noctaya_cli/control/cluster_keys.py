@@ -14,8 +14,8 @@ from noctaya_cli.cluster.access import Cluster, gateways_path, services_path
 from noctaya_cli.cluster.keys import edit_keys, read_keys, retry_conflicts, secret_of
 from noctaya_cli.errors import ClusterError, NotThere, OptionError
 from noctaya_cli.manifests.shared_gateway import keys_of, served_by
-from noctaya_cli.models.file.fields import suggestion
 from noctaya_cli.models.file.key_file import with_key, without_key
+from noctaya_cli.models.settings.kinds import suggestion
 from noctaya_cli.text.words import listed
 
 T = TypeVar("T", LLMGateway, LLMService)

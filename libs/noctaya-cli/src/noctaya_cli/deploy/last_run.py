@@ -3,7 +3,7 @@
 import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from typing import Any, Final
+from typing import Any
 
 from noctaya_api import names
 from noctaya_api._shared.engine.settings import CommandLine
@@ -12,30 +12,14 @@ from noctaya_api.v1alpha1.inference_runtime import Family
 
 from noctaya_cli.deploy.older_records import guess_request
 from noctaya_cli.deploy.ownership import options_of, record_of
+from noctaya_cli.models.settings.declaration import Setting
+from noctaya_cli.models.settings.declared import SETTINGS
+from noctaya_cli.models.settings.kinds import SIZE, SWITCH
 from noctaya_cli.planner.arguments import flags_of, merged, without
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Target, engine_args_of, value_at
 from noctaya_cli.text.sizes import size_text
 from noctaya_cli.views.objects import Object
-
-_CONSEQUENCES: Final = {
-    "engine": "the engine is chosen anew",
-    "runtime": "the runtime is chosen anew",
-    "image": "the image is chosen anew",
-    "accelerators": "the number of accelerators is chosen anew",
-    "accelerator_memory": "the memory that the nodes report is used",
-    "context_length": "the context is chosen anew, unless the engine's arguments set it",
-    "concurrency": "the engine decides how many requests it works on at once",
-    "min_replicas": "an idle model stops",
-    "max_replicas": "the model has at most one replica",
-    "sleep_after": "an idle model stops after the default time",
-    "secret": "downloads no longer use that Secret",
-    "standby": "an idle model stops, and then needs a full start",
-    "node_selector": "the nodes are chosen anew",
-    "toleration": "the runtime is chosen anew",
-    "runtime_class": "the runtime is chosen anew",
-}
-"""Of leaving an option out. A claim never changes, and another endpoint is refused."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -73,7 +57,7 @@ def last_run(name: str, live: Object, target: Target) -> LastRun | None:
 
 def keeping(last: LastRun, new: ModelSpec) -> ModelSpec:
     """The last run's options and the new ones. A new one also wins over those that contradict it."""
-    kept = last.spec
+    kept = last.spec.without(new.turned_off)
     if new.runtime:
         kept = replace(kept, engine=None, image="", node_selector="", toleration="", runtime_class="")
     if (
@@ -121,20 +105,24 @@ def dropped(last: LastRun, spec: ModelSpec, planned: Object, namespace: str) -> 
         url = names.endpoint_url(gateway, namespace)
         yield f"--gateway {gateway}: the service leaves that gateway, and {url} will answer 404 for it"
     unchanged = {"min_replicas": 0, "max_replicas": 1} | ({} if last.exact else _choices(planned))
-    for option, consequence in (_CONSEQUENCES | _without_effect(last.fields, planned)).items():
+    if spec.from_file:
+        before.pop("preload", None)
+    consequences = {name: each.dropped for name, each in SETTINGS.items() if each.dropped}
+    for option, consequence in (consequences | _without_effect(last.fields, planned)).items():
         if option in before and option not in now and before[option] != unchanged.get(option):
-            value = size_text(before[option]) if option == "accelerator_memory" else before[option]
-            yield f"--{option.replace('_', '-')} {value}: {consequence}"
-    if last.spec.preload and not (spec.preload or spec.from_file):
-        yield "--preload: an idle model is no longer kept warm"
-    if last.spec.isolate_engine and not spec.isolate_engine:
-        yield "--isolate-engine: any Pod can call the engine without an API key"
+            yield f"{_as_typed(SETTINGS[option], before[option])}: {consequence}"
     given = {flag.name for flag in flags_of(spec.engine_args)}
     chosen = [] if last.exact else flags_of(engine_args_of(planned))
     lost = [flag for flag in flags_of(last.spec.engine_args) if flag.name not in given and flag not in chosen]
     if lost:
         words = [word for flag in lost for word in flag.masked().words]
         yield f"the engine's arguments {shlex.join(words)}"
+
+
+def _as_typed(setting: Setting, value: Any) -> str:
+    if setting.kind is SWITCH:
+        return setting.flag("deploy")
+    return f"{setting.flag('deploy')} {size_text(value) if setting.kind is SIZE else value}"
 
 
 def _without_effect(before: Object, planned: Object) -> dict[str, str]:

@@ -2,17 +2,17 @@
 
 import copy
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import asdict, dataclass, replace
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmservice_delivery import Cache, CacheStrategy
 from noctaya_api.v1alpha1.llmservice_scaling import Endpoint, Scaling
 from noctaya_api.v1alpha1.task import Task
 
 from noctaya_cli.errors import OptionError
+from noctaya_cli.models.settings.declared import SETTINGS
 from noctaya_cli.planner.arguments import masked, unmasked
 from noctaya_cli.planner.engines import ENV_LABEL, SELECTOR_LABEL
 from noctaya_cli.planner.manifests import cache_strategy
@@ -29,37 +29,7 @@ CREATOR: Final = "noctaya-deploy"
 PRELOADED: Final = f"{names.GROUP}/preloaded"
 """The annotation of a service that a preload has started with its present runtime and arguments."""
 
-OPTIONS: Final = {
-    "engine": Family,
-    "runtime": str,
-    "image": str,
-    "accelerators": int,
-    "accelerator_memory": int,
-    "context_length": int,
-    "concurrency": int,
-    "min_replicas": int,
-    "max_replicas": int,
-    "sleep_after": str,
-    "storage_class": str,
-    "shared_storage_class": str,
-    "secret": str,
-    "gateway": str,
-    "standby": str,
-    "node_selector": str,
-    "toleration": str,
-    "runtime_class": str,
-    "keep_image": bool,
-    "preload": bool,
-    "isolate_engine": bool,
-}
-"""The fields of a spec that a service's record holds, with their types. `secret` is a Secret's name."""
-_DIGESTED: Final = (
-    *OPTIONS,
-    *("uri", "name", "endpoint", "engine_args"),
-    *("from_file", "env", "task", "memory", "priority"),
-    *("fallback", "fallback_after", "overflow_after", "requests_to_wake", "is_fallback"),
-)
-"""The fields of a spec in its digest. Clusters store that, so a field can't leave or get another name."""
+_RECORDED: Final = tuple(name for name, each in SETTINGS.items() if "deploy" in each.flags)
 
 _RETAIN: Final = ("spec", "cache", "retain")
 _REPLACE_STRANDED: Final = ("spec", "cache", "replaceStranded")
@@ -105,18 +75,30 @@ class Record:
 
 
 def options_of(spec: ModelSpec) -> dict[str, Any]:
-    """Return those of OPTIONS that are given."""
-    values = {name: getattr(spec, name) for name in OPTIONS}
-    counts = {("accelerators", 0), ("min_replicas", 0)}
-    return {name: value for name, value in values.items() if value or (name, value) in counts}
+    """Return the settings that are given, of those that `deploy` has a flag for."""
+    return {name: getattr(spec, name) for name in _RECORDED if spec.has(name)}
+
+
+def _recorded_value(name: str, stored: Any) -> object:
+    """Give a value of the record its setting's type. Raises TypeError or ValueError."""
+    setting = SETTINGS[name]
+    convert: Callable[[Any], object] = (
+        setting.kind.parse if setting.default is None else type(setting.default)
+    )
+    return convert(stored)
 
 
 def digest_of(spec: ModelSpec) -> str:
     """Tell a repeated command from another one. Options that a later version adds don't change the digest."""
-    values = {name: getattr(spec, name) for name in _DIGESTED}
-    given = {name: value for name, value in values.items() if value or name == "accelerators"}
+    facts = {name: getattr(spec, name) for name in ("uri", "name", "endpoint", "from_file", "is_fallback")}
+    given = {name: value for name, value in facts.items() if value}
+    given |= {name: getattr(spec, name) for name in SETTINGS if spec.has(name)}
+    # The digests that clusters have stored were made with these three exceptions.
+    given["accelerators"] = spec.accelerators
+    if spec.min_replicas == 0:
+        del given["min_replicas"]
     if spec.from_file:
-        given.pop("preload", None)  # stored digests of files lack it
+        given.pop("preload", None)
     return short_digest(given, 16)
 
 
@@ -136,7 +118,7 @@ def record_of(service: Object) -> Record | None:
         stored = json.loads(service["metadata"]["annotations"][ANNOTATION])
         fields, options = dict(stored["fields"]), stored.get("options")
         if options is not None:
-            options = {name: kind(options[name]) for name, kind in OPTIONS.items() if name in options}
+            options = {name: _recorded_value(name, options[name]) for name in _RECORDED if name in options}
         return Record(
             request=str(stored["request"]),
             fields=_with_engine_args(fields, unmasked(engine_args_of(fields), engine_args_of(service))),

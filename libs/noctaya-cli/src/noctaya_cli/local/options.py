@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from difflib import get_close_matches
 from pathlib import Path
@@ -13,10 +12,8 @@ from typing import TYPE_CHECKING, Protocol
 from noctaya_api import names
 from noctaya_api._shared.gateway.aliases import Targets
 from noctaya_api._shared.gateway.aliases import parse_aliases as usable_aliases
-from noctaya_api.duration import parse_duration
 
 from noctaya_cli.errors import OptionError
-from noctaya_cli.text.amounts import idle_seconds_of, seconds_of
 
 if TYPE_CHECKING:
     from noctaya_api.v1alpha1.vendor import Vendor
@@ -113,13 +110,6 @@ class RunOptions:
     """Whether the models start when the run begins, as far as they fit."""
     standby: float | None = None
     """Seconds of standby for each model that can have it, and has none in its manifest."""
-    sleep_after: float | None = None
-    """Seconds without a request after which a given model stops, or goes on standby."""
-    concurrency: int = 0
-    """Requests that a given model works on at once; 0 leaves that to its engine."""
-    min_replicas: int | None = None
-    max_replicas: int = 0
-    """The most replicas of a given model; 0 for one."""
     residents: int | None = None
     """How many models with standby an accelerator may have; None for as many as fit."""
     operations_port: int | None = None
@@ -179,17 +169,6 @@ def parse_aliases(values: list[str]) -> Targets:
         lines = (f"--alias {printable(name)}: {problem}" for name, problem in aliases.problems.items())
         raise OptionError("\n".join(lines))
     return aliases.targets
-
-
-def parse_seconds(value: str | None, *, option: str, least: str, most: str) -> float | None:
-    """The seconds of an option whose duration must lie between two others; raises OptionError."""
-    if value is None:
-        return None
-    parse = idle_seconds_of if option == "--sleep-after" else seconds_of
-    with suppress(ValueError):
-        if parse_duration(least) <= (seconds := parse(value)) <= parse_duration(most):
-            return seconds
-    raise OptionError(f"{option} {value}: expected a duration from {least} to {most}, such as 30m, 8h or 2d")
 
 
 def parse_settings(values: list[str]) -> dict[str, str]:

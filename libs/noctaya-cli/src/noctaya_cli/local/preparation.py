@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from noctaya_api._shared.engine.settings import CommandLine
+from noctaya_api.duration import parse_duration
 from noctaya_api.manifests import ManifestError, Manifests, load_manifests
 from noctaya_api.v1alpha1.vendor import Vendor
 
@@ -27,13 +28,14 @@ from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.runs import read_runs
 from noctaya_cli.local.snapshot import take_snapshot
 from noctaya_cli.machine.hardware import Hardware, detect_hardware
-from noctaya_cli.models.engines import GGUF_FAMILIES, parse_engine
+from noctaya_cli.models.engines import GGUF_FAMILIES
 from noctaya_cli.models.file.reading import Entry, ModelsFile, default_path, is_models_file, read_models_file
 from noctaya_cli.models.file.sources import Located, former_names
 from noctaya_cli.models.naming import unique_name
+from noctaya_cli.models.settings.declared import SETTINGS, GivenSettings
 from noctaya_cli.planner.families import may_load
 from noctaya_cli.planner.placement import Placement
-from noctaya_cli.planner.spec import ModelSpec, duration_text
+from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.text.notes import warning
 from noctaya_cli.weights.contents import Contents
 from noctaya_cli.weights.lookups import Lookups
@@ -49,7 +51,7 @@ def with_arguments(
     options: RunOptions,
     arguments: Sequence[str],
     *,
-    engine: str | None,
+    settings: GivenSettings,
     engine_arguments: Sequence[str],
     environment: Mapping[str, str],
     wait: float | None = None,
@@ -80,36 +82,22 @@ def with_arguments(
             options, file_keys=file.keys, file_is_open=file.is_open, file_warnings=file.warnings
         )
     check_key_file(options, file)
-    defaults = ModelSpec(
-        uri="",
-        name="",
-        engine=None if engine is None else parse_engine(engine),
-        engine_args=tuple(engine_arguments),
-        sleep_after=duration_text(options.sleep_after),
-        concurrency=options.concurrency,
-        min_replicas=options.min_replicas,
-        max_replicas=options.max_replicas,
-        standby=duration_text(options.standby),
-        preload=options.preload,
+    # These two also apply to manifests.
+    standby = parse_duration(settings.standby) if settings.standby else None
+    options = replace(options, standby=standby, preload=settings.preload)
+    defaults = ModelSpec(uri="", name="", engine_args=tuple(engine_arguments)).taking(
+        settings, settings.given
     )
     if models and defaults.replicas_problem:
         raise OptionError(defaults.replicas_problem)
     if models or file:
         return _with_models(options, models, file, defaults, environment=environment, wait=wait)
-    if engine is not None:
-        raise OptionError(f"--engine does not apply to manifests, which have spec.runtime. {PER_MODEL}")
-    if options.sleep_after is not None:
-        raise OptionError(
-            "--sleep-after applies to models that are given by URI or path, or in the models file; "
-            "a manifest has scaling.scaleDownStabilization and scaling.keepWarm for it"
-        )
-    if options.concurrency:
-        raise OptionError("--concurrency does not apply to manifests, which have scaling.concurrency")
-    if options.max_replicas or options.min_replicas is not None:
-        raise OptionError(
-            "--min-replicas and --max-replicas do not apply to manifests, "
-            "which have scaling.min and scaling.max"
-        )
+    for name, each in SETTINGS.items():
+        if each.in_manifest and settings.has(name):
+            advice = f". {PER_MODEL}" if name == "engine" else ""
+            raise OptionError(
+                f"{each.flag('run')} does not apply to manifests, which have {each.in_manifest}{advice}"
+            )
     return _counted_for_manifests(options, environment)
 
 

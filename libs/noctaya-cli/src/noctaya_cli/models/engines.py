@@ -9,23 +9,14 @@ from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
 
-from noctaya_cli.errors import OptionError
-
 PROGRAMS: Final = {family: traits.command[0] for family, traits in FAMILIES.items() if traits.command}
 GGUF_FAMILIES: Final = tuple(family for family in PROGRAMS if Format.GGUF in FAMILIES[family].ranks)
-_NAMES: Final = {
+ENGINE_NAMES: Final = {
     name: family
     for family, program in PROGRAMS.items()
     for name in (FAMILIES[family].title.lower(), family.value, program)
     if name
 }
-
-
-def parse_engine(name: str) -> Family:
-    """The family for the value of `--engine`, which may also name its program. Raises OptionError."""
-    if name.lower() not in _NAMES:
-        raise OptionError(f"--engine {name}: choose from {', '.join(PROGRAMS)}")
-    return _NAMES[name.lower()]
 
 
 def install_command(family: Family, cards: Sequence[Device]) -> str:

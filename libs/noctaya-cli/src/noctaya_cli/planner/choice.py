@@ -16,6 +16,7 @@ from noctaya_cli.fit.fit_text import refusal_text
 from noctaya_cli.fit.fitting import MIN_CONTEXT, Fit, shortcomings
 from noctaya_cli.fit.refusal import Cause, Refusal, smaller_quantisation
 from noctaya_cli.models.on_disk.ollama_links import parse_lines
+from noctaya_cli.models.settings.selector import selector_text
 from noctaya_cli.nodes.autoscaling import NODE_POOL
 from noctaya_cli.nodes.offers import Pool, vendor_of
 from noctaya_cli.planner.arguments import check_arguments, divide_arguments
@@ -30,7 +31,7 @@ from noctaya_cli.planner.families import either
 from noctaya_cli.planner.notes import STAYS_ON_CPUS, hardware_text
 from noctaya_cli.planner.placement import Placement, place, placements, room_order
 from noctaya_cli.planner.rented import where_advice
-from noctaya_cli.planner.spec import ModelSpec, selector_text
+from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.standby import awake_share
 from noctaya_cli.planner.target import DRA_DEVICES, KARPENTER_POOLS, Engine, Target
 from noctaya_cli.shipped import shipped

@@ -19,6 +19,7 @@ from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_cli.errors import OptionError
 from noctaya_cli.machine.builds import build_problems, usable_cards
 from noctaya_cli.manifests.runtimes import health_of, installed_runtime, runtime_manifest
+from noctaya_cli.models.settings.selector import parse_toleration
 from noctaya_cli.nodes.autoscaling import NODE_POOL, late_labels
 from noctaya_cli.nodes.labels import CLOUD_PRODUCT_LABELS, INSTANCE_TYPE, NVIDIA_GPU, product_label
 from noctaya_cli.nodes.node_pools import described_node
@@ -28,7 +29,7 @@ from noctaya_cli.planner.arguments import without
 from noctaya_cli.planner.drivers import library_variables
 from noctaya_cli.planner.families import either
 from noctaya_cli.planner.rented import blocking_labels
-from noctaya_cli.planner.spec import NO_RUNTIME_CLASS, ModelSpec, parse_toleration, short_digest
+from noctaya_cli.planner.spec import NO_RUNTIME_CLASS, ModelSpec, short_digest
 from noctaya_cli.planner.target import START_SECONDS, Engine, Object, Target, image_engine, value_at
 from noctaya_cli.shipped import shipped
 from noctaya_cli.text.notes import note, warning

@@ -15,6 +15,7 @@ from pydantic import ValidationError
 from noctaya_cli.errors import PER_MODEL, OptionError
 from noctaya_cli.manifests.mistakes import likely_mistakes, one_node_notes
 from noctaya_cli.manifests.rendering import PlanError, resolve_engine, resolve_source
+from noctaya_cli.models.settings.declared import FALLBACK_SETTINGS
 from noctaya_cli.planner.choice import choose_placement
 from noctaya_cli.planner.engines import placed_engine
 from noctaya_cli.planner.families import choose_families
@@ -133,14 +134,8 @@ def _with_cluster_room(result: Plan, target: Target) -> Plan:
 def _kept_spec(kept: PlannedModel, wanted: ModelSpec) -> ModelSpec:
     """Give a model's former spec the fallback that is wanted now, since prompts must not go to another."""
     if fallback_problem(wanted.name, wanted.fallback, [kept.alone.model.task or ""], [wanted.fallback]):
-        return replace(kept.spec, fallback="", fallback_after="", overflow_after="", requests_to_wake=0)
-    return replace(
-        kept.spec,
-        fallback=wanted.fallback,
-        fallback_after=wanted.fallback_after,
-        overflow_after=wanted.overflow_after,
-        requests_to_wake=wanted.requests_to_wake,
-    )
+        return kept.spec.without(FALLBACK_SETTINGS)
+    return kept.spec.taking(wanted, FALLBACK_SETTINGS)
 
 
 def _current(previous: Plan) -> dict[str, Object]:

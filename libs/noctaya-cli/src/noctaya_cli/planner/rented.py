@@ -5,11 +5,13 @@ from typing import Final
 
 from noctaya_api.duration import parse_duration
 
+from noctaya_cli.models.settings.selector import selector_text
 from noctaya_cli.nodes.autoscaling import NODE_POOL, Autoscaling, late_labels
 from noctaya_cli.nodes.storage import class_in_use
 from noctaya_cli.planner.drivers import library_notes
-from noctaya_cli.planner.spec import ModelSpec, duration_text, selector_text
+from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Engine, Object, Target, value_at
+from noctaya_cli.text.amounts import duration_text
 from noctaya_cli.text.notes import Level, Note, note, warning
 
 _UNNEEDED_TIME: Final = "10m"

@@ -4,7 +4,7 @@ import re
 from decimal import Decimal
 from typing import Final
 
-from noctaya_api.duration import parse_duration
+from noctaya_api.duration import format_duration, parse_duration
 from noctaya_api.quantity import parse_quantity
 
 YEAR: Final = 8760 * 3600.0
@@ -42,6 +42,11 @@ def seconds_of(text: str) -> float:
 def idle_seconds_of(text: str) -> float:
     """Read the idle time of a model, which may also be `never`. Raises ValueError."""
     return YEAR if text.lower() in {"never", "forever", "off", "false", "no"} else seconds_of(text)
+
+
+def duration_text(seconds: float | None) -> str:
+    """Write a duration without its trailing zeros, such as 1h; empty for None."""
+    return "" if seconds is None else re.sub(r"(?<=[hm])(0m)?0s$", "", format_duration(seconds))
 
 
 def bytes_of(text: str) -> int:

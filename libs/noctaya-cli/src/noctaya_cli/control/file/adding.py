@@ -29,7 +29,7 @@ from noctaya_cli.local.replicas.child import base_environment
 from noctaya_cli.local.runs import Run
 from noctaya_cli.local.weights import DownloadProgress, describe_location, fetch_weights, is_complete
 from noctaya_cli.models.file.editing import Editor, with_model
-from noctaya_cli.models.file.fields import Settings
+from noctaya_cli.models.file.fields import SettingFields
 from noctaya_cli.models.file.reading import Entry, ModelsFile, path_in, too_like
 from noctaya_cli.models.file.sources import resolve_source
 from noctaya_cli.models.file.splicing import with_value
@@ -149,7 +149,7 @@ def check_name(name: str | None) -> None:
 def check_settings(settings: Mapping[str, Any]) -> None:
     """Raise OptionError for a mistake, which is named by its option since it has no line in the file."""
     try:
-        Settings.model_validate(settings)
+        SettingFields.model_validate(settings)
     except ValidationError as error:
         first = error.errors()[0]
         option = to_snake(str(first["loc"][0])).replace("_", "-")

@@ -22,13 +22,14 @@ from noctaya_cli.control.file.following import command_for, wait_for_runs
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.runs import Run
 from noctaya_cli.models.file.editing import Editor
-from noctaya_cli.models.file.fields import RemoteFields, suggestion
+from noctaya_cli.models.file.fields import RemoteFields
 from noctaya_cli.models.file.reading import ModelsFile, read_models_file
 from noctaya_cli.models.file.remote import RemoteEntry, plain_http_warning, read_remote_key
 from noctaya_cli.models.file.splicing import with_value
 from noctaya_cli.models.naming import full_name, name_meant
 from noctaya_cli.models.on_disk.other_sources import name_on_ollama_page
 from noctaya_cli.models.settings.arguments import with_home
+from noctaya_cli.models.settings.kinds import suggestion
 
 TIMEOUT: Final = 20.0
 """Seconds for the server's whole answer."""

@@ -28,17 +28,18 @@ from noctaya_cli.manifests.templates import literal
 from noctaya_cli.models.file.key_file import read_key_file
 from noctaya_cli.models.file.reading import Entry, ModelsFile
 from noctaya_cli.models.file.remote import RemoteEntry, read_remote_key
+from noctaya_cli.models.settings.declared import CLUSTER_SETTINGS, FILE_SETTINGS
 from noctaya_cli.planner.engines import may_share_memory, named_engine, require_runtimes
 from noctaya_cli.planner.manifests import idle_times, shared_storage_class, storage_class
 from noctaya_cli.planner.notes import not_resized
 from noctaya_cli.planner.planning import Plan, PlannedModel, plan
 from noctaya_cli.planner.rented import stored_warnings
-from noctaya_cli.planner.spec import ModelSpec, entry_spec, selector_text, short_digest
+from noctaya_cli.planner.spec import ModelSpec, entry_spec, short_digest
 from noctaya_cli.planner.target import StoredModel, Target, value_at
 from noctaya_cli.views.objects import Object
 
 DEFAULT_GATEWAY: Final = "models"
-_ALSO_FROM_ELSEWHERE: Final = ("accelerator_memory", "node_selector", "sleep_after", "isolate_engine")
+_ALSO_FROM_ELSEWHERE: Final = CLUSTER_SETTINGS | {"sleep_after"}
 """The settings that an option or a default fills if the file leaves them out."""
 
 
@@ -125,16 +126,12 @@ def _spec(entry: Entry, options: ModelSpec, endpoint: str) -> ModelSpec:
     # The stored digests are of the words as the manifests have them.
     env = {name: literal(value) for name, value in spec.env.items()}
     return replace(
-        spec,
+        spec.taking(settings, settings.given & CLUSTER_SETTINGS),
         endpoint=endpoint,
         engine_args=tuple(map(literal, spec.engine_args)),
         env=env,
         is_fallback=entry.stays_loaded,
-        accelerator_memory=settings.accelerator_memory or options.accelerator_memory,
-        node_selector=selector_text(
-            options.selector if settings.node_selector is None else settings.node_selector
-        ),
-        stated=tuple(name for name in _ALSO_FROM_ELSEWHERE if getattr(settings, name) is not None),
+        stated=tuple(sorted(settings.given & _ALSO_FROM_ELSEWHERE)),
     )
 
 
@@ -242,7 +239,7 @@ def _is_current(spec: ModelSpec, live: Object, target: Target, cluster: Cluster,
     if not is_deployed(spec, live, target):
         return False
     # The digest can't tell the default idle time from a stated one, which differ on rented nodes.
-    if (record := record_of(live)) and record.stated not in {None, spec.stated}:
+    if (record := record_of(live)) and record.stated is not None and {*record.stated} != {*spec.stated}:
         return False
     # The digest lacks `preload`, for which a service must be kept warm.
     if spec.preload and PRELOADED not in annotations_of(live) and record:
@@ -362,15 +359,6 @@ def _last_options(name: str, live: Object, target: Target) -> LastRun | None:
     """The last run without the file's settings: one that was taken out of the file is meant to go."""
     last, record = last_run(name, live, target), record_of(live)
     if last and record and record.file_gateway:
-        options = replace(
-            last.spec, engine=None, context_length=0, concurrency=0, standby="", preload=False, engine_args=()
-        )
-        options = replace(options, min_replicas=None, max_replicas=0, sleep_after="")
-        if "node_selector" in (stated := record.stated or ()):
-            options = replace(options, node_selector="")
-        if "isolate_engine" in stated:
-            options = replace(options, isolate_engine=False)
-        if "accelerator_memory" in stated:
-            options = replace(options, accelerator_memory=0)
-        return replace(last, spec=options)
+        from_options = CLUSTER_SETTINGS.difference(record.stated or ())
+        return replace(last, spec=last.spec.without(FILE_SETTINGS.keys() - from_options))
     return last

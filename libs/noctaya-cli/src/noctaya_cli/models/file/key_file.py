@@ -15,7 +15,7 @@ from noctaya_api._shared.keys.key_file import KeyLine, KeySet, digest_of, parse_
 from noctaya_api._shared.process.secret_file import encoding_of, numbered_lines
 
 from noctaya_cli.errors import OptionError
-from noctaya_cli.models.file.fields import suggestion
+from noctaya_cli.models.settings.kinds import suggestion
 
 MAX_BYTES: Final = 1 << 20
 """The size limit of a Secret."""

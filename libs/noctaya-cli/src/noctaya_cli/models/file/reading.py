@@ -4,7 +4,7 @@ import os
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final
 
@@ -16,28 +16,29 @@ from noctaya_api.manifests import printable
 from noctaya_api.structural import Path as FieldPath
 from noctaya_api.yaml_documents import Document, YamlError, read_documents
 from pydantic import ValidationError
-from pydantic.alias_generators import to_snake
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.models.file.fields import (
     FALLBACK_FIELDS,
     MAX_MODELS,
+    SETTING_FIELDS,
     SLEEP_AFTER_NAMES,
     FileFields,
     ModelFields,
     RemoteFields,
-    Settings,
+    SettingFields,
     is_remote,
     means_url,
     replicas_problem,
-    suggestion,
 )
 from noctaya_cli.models.file.remote import RemoteEntry, fallback_problems, plain_http_warning
 from noctaya_cli.models.file.values import MAX_EXPANDED, TOO_LARGE, ValueReader
 from noctaya_cli.models.naming import service_name, services_meant, services_of
 from noctaya_cli.models.on_disk.folders import files_below
 from noctaya_cli.models.settings.arguments import arguments_in, has_keys_line, variables_in, with_home
-from noctaya_cli.text.amounts import YEAR
+from noctaya_cli.models.settings.declared import FALLBACK_SETTINGS, FILE_SETTINGS, GivenSettings, Settings
+from noctaya_cli.models.settings.kinds import suggestion
+from noctaya_cli.text.amounts import YEAR, duration_text
 
 MAX_CHARACTERS: Final = 1 << 20
 NO_KEYS: Final = "none"
@@ -49,6 +50,7 @@ _MAY_HOLD_SECRETS: Final = frozenset({"args", "env", "url", "keyFile"})
 _MISPLACED_KEYS: Final = (
     "write `keys:` at the start of its line; indented, it would leave the models open to anyone"
 )
+_MISPLACED_KEY_FILE: Final = "belongs under its remote model; indent it as far as that model's `url`"
 _EXPECTED_KEYS: Final = "expected one path, such as keys.txt, or none; `noctaya keys add NAME` makes a key"
 _SWITCH_WORDS: Final = frozenset({"true", "false", "yes", "no", "on", "off"})
 _ZERO_IDLE_TIME: Final = (
@@ -64,6 +66,8 @@ _FOREIGN_WORDS: Final = {
     "use context": "ctx nctx ctxsize numctx contextsize contextlength contextwindow maxmodellen",
     "use acceleratorMemory for the size of a card, or memory for the model's share of it": "gpumemory vram",
     "use minReplicas and maxReplicas": "replicas replicacount min max minscale maxscale scaling",
+    "use concurrency": "parallel nparallel numparallel np slots maxnumseqs maxrunningrequests "
+    "concurrencylimit maxconcurrentrequests",
     "use sleepAfter": "ttl keepalive idletimeout unloadafter",
     "use source and args; Noctaya writes the command": "cmd command flags parameters",
     "aliases go at the top of the file, as NAME: MODEL": "alias aliases",
@@ -80,8 +84,6 @@ _EXPECTED: Final = {
     "model_type": "expected lines of FIELD: VALUE, without dashes and with a space after the colon",
     "string_type": "expected one path or URI",
     "string_too_short": "expected one path or URI",
-    "bool_parsing": "expected true or false",
-    "int_parsing": "expected a whole number",
     "too_long": f"expected at most {MAX_MODELS} models",
 }
 _ADVICE: Final = {
@@ -106,9 +108,8 @@ class Entry:
     """As it is written, and as clients ask for it."""
     source: str
     """As it is written; a relative path begins at the file's folder."""
-    settings: Settings
-    """With the file's defaults. Sizes are bytes, durations seconds; a standby of 0 is off.
-    `fallback` is the name of a service."""
+    settings: GivenSettings
+    """With the file's defaults. `fallback` is the name of a service."""
     stays_loaded: bool = False
     """Whether it is a fallback whose entry leaves open when it sleeps."""
     place: str
@@ -199,7 +200,7 @@ def parse_models_file(text: str, path: Path) -> ModelsFile:
             )
         reader = ValueReader()
         value = reader.read(document)
-        if misplaced := [(place, _MISPLACED_KEYS) for place in _misplaced_keys(value, path)]:
+        if misplaced := [(place, _keys_advice(place, value)) for place in _misplaced_keys(value, path)]:
             raise _mistakes(path, document, misplaced)
         fields = FileFields.model_validate(_without_empty_sections(value))
     except YamlError as error:
@@ -212,11 +213,12 @@ def parse_models_file(text: str, path: Path) -> ModelsFile:
         problems = [(each["loc"], _message(each, value)) for each in errors[:_MAX_PROBLEMS]]
         raise _mistakes(path, document, problems) from error
     own = {name: each for name, each in fields.models.items() if isinstance(each, ModelFields)}
-    if len(own) * size_of(fields.defaults) + sum(map(size_of, own.values())) > MAX_EXPANDED:
+    stated = [each.settings for each in own.values()]
+    if len(own) * size_of(fields.defaults.settings) + sum(map(size_of, stated)) > MAX_EXPANDED:
         raise _mistakes(path, document, [(("defaults",), TOO_LARGE)])
     services = services_of(fields.models)
     by_label = {distinct_label(name): name for name in fields.models}
-    labels = {each.fallback: distinct_label(each.fallback) for each in own.values() if each.fallback}
+    labels = {each.fallback: distinct_label(each.fallback) for each in stated if each.fallback}
     fallbacks = {written: by_label[label] for written, label in labels.items() if label in by_label}
     if problems := [
         *_name_problems(fields),
@@ -281,18 +283,19 @@ def too_like(other: str) -> str:
     return f"is too like {other}; names must differ in more than case, accents and punctuation"
 
 
-def settings_here(file: ModelsFile, entry: Entry) -> Settings:
+def settings_here(file: ModelsFile, entry: Entry) -> GivenSettings:
     """Return an entry's settings for this machine, on which relative paths begin at the file's folder."""
     folder, settings = file.path.absolute().parent, entry.settings
-    paths = {"args": arguments_in(folder, settings.args), "env": variables_in(folder, settings.env)}
-    # A fallback that had to start first would spare no request its wait.
-    loaded = {"preload": True, "sleep_after": YEAR} if entry.stays_loaded else {}
-    return settings.model_copy(update={**paths, **loaded})
+    if entry.stays_loaded:  # a fallback that had to start first would spare no request its wait
+        given = settings.given | {"preload", "sleep_after"}
+        settings = replace(settings, preload=True, sleep_after=duration_text(YEAR), given=given)
+    arguments = arguments_in(folder, settings.engine_args)
+    return replace(settings, engine_args=arguments, env=variables_in(folder, settings.env))
 
 
 def size_of(settings: Settings) -> int:
     """Count the characters of the engine's arguments and variables."""
-    return sum(len(each) + 1 for each in (*settings.args, *settings.env, *settings.env.values()))
+    return sum(len(each) + 1 for each in (*settings.engine_args, *settings.env, *settings.env.values()))
 
 
 def _has_manifests(text: str) -> bool:
@@ -328,6 +331,17 @@ def _misplaced_keys(document: Any, path: Path) -> Iterator[FieldPath]:
                 yield section, name
             else:
                 yield from _inner_keys(value, (section, name))
+
+
+def _keys_advice(place: FieldPath, document: Any) -> str:
+    return _MISPLACED_KEY_FILE if _is_remote_key_file(str(place[-1]), document) else _MISPLACED_KEYS
+
+
+def _is_remote_key_file(field: str, document: Any) -> bool:
+    """Tell whether a stray field is the `keyFile` that a remote model lacks, and not the file's `keys`."""
+    models = document["models"].values() if isinstance(document.get("models"), dict) else ()
+    is_lacking = any(is_remote(each) and "keyFile" not in each for each in models)
+    return is_lacking and re.sub("[-_]", "", field.lower()) == "keyfile"
 
 
 def _is_model(target: str, models: Mapping[str, Any], path: Path) -> bool:
@@ -374,22 +388,26 @@ def _without_empty_sections(value: Any) -> Any:
     return {name: empty.get(name) if each is None else each for name, each in sections.items()}
 
 
-def _with_defaults(model: ModelFields, defaults: Settings, services: Mapping[str, str]) -> Settings:
+def _with_defaults(model: ModelFields, defaults: SettingFields, services: Mapping[str, str]) -> GivenSettings:
     """Return a model's settings. `services` has the service for each `fallback` as it is written."""
-    own = {name: getattr(model, name) for name in model.model_fields_set - {"source"}}
-    if model.fallback:
-        own["fallback"] = services[model.fallback]
-    return defaults.model_copy(
-        update=own | {"args": (*defaults.args, *model.args), "env": defaults.env | model.env}
+    own, shared = model.settings, defaults.settings
+    return replace(
+        GivenSettings.of(defaults.parsed | model.parsed),
+        engine_args=(*shared.engine_args, *own.engine_args),
+        env={**shared.env, **own.env},
+        fallback=services.get(own.fallback, ""),
     )
 
 
 def _name_problems(fields: FileFields) -> Iterator[tuple[FieldPath, str]]:
     first: dict[str, str] = {}
-    settings = {*_field_names(ModelFields), *SLEEP_AFTER_NAMES}
-    for name in FALLBACK_FIELDS:
-        if to_snake(name) in fields.defaults.model_fields_set:
-            yield ("defaults", name), "belongs under each model that is to have a fallback"
+    settings = {*SETTING_FIELDS, "source"}
+    for name in FALLBACK_SETTINGS:
+        if name in fields.defaults.model_fields_set:
+            yield (
+                ("defaults", FILE_SETTINGS[name].name),
+                "belongs under each model that is to have a fallback",
+            )
     for name, model in fields.models.items():
         if not is_model_name(name) or "*" in name or "," in name:
             yield (
@@ -403,11 +421,10 @@ def _name_problems(fields: FileFields) -> Iterator[tuple[FieldPath, str]]:
 
 
 def _replica_problems(
-    models: Mapping[str, ModelFields], defaults: Settings
+    models: Mapping[str, ModelFields], defaults: SettingFields
 ) -> Iterator[tuple[FieldPath, str]]:
     for name, model in models.items():
-        own = model.model_dump(include={"min_replicas", "max_replicas", "standby"}, exclude_unset=True)
-        settings = defaults.model_copy(update=own)
+        settings = GivenSettings.of(defaults.parsed | model.parsed)
         if problem := replicas_problem(
             settings.min_replicas, settings.max_replicas, has_standby=bool(settings.standby), spell=str
         ):
@@ -431,7 +448,7 @@ def _alias_problems(fields: FileFields, path: Path) -> Iterator[tuple[FieldPath,
             yield ("aliases", alias), "a model has this name already"
 
 
-def _field_names(fields: type[Settings | RemoteFields | FileFields]) -> list[str]:
+def _field_names(fields: type[SettingFields | RemoteFields | FileFields]) -> list[str]:
     return [str(each.alias) for each in fields.model_fields.values()]
 
 
@@ -455,9 +472,9 @@ def _unknown_field(place: FieldPath, document: Any) -> str:
         return _not_for_remote(name)
     if parents[:1] == ["models"] and name == "keyFile":
         return "is for a remote model, which has url in place of source"
-    known = _field_names({"models": ModelFields}.get(parents[0], Settings) if parents else FileFields)
-    if not parents and name in {*_field_names(Settings), *SLEEP_AFTER_NAMES}:
-        return f"belongs under {'' if name in FALLBACK_FIELDS else 'defaults, or under '}a model"
+    known = _field_names({"models": ModelFields}.get(parents[0], SettingFields) if parents else FileFields)
+    if not parents and (advice := _right_place(name, document)):
+        return advice
     if parents and name in SLEEP_AFTER_NAMES:
         return "is given twice, in two spellings"
     word = re.sub("[-_]", "", name.lower())
@@ -466,10 +483,19 @@ def _unknown_field(place: FieldPath, document: Any) -> str:
     return f"unknown field; {next(hints, '') or suggestion(name, known)}"
 
 
+def _right_place(field: str, document: Any) -> str:
+    """Say where a model's field belongs that stands at the top of the file; empty for another word."""
+    if field in {*FALLBACK_FIELDS, "source", "url"}:
+        return "belongs under a model"
+    if field in SETTING_FIELDS:
+        return "belongs under defaults, or under a model"
+    return _MISPLACED_KEY_FILE if _is_remote_key_file(field, document) else ""
+
+
 def _not_for_remote(field: str) -> str:
     if field == "source":
         return "a model has either source, to run here, or url, to be a remote model"
-    if field in {*_field_names(Settings), *SLEEP_AFTER_NAMES}:
+    if field in SETTING_FIELDS:
         return "does not apply to a remote model, which is always awake and has no engine here"
     if means_url(field):
         return "unknown field; use url"

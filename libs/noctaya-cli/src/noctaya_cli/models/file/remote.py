@@ -14,8 +14,10 @@ from noctaya_api.remote_models import fallback_problem
 from noctaya_api.structural import Path as FieldPath
 
 from noctaya_cli.errors import OptionError
-from noctaya_cli.models.file.fields import FileFields, ModelFields, RemoteFields, suggestion
+from noctaya_cli.models.file.fields import FileFields, RemoteFields
 from noctaya_cli.models.file.key_file import content_of
+from noctaya_cli.models.settings.declared import FALLBACK_SETTINGS, FILE_SETTINGS, Settings
+from noctaya_cli.models.settings.kinds import suggestion
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -84,25 +86,23 @@ def fallback_problems(fields: FileFields, meant: Mapping[str, str]) -> Iterator[
     for name, model in fields.models.items():
         if isinstance(model, RemoteFields):
             continue
-        if model.fallback is None:
-            needing = {
-                "fallbackAfter": model.fallback_after,
-                "overflowAfter": model.overflow_after,
-                "requestsToWake": model.requests_to_wake,
-            }
-            for field, value in needing.items():
-                if value is not None and (field, value) != ("requestsToWake", 1):
-                    yield ("models", name, field), "needs `fallback`, the model that answers meanwhile"
-        elif problem := _problem(name, model, meant.get(model.fallback), fields):
+        settings = model.settings
+        if "fallback" not in settings.given:
+            needing = (
+                settings.given - {"requests_to_wake"} if settings.requests_to_wake == 1 else settings.given
+            )
+            for field in (FILE_SETTINGS[each].name for each in FALLBACK_SETTINGS if each in needing):
+                yield ("models", name, field), "needs `fallback`, the model that answers meanwhile"
+        elif problem := _problem(name, settings, meant.get(settings.fallback), fields):
             yield ("models", name, "fallback"), problem
 
 
-def _problem(name: str, model: ModelFields, fallback: str | None, fields: FileFields) -> str:
+def _problem(name: str, model: Settings, fallback: str | None, fields: FileFields) -> str:
     if fallback is None:
         if model.fallback in fields.aliases:
             return "this is an alias; name the model itself"
         others = [each for each in fields.models if each != name]
-        advice = suggestion(model.fallback or "", others) if others else "add it first"
+        advice = suggestion(model.fallback, others) if others else "add it first"
         return f"there is no such model in this file; {advice}"
-    task = model.task or fields.defaults.task
+    task = model.task or fields.defaults.settings.task
     return fallback_problem(name, fallback, [task or ""], fields.models)

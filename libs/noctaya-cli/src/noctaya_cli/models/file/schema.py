@@ -1,12 +1,16 @@
-"""The JSON Schema of the models file, for editors. Run as a module, this writes it anew."""
+"""Writes the models file's JSON Schema for editors, and the reference's table of settings."""
 
 import json
+import re
+import sys
 from pathlib import Path
 from typing import Any, Final
 
-from noctaya_cli.models.file.fields import FALLBACK_FIELDS, SLEEP_AFTER_NAMES, FileFields
+from noctaya_cli.models.file.fields import FALLBACK_FIELDS, FileFields
+from noctaya_cli.models.settings.declared import FILE_SETTINGS, SETTINGS
 
 SCHEMA_FILE: Final = Path(__file__).with_name("models.schema.json")
+_TABLE_HEAD: Final = "| Field | Meaning | Default |\n|---|---|---|\n"
 
 
 def schema_text() -> str:
@@ -16,13 +20,31 @@ def schema_text() -> str:
         schema["properties"][section]["type"] = ["object", "null"]
     schema["properties"]["defaults"] = _or_empty(schema["properties"]["defaults"])
     schema["patternProperties"] = {"^x-": {"description": "A place for YAML anchors, which Noctaya ignores."}}
-    for name in FALLBACK_FIELDS:
-        del schema["$defs"]["Settings"]["properties"][name]
-    for name in ("Settings", "ModelFields"):
-        fields = schema["$defs"][name]["properties"]
-        fields |= {field: _or_empty(each) for field, each in fields.items() if field != "source"}
-        fields |= dict.fromkeys(SLEEP_AFTER_NAMES, fields["sleepAfter"])
+    for model, absent in {"Settings": FALLBACK_FIELDS, "ModelFields": ()}.items():
+        fields = schema["$defs"][model]["properties"]
+        for name, each in FILE_SETTINGS.items():
+            fields |= dict.fromkeys((each.name, *each.other_names), _or_empty(_property(name)))
+        for name in absent:
+            del fields[name]
     return json.dumps({"$schema": "http://json-schema.org/draft-07/schema#", **schema}, indent=2) + "\n"
+
+
+def with_table(page: str) -> str:
+    """Write the table of settings in the reference's page anew."""
+    table = _TABLE_HEAD
+    for each in FILE_SETTINGS.values():
+        meaning = each.manual or each.help.removesuffix(".")
+        ignored = ". `run` ignores it" if each.is_cluster_only else ""
+        table += f"| `{each.name}` | {meaning}{ignored} | {each.default}".rstrip() + " |\n"
+    before, after = re.split(rf"{re.escape(_TABLE_HEAD)}(?:\|.*\n)*", page, maxsplit=1)
+    return before + table + after
+
+
+def _property(name: str) -> dict[str, Any]:
+    kind, field = SETTINGS[name].kind, FILE_SETTINGS[name]
+    schema = {"enum": kind.choices()} if kind.choices else {"title": field.name.title(), **kind.schema}
+    default = {} if isinstance(SETTINGS[name].default, dict) else {"default": None}
+    return dict(sorted({"description": field.help, **default, **schema}.items()))
 
 
 def _or_empty(field: dict[str, Any]) -> dict[str, Any]:
@@ -34,3 +56,5 @@ def _or_empty(field: dict[str, Any]) -> dict[str, Any]:
 
 if __name__ == "__main__":
     SCHEMA_FILE.write_text(schema_text(), encoding="utf-8")
+    for path in map(Path, sys.argv[1:]):
+        path.write_text(with_table(path.read_text(encoding="utf-8")), encoding="utf-8")

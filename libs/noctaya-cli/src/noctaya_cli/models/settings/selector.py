@@ -1,11 +1,17 @@
-"""The labels of `nodeSelector` and `--node-selector`."""
+"""The labels of `nodeSelector` and `--node-selector`, and the taints of `--toleration`."""
 
 import re
+from collections.abc import Mapping
 from typing import Final
 
 LABEL_WORD: Final = r"[A-Za-z0-9](?:[\w.-]{0,61}[A-Za-z0-9])?"
 LABEL_KEY: Final = rf"(?:[a-z0-9](?:[a-z0-9.-]{{0,251}}[a-z0-9])?/)?{LABEL_WORD}"
 _LABEL: Final = re.compile(rf"({LABEL_KEY})=({LABEL_WORD}|)", re.ASCII)
+_TAINT: Final = re.compile(
+    rf"(?P<key>{LABEL_KEY})"
+    rf"(?:=(?P<value>{LABEL_WORD})?)?(?::(?P<effect>NoSchedule|PreferNoSchedule|NoExecute))?",
+    re.ASCII,
+)
 
 
 def labels_of(value: object) -> dict[str, str]:
@@ -26,3 +32,16 @@ def labels_of(value: object) -> dict[str, str]:
         if labels.setdefault(found[1], found[2]) != found[2]:
             raise ValueError(f"{found[1]} has two values, and a node must have all the labels")
     return labels
+
+
+def selector_text(labels: Mapping[str, str]) -> str:
+    """Write labels as `--node-selector` takes them."""
+    return ",".join(f"{key}={value}" for key, value in sorted(labels.items()))
+
+
+def parse_toleration(taint: str) -> dict[str, str]:
+    """Make the toleration for `KEY[=VALUE][:EFFECT]`. Raises ValueError."""
+    if (found := _TAINT.fullmatch(taint)) is None:
+        raise ValueError(f"{taint!r} is not a taint such as team=ml or team=ml:NoSchedule")
+    given = {name: value for name, value in found.groupdict().items() if value}
+    return given | {"operator": "Equal" if "value" in given else "Exists"}

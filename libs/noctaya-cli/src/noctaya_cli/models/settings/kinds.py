@@ -1,0 +1,232 @@
+"""The kinds of values that settings have. Each value arrives as the text that was written.
+
+Every command imports this module for its help, so the parsers import what is slow to load.
+"""
+
+# ruff: noqa: PLC0415
+
+import re
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from difflib import get_close_matches
+from typing import TYPE_CHECKING, Any, Final
+
+from noctaya_api.duration import parse_duration
+from noctaya_api.v1alpha1.task import Task
+
+from noctaya_cli.models.settings.declaration import Kind
+from noctaya_cli.text.amounts import YEAR, bytes_of, duration_text, idle_seconds_of, seconds_of, tokens_of
+
+if TYPE_CHECKING:
+    from noctaya_api.v1alpha1.inference_runtime import Family
+
+SWITCH_WORDS: Final = {
+    **dict.fromkeys(("true", "yes", "on", "1", "t", "y"), True),
+    **dict.fromkeys(("false", "no", "off", "0", "f", "n"), False),
+}
+_OFF: Final = frozenset({"false", "off", "no", "never", "none"})
+_NUMBER: Final = r"[0-9]{1,9}(\.[0-9]{1,9})?"
+_SCALAR: Final = {"type": ["string", "number", "boolean"]}
+_PAIRS: Final = {"type": ["object", "array", "string"], "additionalProperties": _SCALAR}
+_TASK_WORDS: Final = {
+    "chat": Task.GENERATE,
+    "embedding": Task.EMBED,
+    "embeddings": Task.EMBED,
+    "reranking": Task.RERANK,
+    "transcription": Task.TRANSCRIBE,
+}
+
+
+def suggestion(word: str, known: list[str]) -> str:
+    """Name the known word that was probably meant, or else the choices."""
+    spellings = {each.lower(): each for each in known}
+    if close := get_close_matches(word[:100].lower(), spellings, n=1):
+        return f"did you mean {spellings[close[0]]}?"
+    return f"choose from {', '.join(known[:12])}"
+
+
+def _any_of(*types: str) -> dict[str, object]:
+    return {"anyOf": [{"type": each} for each in types]}
+
+
+def number(
+    least: int,
+    most: int,
+    what: str = "a whole number",
+    *,
+    may_be_auto: bool = False,
+    schema: Mapping[str, object] | None = None,
+) -> Kind[int]:
+    """Make the kind of the whole numbers between two limits."""
+
+    def parse(value: Any) -> int | None:
+        if may_be_auto and str(value).lower() == "auto":
+            return None
+        with suppress(ValueError):
+            if least <= (found := int(re.sub(r"\.0+$", "", str(value).strip()))) <= most:
+                return found
+        raise ValueError(f"expected {what} from {least} to {most}{', or auto' if may_be_auto else ''}")
+
+    return Kind(parse, "NUMBER", schema or _any_of("integer", "string"), limits=(least, most))
+
+
+def _switch(value: Any) -> bool:
+    if (word := str(value).lower()) not in SWITCH_WORDS:
+        raise ValueError("expected true or false")
+    return SWITCH_WORDS[word]
+
+
+def _engines() -> list[str]:
+    from noctaya_cli.models.engines import PROGRAMS
+
+    return list(PROGRAMS)
+
+
+def _engine(value: Any) -> "Family":
+    from noctaya_cli.models.engines import ENGINE_NAMES
+
+    if (word := str(value).lower()) not in ENGINE_NAMES:
+        raise ValueError(f"unknown engine; {suggestion(word, _engines())}")
+    return ENGINE_NAMES[word]
+
+
+def _task(value: Any) -> Task:
+    word = str(value).lower()
+    with suppress(ValueError):
+        return _TASK_WORDS.get(word) or Task(word)
+    raise ValueError(f"unknown task; {suggestion(word, list(Task))}")
+
+
+def _tokens(value: Any) -> int | None:
+    return None if str(value).lower() == "auto" else tokens_of(str(value))
+
+
+def _bytes(value: Any) -> int:
+    with suppress(ValueError):
+        if 1 << 26 <= (size := bytes_of(str(value))) <= 1 << 50:
+            return size
+    raise ValueError("expected a size of at least 64Mi with its unit, such as 6Gi or 6.5GB")
+
+
+def _idle_time(value: Any) -> str:
+    return duration_text(0 if value == "0" else _duration(str(value), idle_seconds_of, other="never"))
+
+
+def _standby(value: Any) -> str:
+    if str(value).lower() in {*_OFF, "0"}:
+        return ""
+    return duration_text(_duration(str(value), seconds_of, other="false") or None)
+
+
+def _duration(text: str, parse: Callable[[str], float], *, other: str) -> float:
+    if re.fullmatch(_NUMBER, text):
+        raise ValueError(f"the number has no unit; write {text}s for seconds, or {text}m for minutes")
+    with suppress(ValueError):
+        if 0 <= (seconds := parse(text)) <= YEAR and seconds.is_integer():
+            return seconds
+    raise ValueError(
+        f"expected a duration in whole seconds up to 365 days, such as 30m, 8h or 2d, or {other}"
+    )
+
+
+def _one_fallback(value: Any) -> str:
+    if isinstance(value, str):
+        return value
+    raise ValueError("expected the name of one model of this file; a model has only one fallback")
+
+
+def _wait(value: Any) -> float:
+    if re.fullmatch(_NUMBER, text := str(value)) and float(text):
+        raise ValueError(f"the number has no unit; write {text}s for seconds")
+    with suppress(ValueError):
+        if 0 <= (seconds := seconds_of(text)) <= YEAR:
+            return seconds
+    raise ValueError("expected a duration, such as 500ms, 2s or 1m")
+
+
+def _fallback_after(value: Any) -> str:
+    if str(value).lower() in _OFF:
+        raise ValueError("expected a duration, such as 2s; without `fallback`, requests wait for this model")
+    return duration_text(_wait(value) or None)
+
+
+def _overflow_after(value: Any) -> str | None:
+    return None if str(value).lower() in _OFF else duration_text(_wait(value))
+
+
+def with_fractions(kind: Kind[str], *, least: float) -> Callable[[str], str | None]:
+    """Extend a kind of duration to fractions of a second."""
+
+    def parse(text: str) -> str | None:
+        with suppress(ValueError):
+            if least <= (seconds := seconds_of(text)) <= YEAR:
+                return duration_text(seconds)
+        return kind.parse(text)
+
+    return parse
+
+
+def standby_as_typed(text: str) -> str:
+    """Keep a spelling that manifests take too, such as 90s, since clusters store a digest of it."""
+    with suppress(ValueError):
+        if 1 <= parse_duration(text) <= YEAR:
+            return text
+    return _standby(text)
+
+
+def _words(value: Any) -> tuple[str, ...]:
+    from noctaya_cli.models.settings.arguments import words_of
+
+    return tuple(words_of(value))
+
+
+def _variables(value: Any) -> Mapping[str, str]:
+    from noctaya_cli.models.settings.arguments import variables_of
+
+    return variables_of(value)
+
+
+def _labels(value: Any) -> str:
+    from noctaya_cli.models.settings.selector import labels_of, selector_text
+
+    return selector_text(labels_of(value))
+
+
+def _taints(texts: list[str]) -> str:
+    from noctaya_cli.models.settings.selector import parse_toleration
+
+    taints = sorted({taint for text in texts for taint in text.split(",")})
+    for taint in taints:
+        parse_toleration(taint)
+    return ",".join(taints)
+
+
+SWITCH: Final = Kind(_switch, "", _any_of("boolean", "null"))
+TEXT: Final = Kind(str, "TEXT")
+OBJECT_NAME: Final = Kind(str, "NAME")
+"""The name of a Kubernetes object, which the command checks."""
+MODEL_NAME: Final = Kind(_one_fallback, "NAME", _any_of("string", "null"))
+ENGINE: Final = Kind(_engine, "NAME", choices=_engines)
+TASK: Final = Kind(_task, "NAME", choices=lambda: [*Task, *_TASK_WORDS])
+TOKENS: Final[Kind[int]] = Kind(_tokens, "TOKENS", _any_of("integer", "string"))
+SIZE: Final = Kind(_bytes, "SIZE")
+"""In bytes."""
+IDLE_TIME: Final = Kind(_idle_time, "DURATION", _any_of("string", "boolean"))
+"""As all durations, a text that manifests take, such as 1h30m."""
+DURATION_OR_OFF: Final = Kind(_standby, "DURATION", _any_of("string", "boolean"))
+WAIT: Final = Kind(_fallback_after, "DURATION", _any_of("string", "integer"))
+WAIT_OR_NEVER: Final[Kind[str]] = Kind(_overflow_after, "DURATION", WAIT.schema)
+PRIORITY: Final = number(
+    1 - 2**31,
+    2**31 - 1,
+    schema={"type": "integer", "default": 0, "exclusiveMinimum": -(2**31), "exclusiveMaximum": 2**31},
+)
+REQUESTS: Final = number(
+    1, 1000, schema={"anyOf": [{"maximum": 1000, "minimum": 1, "type": "integer"}, {"type": "null"}]}
+)
+WORDS: Final = Kind(_words, "ARGUMENT", {"type": ["array", "string"], "items": _SCALAR, "default": []})
+VARIABLES: Final = Kind(_variables, "NAME=VALUE", _PAIRS, may_repeat=True)
+LABELS: Final = Kind(_labels, "KEY=VALUE", _PAIRS, may_repeat=True)
+"""As KEY=VALUE, sorted and separated by commas."""
+TAINTS: Final = Kind(_taints, "KEY[=VALUE]", may_repeat=True)
+"""As `kubectl taint` takes them, sorted and separated by commas."""
