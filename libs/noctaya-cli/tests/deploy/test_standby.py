@@ -133,7 +133,7 @@ def test_a_gguf_model_is_refused() -> None:
     assert "would run on llamacpp or ollama" in refusal(gguf(), shared_node(), standby="8h")
 
 
-@pytest.mark.parametrize("words", [["soon"], ["500ms"], ["500ms"], ["9000h"]])
+@pytest.mark.parametrize("words", [["soon"], ["8"], ["500ms"], ["9000h"]])
 def test_wrong_usage(words: list[str]) -> None:
     result = CliRunner().invoke(app, ["deploy", "hf://org/model", "--dry-run", "--standby", *words])
     assert (result.exit_code, "--standby" in result.stderr) == (2, True)

@@ -48,6 +48,10 @@ class DeployCommand(RunCommand):
         """Name the places for an engine's options."""
         return "Options for the model's engine go after --, or into `args` in a models file."
 
+    def takes_value(self, _switch: str | None) -> bool:
+        """Let each switch take a value, since the engine would get the stray word."""
+        return True
+
 
 @with_settings(
     "deploy",

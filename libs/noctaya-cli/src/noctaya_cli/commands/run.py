@@ -18,6 +18,7 @@ from noctaya_cli.local.options import (
     parse_mapping,
     parse_settings,
 )
+from noctaya_cli.models.settings.declared import SETTINGS
 from noctaya_cli.models.settings.kinds import SWITCH_WORDS
 
 ENGINE_ARGUMENTS = "noctaya.engine_arguments"
@@ -38,10 +39,16 @@ class RunCommand(TyperCommand):
         """Say what to do with an unknown option."""
         return f"Options for a model's engine go after --. {PER_MODEL}"
 
+    def takes_value(self, switch: str | None) -> bool:
+        """Tell whether `false` may follow a switch. After other switches, `no` may be a model's name."""
+        return switch in SETTINGS
+
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         """Where no argument comes before `--`, it only ends the options, as usual."""
         end = args.index("--") if "--" in args else len(args)
-        own, switches = _switch_values(args[:end], self.params)
+        own, switches = _switch_values(
+            args[:end], [each for each in self.params if self.takes_value(each.name)]
+        )
         args = [*own, *args[end:]]
         try:
             files = self.make_parser(ctx).parse_args(list(own))[0].get("files")
