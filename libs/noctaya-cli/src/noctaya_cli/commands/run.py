@@ -4,7 +4,7 @@ import os
 import sys
 from itertools import pairwise
 from pathlib import Path
-from typing import Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 from typer.core import TyperCommand
@@ -12,14 +12,11 @@ from typer.core import TyperCommand
 from noctaya_cli.commands.output import abandon_standard_output, fail, show
 from noctaya_cli.commands.setting_options import Typed, read_settings, with_settings
 from noctaya_cli.errors import PER_MODEL, OptionError
-from noctaya_cli.local.options import (
-    RunOptions,
-    parse_aliases,
-    parse_mapping,
-    parse_settings,
-)
 from noctaya_cli.models.settings.declared import SETTINGS
 from noctaya_cli.models.settings.kinds import SWITCH_WORDS
+
+if TYPE_CHECKING:
+    from noctaya_cli.local.options import RunOptions
 
 ENGINE_ARGUMENTS = "noctaya.engine_arguments"
 Arguments = Annotated[
@@ -164,6 +161,7 @@ def run(  # noqa: PLR0917 - typer turns parameters into options
     noctaya run manifests/
     """
     from noctaya_cli.devices.host import HOST_MEMORY_VARIABLE, parse_size  # noqa: PLC0415
+    from noctaya_cli.local.options import RunOptions, parse_aliases, parse_mapping, parse_settings  # noqa: PLC0415
     from noctaya_cli.local.preparation import START_WAIT, with_arguments  # noqa: PLC0415
     from noctaya_cli.local.replicas.child import base_environment  # noqa: PLC0415
 
@@ -211,7 +209,7 @@ def run(  # noqa: PLR0917 - typer turns parameters into options
         abandon_standard_output()
 
 
-def _print_dry_run(options: RunOptions, *, path: str) -> None:
+def _print_dry_run(options: "RunOptions", *, path: str) -> None:
     """The summary goes to standard error, so that the manifests can be redirected. Raises OptionError."""
     from noctaya_api.manifests import printable  # noqa: PLC0415
 
