@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 from noctaya_api.gateway_services import ListedService, ServiceState
-from noctaya_cli.local.display.sentences import SENTENCES, describe
 from noctaya_cli.local.display.view import LiveView, PlainLines, render_service
 from noctaya_cli.local.events import Event, EventFile, EventKind, EventLog
 from noctaya_cli.local.replicas.log_tail import LogFollower, bound_size, last_line
+from noctaya_cli.local.sentences import SENTENCES, describe
 from noctaya_cli.local.status import Phase, ServiceStatus
 from noctaya_cli.local.timeline import Activation, Mark, TimelineRecorder
 from rich.console import Console

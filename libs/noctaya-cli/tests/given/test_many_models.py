@@ -7,7 +7,7 @@ from collections.abc import Callable
 import pytest
 from noctaya_cli.local import open_files
 from noctaya_cli.local.plan.loading import make_plans
-from noctaya_cli.local.sharing import describe_sharing
+from noctaya_cli.local.plan.sharing import describe_sharing
 
 from .conftest import Host
 from .test_settings import CHAT, EMBEDDER

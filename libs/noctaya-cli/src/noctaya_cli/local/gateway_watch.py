@@ -9,11 +9,11 @@ from collections.abc import Callable, Sequence
 from noctaya_api._shared.standby.messages import SupervisorState
 from noctaya_api.gateway_services import ListedService, ListedStandby
 
-from noctaya_cli.local.display.sentences import describe_wake
 from noctaya_cli.local.events import EventKind, EventLog
 from noctaya_cli.local.gateway.process import Gateway
 from noctaya_cli.local.replicas.freeze import Signs, read_load
 from noctaya_cli.local.replicas.replica import Replica
+from noctaya_cli.local.sentences import describe_wake
 from noctaya_cli.local.timeline import TimelineRecorder
 from noctaya_cli.local.trouble import Failure, Trouble, find_trouble, gateway_trouble
 from noctaya_cli.views.service_view import failed_fallback

@@ -22,7 +22,6 @@ from noctaya_api.keep import Keep
 from noctaya_api.v1alpha1.llmservice_status import PrewarmStatus, StopState
 from noctaya_api.v1alpha1.vendor import Vendor
 
-from noctaya_cli.local.display.sentences import describe_keep
 from noctaya_cli.local.events import EventKind, EventLog, note_event
 from noctaya_cli.local.gateway.process import Gateway
 from noctaya_cli.local.gateway_files import GatewayFiles, asleep_notice, prewarm_notice, refusal
@@ -41,6 +40,7 @@ from noctaya_cli.local.scaling.keda import Keda, Scaler, scaler_client
 from noctaya_cli.local.scaling.overrides import OverrideClock, Stopper
 from noctaya_cli.local.scaling.preload import Preloadable
 from noctaya_cli.local.scaling.rotation import Rotation
+from noctaya_cli.local.sentences import describe_keep
 from noctaya_cli.local.status import Phase, ServiceStatus, classify_phase, prewarm_phase
 from noctaya_cli.local.supervision import Holds, Supervision
 from noctaya_cli.local.timeline import TimelineRecorder

@@ -34,6 +34,7 @@ from noctaya_cli.local.plan.gateway_plan import find_gateway, operations_address
 from noctaya_cli.local.plan.loading import check_standby_applies, make_plans, start_warnings
 from noctaya_cli.local.plan.ports import PortPool, PortUnavailable, shared_port
 from noctaya_cli.local.plan.service_plan import ServicePlan
+from noctaya_cli.local.plan.sharing import describe_sharing, sleep_warning
 from noctaya_cli.local.reload.fleet import Fleet, Lookout
 from noctaya_cli.local.reload.reloader import Reloader
 from noctaya_cli.local.replicas.accelerators import Accelerators, TooFewVisible
@@ -44,7 +45,6 @@ from noctaya_cli.local.run_file import RunFile
 from noctaya_cli.local.scaling.preload import Preloader
 from noctaya_cli.local.scaling.rotation import Rotation
 from noctaya_cli.local.service import LocalService
-from noctaya_cli.local.sharing import describe_sharing, sleep_warning
 from noctaya_cli.local.snapshot import Snapshot, can_be_read_again, take_snapshot
 from noctaya_cli.local.timeline import TimelineRecorder
 from noctaya_cli.local.usage import saving_recorder

@@ -15,8 +15,8 @@ from rich.console import Console, ConsoleOptions, Group, RenderableType, RenderR
 from rich.live import Live
 from rich.text import Text
 
-from noctaya_cli.local.display.sentences import describe_in_lines, progress_parts
 from noctaya_cli.local.events import Event, EventKind
+from noctaya_cli.local.sentences import describe_in_lines, progress_parts
 from noctaya_cli.local.status import ServiceStatus, record_of
 from noctaya_cli.local.timeline import Activation, TimelineRecorder
 from noctaya_cli.local.weights import DownloadProgress

@@ -28,7 +28,7 @@ from noctaya_cli.local.plan.planning import Provisions, plan_service, standby_ob
 from noctaya_cli.local.plan.protection import check_keys, key_warnings
 from noctaya_cli.local.plan.remote import plan_remotes, with_alias_notes, with_fallbacks
 from noctaya_cli.local.plan.service_plan import ServicePlan
-from noctaya_cli.local.sharing import fallback_warnings
+from noctaya_cli.local.plan.sharing import fallback_warnings
 from noctaya_cli.machine.builds import device_names
 from noctaya_cli.machine.hardware import describe_shortage
 from noctaya_cli.manifests.rendering import PlanError, resolve_runtime

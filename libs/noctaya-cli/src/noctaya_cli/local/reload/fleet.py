@@ -13,7 +13,6 @@ from noctaya_api import names
 from noctaya_api.keep import Keep
 
 from noctaya_cli.errors import OptionError
-from noctaya_cli.local.display.sentences import curl_line
 from noctaya_cli.local.events import RUN, Event, EventKind, EventLog, note_event
 from noctaya_cli.local.gateway.process import Gateway
 from noctaya_cli.local.gateway_watch import STATS_INTERVAL
@@ -26,6 +25,7 @@ from noctaya_cli.local.reload.slot import Slot, SlotHost
 from noctaya_cli.local.request_files import asked_services
 from noctaya_cli.local.runs import RunningRemote
 from noctaya_cli.local.scaling.preload import Preloadable
+from noctaya_cli.local.sentences import curl_line
 from noctaya_cli.local.service import LocalService
 from noctaya_cli.local.status import ServiceStatus
 from noctaya_cli.local.weights import DownloadProgress, Downloads

@@ -7,12 +7,12 @@ from dataclasses import dataclass, replace
 
 from noctaya_api.v1alpha1.llmservice_status import PrewarmState, PrewarmStatus
 
-from noctaya_cli.local.display.sentences import describe_progress
 from noctaya_cli.local.events import EventKind, EventLog, note_event
 from noctaya_cli.local.plan.remote import without_fallback
 from noctaya_cli.local.plan.service_plan import Download, ServicePlan
 from noctaya_cli.local.reload.reloader import with_engine_of
 from noctaya_cli.local.reload.rollout import can_serve_together, during_rollout
+from noctaya_cli.local.sentences import describe_progress
 from noctaya_cli.local.service import LocalService
 from noctaya_cli.local.status import Phase, ServiceStatus
 from noctaya_cli.local.weights import Downloads, Transfer, describe_location
