@@ -7,7 +7,7 @@ import time
 from collections.abc import Sequence
 from difflib import get_close_matches
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -15,7 +15,9 @@ from noctaya_cli.commands.options import Format, ModelsPath, Output
 from noctaya_cli.commands.output import can_ask, complain, confirm, fail, show, show_json, terminal_width
 from noctaya_cli.errors import OptionError
 from noctaya_cli.text.table import draw_table
-from noctaya_cli.weights.weights_cache import Entry, InUse, cache_directory, list_entries, remove_entry
+
+if TYPE_CHECKING:
+    from noctaya_cli.weights.weights_cache import Entry
 
 
 def cache(
@@ -35,6 +37,8 @@ def cache(
 
     Files in Hugging Face's own cache are never deleted either.
     """
+    from noctaya_cli.weights.weights_cache import cache_directory, list_entries  # noqa: PLC0415
+
     root = cache_directory()
     try:
         entries = list_entries(root)
@@ -62,6 +66,7 @@ def cache(
 
 def _named(names: Sequence[str], entries: Sequence[Entry]) -> list[Entry]:
     """The entries of all names. A URI stands for every selection of its files, and for Ollama's copies."""
+
     found: dict[Entry, None] = {}
     for name in names:
         matches = [
@@ -110,6 +115,8 @@ def _confirmed(entries: Sequence[Entry], *, strict: bool) -> list[Entry]:
 
 def _remove(entries: Sequence[Entry], *, strict: bool) -> None:
     """With `strict`, an entry in use is an error."""
+    from noctaya_cli.weights.weights_cache import InUse, remove_entry  # noqa: PLC0415
+
     freed, failed = 0, False
     for entry in entries:
         try:
