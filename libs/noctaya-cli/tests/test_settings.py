@@ -74,6 +74,7 @@ def test_a_bad_flag_gets_the_files_hint(command: str, option: str, hint: str) ->
         ("source: hf://a/b", "belongs under a model"),
         ("  a: {source: hf://a/b, parallel: 4}", "use concurrency"),
         ("  a: {source: hf://a/b, max-num-seqs: 4}", "use concurrency"),
+        ("  a: {source: hf://a/b, keepWarm: 3h}", "use sleepAfter"),
         ("  a: {source: hf://a/b, preload: [1]}", "expected true or false"),
         ("  a: {source: hf://a/b, fallback: hosted, fallbackAfter: never}", "without `fallback`"),
     ],

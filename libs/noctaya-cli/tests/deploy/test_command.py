@@ -181,6 +181,7 @@ def test_a_gateway_is_joined_by_its_own_selector_or_made_with_one(api: Store, de
         (["--engine=vlm"], {}, "did you mean vllm?"),
         (["--context-length=4q"], {}, "such as 32768 or 32k"),
         (["--cache-type-k", "q8_0"], {}, "engine go after --"),
+        (["--max-model-len", "4096"], {}, "--context-length"),
         (["--name=8b"], {}, "begin with a letter"),
         (["hf://a/second"], {}, "one model at a time"),
         ([], {"HF_ENDPOINT": f"https://user:{TOKEN}@mirror.invalid"}, "without a user"),

@@ -135,6 +135,8 @@ def test_only_words_after_a_model_and_two_dashes_go_to_the_engine(
         ("run a.gguf -- --port 9", "put --port before --"),
         ("run a.gguf -- --port=9", "put --port before --"),
         ("run a.gguf --ctx-size 400", "engine go after --"),
+        ("run a.gguf --parallel 4", "--concurrency"),
+        ("add a.gguf --ttl 5m", "--sleep-after"),
         ("validate a.gguf", "is a model"),
         ("validate bad.yaml", "note: runtimes, arguments and aliases are checked once"),
     ],

@@ -52,13 +52,22 @@ class RunCommand(TyperCommand):
         except Exception as error:
             # typer doesn't export the class of the error for an unknown option.
             if hasattr(error, "possibilities") and hasattr(error, "format_message"):
-                ctx.fail(f"{error.format_message()}\n{self.advice(getattr(error, 'option_name', ''))}")
+                option = getattr(error, "option_name", "")
+                error.possibilities = self._synonyms(option) or error.possibilities
+                ctx.fail(f"{error.format_message()}\n{self.advice(option)}")
             raise
         if files and "--" in args:
             ctx.meta[ENGINE_ARGUMENTS], args = args[len(own) + 1 :], own
         rest = super().parse_args(ctx, args)
         ctx.params.update(switches)
         return rest
+
+    def _synonyms(self, option: str) -> list[str]:
+        """List this command's options that mean the same as another program's option."""
+        from noctaya_cli.models.file.reading import setting_meant_by  # noqa: PLC0415 - slow to load
+
+        meant = setting_meant_by(option)
+        return [each.opts[0] for each in self.params if each.name == meant]
 
 
 def _switch_values(words: list[str], parameters: list[Any]) -> tuple[list[str], dict[str, bool]]:

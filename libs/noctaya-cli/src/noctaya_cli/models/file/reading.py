@@ -68,7 +68,7 @@ _FOREIGN_WORDS: Final = {
     "use minReplicas and maxReplicas": "replicas replicacount min max minscale maxscale scaling",
     "use concurrency": "parallel nparallel numparallel np slots maxnumseqs maxrunningrequests "
     "concurrencylimit maxconcurrentrequests",
-    "use sleepAfter": "ttl keepalive idletimeout unloadafter",
+    "use sleepAfter": "ttl keepalive keepwarm idletimeout unloadafter",
     "use source and args; Noctaya writes the command": "cmd command flags parameters",
     "aliases go at the top of the file, as NAME: MODEL": "alias aliases",
     "`noctaya keys add NAME` makes a key, and names its file in keys": "apikey apikeys",
@@ -481,6 +481,15 @@ def _unknown_field(place: FieldPath, document: Any) -> str:
     is_singular = f"{word}s" in known or f"{word}es" in known
     hints = (hint for hint, words in _FOREIGN_WORDS.items() if word in words.split() and not is_singular)
     return f"unknown field; {next(hints, '') or suggestion(name, known)}"
+
+
+def setting_meant_by(option: str) -> str | None:
+    """Name the setting for which other programs have this option, such as concurrency for --parallel."""
+    word = re.sub("[-_]", "", option.lower())
+    for name, each in FILE_SETTINGS.items():
+        if word in _FOREIGN_WORDS.get(f"use {each.name}", "").split():
+            return name
+    return None
 
 
 def _right_place(field: str, document: Any) -> str:

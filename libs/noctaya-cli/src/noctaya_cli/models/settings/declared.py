@@ -124,7 +124,7 @@ class Settings:
             "How many requests the model works on at once, such as 4. Further requests wait their turn.",
             manual="how many [requests the model works on at once](engines.md#requests-at-once), from 1 to "
             "1,024",
-            default="1 for llama.cpp's chat models, otherwise what the engine has room for",
+            default="what the engine has room for; llama.cpp gets [up to 4](sizing.md#spare-memory)",
         ),
         run=Flag("Requests that a given model works on at once."),
         add=Flag("Requests that it works on at once.", shows_limits=False),
