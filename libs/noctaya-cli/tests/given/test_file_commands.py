@@ -99,6 +99,7 @@ def test_a_file_is_added_once_and_replaced_only_on_request(host: Host) -> None:
     [
         ("gone.gguf", "no such file"),
         ("a.gguf --sleep-after soon", "--sleep-after: expected a duration"),
+        ("a.gguf -- —threads 4", "after --: —threads has a typographic dash"),
         ("a.gguf --name a*", "--name"),
         ("a.gguf --engine ollama", "ollama"),
         ("a.gguf --file bin", "not a regular file"),

@@ -12,6 +12,7 @@ from noctaya_cli.commands.run import ENGINE_ARGUMENTS
 from noctaya_cli.commands.setting_options import Typed, read_settings, with_settings
 from noctaya_cli.errors import OptionError
 from noctaya_cli.models.settings.declared import FILE_SETTINGS
+from noctaya_cli.models.settings.kinds import WORDS
 from noctaya_cli.text.table import draw_table
 
 
@@ -109,6 +110,10 @@ def _fields(typed: Typed, arguments: list[str] | None) -> dict[str, Any]:
     variables = read_settings(typed, "add").env
     fields: dict[str, Any] = {FILE_SETTINGS[name].name: typed[name] for name in typed if name != "env"}
     if arguments:
+        try:
+            WORDS.parse(arguments)
+        except ValueError as error:
+            fail(f"after --: {error}")
         fields["args"] = arguments
     if variables:
         fields["env"] = variables

@@ -13,8 +13,6 @@ from typing import Any, Final
 from noctaya_api._shared.gateway.aliases import is_model_name
 from noctaya_api._shared.gateway.labels import distinct_label
 from noctaya_api.model_source import ModelSource
-from pydantic import ValidationError
-from pydantic.alias_generators import to_snake
 from rich.console import Console
 from rich.live import Live
 from rich.text import Text
@@ -29,7 +27,6 @@ from noctaya_cli.local.runs import Run
 from noctaya_cli.local.sentences import describe_progress
 from noctaya_cli.local.weights import DownloadProgress, describe_location, fetch_weights, is_complete
 from noctaya_cli.models.file.editing import Editor, with_model
-from noctaya_cli.models.file.fields import SettingFields
 from noctaya_cli.models.file.reading import Entry, ModelsFile, path_in, too_like
 from noctaya_cli.models.file.sources import resolve_source
 from noctaya_cli.models.file.splicing import with_value
@@ -56,7 +53,6 @@ class Addition:
 def add_model(addition: Addition, *, say: Callable[[str], None]) -> None:
     """Raises OptionError; the file is then unchanged, unless the message is about a run."""
     check_name(addition.name)
-    check_settings(addition.settings)
     path = addition.path
     editor = Editor(path)
     before = editor.preview(lambda text: text)
@@ -144,17 +140,6 @@ def check_name(name: str | None) -> None:
     """Raise OptionError for a `--name` that the file can't hold."""
     if name is not None and (not is_model_name(name) or {"*", ","} & set(name)):
         raise OptionError("--name: give a short name without * or commas, such as chat")
-
-
-def check_settings(settings: Mapping[str, Any]) -> None:
-    """Raise OptionError for a mistake, which is named by its option since it has no line in the file."""
-    try:
-        SettingFields.model_validate(settings)
-    except ValidationError as error:
-        first = error.errors()[0]
-        option = to_snake(str(first["loc"][0])).replace("_", "-")
-        where = "after --" if option == "args" else f"--{option}"
-        raise OptionError(f"{where}: {first['msg'].removeprefix('Value error, ')}") from error
 
 
 def _absolute(source: str) -> str:

@@ -12,7 +12,7 @@ from typing import Any
 
 from noctaya_api._shared.gateway.labels import distinct_label
 
-from noctaya_cli.control.file.adding import check_settings, report_runs, with_absolute_paths
+from noctaya_cli.control.file.adding import report_runs, with_absolute_paths
 from noctaya_cli.control.file.following import runs_of
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.plan.service_plan import ServicePlan
@@ -31,7 +31,6 @@ def add_store(path: Path, settings: Mapping[str, Any], *, say: Callable[[str], N
 
     Raises OptionError if no model can be used, or if a run refuses the edit.
     """
-    check_settings(settings)
     if not (manifests := ollama_store.stored_manifests(os.environ)):
         raise OptionError(ollama_store.why_empty(os.environ))
     editor, new, plans = Editor(path), dict[str, OllamaModel](), dict[str, ServicePlan]()
