@@ -87,6 +87,8 @@ def _switch_values(words: list[str], parameters: list[Any]) -> tuple[list[str], 
             values[switches[flag].name] = is_on if flag in switches[flag].opts else not is_on
         else:
             kept.append(word)
+        if word in switches:  # the last mention wins
+            values.pop(switches[word].name, None)
     return kept, values
 
 

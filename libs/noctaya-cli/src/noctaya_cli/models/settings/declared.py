@@ -112,7 +112,7 @@ class Settings:
             default="[what fits](sizing.md#will-it-fit)",
         ),
         add=Flag("The context, such as 32768 or 32k."),
-        deploy=Flag("Context to serve, such as 32k."),
+        deploy=Flag("Context to serve, such as 32k.", parse=kinds.tokens_or_integer),
         dropped="the context is chosen anew, unless the engine's arguments set it",
     )
     concurrency: int = setting(

@@ -101,6 +101,14 @@ def _tokens(value: Any) -> int | None:
     return None if str(value).lower() == "auto" else tokens_of(str(value))
 
 
+def tokens_or_integer(text: str) -> int | None:
+    """Extend a number of tokens to integers such as +4096."""
+    with suppress(ValueError):
+        if 1 <= int(text) <= 1 << 30:
+            return int(text)
+    return _tokens(text)
+
+
 def _bytes(value: Any) -> int:
     with suppress(ValueError):
         if 1 << 26 <= (size := bytes_of(str(value))) <= 1 << 50:
