@@ -17,6 +17,7 @@ from .store import NODES, SERVICE, Store
 from .test_planning import A100, args, plan, refusal, runtime_name
 
 SHARED = "nvidia.com/gpu.shared"
+PRIORITIES = "--enable-priority-scheduling --default-priority-value 0 --disable-priority-preemption"
 
 
 def shared_node(product: str = "NVIDIA-L40S", mib: int = 46_068, shares: int = 3, **more: Any) -> Object:
@@ -31,7 +32,7 @@ def shared_node(product: str = "NVIDIA-L40S", mib: int = 46_068, shares: int = 3
     ("options", "flags"),
     [
         ({}, "--max-model-len auto --gpu-memory-utilization 0.900"),
-        ({"engine": Family.SGLANG}, "--mem-fraction-static 0.950 --max-total-tokens 136053"),
+        ({"engine": Family.SGLANG}, f"--mem-fraction-static 0.950 --max-total-tokens 136053 {PRIORITIES}"),
         ({"image": "example/vllm:1"}, "--gpu-memory-utilization 0.900"),
     ],
 )
