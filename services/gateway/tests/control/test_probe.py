@@ -1,12 +1,16 @@
 from __future__ import annotations
 
 import asyncio
+import socket
 import ssl
 from pathlib import Path
 
 import pytest
 import trustme
+import uvloop
 from noctaya_gateway.backends import probe as probe_module
+from noctaya_gateway.backends.balancer import Address
+from noctaya_gateway.backends.json_client import exchange
 from noctaya_gateway.backends.probe import HttpProbe, Outcome
 
 from .servers import answering, refusing_address, status
@@ -131,3 +135,21 @@ async def test_a_slow_handshake_gets_no_rivals() -> None:
         ask = HttpProbe(path="/", host="h", timeout=1, tls=ssl.create_default_context(), server_hostname="h")
         assert await ask(server.address) is Outcome.REFUSED
         assert server.accepted < 5
+
+
+async def test_a_connection_that_ends_before_the_request_is_broken_also_on_uvloop() -> None:
+    class Reset(HttpProbe):
+        async def connect(self, address):
+            reader, writer = await super().connect(address)
+            writer.transport.abort()
+            await writer.wait_closed()
+            return reader, writer
+
+    async def ask(address) -> None:
+        reset = Reset(path="/", host="h", timeout=30)
+        assert await reset(address) is Outcome.BROKEN
+        with pytest.raises(ConnectionResetError):
+            await exchange(await reset.connect(address), "/", b"GET")
+
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        await asyncio.to_thread(uvloop.run, ask(Address(*server.getsockname())))

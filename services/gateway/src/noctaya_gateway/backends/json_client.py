@@ -10,7 +10,7 @@ import httptools
 from pydantic_core import from_json, to_json
 
 from noctaya_gateway.backends.balancer import Address
-from noctaya_gateway.backends.probe import HttpProbe, Streams
+from noctaya_gateway.backends.probe import HttpProbe, Streams, send
 
 LARGEST_RESPONSE: Final = 1 << 20
 """Bytes of a response, with its head."""
@@ -108,7 +108,7 @@ async def exchange(streams: Streams, path: str, request: bytes, *, until: bytes 
     reader, writer = streams
     response, received = Response(), 0
     parser = httptools.HttpResponseParser(response)
-    writer.write(request)
+    send(writer, request)
     try:
         while not response.complete and (data := await reader.read(1 << 16)):
             received += len(data)

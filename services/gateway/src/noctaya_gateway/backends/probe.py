@@ -62,6 +62,13 @@ class Failing(NamedTuple):
     answered_before: bool
 
 
+def send(writer: asyncio.StreamWriter, request: bytes) -> None:
+    """Write a request. Raise OSError if the server has reset the connection; uvloop raises RuntimeError."""
+    if writer.is_closing():
+        raise ConnectionResetError("the server has closed the connection")
+    writer.write(request)
+
+
 class HttpProbe:
     """Probes addresses with `GET path`; `host` is the Host header, `timeout` covers all of a probe, in
     seconds.
@@ -135,7 +142,7 @@ class HttpProbe:
     async def _ask(self, streams: Streams, path: str) -> tuple[int, str]:
         reader, writer = streams
         try:
-            writer.write(self.request_head("GET", path))
+            send(writer, self.request_head("GET", path))
             head = await reader.readuntil(b"\r\n\r\n")
         finally:
             writer.transport.abort()
