@@ -163,5 +163,9 @@ async def test_a_removed_service_that_drains_sends_nothing_to_its_fallback(
     reply, _lines = await stream(client, own, tokens=ENDLESS)
     del client.headers["x-noctaya-fallback"]
     await run.edit(awake("small"))
-    assert (await ask(client, own, "one")).status_code == 503
+    # Its own engine stays for a moment, for the sake of requests that wait for room.
+    async with asyncio.timeout(30):
+        while (answer := await ask(client, own, "one")).is_success:
+            assert pid_of(answer) == pid_of(reply)
+    assert answer.status_code == 503
     await reply.aclose()

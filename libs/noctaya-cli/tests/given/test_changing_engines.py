@@ -73,6 +73,8 @@ async def test_explain_says_that_memory_left_one_context(run: Run, machine: Host
     machine.install("llama-server")
     cards(machine, 2048)
     await start(run)
+    await eventually(lambda: list(run.directory.glob("noctaya/run-*/status.json")))
+    await eventually(lambda: json.loads(run.file.read_text())["services"])
     assert "long requests run one at a time" in " ".join((await noctaya("explain", "chat")).split())
 
 
