@@ -288,7 +288,8 @@ class Room:
 
     def first_token(self, work: Work) -> None:
         """Note that the engine has read the request's prompt."""
-        if (load := work.replica) is None:
+        load = work.replica
+        if load is None or not (work.starting or load.fetching or load.heavy or load.overtaking):
             return
         now = self._clock()
         load.note_first_token(work, now)
