@@ -93,6 +93,7 @@ async def test_changed_and_removed_services_drain_and_held_requests_get_the_new_
     await run.edit(awake("one", "--served-model-name", "renamed") + awake("three"))
     await until_listed(client, url, "one", is_unready)
     held = [asyncio.create_task(ask(client, url, name)) for name in ("one", "three")]
+    await until_listed(client, url, "two", is_unready)
     assert (await ask(client, url, "two")).status_code == 503
     assert "two" not in (await client.get(f"{url}/models")).text
     await until_listed(client, url, "one", lambda one: one["held"])

@@ -123,13 +123,18 @@ async def test_two_backlogs_share_the_room_also_in_a_drain_and_flow_without_the_
     assert not any("loads" in line for rig in fleet.gateways for line in rig.gateway.lines)
 
 
-@pytest.mark.parametrize("fleet", [("own", 4)], indirect=True)
+@pytest.mark.parametrize("fleet", [("own", 20)], indirect=True)
 async def test_a_batch_leaves_a_slot_for_a_chat_at_the_other_gateway(fleet: Fleet) -> None:
+    async def knows_the_chat() -> bool:
+        return any(load["clients"] for load in await fleet.loads())
+
+    await fleet.send(1, 1, client=b"chat")
+    await eventually(lambda: fleet.running)
+    await eventually(knows_the_chat)
     await fleet.send(0, 60)
+    await fleet.settle([19, 0])
     await fleet.send(1, 1, client=b"chat")
-    await fleet.settle([3, 0])
-    await fleet.send(1, 1, client=b"chat")
-    await eventually(lambda: fleet.running_by_gateway() == [3, 1], what="the chat has the free slot")
+    await eventually(lambda: fleet.running_by_gateway() == [19, 1], what="the chat has the free slot")
 
 
 @pytest.mark.parametrize("fleet", [("own", 1)], indirect=True)
