@@ -3,7 +3,7 @@
 from pathlib import Path
 
 import numpy as np
-from gguf import GGUFWriter, TokenType
+from gguf import GGUFReader, GGUFWriter, TokenType
 
 WIDTH, FEED_FORWARD, HEADS, KV_HEADS, HEAD_SIZE = 256, 512, 2, 2, 64
 TOKENS = ["<unk>", "<s>", "</s>", *(f"<0x{byte:02X}>" for byte in range(256))]
@@ -69,9 +69,9 @@ def write_recurrent_model(target: Path) -> None:
     _write(writer, layers)
 
 
-def write_projector(target: Path) -> None:
-    """Write an image encoder for SmolLM2-135M, in the form of Gemma 3's. An image becomes four tokens."""
-    size, patch, width, text_width = 32, 8, 32, 576
+def write_projector(target: Path, text_width: int = 576) -> None:
+    """Write an image encoder like Gemma 3's, by default for SmolLM2-135M. An image becomes four tokens."""
+    size, patch, width = 32, 8, 32
     writer = GGUFWriter(target, "clip")
     writer.add_type("mmproj")
     writer.add_clip_has_vision_encoder(True)
@@ -98,6 +98,31 @@ def write_projector(target: Path) -> None:
     }
     _write_tensors(writer, shapes)
     _finish(writer)
+
+
+def write_shallow_adapter(target: Path, alpha: float) -> None:
+    """Write a LoRA adapter that changes what the shallow model keeps in its cache."""
+    writer = GGUFWriter(target, "llama")
+    writer.add_type("adapter")
+    writer.add_string("adapter.type", "lora")
+    writer.add_float32("adapter.lora.alpha", alpha)
+    name, rank = "blk.0.attn_v.weight", 8
+    _write_tensors(writer, {f"{name}.lora_a": (rank, WIDTH), f"{name}.lora_b": (KV_HEADS * HEAD_SIZE, rank)})
+    _finish(writer)
+
+
+def make_attentive(model: Path, seed: int = 0) -> None:
+    """Overwrite the weights so that logprobs depend on the whole prompt. Answers need a grammar."""
+    random = np.random.default_rng(seed)
+    for tensor in GGUFReader(model, "r+").tensors:
+        if tensor.name.endswith("attn_norm.weight"):
+            tensor.data[...] = 4
+        elif tensor.name.endswith("norm.weight"):
+            tensor.data[...] = 1
+        elif tensor.name.endswith("ssm_a"):
+            tensor.data[...] = -0.002  # the recurrent state fades slowly
+        else:
+            tensor.data[...] = random.standard_normal(tensor.data.shape, np.float32) / 50
 
 
 def _write(writer: GGUFWriter, layers: list[Shapes]) -> None:

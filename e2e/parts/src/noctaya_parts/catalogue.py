@@ -6,6 +6,7 @@ from pathlib import Path
 from . import autoscalers, keda, kube_router
 from .commands import Report, ToolError, ToolMissing
 from .gomodule import GO, go_program, module_folder
+from .llamacpp import NEWEST_LLAMA_SERVER
 from .npm import npm_package
 from .packages import conda_forge, debian_package, python_package, wheel_sources
 from .program import Program, provide
@@ -40,6 +41,7 @@ PROGRAMS = {
         Program("wrk", conda_forge("wrk"), "bin/wrk"),
         Program("llama-server", conda_forge("llama.cpp=9222"), "bin/llama-server"),
         Program("oldest-llama-server", conda_forge("llama.cpp=5649"), "bin/llama-server", use_path=False),
+        NEWEST_LLAMA_SERVER,
         Program("oldest-ollama", conda_forge("ollama=0.5.12=cpu*"), "bin/ollama", use_path=False),
         Program("ollama", conda_forge("ollama=0.24.0=cpu*"), "bin/ollama", use_path=False),
         VLLM,
