@@ -36,13 +36,14 @@ def test_running_counts_are_read_and_taken_out_wherever_chunks_end(engine: str, 
         return b"".join(reader.feed(data[at : at + size]) for at in range(0, len(data), size))
 
     reader = RunningCounts(StreamReader(), engine)
+    cached = 30 if engine == "llamacpp" else 0
     assert feed(events(TOKEN | counts(engine, 1))) == events(TOKEN)
     assert feed(events(TOKEN | counts(engine, 2), TOKEN | counts(engine, 9))) == events(TOKEN, TOKEN)
-    assert reader.usage(ended=False) == Usage(32, 9, complete=False)
+    assert reader.usage(ended=False) == Usage(32, 9, complete=False, cached=cached)
     end = events({"choices": []} | counts(engine, 10)) + DONE
     last = LAST | counts(engine, 10) if engine == "vllm" else LAST
     assert feed(events(last) + end) + reader.rest() == events(LAST) + end
-    assert reader.usage(ended=False) == Usage(32, 10)
+    assert reader.usage(ended=False) == Usage(32, 10, cached=cached)
 
 
 def asked(engine: str, body: bytes, balancer: Balancer, *, first: bytes = b"", mode: str = "auto") -> Any:
@@ -100,7 +101,11 @@ def named(kind: str, **members: object) -> bytes:
             named("message_start", message={"usage": {"input_tokens": 7}}) + named("delta") * 39,
             Usage(7, 0, False, 0, 40),
         ),
-        (b"/v1/completions", events(LAST | counts("llamacpp", 1), *[TOKEN] * 40), Usage(32, 1, False, 0, 38)),
+        (
+            b"/v1/completions",
+            events(LAST | counts("llamacpp", 1), *[TOKEN] * 40),
+            Usage(32, 1, False, 0, 38, cached=30),
+        ),
     ],
     ids=["chat", "responses", "ollama", "messages", "second-choice"],
 )

@@ -32,10 +32,11 @@ TEXT = json.dumps(FAKE) + '\n\ndata: \\"finish_reason":"stop"}]} \\'
 """What a model may write. FAKE itself stands in tool calls and schemas."""
 OPENAI = {"prompt_tokens": 32, "completion_tokens": 5, "prompt_tokens_details": {"cached_tokens": 30}}
 RESPONSES = {"input_tokens": 32, "input_tokens_details": {"cached_tokens": 30}, "output_tokens": 5}
-CACHED = {"input_tokens": 2, "cache_read_input_tokens": 20, "cache_creation_input_tokens": 10}
-TIMINGS = {"cache_n": 31, "prompt_n": 1, "prompt_ms": 1.5, "predicted_n": 5}
+CACHED = {"input_tokens": 1, "cache_read_input_tokens": 30, "cache_creation_input_tokens": 1}
+TIMINGS = {"cache_n": 30, "prompt_n": 2, "prompt_ms": 1500, "predicted_n": 5}
 OLLAMA = {"done": True, "done_reason": "stop", "prompt_eval_count": 32, "eval_count": 5}
-WANTED = Usage(32, 5)
+WANTED, UNCACHED = Usage(32, 5, cached=30), Usage(32, 5)
+TIMED = WANTED._replace(prompt_seconds=1.5)
 
 
 def compact(value: object) -> bytes:
@@ -87,7 +88,12 @@ ANSWERS: dict[str, tuple[bytes, bytes, Usage | None]] = {
     "response": (JSON, compact(response(RESPONSES)), WANTED),
     "queued response": (JSON, compact(response(None)), None),
     "message": (JSON, compact({"content": [FAKE], "usage": {**CACHED, "output_tokens": 5}}), WANTED),
-    "ollama": (JSON, compact({"message": {"tool_calls": [FAKE]}, **OLLAMA}), WANTED),
+    "ollama": (JSON, compact({"message": {"tool_calls": [FAKE]}, **OLLAMA}), UNCACHED),
+    "ollama with its cache": (
+        JSON,
+        compact(OLLAMA | {"prompt_eval_cached_count": 30, "prompt_eval_duration": 1_500_000_000}),
+        TIMED,
+    ),
     "ollama's embeddings": (JSON, compact({"embeddings": [[0.5]], "prompt_eval_count": 12}), Usage(12, 0)),
     "ollama only loads": (JSON, compact({"response": "", "done_reason": "load"}), Usage(0, 0)),
     "only text": (JSON, compact(chunk("stop", x=FAKE)), None),
@@ -101,23 +107,23 @@ ANSWERS: dict[str, tuple[bytes, bytes, Usage | None]] = {
     "with CRLF": (EVENTS, (events(chunk(), final()) + DONE).replace(b"\n", b"\r\n"), WANTED),
     "without its last line end": (EVENTS, events(chunk(), final()).rstrip(), WANTED),
     "unasked stream": (EVENTS, b": %b\n\n" % compact(FAKE) + events(chunk(), chunk("stop", x=FAKE)), None),
-    "cumulative": (EVENTS, events(chunk(usage=so_far(4)), chunk(usage=so_far(5)), chunk("stop")), WANTED),
+    "cumulative": (EVENTS, events(chunk(usage=so_far(4)), chunk(usage=so_far(5)), chunk("stop")), UNCACHED),
     "cumulative for two choices": (
         EVENTS,
         events(chunk("stop", usage=so_far(2)), chunk("stop", 1, usage=so_far(3)), final()),
         WANTED,
     ),
-    "llama.cpp": (EVENTS, events(chunk(), chunk("stop", timings=TIMINGS)) + DONE, WANTED),
-    "llama.cpp, asked": (EVENTS, events(chunk("stop"), final(timings=TIMINGS)) + DONE, WANTED),
+    "llama.cpp": (EVENTS, events(chunk(), chunk("stop", timings=TIMINGS)) + DONE, TIMED),
+    "llama.cpp, asked": (EVENTS, events(chunk("stop"), final(timings=TIMINGS)) + DONE, TIMED),
     "llama.cpp, two choices with timings for each token": (
         EVENTS,
         events(*(chunk(end, index, timings=TIMINGS) for end in (None, "stop") for index in (0, 1))),
-        Usage(64, 10),
+        Usage(64, 10, cached=60, prompt_seconds=1.5),
     ),
     "llama.cpp's own API": (
         EVENTS,
         events(*({"stop": s, "timings": TIMINGS} for s in (False, True))),
-        WANTED,
+        TIMED,
     ),
     "response stream": (
         EVENTS,
@@ -129,8 +135,8 @@ ANSWERS: dict[str, tuple[bytes, bytes, Usage | None]] = {
     ),
     "message stream": (EVENTS, message({**CACHED, "output_tokens": 0}, {"output_tokens": 5}), WANTED),
     "ollama corrects its start": (EVENTS, message({"input_tokens": 3}, RESPONSES), WANTED),
-    "message that only began": (EVENTS, message(CACHED), Usage(32, 0, complete=False)),
-    "ollama's lines": (LINES, b"%b\n%b\n" % (compact({"response": TEXT}), compact(OLLAMA)), WANTED),
+    "message that only began": (EVENTS, message(CACHED), Usage(32, 0, complete=False, cached=30)),
+    "ollama's lines": (LINES, b"%b\n%b\n" % (compact({"response": TEXT}), compact(OLLAMA)), UNCACHED),
 }
 
 

@@ -53,6 +53,7 @@ class Transaction:
         "done",
         "fallback",
         "fallback_problem",
+        "first_token_seconds",
         "forwarded_at",
         "key",
         "limits_tokens",
@@ -108,6 +109,14 @@ class Transaction:
         self.line_wait = -1.0
         """The seconds that it has waited for a start, and for room; negative without such a wait."""
         self.started = self.forwarded_at = self.answered_at = -1.0
+        self.first_token_seconds = 0.0
+        """From sending the request to the first token of its stream; 0.0 for a whole answer."""
+
+    @property
+    def prompt_seconds(self) -> float:
+        """How long the engine took to read the prompt, once the usage is settled; 0.0 if unknown."""
+        reported = 0.0 if self.usage is None else self.usage.prompt_seconds
+        return reported or self.first_token_seconds
 
     def start(self) -> None:
         """Start the clock and the trace."""

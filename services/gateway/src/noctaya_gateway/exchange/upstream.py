@@ -25,7 +25,7 @@ from noctaya_gateway.exchange.tokens.estimate import (
     sample_of,
     with_estimate,
 )
-from noctaya_gateway.exchange.tokens.readers import SocketReader, UsageReader, usage_reader
+from noctaya_gateway.exchange.tokens.readers import SocketReader, UsageReader, precedes_tokens, usage_reader
 from noctaya_gateway.exchange.tokens.reports import document_usage
 from noctaya_gateway.exchange.tokens.request import (
     USAGE_PATHS,
@@ -385,8 +385,10 @@ class Upstream:
             else:
                 self._await_content(self._withheld, data)
             return
-        if self._starting is not None:
+        if self._starting is not None and (self._reader is None or not precedes_tokens(data)):
             work, self._starting = self._starting, None
+            if self._reader is not None and self._reader.is_stream:
+                self._transaction.first_token_seconds = self._transaction.context.loop.time() - work.began_at
             self._service.room.first_token(work)
         if self._reader is not None:
             if not (data := self._reader.feed(data)):

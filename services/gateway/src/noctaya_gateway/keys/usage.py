@@ -15,6 +15,10 @@ class Usage(NamedTuple):
     """False if the final numbers never came; `input` and `output` are then what was reported before."""
     estimated_input: int = 0
     estimated_output: int = 0
+    cached: int = 0
+    """The part of `input` that the engine reused from its prompt cache; 0 if it doesn't say."""
+    prompt_seconds: float = 0.0
+    """How long the engine took to read the rest, by its own clock; 0.0 if it doesn't say."""
 
     @property
     def reported(self) -> bool:

@@ -13,7 +13,7 @@ from noctaya_gateway.client.dialects import EVENTS, JSON_LINES
 from noctaya_gateway.client.frames import FrameBoundaries
 from noctaya_gateway.exchange.coding import Inflater
 from noctaya_gateway.exchange.tokens.reports import Counts, Event, PartialObject, read_event, usage_of
-from noctaya_gateway.keys.usage import Usage
+from noctaya_gateway.keys.usage import NO_USAGE, Usage
 
 MOST_INFLATION: Final = 200
 """Times its size that a compressed answer may become; reading more would keep other requests waiting."""
@@ -30,6 +30,8 @@ class UsageReader:
     """Reads one JSON object; subclasses read other forms."""
 
     __slots__ = ("_partial", "lines")
+
+    is_stream = False
 
     def __init__(self) -> None:
         self._partial: PartialObject | None = None
@@ -60,11 +62,13 @@ class StreamReader(UsageReader):
 
     __slots__ = ("_choices", "_counts", "_only_begun", "_reported_at", "_usage")
 
+    is_stream = True
+
     def __init__(self) -> None:
         super().__init__()
         self._usage: Usage | None = None
         self._counts: Counts | None = None
-        self._choices = Usage(0, 0)
+        self._choices = NO_USAGE
         """The sum of llama.cpp's finished choices."""
         self._only_begun = False
         """The last report is that of Anthropic's first event."""
@@ -100,7 +104,7 @@ class StreamReader(UsageReader):
         """What the engine has reported; `ended` if its answer is complete."""
         self._end_line()
         if self._usage is not None and ended and not self._only_begun:
-            return self._usage._replace(complete=True)
+            return self._usage if self._usage.complete else self._usage._replace(complete=True)
         if self._usage is not None and self.lines > self._reported_at + _CLOSING_LINES:
             return self._usage._replace(complete=False)
         return self._usage
@@ -121,7 +125,11 @@ class StreamReader(UsageReader):
         if usage is None or (event.choices and not (usage.input or usage.output)):  # Ollama's placeholder
             return
         self._usage = Usage(
-            self._choices.input + usage.input, self._choices.output + usage.output, event.is_final
+            self._choices.input + usage.input,
+            self._choices.output + usage.output,
+            event.is_final,
+            cached=self._choices.cached + usage.cached,
+            prompt_seconds=max(self._choices.prompt_seconds, usage.prompt_seconds),
         )
         self._reported_at = self.lines
         self._only_begun = event.type == "message_start"
@@ -175,6 +183,12 @@ class SocketReader(UsageReader):
         self._frames.feed(data)
         self.lines = self._frames.messages
         return data
+
+
+def precedes_tokens(data: bytes) -> bool:
+    """Tell whether these bytes of a stream are a ping or an opening event, which may come before the engine
+    has read the prompt."""
+    return data.startswith((b":", b"event:")) and b"delta" not in data
 
 
 def usage_reader(headers: Sequence[Header], events: UsageReader | None = None) -> UsageReader | None:

@@ -19,6 +19,10 @@ UNREADABLE: Final = (ValueError, RecursionError, msgspec.MsgspecError)
 Count = Annotated[int, msgspec.Meta(ge=0, le=2**32)]
 
 
+class _Details(msgspec.Struct, gc=False):
+    cached_tokens: int | None = None
+
+
 class Counts(msgspec.Struct, gc=False):
     """A `usage` object. Anthropic's `input_tokens` leaves out the cached ones; OpenAI's numbers have them."""
 
@@ -29,6 +33,8 @@ class Counts(msgspec.Struct, gc=False):
     output_tokens: Count | None = None
     cache_read_input_tokens: Count | None = None
     cache_creation_input_tokens: Count | None = None
+    prompt_tokens_details: _Details | None = None
+    input_tokens_details: _Details | None = None
 
     def fill_from(self, earlier: Counts) -> None:
         """Take the numbers that this event does not repeat from an earlier one."""
@@ -42,6 +48,7 @@ class Timings(msgspec.Struct, gc=False):
 
     cache_n: Count = 0
     prompt_n: Count | None = None
+    prompt_ms: float | None = None
     predicted_n: Count = 0
 
 
@@ -51,6 +58,9 @@ class Report(msgspec.Struct, gc=False):
     usage: Counts | None = None
     timings: Timings | None = None
     prompt_eval_count: Count | None = None
+    prompt_eval_cached_count: Count | None = None
+    prompt_eval_duration: float | None = None
+    """In nanoseconds."""
     eval_count: Count | None = None
     done_reason: str | None = None
 
@@ -91,19 +101,30 @@ _make = tuple.__new__
 
 def usage_of(report: Report) -> Usage | None:
     """The tokens in a report; None if it has no numbers."""
+    timings, cached, seconds = report.timings, 0, 0.0
+    if timings is not None:
+        cached, seconds = timings.cache_n, (timings.prompt_ms or 0.0) / 1e3
     if (counts := report.usage) is not None:
-        if counts.prompt_tokens is not None:
-            return _make(Usage, (counts.prompt_tokens, counts.completion_tokens or 0, True, 0, 0))
+        if (details := counts.prompt_tokens_details or counts.input_tokens_details) is not None:
+            cached = details.cached_tokens or cached
+        if (prompt := counts.prompt_tokens) is not None:
+            return _make(Usage, (prompt, counts.completion_tokens or 0, True, 0, 0, cached, seconds))
         if counts.input_tokens is not None or counts.output_tokens is not None:
-            cached = (counts.cache_read_input_tokens or 0) + (counts.cache_creation_input_tokens or 0)
-            return Usage((counts.input_tokens or 0) + cached, counts.output_tokens or 0)
+            left_out = counts.cache_read_input_tokens or 0
+            prompt = (counts.input_tokens or 0) + left_out + (counts.cache_creation_input_tokens or 0)
+            return _make(Usage, (prompt, counts.output_tokens or 0, True, 0, 0, left_out or cached, seconds))
         if counts.total_tokens is not None and counts.completion_tokens is None:  # rerankers write nothing
             return Usage(counts.total_tokens, 0)
-    if (timings := report.timings) is not None and timings.prompt_n is not None:
-        return Usage(timings.cache_n + timings.prompt_n, timings.predicted_n)
+    if timings is not None and timings.prompt_n is not None:
+        return _make(Usage, (cached + timings.prompt_n, timings.predicted_n, True, 0, 0, cached, seconds))
     # Ollama leaves out a count of 0.
     if report.prompt_eval_count or report.eval_count or report.done_reason in ("load", "unload"):
-        return Usage(report.prompt_eval_count or 0, report.eval_count or 0)
+        return Usage(
+            report.prompt_eval_count or 0,
+            report.eval_count or 0,
+            cached=report.prompt_eval_cached_count or 0,
+            prompt_seconds=(report.prompt_eval_duration or 0.0) / 1e9,
+        )
     return None
 
 

@@ -44,6 +44,8 @@ class _Wrapper(UsageReader):
 
     __slots__ = ("_reader",)
 
+    is_stream = True
+
     def __init__(self, reader: UsageReader) -> None:
         super().__init__()
         self._reader = reader
