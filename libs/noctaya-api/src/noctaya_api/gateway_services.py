@@ -98,6 +98,18 @@ class ListedClient(_Document):
     waiting: NonNegativeInt = 0
 
 
+class ResumedConversations(_Document):
+    """Sums over the first request of each long conversation that has continued after a start."""
+
+    count: NonNegativeInt = 0
+    read_tokens: NonNegativeInt = Field(default=0, description="prompt tokens that the engine computed")
+    reused_tokens: NonNegativeInt = Field(default=0, description="prompt tokens that it reported as cached")
+    seconds: NonNegativeFloat = Field(default=0.0, description="the time to read the prompts")
+    includes_answers: bool = Field(
+        default=False, description="whether `seconds` includes writing an answer that came without timings"
+    )
+
+
 class ListedService(_Document):
     """One service at one gateway."""
 
@@ -221,6 +233,16 @@ class ListedService(_Document):
         default=None,
         exclude_if=lambda value: value is None,
         description="since the last byte from a replica that has running requests; absent if none has come",
+    )
+    resumed: ResumedConversations | None = Field(
+        default=None,
+        exclude_if=lambda value: value is None,
+        description="long conversations that have continued since this gateway saw the model become ready",
+    )
+    prompt_cache_problem: str = Field(
+        default="",
+        exclude_if=lambda value: not value,
+        description="why the last save or restore of a conversation failed or was skipped",
     )
 
     def replicas_to_replace(self, now: float) -> list[str]:

@@ -262,6 +262,8 @@ class Exchange:
             uploads.leave(self.transaction)
         if self._upstream is None:
             self._upstream = open_upstream(self, self.transaction, self.service)
+        if self.service.resumed.remaining and self.transaction.work is not None:
+            self.service.resumed.begin(self.transaction)
         self._upstream.forward(address)
 
     def unreachable(self, error: Exception, *, final: bool) -> None:
@@ -403,6 +405,8 @@ class Exchange:
         if (upstream := self._upstream) is not None:  # first, or it would estimate the fallback's usage anew
             self._upstream = None  # it points back here
             upstream.close(client_left)
+            if self.service.resumed.open:
+                self.service.resumed.end(self.transaction)
         tally = None
         if (wait := self._wait) is not None:
             self._wait = None  # it points back here

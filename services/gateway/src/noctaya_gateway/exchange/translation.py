@@ -276,6 +276,7 @@ class Translation:
             call.done, self._answer.translation = True, None
             call.body.close()
             original.usage, original.answered_at = call.usage, call.answered_at
+            original.first_token_seconds = call.first_token_seconds
             original.address = call.address or original.address
             original.attempts += call.attempts
         self._budget.give(self._charged)

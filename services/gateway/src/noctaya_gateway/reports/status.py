@@ -160,6 +160,7 @@ def _listed(service: Service, unreachable_names: Mapping[str, str]) -> ListedSer
         progress_seconds=min(service.silence.replicas.values(), default=None),
         silent_seconds=service.silence.stream,
         unanswered_seconds=service.silence.first_output,
+        resumed=service.resumed.total,
     )
 
 

@@ -24,6 +24,7 @@ from noctaya_gateway.activation.failure_file import FailureFile
 from noctaya_gateway.activation.held_requests import HeldRequests
 from noctaya_gateway.activation.lease import RETRY_AFTER_LIMIT, Activation, Outcome
 from noctaya_gateway.activation.prewarming_file import Notice, PrewarmingFile
+from noctaya_gateway.activation.resumed import ResumeMeter
 from noctaya_gateway.activation.timeline import ActivationTimeline, Origin
 from noctaya_gateway.activation.turns import TurnWatch
 from noctaya_gateway.activation.unloading import Unloading
@@ -81,8 +82,8 @@ class Service:
         "auth", "balancer", "budget", "cors", "cors_enabled", "counts", "delivery", "demand", "failures",
         "fallback", "heartbeats", "held_requests", "inference", "key", "leaving", "limits", "line", "load",
         "log_name", "models", "name", "names", "namespace", "notable", "pool", "prewarming",
-        "refused_paths", "reject_cold", "remote", "removed", "room", "settings", "silence", "source",
-        "standby", "timeline", "turn", "unloading", "watch",
+        "refused_paths", "reject_cold", "remote", "removed", "resumed", "room", "settings", "silence",
+        "source", "standby", "timeline", "turn", "unloading", "watch",
     )  # fmt: skip
 
     names: ModelNames
@@ -118,6 +119,7 @@ class Service:
         self.silence = NO_SILENCE
         self.timeline = ActivationTimeline()
         self.balancer = balancer = Balancer(timers.time)
+        self.resumed = ResumeMeter(balancer)  # it must learn of a start before the line does
         self.room = Room(balancer, clock=timers.time)
         self.admission = Admission(settings.max_queue, clock=timers.time)
         self.unloading = Unloading(self.admission, timers)
