@@ -41,7 +41,9 @@ def environment_of(home: Path, programs: str, *, hub: str = "") -> dict[str, str
 
 
 @contextmanager
-def serving(noctaya: Path, home: Path, programs: str, *words: str, hub: str = "") -> Iterator[httpx.Client]:
+def serving(
+    noctaya: Path, home: Path, programs: str, *words: str, hub: str = "", exit_code: int = 0
+) -> Iterator[httpx.Client]:
     """`noctaya run WORDS` in `home`, with only the engines `programs`."""
     env, events = environment_of(home, programs, hub=hub), home / "events"
     events.unlink(missing_ok=True)
@@ -58,7 +60,7 @@ def serving(noctaya: Path, home: Path, programs: str, *words: str, hub: str = ""
     finally:
         code = run.stop(grace=60)
         print((home / "log").read_text(errors="replace")[-10_000:])  # shown with a failure
-    assert code == 0
+    assert code == exit_code
 
 
 def ask(client: httpx.Client, model: str) -> str:
