@@ -108,7 +108,7 @@ def test_the_gateway_has_the_settings_that_belong_to_the_process(tmp_path: Path)
         folder=tmp_path,
         overrides={"NOCTAYA_MAX_QUEUE": "7", "NOCTAYA_SERVICE_NAME": "small", "NOCTAYA_LOG_LEVEL": "debug"},
     )
-    assert plan.grace == 70
+    assert plan.grace == 85
     assert plan.process_environment(port=8080, base={}) == {
         "NOCTAYA_SERVICES_DIR": str(tmp_path),
         "NOCTAYA_LISTEN_ADDR": "127.0.0.1:8080",

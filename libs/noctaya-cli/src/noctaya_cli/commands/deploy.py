@@ -203,6 +203,8 @@ def _read_file(options: "ModelSpec", endpoint: str) -> "FileRequest":
         raise typer.BadParameter(f"{path} has no `models:`; manifests are for `kubectl apply -f`")
     file = read_models_file(path)
     show([f"warning: {each}" for each in file.warnings], err=True)
+    if saving := ", ".join(each.name for each in file.entries if each.settings.prompt_cache_disk):
+        show([f"note: `promptCacheDisk` is for one machine, and is ignored for {saving}"], err=True)
     return file_request(file, options, partial(_endpoint, given=endpoint))
 
 

@@ -29,7 +29,8 @@ from noctaya_cli.local.gateway_watch import GatewayWatch
 from noctaya_cli.local.machine import Machine, replica_logs
 from noctaya_cli.local.memory.watch import MemoryWatch
 from noctaya_cli.local.plan.scaling_policy import Scaling
-from noctaya_cli.local.plan.service_plan import ServicePlan
+from noctaya_cli.local.plan.service_plan import DiskCache, ServicePlan
+from noctaya_cli.local.prompt_cache.exchange import Exchange
 from noctaya_cli.local.replicas.listeners import ListenerCheck
 from noctaya_cli.local.replicas.log_tail import bound_size, read_beginning
 from noctaya_cli.local.replicas.replica import Replica, ReplicaHost, ReplicaPhase
@@ -102,6 +103,13 @@ class LocalService:
         self._clock = OverrideClock(
             plan.schedules, keep=lambda: self._requests.keep(self.plan.keep), changed=self._override_changed
         )
+        self._exchange = Exchange(
+            plan.name,
+            machine.directory,
+            plan.prompt_cache,
+            gateway_pid=lambda: gateway.pid,
+            note=lambda text: self._emit(EventKind.NOTE, text=text),
+        )
         self._replicas = ReplicaSet(
             plan.container,
             service=plan.name,
@@ -116,6 +124,7 @@ class LocalService:
                 signs=self._watch.signs(drains=self._drains),
                 has_demand=lambda: self._scaling.active,
                 has_answered=self._watch.has_answered,
+                saver=self._exchange,
             ),
             ports=machine.ports,
             changed=self._changed,
@@ -224,6 +233,10 @@ class LocalService:
             self._supervision.plan = plan.standby
         self._clock.update(plan.schedules)
         self._apply_overrides()
+
+    def set_prompt_cache(self, cache: DiskCache) -> None:
+        """Follow an edit of the prompt cache on disk, also while the service closes."""
+        self._exchange.update(cache)
 
     def set_prewarm(self, prewarm: PrewarmStatus | None) -> None:
         """Take the state of the download. No replica starts until it is complete."""

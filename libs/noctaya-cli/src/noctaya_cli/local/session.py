@@ -35,6 +35,7 @@ from noctaya_cli.local.plan.loading import check_standby_applies, make_plans, st
 from noctaya_cli.local.plan.ports import PortPool, PortUnavailable, shared_port
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.plan.sharing import describe_sharing, sleep_warning
+from noctaya_cli.local.prompt_cache.exchange import sweep_regularly
 from noctaya_cli.local.reload.fleet import Fleet, Lookout
 from noctaya_cli.local.reload.reloader import Reloader
 from noctaya_cli.local.replicas.accelerators import Accelerators, TooFewVisible
@@ -253,7 +254,11 @@ async def run_plans(
             events.emit(EventKind.NOTE, {"text": text}, service=RUN)
         elif options.watched:
             beside.append(reloader.run)
-        beside += [gateway.watch_ports, *watch_devices(rotation, watch, reloader, environment, events)]
+        beside += [
+            partial(sweep_regularly, lambda: fleet.plans),
+            gateway.watch_ports,
+            *watch_devices(rotation, watch, reloader, environment, events),
+        ]
 
         def stopping() -> None:
             if rotation is not None:

@@ -130,6 +130,7 @@ def _spec(entry: Entry, options: ModelSpec, endpoint: str) -> ModelSpec:
         endpoint=endpoint,
         engine_args=tuple(map(literal, spec.engine_args)),
         env=env,
+        prompt_cache_disk=0,
         is_fallback=entry.stays_loaded,
         stated=tuple(sorted(settings.given & _ALSO_FROM_ELSEWHERE)),
     )

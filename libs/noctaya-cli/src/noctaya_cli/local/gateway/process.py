@@ -262,6 +262,11 @@ class Gateway:
         return self._process.stopping
 
     @property
+    def pid(self) -> int | None:
+        """The id of its process; None while it has none."""
+        return self._process.pid
+
+    @property
     def logs(self) -> dict[str, Path]:
         """Its log file by its name."""
         return {self._process.name: self._process.log}

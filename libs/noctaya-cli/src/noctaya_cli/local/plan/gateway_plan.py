@@ -14,6 +14,7 @@ from pathlib import Path
 from noctaya_api import names
 from noctaya_api._shared.engine.described import with_pin
 from noctaya_api._shared.gateway.aliases import Targets, alias_fields
+from noctaya_api._shared.prompt_cache import SAVE_SECONDS
 from noctaya_api.duration import format_duration
 from noctaya_api.gateway_environment import document_settings
 from noctaya_api.keep import Keep
@@ -65,6 +66,11 @@ def notice_file(directory: Path, service: str) -> Path:
 def stop_file(directory: Path, service: str) -> Path:
     """Name the file of `noctaya stop` (see `RequestFiles`), which a gateway creates to unload a model."""
     return directory / f"{service}.stop"
+
+
+def exchange_folder(directory: Path, service: str) -> Path:
+    """Name the folder in which a gateway reads where a service's engines save their conversations."""
+    return directory / f"{service}.prompt-cache"
 
 
 def token_file(directory: Path) -> Path:
@@ -151,7 +157,7 @@ def plan_gateway(
             startup=Probe(alive, period=1.0, failure_threshold=60),
             liveness=Probe(alive, timeout=10.0, failure_threshold=6, grace=2.0),
         ),
-        grace=drain + EXIT_ALLOWANCE,
+        grace=drain + SAVE_SECONDS + EXIT_ALLOWANCE,  # an edit may add a prompt cache on disk
     )
 
 
@@ -239,6 +245,9 @@ def service_settings(service: ServicePlan, directory: Path) -> dict[str, str]:
         settings[names.ENV_ENGINE_API_KEY_FILE] = str(endpoint.engine_key_file)
     elif endpoint.sends_run_key:
         settings[names.ENV_ENGINE_API_KEY_FILE] = str(engine_key_file(directory))
+    # These differ during an edit. Clients must not reach the files of the former or the next engine.
+    if service.container.saves_slots or service.prompt_cache.is_used:
+        settings[names.ENV_PROMPT_CACHE_DIR] = str(exchange_folder(directory, service.name))
     return {**settings, **endpoint.optional}
 
 

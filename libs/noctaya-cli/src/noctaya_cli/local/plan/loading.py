@@ -29,6 +29,7 @@ from noctaya_cli.local.plan.protection import check_keys, key_warnings
 from noctaya_cli.local.plan.remote import plan_remotes, with_alias_notes, with_fallbacks
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.plan.sharing import fallback_warnings
+from noctaya_cli.local.prompt_cache.support import with_disk_cache
 from noctaya_cli.machine.builds import device_names
 from noctaya_cli.machine.hardware import describe_shortage
 from noctaya_cli.manifests.rendering import PlanError, resolve_runtime
@@ -177,7 +178,7 @@ def _plan_all(written: Manifests, options: RunOptions, *, path: str) -> list[Ser
     said_of_engines: set[Note] = set()
     for model in options.models:
         (service,) = behind_gateways([model.service], written.gateways)
-        plan = _plan_given(model, service, here, options)
+        plan = with_disk_cache(_plan_given(model, service, here, options), model)
         # What is wrong with an engine's build is said once, with its first model.
         plan = replace(plan, notes=tuple(each for each in plan.notes if each not in said_of_engines))
         said_of_engines.update(model.placement.engine.notes)

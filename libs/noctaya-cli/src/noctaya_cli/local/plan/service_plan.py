@@ -77,6 +77,8 @@ class ContainerPlan:
     hold: Hold | None = None
     withheld: frozenset[str] = frozenset()
     """Variables of the run's environment that the process does not inherit."""
+    saves_slots: bool = False
+    """Whether each start adds a folder for llama-server's prompt cache to the arguments."""
 
     def process_environment(self, *, port: int, base: Mapping[str, str]) -> dict[str, str]:
         """`base`, then the container's own variables, then PORT (ours wins, the replica has no other)."""
@@ -194,6 +196,17 @@ class StandbyPlan:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class DiskCache:
+    """A model's prompt cache on disk. The sizes are those of `EngineRecord`."""
+
+    budget: int = 0
+    is_used: bool = False
+    """Whether the model has a budget, and its engine can save conversations."""
+    token_bytes: int = 0
+    host_cache: int = 0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ServicePlan:
     """One LLMService, ready to run. `notes` say what is different from a cluster."""
 
@@ -228,6 +241,7 @@ class ServicePlan:
     standby: StandbyPlan | None = None
     preload: bool = False
     """Whether it starts when the run begins, if it fits."""
+    prompt_cache: DiskCache = DiskCache()
     remote: RemoteModel | None = None
     """The server that answers, for a plan that has no engine."""
 

@@ -9,7 +9,7 @@ from noctaya_api.v1alpha1.llmservice_status import PrewarmState, PrewarmStatus
 
 from noctaya_cli.local.events import EventKind, EventLog, note_event
 from noctaya_cli.local.plan.remote import without_fallback
-from noctaya_cli.local.plan.service_plan import Download, ServicePlan
+from noctaya_cli.local.plan.service_plan import DiskCache, Download, ServicePlan
 from noctaya_cli.local.reload.reloader import with_engine_of
 from noctaya_cli.local.reload.rollout import can_serve_together, during_rollout
 from noctaya_cli.local.sentences import describe_progress
@@ -95,6 +95,7 @@ class Slot:
         """Act on `wanted` and on the state of its download."""
         wanted, service = self.wanted, self.service
         self._follow_transfer(self._host.downloads.missing(wanted.weights) if wanted is not None else None)
+        service.set_prompt_cache(wanted.prompt_cache if wanted else DiskCache())
         if wanted is None and not self._withdrawn:
             service.withdraw()
         self._withdrawn = wanted is None

@@ -12,11 +12,13 @@ What the kubelet does for the container of a Pod, for a local process. One task,
 
 import asyncio
 import contextlib
-from collections.abc import Awaitable, Callable, Collection, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 from pathlib import Path
+from typing import Protocol
 
+from noctaya_api._shared.prompt_cache import SAVE_SECONDS
 from noctaya_api.gateway_services import UNRESPONSIVE_AFTER
 
 from noctaya_cli.devices.host import oom_kills
@@ -48,6 +50,22 @@ class ReplicaPhase(StrEnum):
     GONE = "gone"
 
 
+class SlotSaver(Protocol):
+    """Keeps the conversations of engines on disk. A port names an engine's process."""
+
+    async def prepare(self, port: int, plan: ContainerPlan, base: Mapping[str, str]) -> Sequence[str]:
+        """Return the further arguments of a process that is about to start; none if it can't save."""
+
+    async def confirm(self, port: int) -> None:
+        """Stop saving for a process that may have loaded other files than `prepare` saw."""
+
+    async def save(self, port: int) -> None:
+        """Wait until the conversations of a drained process are saved, or never will be."""
+
+    def forget(self, port: int) -> None:
+        """Stop saving for a process."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReplicaHost:
     """What a replica needs from the machine and from its service; the seams of the tests.
@@ -69,10 +87,14 @@ class ReplicaHost:
     has_demand: Callable[[], bool] = lambda: False
     has_answered: Callable[[float], Awaitable[bool]] | None = None
     """Tells whether the service has answered a request within the last so many seconds."""
+    saver: SlotSaver | None = None
 
 
 class Replica:
-    """A replica with a name and a loopback port of its own. If `gated`, each start waits for `admit`."""
+    """A replica with a name and a loopback port of its own. If `gated`, each start waits for `admit`.
+
+    `engine` is the plan without a supervisor or a hold in front.
+    """
 
     def __init__(
         self,
@@ -84,6 +106,7 @@ class Replica:
         host: ReplicaHost,
         changed: Callable[[], None],
         gated: bool = False,
+        engine: ContainerPlan | None = None,
     ) -> None:
         self.name = name
         self.number = number
@@ -110,6 +133,10 @@ class Replica:
         self._gated = gated
         self._admitted = asyncio.Event()
         self._plan = plan
+        self._engine = engine or plan
+        self._saver = host.saver if plan.saves_slots else None
+        self._is_unconfirmed = False
+        self._loaded = asyncio.Event()
         self._host = host
         self._changed = changed
         self._backoff = RestartBackoff()
@@ -161,8 +188,9 @@ class Replica:
         """May the gateway look at it: its process runs and, after it was ready once, still is.
 
         A replica that loads is included, so that the gateway's own prober finds it the moment it answers.
+        But no conversation may be restored before it is certain which files the process has loaded.
         """
-        if self.stopping or self.pid is None:
+        if self.stopping or self.pid is None or self._is_unconfirmed:
             return False
         return self.phase is ReplicaPhase.READY or (self.phase is ReplicaPhase.LOADING and not self.was_ready)
 
@@ -206,7 +234,8 @@ class Replica:
         if self.phase is ReplicaPhase.STARTING:
             self._admitted.set()
         self._stop.set()
-        self.gone_by = asyncio.get_running_loop().time() + self._grace + KILL_ALLOWANCE
+        saving = SAVE_SECONDS if self._saver else 0.0
+        self.gone_by = asyncio.get_running_loop().time() + self._grace + saving + KILL_ALLOWANCE
 
     @property
     def _grace(self) -> float:
@@ -219,7 +248,11 @@ class Replica:
         if after:
             await asyncio.wait(after)
         while await self._may_start():
-            reason, ran = await self._run_once()
+            try:
+                reason, ran = await self._run_once()
+            finally:
+                if self._saver is not None:
+                    self._saver.forget(self.port)
             self._admitted.clear()
             if self._stop.is_set():
                 break
@@ -246,10 +279,13 @@ class Replica:
             self.hold_reason = self._plan.hold.reason()
         with contextlib.suppress(OSError):
             self.log_start = self.log.stat().st_size
+        words = self._plan.command_line(port=self.port)
+        if self._saver is not None:
+            words += await self._saver.prepare(self.port, self._engine, self._host.environment)
+            self._is_unconfirmed = True
+            self._loaded.clear()
         try:
-            child = await self._host.spawn(
-                self._plan.command_line(port=self.port), env=environment, log=self.log
-            )
+            child = await self._host.spawn(words, env=environment, log=self.log)
         except (CommandFailed, OSError) as error:  # also what this machine has no room for
             self._hopeless, self.was_ready, self.hold_reason = True, False, ""
             return describe(error), 0.0
@@ -303,6 +339,7 @@ class Replica:
             probing = group.create_task(self._probe(probes, health))
             stopped = group.create_task(self._stop.wait())
             killing = group.create_task(self._kill_when_frozen(child, health, environment))
+            confirming = group.create_task(self._confirm_files())
             await asyncio.wait({ended, probing, stopped}, return_when=asyncio.FIRST_COMPLETED)
             if not ended.done():
                 if self._stop.is_set():
@@ -312,10 +349,17 @@ class Replica:
                 else:
                     self._emit(EventKind.REPLICA_UNREADY, reason=probing.result())
                     await self._end(child, ended, grace=health.grace or self._plan.grace)
-            for task in (probing, stopped, killing):
+            for task in (probing, stopped, killing, confirming):
                 task.cancel()
         self.reason = health.failure or str(ended.result())
         return self.reason
+
+    async def _confirm_files(self) -> None:
+        if self._saver is not None:
+            await self._loaded.wait()
+            await self._saver.confirm(self.port)
+            self._is_unconfirmed = False
+            self._changed()
 
     async def _kill_when_frozen(self, child: Child, health: Health, environment: Mapping[str, str]) -> None:
         """A frozen engine would neither finish its answers nor heed SIGTERM."""
@@ -338,14 +382,24 @@ class Replica:
         if (self.was_ready or self._drain_asked) and self._drain > 0:
             self._become(ReplicaPhase.DRAINING)
             self._emit(EventKind.REPLICA_DRAINING, seconds=self._drain)
-            drained = asyncio.ensure_future(self._host.drained(self.address))
-            killed = asyncio.ensure_future(self._kill.wait())
-            await asyncio.wait(
-                {drained, killed, ended}, timeout=self._drain, return_when=asyncio.FIRST_COMPLETED
-            )
-            drained.cancel()
-            killed.cancel()
-        await self._end(child, ended, grace=max(LEAST_GRACE, deadline - clock()))
+            await self._wait_for(self._host.drained(self.address), ended, seconds=self._drain)
+        grace = max(LEAST_GRACE, deadline - clock())
+        if self._saver is not None and not (self._kill.is_set() or ended.done()):
+            self._become(ReplicaPhase.DRAINING)
+            is_saved = await self._wait_for(self._saver.save(self.port), ended, seconds=SAVE_SECONDS)
+            # An engine that still writes to a slow disk does not heed SIGTERM.
+            grace = LEAST_GRACE if is_saved else 0.0
+        await self._end(child, ended, grace=grace)
+
+    async def _wait_for(self, work: Awaitable[None], ended: asyncio.Task[object], *, seconds: float) -> bool:
+        """Tell whether `work` is done before a kill, the end of the process and the deadline."""
+        working, killed = asyncio.ensure_future(work), asyncio.ensure_future(self._kill.wait())
+        done, _ = await asyncio.wait(
+            {working, killed, ended}, timeout=seconds, return_when=asyncio.FIRST_COMPLETED
+        )
+        working.cancel()
+        killed.cancel()
+        return working in done
 
     async def _end(self, child: Child, ended: asyncio.Task[object], *, grace: float) -> None:
         """SIGTERM, wait, SIGKILL, wait."""
@@ -390,6 +444,7 @@ class Replica:
         if health.ready and self.phase is not ReplicaPhase.READY:
             self.reason = ""
             self.was_ready = True
+            self._loaded.set()
             if self._plan.hold is not None:
                 self._plan.hold.clear()
             self._become(ReplicaPhase.READY)

@@ -223,6 +223,7 @@ class ReplicaSet:
             host=host,
             changed=self._changed,
             gated=self._share is not None and self._share.has_size,
+            engine=self._plan,
         )
         task = asyncio.create_task(replica.run(after=predecessors), name=replica.name)
         self._running[replica] = task

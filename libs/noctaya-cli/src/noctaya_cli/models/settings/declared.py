@@ -404,6 +404,22 @@ class Settings:
             is_of_fallback=True,
         ),
     )
+    prompt_cache_disk: int = setting(
+        default=0,
+        kind=kinds.SIZE_OR_OFF,
+        restarts=False,  # the fit stays, and a run adds the engine's flag itself
+        file=InFile(
+            "promptCacheDisk",
+            "On one machine: disk space in which llama.cpp's long conversations survive a stop, such as "
+            "40Gi, or false.",
+            manual="disk space in which llama.cpp's [long conversations survive a stop](prompt-cache.md), "
+            "such as `40Gi`, or `false`; `deploy` ignores it",
+            default="`false`",
+        ),
+        run=Flag("Disk space for a given model's long conversations, such as 40Gi; llama.cpp only."),
+        add=Flag("Disk space for its long conversations, such as 40Gi."),
+        in_manifest="no such setting",
+    )
 
     def has(self, name: str) -> bool:
         """Tell whether a setting differs from its default."""

@@ -116,6 +116,10 @@ def _bytes(value: Any) -> int:
     raise ValueError("expected a size of at least 64Mi with its unit, such as 6Gi or 6.5GB")
 
 
+def _bytes_or_off(value: Any) -> int:
+    return 0 if str(value).lower() in {*_OFF, "0"} else _bytes(value)
+
+
 def _idle_time(value: Any) -> str:
     return duration_text(0 if value == "0" else _duration(str(value), idle_seconds_of, other="never"))
 
@@ -219,6 +223,7 @@ TASK: Final = Kind(_task, "NAME", choices=lambda: [*Task, *_TASK_WORDS])
 TOKENS: Final[Kind[int]] = Kind(_tokens, "TOKENS", _any_of("integer", "string"))
 SIZE: Final = Kind(_bytes, "SIZE")
 """In bytes."""
+SIZE_OR_OFF: Final = Kind(_bytes_or_off, "SIZE", _any_of("string", "boolean", "integer"))
 IDLE_TIME: Final = Kind(_idle_time, "DURATION", _any_of("string", "boolean"))
 """As all durations, a text that manifests take, such as 1h30m."""
 DURATION_OR_OFF: Final = Kind(_standby, "DURATION", _any_of("string", "boolean"))

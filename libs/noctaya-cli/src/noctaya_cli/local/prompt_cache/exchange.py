@@ -1,0 +1,139 @@
+"""A run's side of the files that it exchanges with its gateway; see `noctaya_api._shared.prompt_cache`."""
+
+import asyncio
+import os
+import secrets
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Final
+
+from noctaya_api._shared.prompt_cache import RECORD_SUFFIX, SAVING_SUFFIX, UNSAVED_SUFFIX, EngineRecord
+
+from noctaya_cli.local.machine import write_atomically
+from noctaya_cli.local.plan.gateway_plan import exchange_folder
+from noctaya_cli.local.plan.service_plan import ContainerPlan, DiskCache, ServicePlan
+from noctaya_cli.local.prompt_cache import folders
+from noctaya_cli.local.prompt_cache.fingerprint import Fingerprint, UnknownBuild, take_fingerprint
+from noctaya_cli.local.prompt_cache.support import SAVE_PATH
+
+LOOK_SECONDS: Final = 10.0
+"""The deadline for a look at an engine's files."""
+SAVE_INTERVAL: Final = 0.02
+EDIT_INTERVAL: Final = 1.0
+SWEEP_INTERVAL: Final = 300.0
+
+
+@dataclass
+class _Process:
+    record: EngineRecord
+    fingerprint: Fingerprint
+    lock: int
+
+
+@dataclass
+class Exchange:
+    """The `SlotSaver` of one service. `directory` is the run's."""
+
+    service: str
+    directory: Path
+    cache: DiskCache
+    gateway_pid: Callable[[], int | None]
+    note: Callable[[str], None]
+    _processes: dict[int, _Process] = field(default_factory=dict)
+
+    def update(self, cache: DiskCache) -> None:
+        """Give running engines another budget, or end their saving."""
+        self.cache = cache
+        for port, process in list(self._processes.items()):
+            if not cache.is_used:
+                self.forget(port)
+            elif cache.budget != process.record.budget:
+                process.record = process.record.model_copy(update={"budget": cache.budget})
+                try:
+                    self._write(port)
+                except OSError as error:
+                    self._give_up(port, error)
+
+    async def prepare(self, port: int, plan: ContainerPlan, base: Mapping[str, str]) -> Sequence[str]:
+        """See SlotSaver."""
+        words, environment = plan.command_line(port=port), plan.process_environment(port=port, base=base)
+        try:
+            async with asyncio.timeout(LOOK_SECONDS):
+                found = await asyncio.to_thread(take_fingerprint, words, environment, dict(plan.environment))
+                folder = await asyncio.to_thread(folders.create, self.service, found.digest)
+            self.forget(port)
+            if not self.cache.is_used:
+                return ()
+            record = EngineRecord(
+                process=secrets.token_hex(8),
+                folder=folder,
+                budget=self.cache.budget,
+                token_bytes=self.cache.token_bytes,
+                host_cache=self.cache.host_cache,
+            )
+            self._processes[port] = _Process(record, found, folders.lock(folder))
+            self._write(port)
+        except (OSError, ValueError, UnknownBuild) as error:
+            self._give_up(port, error)
+            return ()
+        return SAVE_PATH.flags[0], str(folder)
+
+    async def confirm(self, port: int) -> None:
+        """See SlotSaver."""
+        if (process := self._processes.get(port)) is None:
+            return
+        try:
+            if not await asyncio.wait_for(asyncio.to_thread(process.fingerprint.is_current), LOOK_SECONDS):
+                self._give_up(port, "a file of the model or the engine changed during the start")
+        except TimeoutError as error:
+            self._give_up(port, error)
+
+    async def save(self, port: int) -> None:
+        """See SlotSaver."""
+        saving, gateway = self._file(port, SAVING_SUFFIX), self.gateway_pid()
+        with suppress(OSError):  # nothing is unsaved
+            self._file(port, UNSAVED_SUFFIX).rename(saving)
+        while port in self._processes and gateway is not None and self.gateway_pid() == gateway:
+            if not saving.exists():
+                return
+            await asyncio.sleep(SAVE_INTERVAL)
+
+    def forget(self, port: int) -> None:
+        """See SlotSaver."""
+        for suffix in (RECORD_SUFFIX, UNSAVED_SUFFIX, SAVING_SUFFIX):
+            with suppress(OSError):
+                self._file(port, suffix).unlink()
+        if process := self._processes.pop(port, None):
+            os.close(process.lock)
+
+    def _give_up(self, port: int, cause: Exception | str) -> None:
+        self.forget(port)
+        if isinstance(cause, TimeoutError):
+            cause = f"the disk did not answer within {LOOK_SECONDS:g} s"
+        elif isinstance(cause, OSError):
+            cause = f"{cause.filename or self.directory}: {cause.strerror}"
+        self.note(f"no conversations are saved or restored until its next start: {cause}")
+
+    def _write(self, port: int) -> None:
+        file = self._file(port, RECORD_SUFFIX)
+        file.parent.mkdir(mode=0o700, exist_ok=True)
+        write_atomically(file, self._processes[port].record.model_dump_json())
+
+    def _file(self, port: int, suffix: str) -> Path:
+        return exchange_folder(self.directory, self.service) / f"{port}{suffix}"
+
+
+async def sweep_regularly(plans: Callable[[], Sequence[ServicePlan]]) -> None:
+    """Sweep the cache now, after each edit and from time to time, until cancelled."""
+    clock, before = asyncio.get_running_loop().time, dict[str, int]()
+    while True:
+        swept, due = plans(), clock() + SWEEP_INTERVAL
+        budgets = {plan.name: plan.prompt_cache.budget for plan in swept}
+        # A model without the setting loses its files only once, since later files are another run's.
+        applied = {name: budget for name, budget in budgets.items() if budget or before.get(name) != 0}
+        await asyncio.to_thread(folders.sweep, applied)
+        before = budgets
+        while plans() is swept and clock() < due:  # noqa: ASYNC110 - an edit has no event
+            await asyncio.sleep(EDIT_INTERVAL)

@@ -1,0 +1,88 @@
+"""Which models can keep their prompt cache on disk."""
+
+import os
+from dataclasses import replace
+from typing import Final
+
+from noctaya_api._shared.engine.description import Build, CacheKind
+from noctaya_api._shared.engine.memory import DEFAULT_PROMPT_CACHE
+from noctaya_api._shared.engine.settings import CommandLine, Option
+from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_api.v1alpha1.task import Task
+
+from noctaya_cli.local.plan.service_plan import DiskCache, ServicePlan
+from noctaya_cli.local.prompt_cache.fingerprint import version_line
+from noctaya_cli.machine.answers import Questions
+from noctaya_cli.planner.placement import Placement
+from noctaya_cli.planner.planning import PlannedModel
+from noctaya_cli.text.notes import note
+
+SAVE_PATH: Final = Option("--slot-save-path", variable="LLAMA_ARG_SLOT_SAVE_PATH")
+_HOST_CACHE: Final = Option("--cache-ram", "-cram", variable="LLAMA_ARG_CACHE_RAM")
+_PROJECTOR: Final = Option("--mmproj", "-mm", variable="LLAMA_ARG_MMPROJ")
+_SLOTS_PAGE: Final = Option("--slots", variable="LLAMA_ARG_ENDPOINT_SLOTS")
+_DOWNLOADS: Final = (
+    Option("--hf-repo", "-hf", "-hfr", variable="LLAMA_ARG_HF_REPO"),
+    Option("--hf-repo-draft", "-hfd", "-hfrd", "--spec-draft-hf", variable="LLAMA_ARG_SPEC_DRAFT_HF_REPO"),
+    Option("--model-url", "-mu", variable="LLAMA_ARG_MODEL_URL"),
+    Option("--mmproj-url", "-mmu", variable="LLAMA_ARG_MMPROJ_URL"),
+    Option("--docker-repo", "-dr", variable="LLAMA_ARG_DOCKER_REPO"),
+)
+
+
+def with_disk_cache(plan: ServicePlan, model: PlannedModel) -> ServicePlan:
+    """Give a plan the prompt cache that its model asks for, or a note on why it has none."""
+    if not (budget := model.spec.prompt_cache_disk):
+        return plan
+    container, placement = plan.container, model.placement
+    line = CommandLine(container.command_line(port=0), container.process_environment(port=0, base=os.environ))
+    if reason := _obstacle(placement, line) or _argument_obstacle(line):
+        said = note("prompt-cache", f"{model.spec.option('promptCacheDisk')} does not apply: {reason}")
+        return replace(plan, prompt_cache=DiskCache(budget=budget), notes=(*plan.notes, said))
+    has_limit = line.value(_HOST_CACHE).isdecimal()
+    cache = DiskCache(
+        budget=budget,
+        is_used=True,
+        token_bytes=placement.fit.layout.token_size,
+        host_cache=line.number(_HOST_CACHE) << 20 if has_limit else DEFAULT_PROMPT_CACHE,
+    )
+    return replace(plan, prompt_cache=cache, container=replace(container, saves_slots=True))
+
+
+def _obstacle(placement: Placement, line: CommandLine) -> str:
+    """Say why this engine can't save this model's conversations; empty if it can."""
+    build = placement.engine.build
+    if placement.family is not Family.LLAMACPP:
+        return f"it needs llama.cpp, and this model runs on {placement.traits.title}"
+    tasks = {placement.model.task or Task.GENERATE, *placement.traits.settings(line).tasks}
+    if tasks != {Task.GENERATE}:
+        return "this model has no conversations"
+    # Builds without the cache in host memory don't list their slots by default.
+    if build.flags and not {SAVE_PATH.flags[0], _HOST_CACHE.flags[0]} <= build.flags:
+        return "this build of llama.cpp is too old"
+    kinds = {each.kind for each in placement.model.layers}
+    needs = {
+        "a hybrid or recurrent model": CacheKind.RECURRENT in kinds,
+        "a model with a sliding window": CacheKind.WINDOW in kinds,
+        "a model that reads images": line.has(_PROJECTOR),
+        "a model whose layers are unknown": not kinds,
+    }
+    kind = next((text for text, applies in needs.items() if applies), "")
+    return f"{kind} needs llama.cpp 1.0.0 or newer" if kind and not _saves_checkpoints(build) else ""
+
+
+def _argument_obstacle(line: CommandLine) -> str:
+    if line.has(SAVE_PATH):
+        return "the engine has its own --slot-save-path"
+    if line.has(Option("--no-slots")) or (line.has(_SLOTS_PAGE) and not line.is_on(_SLOTS_PAGE)):
+        return "the engine's /slots is turned off"
+    if download := next(filter(line.has, _DOWNLOADS), None):
+        return f"the engine downloads weights itself ({download.flags[0]}), so they could change unnoticed"
+    return ""
+
+
+def _saves_checkpoints(build: Build) -> bool:
+    """Tell whether a build is release 1.0.0 or newer. Builds before the releases print a plain number."""
+    printed = version_line(Questions(build.command, os.environ).recall("--version")) if build.command else ""
+    major, dot, _ = printed.partition(".")
+    return bool(dot) and major.isdecimal() and int(major) >= 1
