@@ -18,6 +18,7 @@ from noctaya_cli.views.demand import GatewayNumbers, Line
 from noctaya_cli.views.memory import DeviceMemory
 from noctaya_cli.views.origin import Origin
 from noctaya_cli.views.processor import with_cpu_problem
+from noctaya_cli.views.prompt_cache import PromptCacheView
 from noctaya_cli.views.remote import remote_object
 from noctaya_cli.views.service_view import Happening, ServiceView, view_of, with_numbers
 
@@ -85,6 +86,7 @@ class RunningService(_Document):
     fallback_failure: str = ""
     """Why its fallback gives no answer; empty after a success."""
     line: Line = Line()
+    prompt_cache: PromptCacheView = PromptCacheView()
     planned_size: Size | None = None
     """Of one replica, before this run has measured it."""
     measured_size: Size | None = None
@@ -110,6 +112,7 @@ class RunningService(_Document):
             measured=self.measured_size,
             vendor=Vendor.CPU if self.cpu_line else self.vendor,
             context=self.context,
+            prompt_cache=self.prompt_cache,
         )
         if self.demand is None or self.held is None or self.pending is None:
             return view

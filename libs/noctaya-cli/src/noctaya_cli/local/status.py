@@ -41,6 +41,8 @@ from noctaya_cli.local.timeline import Activation, Mark
 from noctaya_cli.local.trouble import Failure, Trouble
 from noctaya_cli.text.notes import shortage_annotation
 from noctaya_cli.views.demand import GatewayNumbers, Line
+from noctaya_cli.views.origin import Origin
+from noctaya_cli.views.prompt_cache import PromptCacheView
 from noctaya_cli.views.remedies import REPLICA_FAILED
 from noctaya_cli.views.service_view import Happening
 
@@ -102,6 +104,15 @@ class ServiceStatus:
     routed: bool = True
     """False until the gateway has read the service's document."""
 
+    def _prompt_cache(self) -> PromptCacheView:
+        listed, cache = self.listed, self.plan.prompt_cache
+        setting = "--prompt-cache-disk" if self.plan.origin is Origin.OPTIONS else "promptCacheDisk"
+        return PromptCacheView(
+            resumed=listed.resumed if listed else None,
+            problem=cache.obstacle or (listed.prompt_cache_problem if listed else ""),
+            unused_setting=setting if cache.is_possible else "",
+        )
+
     @cached_property
     def published(self) -> RunningService:
         """The service as the run's file has it."""
@@ -119,6 +130,7 @@ class ServiceStatus:
             malformed_keys=listed is not None and listed.key_file_malformed,
             fallback_problem=listed.fallback_problem if listed else "",
             fallback_failure=listed.fallback_failure if listed else "",
+            prompt_cache=self._prompt_cache(),
             needs=self.needs,
             routed=self.routed,
             planned_size=plan.turns.size,

@@ -45,6 +45,7 @@ from noctaya_cli.views.demand import GatewayNumbers, LastRequest
 from noctaya_cli.views.memory import Holder
 from noctaya_cli.views.objects import field, integer_of, key_of
 from noctaya_cli.views.origin import Origin, origin_of
+from noctaya_cli.views.prompt_cache import PromptCacheView
 from noctaya_cli.views.remedies import CommandReason
 from noctaya_cli.views.state import REMOTE_PHASE, STATE_OF_PHASE, State
 from noctaya_cli.views.waterfall import age
@@ -178,6 +179,8 @@ class ServiceView:
     """On this machine: further replicas for which no accelerator or memory is free."""
     vendor: str = ""
     """On this machine: of its accelerators."""
+    prompt_cache: PromptCacheView | None = None
+    """None on a cluster, where each gateway sees only some turns of a conversation."""
     context: int | None = None
     """On this machine: tokens, unless the engine decides."""
 

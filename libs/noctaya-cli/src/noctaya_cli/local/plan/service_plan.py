@@ -202,6 +202,10 @@ class DiskCache:
     budget: int = 0
     is_used: bool = False
     """Whether the model has a budget, and its engine can save conversations."""
+    is_possible: bool = False
+    """Whether a model without a budget could use one."""
+    obstacle: str = ""
+    """Why a model with a budget can't use it."""
     token_bytes: int = 0
     host_cache: int = 0
 

@@ -32,13 +32,16 @@ _DOWNLOADS: Final = (
 
 def with_disk_cache(plan: ServicePlan, model: PlannedModel) -> ServicePlan:
     """Give a plan the prompt cache that its model asks for, or a note on why it has none."""
-    if not (budget := model.spec.prompt_cache_disk):
-        return plan
     container, placement = plan.container, model.placement
     line = CommandLine(container.command_line(port=0), container.process_environment(port=0, base=os.environ))
-    if reason := _obstacle(placement, line) or _argument_obstacle(line):
+    reason = _obstacle(placement, line) or _argument_obstacle(line)
+    if not (budget := model.spec.prompt_cache_disk):
+        return replace(plan, prompt_cache=DiskCache(is_possible=not reason))
+    if reason:
         said = note("prompt-cache", f"{model.spec.option('promptCacheDisk')} does not apply: {reason}")
-        return replace(plan, prompt_cache=DiskCache(budget=budget), notes=(*plan.notes, said))
+        return replace(
+            plan, prompt_cache=DiskCache(budget=budget, obstacle=reason), notes=(*plan.notes, said)
+        )
     has_limit = line.value(_HOST_CACHE).isdecimal()
     cache = DiskCache(
         budget=budget,
