@@ -1,4 +1,4 @@
-"""`noctaya cache`: the weights that `noctaya run` has downloaded."""
+"""`noctaya cache`: the weights that `noctaya run` has downloaded, and the conversations that it has saved."""
 
 from __future__ import annotations
 
@@ -23,7 +23,9 @@ if TYPE_CHECKING:
 def cache(
     remove: Annotated[
         list[str] | None,
-        typer.Option(metavar="MODEL", help="Delete a model, by its URI or ID; may be repeated."),
+        typer.Option(
+            metavar="MODEL", help="Delete a model or a prompt cache, by URI or ID; may be repeated."
+        ),
     ] = None,
     clean: Annotated[
         bool,
@@ -33,17 +35,19 @@ def cache(
     yes: Annotated[bool, typer.Option("--yes", "-y", help="Don't ask before deleting.")] = False,
     file: ModelsPath = None,
 ) -> None:
-    """List the downloaded models, or delete some. A model that a run uses is never deleted.
+    """List the downloaded models and prompt caches, or delete some. A model that a run uses is never deleted.
 
     Files in Hugging Face's own cache are never deleted either.
     """
+    from noctaya_cli.local.prompt_cache.folders import list_saved, root_folder  # noqa: PLC0415
     from noctaya_cli.weights.weights_cache import cache_directory, list_entries  # noqa: PLC0415
 
     root = cache_directory()
     try:
-        entries = list_entries(root)
+        weights, prompts = list_entries(root), list_saved()
     except OSError as error:
         fail(f"{error.filename or root}: {error.strerror or error}")
+    entries = [*weights, *prompts]
     if remove and clean:
         raise typer.BadParameter("give either --remove or --clean")
     if remove or clean:
@@ -53,13 +57,16 @@ def cache(
             chosen = _confirmed(chosen, strict=bool(remove))
         _remove(chosen, strict=bool(remove))
     elif output is Format.JSON:
-        show_json({"directory": str(root), "models": list(map(_document, entries))})
+        saved = {"promptCaches": list(map(_document, prompts))} if prompts else {}
+        show_json({"directory": str(root), "models": list(map(_document, weights)), **saved})
     else:
         if entries:
             header = ("ID", "SIZE", "LAST RUN", "STATE", "MODEL")
             rows = list(map(_row, entries))
             show(draw_table(header, rows, width=terminal_width(), spare=("LAST RUN", "ID")))
-        typer.echo(f"{_size(sum(entry.size for entry in entries)) if entries else 'nothing'} in {root}")
+        typer.echo(f"{_size(sum(entry.size for entry in weights)) if weights else 'nothing'} in {root}")
+        if prompts:
+            typer.echo(f"{_size(sum(entry.size for entry in prompts))} in {root_folder()}")
         caches = sorted({entry.links.cache for entry in entries if entry.links})
         show(f"linked models have files in {path}, which noctaya never deletes" for path in caches)
 
@@ -114,13 +121,17 @@ def _confirmed(entries: Sequence[Entry], *, strict: bool) -> list[Entry]:
 
 
 def _remove(entries: Sequence[Entry], *, strict: bool) -> None:
-    """With `strict`, an entry in use is an error."""
+    """With `strict`, weights in use are an error, and a prompt cache in use is deleted."""
+    from noctaya_cli.local.prompt_cache import folders  # noqa: PLC0415
     from noctaya_cli.weights.weights_cache import InUse, remove_entry  # noqa: PLC0415
 
     freed, failed = 0, False
     for entry in entries:
         try:
-            remove_entry(entry.directory)
+            if entry.directory.parent == folders.root_folder():
+                folders.delete(entry.directory, also_in_use=strict)
+            else:
+                remove_entry(entry.directory)
         except InUse:
             complain(f"{entry.label} stays, because a run uses it", level="error" if strict else "note")
             failed = failed or strict

@@ -1,7 +1,7 @@
-"""`noctaya remove` for a models file. Deletes no weights."""
+"""`noctaya remove` for a models file. Deletes saved conversations, but no weights."""
 
 import os
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import suppress
 
 from noctaya_api._shared.gateway.labels import distinct_label
@@ -10,6 +10,7 @@ from rich.filesize import decimal
 
 from noctaya_cli.control.file.following import wait_for_runs
 from noctaya_cli.errors import OptionError
+from noctaya_cli.local.prompt_cache import folders
 from noctaya_cli.models.file.editing import edit_file, without_model
 from noctaya_cli.models.file.reading import Entry, ModelsFile
 from noctaya_cli.models.file.remote import RemoteEntry
@@ -70,13 +71,26 @@ def remove_entries(
         say(line)
     # A model that shared its label with a removed model moves to that label's service.
     gone = (services | {each.service for each in file.models}) - {each.service for each in after.models}
-    for run in wait_for_runs(file.path, lambda run: not any(map(run.service, gone))):
+    runs = wait_for_runs(file.path, lambda run: not any(map(run.service, gone)))
+    _delete_prompt_caches(services, say=say)  # after the wait, since a run saves until it sees the edit
+    for run in runs:
         if not (serving := ", ".join(sorted(filter(run.service, gone)))):
             say(f"the run no longer serves {', '.join(names)}")
         elif run.state.edit_refusal:
             raise OptionError(f"the run still serves {serving}: {run.state.edit_refusal}")
         else:
             say(f"the run stops serving {serving} once the current answers are finished")
+
+
+def _delete_prompt_caches(services: Collection[str], *, say: Callable[[str], None]) -> None:
+    removed = set(map(folders.model_folder, services))
+    for saved in (each for each in folders.list_saved() if each.directory in removed):
+        try:
+            folders.delete(saved.directory)
+        except OSError as error:
+            say(f"{saved.label} could not be deleted: {error.filename}: {error.strerror}")
+        else:
+            say(f"{saved.label} was deleted, which freed {decimal(saved.size)}")
 
 
 def _meanings(file: ModelsFile) -> dict[str, list[str]]:

@@ -13,7 +13,7 @@ from typing import Final
 
 from noctaya_api._shared.prompt_cache import KEEP_SECONDS, OUTLINE_SUFFIX, SLOT_SUFFIX
 
-from noctaya_cli.weights.weights_cache import Entry, cache_directory
+from noctaya_cli.weights.weights_cache import Entry, InUse, cache_directory
 
 _PREFIX: Final = "prompts-"
 _LONGEST_SAVE: Final = 600.0
@@ -62,14 +62,16 @@ def list_saved() -> list[Entry]:
                 size=sum(each.st_size for each in files),
                 used=max(each.st_mtime for each in files),
                 complete=True,
-                in_use=any(map(_is_held, _subfolders(model))),
+                in_use=_is_in_use(model),
             )
             entries.append(entry)
     return entries
 
 
-def delete(model: Path) -> None:
-    """Delete all files in a model's folder. An engine that runs can go on saving. Raises OSError."""
+def delete(model: Path, *, also_in_use: bool = True) -> None:
+    """Delete all files in a model's folder. An engine that runs can go on saving. Raises InUse or OSError."""
+    if not also_in_use and _is_in_use(model):
+        raise InUse
     for folder in _subfolders(model):
         for path, _ in _files(folder):
             path.unlink(missing_ok=True)
@@ -83,7 +85,7 @@ def sweep(budgets: Mapping[str, int]) -> None:
         budget = budgets.get(model.name.removeprefix(_PREFIX))
         with suppress(OSError):
             # The engine of another run may have the same name.
-            if budget == 0 and not any(map(_is_held, _subfolders(model))):
+            if budget == 0 and not _is_in_use(model):
                 delete(model)
             else:
                 _trim(model, budget or float("inf"), expired=expired)
@@ -114,6 +116,10 @@ def _delete_empty(model: Path, *, before: float) -> None:
         with suppress(OSError):
             if folder.stat().st_mtime < before and not _is_held(folder):
                 folder.rmdir()
+
+
+def _is_in_use(model: Path) -> bool:
+    return any(map(_is_held, _subfolders(model)))
 
 
 def _is_held(folder: Path) -> bool:

@@ -1,0 +1,5 @@
+"""A machine with chosen programs."""
+
+from ..given.conftest import host
+
+__all__ = ["host"]

@@ -1,0 +1,61 @@
+"""How saved conversations are listed and deleted."""
+
+import os
+import time
+from pathlib import Path
+
+import pytest
+from noctaya_cli.local.prompt_cache import folders
+from noctaya_cli.main import app
+from typer.testing import CliRunner
+
+from ..given.conftest import Host
+
+
+def save(service: str, name: str, *, hours: float = 0, is_whole: bool = True) -> Path:
+    slot = folders.create(service, f"engine-{name}") / f"{name}.slot"
+    slot.write_bytes(bytes(1000))
+    os.utime(slot, (0, time.time() - hours * 3600))
+    if is_whole:
+        slot.with_suffix(".json").write_text("{}")
+    return slot.parent
+
+
+def left() -> set[str]:
+    return {each.stem for each in folders.root_folder().rglob("*.*")}
+
+
+def noctaya(line: str) -> str:
+    result = CliRunner().invoke(app, line)
+    assert result.exit_code == 0, result.output
+    return result.output
+
+
+@pytest.mark.parametrize(
+    ("budgets", "kept"),
+    [({}, {"new", "old", "saving"}), ({"a": 1500}, {"new", "saving"}), ({"a": 0}, set())],
+)
+def test_a_sweep(budgets: dict[str, int], kept: set[str]) -> None:
+    for name, hours in {"new": 1, "old": 23, "expired": 25}.items():
+        save("a", name, hours=hours)
+    save("a", "saving", is_whole=False)
+    save("a", "cut", hours=1, is_whole=False)
+    save("b", "other")
+    folders.sweep(budgets)
+    assert left() == {"other", *kept}
+
+
+def test_the_commands_list_and_delete(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(host.folder))
+    host.write("models.yaml", b"models:\n  named: hf://org/a\n  other: hf://org/b\n")
+    *_, awake = (save(name, name) for name in ("named", "stray", "awake"))
+    lock = folders.lock(awake)
+    assert "prompts-stray" in noctaya("cache")
+    noctaya("cache --clean --file models.yaml")
+    assert left() == {"named", "awake"}
+    noctaya("cache --remove prompts-awake")
+    assert left() == {"named"}
+    assert awake.is_dir()
+    os.close(lock)
+    assert "the prompt cache of named was deleted" in noctaya("remove named --file models.yaml")
+    assert not left()
