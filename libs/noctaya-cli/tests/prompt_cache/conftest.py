@@ -1,5 +1,5 @@
-"""A machine with chosen programs."""
+"""A machine with chosen programs, and a hub."""
 
-from ..given.conftest import host
+from ..given.conftest import host, hub
 
-__all__ = ["host"]
+__all__ = ["host", "hub"]

@@ -50,6 +50,8 @@ def test_only_turning_it_on_or_off_changes_the_engine(host: Host) -> None:
         (CHAT, "args: --mmproj ./a.gguf", OLD, "images needs llama.cpp 1.0.0"),
         (WINDOWS, "", OLD, "window needs llama.cpp 1.0.0"),
         (HYBRID, "", OLD, "recurrent model needs llama.cpp 1.0.0"),
+        (CHAT, "args: --lora ./a.gguf", NEW, "with an adapter"),
+        (CHAT, "args: --lora ./a.gguf", OLD, ""),
         (WINDOWS, "", NEW, ""),
         (HYBRID, "", NEW, ""),
     ],
@@ -67,3 +69,12 @@ def test_it_changes_nothing_on_a_cluster(host: Host) -> None:
         return file_request(read_models_file(path), ModelSpec(uri="", name=""), lambda _: "").models
 
     assert specs("promptCacheDisk: 1Gi") == specs("")
+
+
+@pytest.mark.usefixtures("hub")
+def test_a_download_is_named_by_its_file(host: Host) -> None:
+    host.install("llama-server", script=f"echo '{NEW}'")
+    (plan,) = host.plans("hf://org/Tiny-GGUF:Q4_K_M", prompt_cache_disk="1Gi")
+    assert plan.prompt_cache.is_used
+    assert plan.weights
+    assert str(plan.weights.directory / "tiny-Q4_K_M.gguf") in plan.container.arguments

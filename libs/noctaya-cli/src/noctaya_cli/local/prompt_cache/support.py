@@ -63,6 +63,10 @@ def _obstacle(placement: Placement, line: CommandLine) -> str:
     # Builds without the cache in host memory don't list their slots by default.
     if build.flags and not {SAVE_PATH.flags[0], _HOST_CACHE.flags[0]} <= build.flags:
         return "this build of llama.cpp is too old"
+    if _saves_checkpoints(build):
+        # Its files lack the adapters' scales, so the next request takes the slot for another adapter's.
+        has_adapter = line.has(Option("--lora", "--lora-scaled"))
+        return "with an adapter, this build of llama.cpp discards what it has restored" if has_adapter else ""
     kinds = {each.kind for each in placement.model.layers}
     needs = {
         "a hybrid or recurrent model": CacheKind.RECURRENT in kinds,
@@ -71,7 +75,7 @@ def _obstacle(placement: Placement, line: CommandLine) -> str:
         "a model whose layers are unknown": not kinds,
     }
     kind = next((text for text, applies in needs.items() if applies), "")
-    return f"{kind} needs llama.cpp 1.0.0 or newer" if kind and not _saves_checkpoints(build) else ""
+    return f"{kind} needs llama.cpp 1.0.0 or newer" if kind else ""
 
 
 def _argument_obstacle(line: CommandLine) -> str:
