@@ -27,6 +27,7 @@ SERVICE_VARIABLES: Final = frozenset(
         names.ENV_ACTIVATION_TIMEOUT,
         names.ENV_ACTIVATION_FAILURE_FILE,
         names.ENV_PREWARMING_FILE,
+        names.ENV_PROMPT_CACHE_DIR,
         names.ENV_LEAVING_REPLICAS_FILE,
         names.ENV_RUNNING_REPLICAS_FILE,
         names.ENV_PREDECESSOR_DRAIN,

@@ -157,6 +157,18 @@ class FixedModel(GatewayError):
         )
 
 
+class ReservedSlots(GatewayError):
+    """A request may reach the files of a prompt cache on disk (403)."""
+
+    status, code, type, reason = 403, "admin_route", PERMISSION, "admin_route"
+
+    def __init__(self, request: str) -> None:
+        super().__init__(
+            f"{request} is refused, because it may reach saved conversations. With promptCacheDisk, "
+            "only Noctaya saves and restores this model's slots."
+        )
+
+
 class StaysLoaded(GatewayError):
     """A client of Ollama may not unload a model (403)."""
 

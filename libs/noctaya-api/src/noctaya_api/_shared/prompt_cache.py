@@ -7,7 +7,7 @@ A conversation is `NAME.slot`, which the engine wrote, and `NAME.json`, which sa
 The run and the gateway exchange three files for each engine, in a folder that only that run uses:
 
     PORT.json      the run writes an `EngineRecord` before each process starts
-    PORT.unsaved   the gateway creates it when the engine gets a long conversation
+    PORT.unsaved   the gateway creates it when the engine gets its first request
     PORT.saving    the run renames PORT.unsaved after the drain, and the gateway deletes it after the save
 """
 

@@ -5,10 +5,11 @@ from __future__ import annotations
 import asyncio
 import threading
 from collections.abc import Callable, Hashable
-from concurrent.futures import Future
 from dataclasses import dataclass
 from math import inf
 from typing import Final, TypeVar
+
+from noctaya_api._shared.process.threads import in_daemon_thread
 
 T = TypeVar("T")
 
@@ -33,22 +34,14 @@ class Threads:
         """The result of `call`, which goes on if that is cancelled. Raises Busy."""
         if not self._free.acquire(blocking=False):
             raise Busy("too many requests are under way; try again in a moment")
-        future: Future[T] = Future()
-        future.set_running_or_notify_cancel()
 
-        def run() -> None:
+        def run() -> T:
             try:
-                try:
-                    result = call()
-                finally:
-                    self._free.release()
-            except Exception as error:  # noqa: BLE001 - raised where the future is awaited
-                future.set_exception(error)
-            else:
-                future.set_result(result)
+                return call()
+            finally:
+                self._free.release()
 
-        threading.Thread(target=run, daemon=True).start()
-        return asyncio.wrap_future(future)
+        return in_daemon_thread(run)
 
 
 @dataclass

@@ -57,14 +57,20 @@ async def read_json(
 
 
 async def read_body(
-    probe: HttpProbe, address: Address, path: str, *, lines: Iterable[bytes] = (), body: object = None
+    probe: HttpProbe,
+    address: Address,
+    path: str,
+    *,
+    lines: Iterable[bytes] = (),
+    body: object = None,
+    is_slow: bool = False,
 ) -> bytes:
-    """Do as `read_json` does, but return the body as it came."""
+    """Do as `read_json` does, but return the body as it came. If it `is_slow`, `TIMEOUT` is lifted."""
     content = b"" if body is None else to_json(body)
     if content:
         lines = (*lines, b"Content-Type: application/json", b"Content-Length: %d" % len(content))
     request = probe.request_head("POST" if content else "GET", path, lines) + content
-    response = await _ask(probe, address, path, request)
+    response = await _ask(probe, address, path, request, is_slow=is_slow)
     if response.status != 200:
         raise Unreadable(f"{path}: status {response.status}")
     return bytes(response.body)
@@ -85,10 +91,16 @@ async def has_object(probe: HttpProbe, address: Address, path: str, lines: Itera
 
 
 async def _ask(
-    probe: HttpProbe, address: Address, path: str, request: bytes, *, until: bytes = b""
+    probe: HttpProbe,
+    address: Address,
+    path: str,
+    request: bytes,
+    *,
+    until: bytes = b"",
+    is_slow: bool = False,
 ) -> Response:
     try:
-        async with asyncio.timeout(TIMEOUT):
+        async with asyncio.timeout(None if is_slow else TIMEOUT):
             streams = await probe.connect(address)
             try:
                 return await exchange(streams, path, request, until=until)

@@ -46,7 +46,7 @@ from noctaya_gateway.exchange.translation import Translation, check_translation,
 from noctaya_gateway.exchange.upstream import Upstream
 from noctaya_gateway.exchange.wait import Outcome, Refused, ToReplica, Wait
 from noctaya_gateway.fallback.consent import RESPONSES_PATHS, allows_fallback
-from noctaya_gateway.keys.admin_routes import refuse_model_change
+from noctaya_gateway.keys.admin_routes import refuse_model_change, refuse_slot_action
 from noctaya_gateway.keys.usage import Tally
 from noctaya_gateway.keys.web_guard import WebGuard
 from noctaya_gateway.line.admission import Poll, Slot
@@ -101,7 +101,7 @@ class Exchange:
         self.transaction.start()
         self.enter()
 
-    def enter(self) -> None:  # noqa: PLR0912  a call of its own would slow every request
+    def enter(self) -> None:  # noqa: PLR0912, PLR0915  a call of its own would slow every request
         """Let the request in to its service, answer it, or refuse it."""
         transaction, request, service = self.transaction, self.request, self.service
         context = transaction.context
@@ -130,6 +130,8 @@ class Exchange:
                 return
             if service.standby is not None:
                 check_standby_route(request, service.inference)
+            if service.prompt_cache is not None:
+                refuse_slot_action(request)
             if not (request.wakes or request.safe) and service.settings.fixed_model:
                 refuse_model_change(request)
             if key is not None:

@@ -47,6 +47,7 @@ if TYPE_CHECKING:
     from noctaya_gateway.backends.connection import UpstreamConnection
     from noctaya_gateway.exchange.transaction import Transaction
     from noctaya_gateway.line.work import Work
+    from noctaya_gateway.prompt_cache.cache import Visit
     from noctaya_gateway.services.service import Service
 
 _NO_SUCH_SOCKET = frozenset((400, 403, 404, 405, 501))
@@ -144,7 +145,7 @@ class Upstream:
 
     __slots__ = (
         "_address", "_answer", "_asked", "_dialler", "_length", "_lines", "_owner", "_reader", "_sample",
-        "_service", "_starting", "_transaction", "_tunnelled", "_withheld", "connection",
+        "_service", "_starting", "_transaction", "_tunnelled", "_visit", "_withheld", "connection",
     )  # fmt: skip
 
     def __init__(self, owner: Owner, transaction: Transaction, service: Service) -> None:
@@ -155,6 +156,7 @@ class Upstream:
         self._address: Address | None = None
         self.connection: UpstreamConnection | None = None
         self._dialler: Dialler | None = None
+        self._visit: Visit | None = None
         self._starting: Work | None = None
         """The request's work, until its first token."""
         self._withheld: WithheldResponse | WithheldHead | None = None
@@ -193,8 +195,14 @@ class Upstream:
         self._address = transaction.address = address
         transaction.attempts += 1
         service.balancer.opened(address)
+        if service.prompt_cache is not None and not transaction.request.safe:
+            self._visit = service.prompt_cache.visit(address, transaction.body, work, self._connect)
+        if self._visit is None:
+            self._connect(address)
+
+    def _connect(self, address: Address) -> None:
         # A body that can't be sent twice does not go out on a connection that may be dead already.
-        connection = service.pool.checkout(address) if transaction.body.whole else None
+        connection = self._service.pool.checkout(address) if self._transaction.body.whole else None
         if connection is not None:
             self.reached(connection)
         else:
@@ -536,6 +544,9 @@ class Upstream:
     def leave(self) -> Address | None:
         """Stop counting as load of the replica; returns its address."""
         address, self._address = self._address, None
+        if self._visit is not None:
+            self._visit.end(None, 0.0)
+            self._visit = None
         if address is not None:
             self._service.balancer.closed(address)
         return address
@@ -553,6 +564,8 @@ class Upstream:
             )
         if self.connection is not None:
             self.connection.close()
+        if self._visit is not None:
+            self._visit.end(transaction.usage, transaction.prompt_seconds)
         if self._dialler is not None:
             self._dialler.cancel()
         if self._address is not None:

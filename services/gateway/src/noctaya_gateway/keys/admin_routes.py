@@ -11,13 +11,13 @@ a proxy before it might read as that route. The target itself is forwarded uncha
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 from functools import cache
 from typing import Final
 from urllib.parse import unquote_to_bytes
 
 from noctaya_gateway.client.request import SAFE_METHODS, Request
-from noctaya_gateway.errors import AdminRoute, FixedModel
+from noctaya_gateway.errors import AdminRoute, FixedModel, ReservedSlots
 
 ROUTES: Final[dict[str, tuple[str, ...]]] = {
     "vLLM 0.35.0": (
@@ -167,17 +167,30 @@ def refuse_model_change(request: Request) -> None:
         raise FixedModel(_text(b"%b %b" % (request.method, raw[:200])))
 
 
+@cache
+def _slot_actions() -> _RouteSet:
+    return _RouteSet(["/slots/*"])
+
+
+def refuse_slot_action(request: Request) -> None:
+    """Raise ReservedSlots if a request may make llama-server save, restore or erase a slot."""
+    raw = request.target.partition(b"?")[0]
+    if len(request.target) > _LONGEST_PATH or _slot_actions().matches(_decoded(raw).lower()):
+        raise ReservedSlots(_text(b"%b %b" % (request.method, raw[:200])))
+    _refuse_unreadable_head(request, ReservedSlots)
+
+
 def is_ambiguous(path: bytes) -> bool:
     """Whether servers may disagree about which route a path, without its query, leads to."""
     return _AMBIGUOUS.search(_decoded(path)) is not None
 
 
-def _refuse_unreadable_head(request: Request) -> None:
+def _refuse_unreadable_head(request: Request, error: Callable[[str], Exception] = AdminRoute) -> None:
     """Refuse a head that cpp-httplib rejects, since it then reads the body as an unchecked request."""
     if request.method not in _METHODS:
-        raise AdminRoute(f"The method {_text(request.method)}")
-    if len(request.passing) > _MOST_HEADERS or max(map(len, request.passing)) > _LONGEST_LINE:
-        raise AdminRoute(f"A request with over {_MOST_HEADERS} headers or one of over {_LONGEST_LINE} bytes")
+        raise error(f"The method {_text(request.method)}")
+    if len(request.passing) > _MOST_HEADERS or max(map(len, request.passing), default=0) > _LONGEST_LINE:
+        raise error(f"A request with over {_MOST_HEADERS} headers or one of over {_LONGEST_LINE} bytes")
 
 
 def _text(data: bytes) -> str:

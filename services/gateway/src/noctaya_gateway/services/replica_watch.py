@@ -128,6 +128,10 @@ class ReplicaWatch:
         with self._permitted(address):
             return await has_object(self._http, address, path, lines)
 
+    async def ask(self, address: Address, path: str, body: object) -> bytes:
+        """Get `path` of a replica, or post a `body` to it, without a deadline. Raises Unreadable."""
+        return await read_body(self._http, address, path, lines=self._key_lines(), body=body, is_slow=True)
+
     def unresponsive(self) -> list[Failing]:
         """The known replicas that should be ready and are not."""
         return [failing for failing in self._failing() if failing.address in self._balancer.addresses]

@@ -52,6 +52,7 @@ from noctaya_gateway.line.pacer import Pacer
 from noctaya_gateway.line.queue_clock import QueueClock
 from noctaya_gateway.line.room import Room
 from noctaya_gateway.line.waiting import WaitingLine
+from noctaya_gateway.prompt_cache.cache import PromptCache
 from noctaya_gateway.services.counts import NO_SILENCE, Counts
 from noctaya_gateway.services.inference import inference_paths, refused_paths
 from noctaya_gateway.services.provider import Provider
@@ -81,7 +82,7 @@ class Service:
         "__weakref__", "_queue", "_ready_at", "_timers", "activation", "admin_routes", "admission",
         "auth", "balancer", "budget", "cors", "cors_enabled", "counts", "delivery", "demand", "failures",
         "fallback", "heartbeats", "held_requests", "inference", "key", "leaving", "limits", "line", "load",
-        "log_name", "models", "name", "names", "namespace", "notable", "pool", "prewarming",
+        "log_name", "models", "name", "names", "namespace", "notable", "pool", "prewarming", "prompt_cache",
         "refused_paths", "reject_cold", "remote", "removed", "resumed", "room", "settings", "silence",
         "source", "standby", "timeline", "turn", "unloading", "watch",
     )  # fmt: skip
@@ -208,6 +209,8 @@ class Service:
         self.remote: Provider | None = None
         """None for a model with replicas."""
         self.fallback: Fallback[Service] | None = None
+        self.prompt_cache: PromptCache | None = None
+        """Stays when its setting goes, since an engine with saved conversations may still run."""
         self._use(settings, models)
         self.activation.subscribe(begin=self.timeline.begun, end=self.timeline.ended)
         self.activation.subscribe(
@@ -246,6 +249,8 @@ class Service:
         self.room.has_priorities = bool(settings.engine_priorities)
         if (self.standby is not None) != bool(settings.standby_port):
             self.standby = Standby(self, self._queue) if settings.standby_port else None
+        if settings.prompt_cache_dir is not None and self.prompt_cache is None:
+            self.prompt_cache = PromptCache(settings.prompt_cache_dir, self.room, self._ask_engine)
         if settings.fallback:
             self.fallback = self.fallback or Fallback(self.key, self.line, self.admission)
             self.fallback.configure(
@@ -453,8 +458,14 @@ class Service:
         """Whether the replica at `address` has stored the object at `path`. Raises Unreadable."""
         return self.watch is not None and await self.watch.holds(address, path, lines)
 
+    async def _ask_engine(self, address: Address, path: str, body: object) -> bytes:
+        assert self.watch is not None
+        return await self.watch.ask(address, path, body)
+
     async def stop(self) -> None:
         """End what `start` began, and all timers."""
+        if self.prompt_cache is not None:
+            await self.prompt_cache.close()
         if self.watch is not None:
             await self.watch.close()
         self.close()

@@ -213,6 +213,9 @@ class ServiceSettings(BaseModel):
     prewarming_file: Path | None = Field(
         None, description="file that holds text during a download, a sleep or a turn"
     )
+    prompt_cache_dir: Path | None = Field(
+        None, description="folder in which `noctaya run` names the engines that save conversations"
+    )
     leaving_replicas_file: Path | None = Field(
         None, description="file with the addresses of backends that are going away, separated by blanks"
     )

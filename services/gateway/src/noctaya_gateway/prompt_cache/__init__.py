@@ -1,0 +1,1 @@
+"""Keeps the long conversations of llama-server on disk, so that they survive the engine's stop."""
