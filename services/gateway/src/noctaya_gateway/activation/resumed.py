@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from time import monotonic
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, Protocol
 
 from noctaya_api.gateway_services import ResumedConversations
 
@@ -11,11 +11,26 @@ from noctaya_gateway.bodies.conversation import carries_conversation, read_conve
 
 if TYPE_CHECKING:
     from noctaya_gateway.backends.balancer import Balancer
-    from noctaya_gateway.exchange.transaction import Transaction
+    from noctaya_gateway.bodies.body import RequestBody
+    from noctaya_gateway.client.request import Request
+    from noctaya_gateway.keys.usage import Usage
 
 WATCHED_REQUESTS: Final = 200
 """Only so many bodies are decoded after a start, so that a busy model's requests cost no more CPU time."""
 LONG_TOKENS: Final = 1024
+
+
+class Metered(Protocol):
+    """A transaction, as the meter sees it."""
+
+    request: Request
+    body: RequestBody
+    usage: Usage | None
+    forwarded_at: float
+
+    @property
+    def prompt_seconds(self) -> float:
+        """How long the engine took to read the prompt; 0.0 if unknown."""
 
 
 class ResumeMeter:
@@ -27,7 +42,7 @@ class ResumeMeter:
         self.total: ResumedConversations | None = None
         self.remaining = WATCHED_REQUESTS
         """How many more requests `begin` takes."""
-        self.open: dict[Transaction, bytes] = {}
+        self.open: dict[Metered, bytes] = {}
         """The requests that `end` awaits, each with its conversation's digest."""
         self._seen: set[bytes] = set()
         self._was_cold = False
@@ -43,7 +58,7 @@ class ResumeMeter:
             self.open.clear()
             self._seen.clear()
 
-    def begin(self, transaction: Transaction) -> None:
+    def begin(self, transaction: Metered) -> None:
         """Note a request that is sent to the engine."""
         self.remaining -= 1
         if not carries_conversation(transaction.request):
@@ -53,7 +68,7 @@ class ResumeMeter:
             self.open[transaction] = conversation.key
         self._seen.add(conversation.key)
 
-    def end(self, transaction: Transaction) -> None:
+    def end(self, transaction: Metered) -> None:
         """Count a request whose usage is settled."""
         if (key := self.open.pop(transaction, None)) is None:
             return

@@ -161,6 +161,7 @@ def _listed(service: Service, unreachable_names: Mapping[str, str]) -> ListedSer
         silent_seconds=service.silence.stream,
         unanswered_seconds=service.silence.first_output,
         resumed=service.resumed.total,
+        prompt_cache_problem="" if service.prompt_cache is None else service.prompt_cache.problem,
     )
 
 
