@@ -183,3 +183,15 @@ async def test_nothing_is_saved_after_a_client_has_scaled_an_adapter(llama: Llam
 async def test_no_client_reaches_a_file(llama: Llama, path: bytes) -> None:
     reply = await llama.two.ask(target=path + b"?action=restore")
     assert (reply.status, llama.two.engine.calls) == (403, [])
+
+
+async def test_the_list_of_services_has_the_cost_and_why_nothing_was_saved(llama: Llama) -> None:
+    llama.start(budget=100)
+    await llama.reads(
+        "", messages=[{"role": "user", "content": ALICE}, {"role": "assistant", "content": "Yes"}]
+    )
+    await llama.restart()
+    listed = (await llama.two.rig.services())[llama.two.model]
+    assert listed.resumed is not None
+    assert listed.resumed.read_tokens == len(ALICE)
+    assert "has no room" in listed.prompt_cache_problem
