@@ -1,4 +1,4 @@
-"""A `noctaya run` with the stub behind the aliases of the manual, and a model that no test asks for."""
+"""A `noctaya run` and manifests for it: the stub under the manual's names, and a model that stays asleep."""
 
 import json
 import shlex
@@ -12,7 +12,7 @@ import yaml
 from noctaya_kit import WAIT_SECONDS, ChildFailed, until
 from noctaya_kit.preloaded import ForkedChild, preload
 
-from .page import KEY, settings
+from .page import KEY
 
 SERVICE = "qwen3-coder"
 FIRST_HEARTBEAT, NO_HEARTBEAT = "100ms", "50s"
@@ -48,7 +48,7 @@ def manifests(family: str, *, keys: bool, heartbeat: str, fails: bool) -> list[d
         "scaling": {"scaleDownStabilization": "10m"},
         "endpoint": {"coldStart": {"heartbeatInterval": heartbeat}},
     }
-    gateway = yaml.safe_load(settings("Agents and chat programs"))
+    gateway: dict[str, object] = {"aliases": {"coder": SERVICE, "claude-*": SERVICE}}
     if keys:
         gateway["authentication"] = {"secretRef": {"name": "keys", "key": "keys"}}
     return [
@@ -62,15 +62,19 @@ def manifests(family: str, *, keys: bool, heartbeat: str, fails: bool) -> list[d
 class Noctaya:
     """The running command. `url` is the shared one, without `/v1`."""
 
-    def __init__(self, folder: Path, objects: list[dict[str, object]], cleanup: ExitStack) -> None:
+    def __init__(
+        self, folder: Path, objects: list[dict[str, object]], cleanup: ExitStack, *options: str
+    ) -> None:
         (folder / "weights").mkdir(parents=True)
         (folder / "keys").write_text(KEY)
         (folder / "all.yaml").write_text(yaml.safe_dump_all(objects))
         self._events = folder / "events.jsonl"
-        arguments = ["run", str(folder / "all.yaml"), "--port=0"]
+        arguments = ["run", str(folder / "all.yaml"), "--port=0", *options]
         arguments += [f"--volume=models={folder}", f"--secret=keys={folder}", f"--events={self._events}"]
-        log, env = folder / "output", {"XDG_STATE_HOME": str(folder)}
-        child = ForkedChild("noctaya_cli.__main__:main", arguments, log=log, env=env)
+        self._folder = folder
+        self._env = {f"XDG_{kind}_HOME": str(folder / kind.lower()) for kind in ("STATE", "CACHE", "CONFIG")}
+        log = folder / "output"
+        child = ForkedChild("noctaya_cli.__main__:main", arguments, log=log, env=self._env)
         cleanup.callback(child.kill)
         cleanup.callback(child.wait, WAIT_SECONDS)
         cleanup.callback(child.signal, signal.SIGTERM)
@@ -78,10 +82,21 @@ class Noctaya:
         def serves() -> bool:
             if not child.running:
                 raise ChildFailed(f"noctaya run has ended: {log.read_text()}")
-            return len(self.events("service_started")) >= 2
+            return bool(self.events("example"))
 
-        until(serves, what="both services are served", seen=log.read_text)
+        until(serves, what="the run serves", seen=log.read_text)
         self.url: str = self.events("address")[0]["url"].removesuffix("/v1")
+
+    def command(self, *arguments: str) -> str:
+        """Run another `noctaya` command beside the run, and return its output."""
+        log = self._folder / "command"
+        log.unlink(missing_ok=True)
+        child = ForkedChild("noctaya_cli.__main__:main", list(arguments), log=log, env=self._env)
+        try:
+            assert child.wait(WAIT_SECONDS) == 0, log.read_text()
+        finally:
+            child.kill()
+        return log.read_text()
 
     def events(self, kind: str) -> list[dict[str, Any]]:
         lines = self._events.read_text().split("\n")[:-1] if self._events.exists() else []

@@ -1,15 +1,22 @@
-"""The settings that docs/reference/clients.md gives for each program."""
+"""The settings that the manual gives for each program."""
 
 import re
 from pathlib import Path
 
-PAGE = Path(__file__).parents[2] / "docs/reference/clients.md"
-URL = "http://models.default.svc"
+DOCS = Path(__file__).parents[2] / "docs"
+GUIDE, REFERENCE = DOCS / "guides/coding-agents.md", DOCS / "reference/clients.md"
+URLS = re.compile(r"http://(127\.0\.0\.1:8080|models\.default\.svc)")
 KEY = "sk-made-up-for-this-test"
 
 
-def settings(heading: str, url: str = URL) -> str:
-    """The first code block under a heading, for a gateway at `url`."""
-    found = re.search(rf"^#+ {heading}\n.*?^```\w+\n(.*?)^```", PAGE.read_text(), re.MULTILINE | re.DOTALL)
-    assert found, f"{PAGE.name} has no settings under {heading!r}"
-    return re.sub(r"\bKEY\b", KEY, found[1].replace(URL, url))
+def read_block(heading: str) -> str:
+    """Read the first code block under a heading."""
+    text = GUIDE.read_text() + REFERENCE.read_text()
+    found = re.search(rf"^#+ {heading}\n.*?^```\w+\n(.*?)^```", text, re.MULTILINE | re.DOTALL)
+    assert found, f"the manual has no code under {heading!r}"
+    return found[1]
+
+
+def settings(heading: str, url: str) -> str:
+    """Read a program's settings, for a gateway at `url`."""
+    return re.sub(r"\bKEY\b", KEY, URLS.sub(url, read_block(heading)))

@@ -19,6 +19,7 @@ from noctaya_parts import ensure
 from .page import KEY, settings
 
 PROMPT = "Say hello"
+NEXT_PROMPT = "Now say goodbye"
 ANSWER_SECONDS = 120
 """Limit for one run of a program. One that waits out the pauses between failed starts takes longer."""
 
@@ -28,7 +29,7 @@ class Program(ABC):
 
     part: ClassVar[str]
     heading: ClassVar[str]
-    """Its section of docs/reference/clients.md."""
+    """Its section of the manual."""
     family: ClassVar[str] = "vllm"
     """The engine that the stub imitates for it."""
     sends_key: ClassVar[bool] = True
@@ -79,7 +80,15 @@ def kill_with_children(child: Child) -> None:
             process.kill()
 
 
-class Codex(Program):
+class Agent(Program):
+    """A program that keeps sessions."""
+
+    @abstractmethod
+    def resume(self, *options: str) -> tuple[bool, str]:
+        """Continue the session of `ask` with NEXT_PROMPT."""
+
+
+class Codex(Agent):
     part, heading = "codex", "Codex CLI"
     OFFLINE = """
 check_for_update_on_startup = false
@@ -100,8 +109,12 @@ features.tool_suggest = false
         self.write(".codex/config.toml", self.OFFLINE + self.settings)
         return self.run("exec", "--skip-git-repo-check", PROMPT, NOCTAYA_API_KEY=KEY, **env)
 
+    def resume(self, *options: str) -> tuple[bool, str]:
+        command = ("exec", "--skip-git-repo-check", "resume", "--last")
+        return self.run(*command, *options, NEXT_PROMPT, NOCTAYA_API_KEY=KEY)
 
-class ClaudeCode(Program):
+
+class ClaudeCode(Agent):
     part, heading = "claude", "Claude Code"
     offline: ClassVar = dict.fromkeys(
         (
@@ -118,8 +131,11 @@ class ClaudeCode(Program):
         self.write(".claude/settings.json", self.settings)
         return self.run("--print", PROMPT)
 
+    def resume(self, *options: str) -> tuple[bool, str]:
+        return self.run("--print", "--continue", *options, NEXT_PROMPT)
 
-class Opencode(Program):
+
+class Opencode(Agent):
     part, heading = "opencode", "opencode"
     offline: ClassVar = {
         "OPENCODE_CONFIG_CONTENT": json.dumps({"share": "disabled", "enabled_providers": ["noctaya"]}),
@@ -134,6 +150,9 @@ class Opencode(Program):
     def ask(self) -> tuple[bool, str]:
         self.write(".config/opencode/opencode.json", self.settings)
         return self.run("run", PROMPT)
+
+    def resume(self, *options: str) -> tuple[bool, str]:
+        return self.run("run", "--continue", *options, NEXT_PROMPT)
 
 
 class Ollama(Program):

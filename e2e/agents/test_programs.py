@@ -7,7 +7,7 @@ from noctaya_parts.catalogue import PROGRAMS as PARTS
 
 from .conftest import Connect
 from .noctaya import EXIT_CODE, FIRST_HEARTBEAT, NO_HEARTBEAT, SERVICE
-from .page import KEY, PAGE
+from .page import KEY, REFERENCE
 from .programs import PROGRAMS, Codex, Ollama, Program
 
 
@@ -66,5 +66,5 @@ def test_ollama_lists_sleeping_and_running_models(connect: Connect) -> None:
 @pytest.mark.parametrize("program", PROGRAMS)
 def test_the_page_names_the_tested_version(program: type[Program]) -> None:
     name = program.part if program is Ollama else program.heading
-    (version,) = re.findall(rf"^\| `?{name}`? \| ([\d.]+) \|", PAGE.read_text(), re.MULTILINE)
+    (version,) = re.findall(rf"^\| `?{name}`? \| ([\d.]+) \|", REFERENCE.read_text(), re.MULTILINE)
     assert re.search(rf"-{version}(-|$)", PARTS[program.part].source.key)

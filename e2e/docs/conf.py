@@ -30,7 +30,8 @@ smartquotes = False
 
 NAVIGATION = {
     "Start": "getting-started cluster",
-    "Guides": "guides/add-models guides/from-ollama guides/from-llama-swap guides/clients guides/keys "
+    "Guides": "guides/add-models guides/from-ollama guides/from-llama-swap guides/clients "
+    "guides/coding-agents guides/keys "
     "guides/service guides/share-a-gpu guides/rented-gpus guides/eks guides/eks-auto-mode guides/gke "
     "guides/aks guides/fallbacks guides/busy-models guides/many-models "
     "guides/cold-starts guides/usage guides/slow-or-failed guides/manifests",
