@@ -1,14 +1,16 @@
 """A replica's record and its save before a stop, on a fake clock. The tests act as the gateway."""
 
 import asyncio
+import threading
 from collections.abc import AsyncIterator, Callable
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from noctaya_api._shared.process.threads import in_daemon_thread
 from noctaya_api._shared.prompt_cache import SAVE_SECONDS, EngineRecord
 from noctaya_cli.local.plan.service_plan import DiskCache
-from noctaya_cli.local.prompt_cache import folders
+from noctaya_cli.local.prompt_cache import exchange, folders
 from noctaya_cli.local.prompt_cache.exchange import Exchange, sweep_regularly
 from noctaya_cli.local.replicas.child import Exit
 from noctaya_cli.local.replicas.replica import Replica
@@ -53,7 +55,7 @@ def no_threads(monkeypatch: pytest.MonkeyPatch) -> None:
     async def call(function: Callable[..., object], *arguments: object) -> object:
         return function(*arguments)
 
-    monkeypatch.setattr(asyncio, "to_thread", call)
+    monkeypatch.setattr(exchange, "in_daemon_thread", call)
 
 
 @pytest.fixture
@@ -86,6 +88,29 @@ async def test_weights_that_change_during_the_start_get_no_cache(engine: Engine,
     await engine.load()
     assert not RECORD.exists()
     assert "changed during the start" in engine.notes[0]
+
+
+async def test_a_new_budget_does_not_bring_back_a_deleted_record(engine: Engine) -> None:
+    await engine.load()
+    RECORD.unlink()
+    engine.exchange.update(replace(CACHE, budget=5))
+    assert not RECORD.exists()
+
+
+@pytest.mark.looptime(False)
+@pytest.mark.parametrize("step", ["create", "lock", "sweep"])
+async def test_a_disk_that_hangs_can_block_neither_the_loop_nor_the_exit(
+    host: Host, monkeypatch: pytest.MonkeyPatch, step: str
+) -> None:
+    def fail(*_: object) -> None:
+        raise RuntimeError(f"daemon: {threading.current_thread().daemon}")
+
+    monkeypatch.setattr(exchange, "in_daemon_thread", in_daemon_thread)
+    monkeypatch.setattr(folders, step, fail)
+    saver = Exchange("a", host.folder, CACHE, lambda: 1, print)
+    plan = replace(PLAN, command=(str(host.write("llama-server")),))
+    with pytest.raises(RuntimeError, match="daemon: True"):
+        await (sweep_regularly(list) if step == "sweep" else saver.prepare(20001, plan, {}))
 
 
 async def test_it_runs_without_a_folder(engine: Engine) -> None:

@@ -6,9 +6,11 @@ import secrets
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Final
 
+from noctaya_api._shared.process.threads import in_daemon_thread
 from noctaya_api._shared.prompt_cache import RECORD_SUFFIX, SAVING_SUFFIX, UNSAVED_SUFFIX, EngineRecord
 
 from noctaya_cli.local.machine import write_atomically
@@ -49,7 +51,8 @@ class Exchange:
         for port, process in list(self._processes.items()):
             if not cache.is_used:
                 self.forget(port)
-            elif cache.budget != process.record.budget:
+            # The gateway deletes the record of an engine that must not save any more.
+            elif cache.budget != process.record.budget and self._file(port, RECORD_SUFFIX).exists():
                 process.record = process.record.model_copy(update={"budget": cache.budget})
                 try:
                     self._write(port)
@@ -61,10 +64,14 @@ class Exchange:
         words, environment = plan.command_line(port=port), plan.process_environment(port=port, base=base)
         try:
             async with asyncio.timeout(LOOK_SECONDS):
-                found = await asyncio.to_thread(take_fingerprint, words, environment, dict(plan.environment))
-                folder = await asyncio.to_thread(folders.create, self.service, found.digest)
+                found = await in_daemon_thread(
+                    lambda: take_fingerprint(words, environment, dict(plan.environment))
+                )
+                folder = await in_daemon_thread(lambda: folders.create(self.service, found.digest))
+                lock = await in_daemon_thread(lambda: folders.lock(folder))
             self.forget(port)
             if not self.cache.is_used:
+                os.close(lock)
                 return ()
             record = EngineRecord(
                 process=secrets.token_hex(8),
@@ -73,7 +80,7 @@ class Exchange:
                 token_bytes=self.cache.token_bytes,
                 host_cache=self.cache.host_cache,
             )
-            self._processes[port] = _Process(record, found, folders.lock(folder))
+            self._processes[port] = _Process(record, found, lock)
             self._write(port)
         except (OSError, ValueError, UnknownBuild) as error:
             self._give_up(port, error)
@@ -85,7 +92,7 @@ class Exchange:
         if (process := self._processes.get(port)) is None:
             return
         try:
-            if not await asyncio.wait_for(asyncio.to_thread(process.fingerprint.is_current), LOOK_SECONDS):
+            if not await asyncio.wait_for(in_daemon_thread(process.fingerprint.is_current), LOOK_SECONDS):
                 self._give_up(port, "a file of the model or the engine changed during the start")
         except TimeoutError as error:
             self._give_up(port, error)
@@ -133,7 +140,7 @@ async def sweep_regularly(plans: Callable[[], Sequence[ServicePlan]]) -> None:
         budgets = {plan.name: plan.prompt_cache.budget for plan in swept}
         # A model without the setting loses its files only once, since later files are another run's.
         applied = {name: budget for name, budget in budgets.items() if budget or before.get(name) != 0}
-        await asyncio.to_thread(folders.sweep, applied)
+        await in_daemon_thread(partial(folders.sweep, applied))
         before = budgets
         while plans() is swept and clock() < due:  # noqa: ASYNC110 - an edit has no event
             await asyncio.sleep(EDIT_INTERVAL)
