@@ -45,6 +45,8 @@ def test_only_turning_it_on_or_off_changes_the_engine(host: Host) -> None:
         (EMBEDDER, "", NEW, "no conversations"),
         (CHAT, "args: --slot-save-path /x", NEW, "its own --slot-save-path"),
         (CHAT, "args: --no-slots", NEW, "turned off"),
+        (CHAT, "args: --sleep-idle-seconds 60", NEW, "reloads weights itself"),
+        (CHAT, "args: --sleep-idle-seconds -1", NEW, ""),
         (CHAT, "args: -hfd org/draft", NEW, "downloads weights itself"),
         (CHAT, "", f"{OLD} --ctx-size --parallel --host --slot-save-path", "too old"),
         (CHAT, "args: --mmproj ./a.gguf", OLD, "images needs llama.cpp 1.0.0"),

@@ -83,6 +83,8 @@ def _argument_obstacle(line: CommandLine) -> str:
         return "the engine has its own --slot-save-path"
     if line.has(Option("--no-slots")) or (line.has(_SLOTS_PAGE) and not line.is_on(_SLOTS_PAGE)):
         return "the engine's /slots is turned off"
+    if line.value(Option("--sleep-idle-seconds")).isdecimal():  # -1 turns it off
+        return "the engine reloads weights itself (--sleep-idle-seconds), so they could change unnoticed"
     if download := next(filter(line.has, _DOWNLOADS), None):
         return f"the engine downloads weights itself ({download.flags[0]}), so they could change unnoticed"
     return ""
