@@ -29,6 +29,7 @@ class Llama:
         self.record = root / f"{two.engine.endpoint.rpartition(':')[2]}.json"
         self.actions: list[str] = []
         self.tasks, self.token_ms = 0, 1.0
+        self.checkpoints = ""
         self.disk_is_free = asyncio.Event()
         self.disk_is_free.set()
         two.engine.script = self._answer
@@ -80,7 +81,10 @@ class Llama:
         await self.disk_is_free.wait()
         file, answer = self.folder / json.loads(call.data)["filename"], {}
         if action == "save":
-            answer = dict.fromkeys(("n_saved", "n_written"), file.write_text(slot["text"]))
+            answer = {
+                "n_saved": len(slot["text"]),
+                "n_written": file.write_text(slot["text"] + self.checkpoints),
+            }
         else:
             slot["text"] = file.read_text()
         call.reply(json.dumps(answer | {"timings": {f"{action}_ms": 1.0}}).encode())
@@ -157,6 +161,28 @@ async def test_a_cut_expired_or_deleted_file_costs_the_reading(llama: Llama, spo
     await llama.restart()
     spoil(*llama.files())
     assert await llama.reads(ALICE) == len(ALICE)
+
+
+async def test_a_file_beyond_the_budget_is_written_once_and_pushes_out_nothing(llama: Llama) -> None:
+    await llama.reads(ALICE)
+    await llama.restart(slots=2, budget=20_000)
+    llama.checkpoints = "." * 20_000
+    for text in (BOB, "Title?", "Title?"):
+        await llama.reads(text)
+    await llama.restart()
+    assert llama.actions == ["save", "save"]
+    assert "has no room" in (await llama.two.rig.services())[llama.two.model].prompt_cache_problem
+    assert await llama.reads(ALICE) == 0
+
+
+async def test_a_slot_that_the_engine_has_emptied_keeps_its_earlier_file(llama: Llama) -> None:
+    await llama.reads(BOB)
+    await llama.restart(slots=2, budget=12_000)
+    for text in (ALICE, "Title?", ALICE + MORE, "Title?"):
+        await llama.reads(text)
+    llama.slots[0]["text"] = ""
+    await llama.restart()
+    assert await llama.reads(ALICE + MORE) == len(MORE)
 
 
 async def test_a_save_goes_on_when_its_client_leaves(llama: Llama) -> None:

@@ -101,6 +101,8 @@ class EngineCache:
         self._ask = ask
         self._looks: set[asyncio.Task[None]] = set()
         self._refused: set[Path] = set()
+        self._oversized: Saved | None = None
+        """The last file that turned out larger than the budget. It corrects the estimates."""
 
     def note_end(self, conversation: Cached | None) -> None:
         """Look what a request has left in the slots; `conversation` is None after a short prompt."""
@@ -158,7 +160,8 @@ class EngineCache:
 
     def _estimate_size(self, conversation: Cached, files: dict[Path, Saved]) -> int:
         """Go by the longest file, since a hybrid model's files also have a part that does not grow."""
-        longest = max(files.values(), key=lambda saved: saved.tokens, default=None)
+        known = filter(None, (*files.values(), self._oversized))
+        longest = max(known, key=lambda saved: saved.tokens, default=None)
         size, tokens = (longest.size, longest.tokens) if longest else (0, 0)
         return max(0, size + (conversation.tokens - tokens) * self.record.token_bytes)
 
@@ -166,7 +169,7 @@ class EngineCache:
         speeds = self._disk.speeds
         writing, reading = speeds.writing.seconds(size), speeds.reading.seconds(size)
         if size > room:
-            self._disk.report(f"promptCacheDisk has no room for a conversation of {size / 2**20:,.0f} MiB")
+            self._report_no_room(size)
         elif writing > SAVE_SECONDS:
             self._disk.report(f"the disk is too slow to save a conversation in {SAVE_SECONDS:g} s")
         elif not beats_reading(writing + reading, conversation.tokens, speeds.token_seconds):
@@ -175,20 +178,28 @@ class EngineCache:
             return beats_reading(writing, new, speeds.token_seconds)
         return False
 
+    def _report_no_room(self, size: int) -> None:
+        self._disk.report(f"promptCacheDisk has no room for a conversation of {size / 2**20:,.0f} MiB")
+
     async def _save(self, conversation: Cached, size: int, files: dict[Path, Saved]) -> None:
         disk, slots = self._disk, await self._settled_slots()
         slot = next((slot for slot in slots if self.slots.in_slot(slot) is conversation), None)
         if slot is None or slot.is_processing:
             return
-        path = await in_daemon_thread(
-            lambda: disk.files.create(self.record, size, _earlier_turns(files, conversation))
-        )
+        # In a shared context, a later request empties the idle slots. Their earlier files must then stay.
+        is_filled = slot.n_prompt_tokens or slot.id_task == max(each.id_task for each in slots)
+        expendable = _earlier_turns(files, conversation) if is_filled else []
+        path = await in_daemon_thread(lambda: disk.files.create(self.record, size, expendable))
         began = monotonic()
         try:
             answer = await self._transfer("save", slot, path)
             disk.speeds.writing.note(answer.n_written, answer.seconds)
             if not answer.n_written:
                 disk.report("a save failed: the engine could not write the file")
+                return
+            if answer.n_written > self.record.budget:
+                self._oversized = Saved((), conversation.tokens, answer.n_written, 0.0)
+                self._report_no_room(answer.n_written)
                 return
             # Turns that ended together may have been taken for each other.
             candidates = [conversation, *self.slots.in_slots()]

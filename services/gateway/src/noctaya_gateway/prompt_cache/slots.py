@@ -26,11 +26,8 @@ class EngineSlot(msgspec.Struct):
     id_task: int = -1
     """The request that runs or ran last. Later requests have higher numbers."""
     next_token: list[_NextToken] | _NextToken = []
-
-    def has_answered(self, tokens: float) -> bool:
-        """Tell whether the slot's last answer is complete, and had so many tokens."""
-        choices = self.next_token if isinstance(self.next_token, list) else [self.next_token]
-        return not self.is_processing and any(choice.n_decoded == tokens for choice in choices)
+    n_prompt_tokens: int | None = None
+    """All tokens in the slot. Build 9222 omits them, and 1.0.0 resets `n_decoded` after an answer."""
 
 
 class Cached(Prompt):
@@ -46,6 +43,15 @@ class Cached(Prompt):
     def may_have(self, tokens: int) -> bool:
         """Tell whether a slot with so many tokens can hold this conversation."""
         return self.tokens <= tokens <= self.tokens + self.answer_tokens
+
+    def may_be_in(self, slot: EngineSlot) -> bool:
+        """Tell whether a slot is idle, and its numbers fit this conversation's last turn."""
+        if slot.is_processing:
+            return False
+        if slot.n_prompt_tokens is not None:
+            return self.may_have(slot.n_prompt_tokens)
+        choices = slot.next_token if isinstance(slot.next_token, list) else [slot.next_token]
+        return any(choice.n_decoded == self.answer_tokens for choice in choices)
 
 
 class SlotMap:
@@ -94,7 +100,7 @@ class SlotMap:
         if not free:
             conversation.is_displaced = True
             return
-        found = max(free, key=lambda slot: (slot.has_answered(conversation.answer_tokens), slot.id_task))
+        found = max(free, key=lambda slot: (conversation.may_be_in(slot), slot.id_task))
         for each in self.conversations:
             # The engine overwrites a slot without a copy if the next prompt keeps half of it.
             was_there = each.slot and each.slot.id == found.id
