@@ -185,6 +185,18 @@ async def test_a_slot_that_the_engine_has_emptied_keeps_its_earlier_file(llama: 
     assert await llama.reads(ALICE + MORE) == len(MORE)
 
 
+@pytest.mark.parametrize("other", [BOB, "Title?"], ids=["conversation", "title"])
+async def test_overlapping_turns_that_were_taken_for_each_other_come_back(llama: Llama, other: str) -> None:
+    llama.start(slots=2)
+    for text in (ALICE, other, other + MORE, ALICE + MORE):
+        await llama.reads(text)
+    first, second = llama.slots
+    first["text"], second["text"] = second["text"], first["text"]
+    await llama.restart(slots=2)
+    assert await llama.reads(ALICE + MORE) == 0
+    assert other != BOB or await llama.reads(BOB + MORE) == 0
+
+
 async def test_a_save_goes_on_when_its_client_leaves(llama: Llama) -> None:
     await llama.reads(ALICE)
     llama.disk_is_free.clear()

@@ -24,6 +24,8 @@ log = logging.getLogger(__name__)
 UNSAVED_SHARE: Final = 0.2
 """A conversation is saved before another request once so much of it is new. All of its saves together then
 write at most five times its final size."""
+MOST_GUESSES: Final = 4
+"""Slots that are tried for one conversation. On build 9222, only a save shows how many tokens a slot has."""
 RESTORE_SECONDS: Final = 60.0
 ARRIVAL_SECONDS: Final = 1.0
 """For a request that was sent to show up in its slot."""
@@ -139,7 +141,7 @@ class EngineCache:
                     new = each.tokens_beyond([kept, *(saved.outline for saved in files.values())])
                     size = self._estimate_size(each, files)
                     if new > share * each.tokens and self._is_worth_saving(each, new, size=size, room=room):
-                        await self._save(each, size, files)
+                        await self._save(each, size)
                     if size <= room:  # an older conversation must not push out this one's file
                         room -= size
 
@@ -181,11 +183,21 @@ class EngineCache:
     def _report_no_room(self, size: int) -> None:
         self._disk.report(f"promptCacheDisk has no room for a conversation of {size / 2**20:,.0f} MiB")
 
-    async def _save(self, conversation: Cached, size: int, files: dict[Path, Saved]) -> None:
-        disk, slots = self._disk, await self._settled_slots()
-        slot = next((slot for slot in slots if self.slots.in_slot(slot) is conversation), None)
-        if slot is None or slot.is_processing:
-            return
+    async def _save(self, conversation: Cached, size: int) -> None:
+        """Save a conversation's slot, and try another if that slot held something else."""
+        for _ in range(MOST_GUESSES):
+            slots = await self._settled_slots()
+            slot = next((slot for slot in slots if self.slots.in_slot(slot) is conversation), None)
+            if slot is None or slot.is_processing:
+                return
+            await self._save_slot(conversation, size, slot, slots)
+            if conversation.is_displaced or self.slots.in_slot(slot) is conversation:
+                return
+
+    async def _save_slot(
+        self, conversation: Cached, size: int, slot: EngineSlot, slots: list[EngineSlot]
+    ) -> None:
+        disk, files = self._disk, await self._read_files()
         # In a shared context, a later request empties the idle slots. Their earlier files must then stay.
         is_filled = slot.n_prompt_tokens or slot.id_task == max(each.id_task for each in slots)
         expendable = _earlier_turns(files, conversation) if is_filled else []
@@ -205,8 +217,9 @@ class EngineCache:
             candidates = [conversation, *self.slots.in_slots()]
             owner = next((each for each in candidates if each.may_have(answer.n_saved)), None)
             if owner is None:
-                conversation.is_displaced = True
+                self.slots.relocate(conversation, slot, slots)
                 return
+            conversation.slot, owner.slot = owner.slot, conversation.slot
             saved = Saved(owner.outline, owner.tokens, answer.n_written, disk.speeds.token_seconds)
             disk.files.unfinished[path], disk.problem = saved, ""
             replaced = _earlier_turns(files, owner)

@@ -108,6 +108,12 @@ class SlotMap:
                 self.forget(each)
         conversation.slot = found
 
+    def relocate(self, conversation: Cached, wrong: EngineSlot, slots: Sequence[EngineSlot]) -> None:
+        """Guess again after a save has found no known conversation. `locate` prefers later requests."""
+        earlier = [slot for slot in slots if 0 <= slot.id_task < wrong.id_task and self.in_slot(slot) is None]
+        conversation.slot = max(earlier, key=lambda slot: slot.id_task, default=wrong)
+        conversation.is_displaced = not earlier
+
     def choose_for_restore(self, slots: Sequence[EngineSlot], *, share_context: bool) -> EngineSlot | None:
         """Choose the idle slot that is needed least, or in a shared context the slot that frees the most."""
 
