@@ -38,8 +38,8 @@ spec:
       ports:
         - {protocol: TCP, port: 9091}
 ---
-# Only prewarm Jobs may download, so services here need `cache.prewarm: true` or weights on a claim.
-# Narrow the rule to your hub, bucket or proxy.
+# Engines may not download for themselves, so services here need `cache.prewarm: true`, the strategy PerReplica,
+# or weights on a claim. Narrow this rule and the next to your hub, bucket or proxy.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -50,6 +50,20 @@ spec:
       app.kubernetes.io/managed-by: noctaya
     matchExpressions:
       - {key: batch.kubernetes.io/job-name, operator: Exists}
+  policyTypes: [Egress]
+  egress:
+    - {}
+---
+# With `cache.strategy: PerReplica`, the download runs in the engine's Pod, so the engine gets this access too.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: noctaya-allow-replica-download-egress
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/managed-by: noctaya
+      serving.noctaya.io/per-replica: "true"
   policyTypes: [Egress]
   egress:
     - {}

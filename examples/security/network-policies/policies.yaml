@@ -125,6 +125,28 @@ spec:
         - {protocol: TCP, port: 8080}
         - {protocol: TCP, port: 8081}
 ---
+# Progress and errors of a download in the engine's Pod.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: noctaya-allow-operator-to-replica-download
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/managed-by: noctaya
+      serving.noctaya.io/per-replica: "true"
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - namespaceSelector:
+            matchLabels:
+              kubernetes.io/metadata.name: noctaya-system
+          podSelector:
+            matchLabels:
+              app.kubernetes.io/component: controller-manager
+      ports:
+        - {protocol: TCP, port: 8094}
+---
 # Ids and first bytes of activations, for the status of the service.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
