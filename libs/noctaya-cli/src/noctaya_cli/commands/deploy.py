@@ -129,7 +129,7 @@ def deploy(  # noqa: PLR0917 - typer turns parameters into options
     seconds = _seconds(timeout)
     spec = ModelSpec(
         uri=model,
-        endpoint="" if is_file else _endpoint(model, endpoint),
+        endpoint="" if is_file else _endpoint(_checked_source(model), endpoint),
         name=name or service_name(model),
         namespace=namespace or "",
         turned_off=_turned_off(typed, settings),
@@ -237,19 +237,25 @@ def _check_model_options(name: str | None, args: list[str] | None) -> None:
         raise typer.BadParameter("deploy takes one model at a time, or a models file with several")
 
 
-def _endpoint(uri: str, given: str) -> str:
-    """The server that the cluster downloads from; empty for the public one. Checks the URI too."""
-    from noctaya_api.model_source import Scheme, parse_model_source  # noqa: PLC0415
-
+def _checked_source(uri: str) -> str:
     from noctaya_cli.deploy.file.planning import source_problem  # noqa: PLC0415
 
     if problem := source_problem(uri):
         raise typer.BadParameter(problem)
+    return uri
+
+
+def _endpoint(uri: str, given: str) -> str:
+    """Name the server that the cluster downloads from; empty for the public one."""
+    from noctaya_api.model_source import Scheme, parse_model_source  # noqa: PLC0415
+
     scheme = parse_model_source(uri, allow_tags=True).scheme
     endpoint = (given or (os.environ.get("HF_ENDPOINT", "") if scheme is Scheme.HF else "")).rstrip("/")
     if endpoint and not _ENDPOINT.fullmatch(endpoint):
         # Not quoted: it may hold a password.
         raise typer.BadParameter("--endpoint or HF_ENDPOINT must be an http(s) URL without a user or a query")
+    if scheme is Scheme.OCI and endpoint != f"http://{urlsplit(uri).netloc}":
+        return ""  # it is meant for the file's other models
     if _is_loopback(endpoint):
         complain(f"Pods can't reach {endpoint}, which is on this machine's loopback", level="warning")
     return "" if endpoint == _PUBLIC_HUB else endpoint

@@ -13,6 +13,7 @@ from noctaya_api._shared.standby.plan import pod_security_problem
 from noctaya_api.model_source import Scheme, parse_model_source
 
 from noctaya_cli.cluster.access import Reader, core_path
+from noctaya_cli.deploy.local_copy import with_local_listing
 from noctaya_cli.deploy.older_records import guess_pool_scales, guess_same_engine
 from noctaya_cli.deploy.ownership import engine_digest, record_of
 from noctaya_cli.errors import ModelUnavailable, NotAllowed, NotThere, OptionError
@@ -59,6 +60,8 @@ def look_up(
     try:
         if cluster and spec.standby:
             spec = replace(spec, notes=_check_namespace(spec, cluster, namespace))
+        if spec.local_copy:
+            return with_local_listing(spec)
         return _listed(spec, secret, earlier, adds_files=adds_files)
     except OptionError as error:
         return replace(spec, problem=str(error))

@@ -107,7 +107,7 @@ def smaller_quantisation(layout: Layout, uri: str, listing: ModelListing) -> str
     companions = layout.weights - int(layout.model.weights * layout.weights_scale)
     room = min(weights_room(layout) - companions, layout.model.weights - 1)
     size, tag = max(((size, tag) for (tag, _), size in sizes.items() if size <= room), default=(0, ""))
-    if not size or not (source := parse_model_source(uri)).is_hub:
+    if not size or not (source := parse_model_source(uri, allow_tags=True)).is_hub:
         return ""
     revision = f"@{source.revision}" if source.revision else ""
     return (

@@ -10,7 +10,7 @@ from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_cli.planner.target import Engine, Target
 from noctaya_cli.text.notes import Note, note, warning
 
-_LLAMACPP_CUDA: Final = re.compile(r"ghcr\.io/ggml-org/llama\.cpp:\w+-cuda")
+_LLAMACPP_CUDA: Final = re.compile(r".*/ggml-org/llama\.cpp:\w+-cuda")
 _LIBRARY_PATH: Final = "/usr/local/nvidia/lib:/usr/local/nvidia/lib64:/usr/local/cuda/lib64"
 """Where GKE mounts the driver, and then the image's own path, which a Pod's variable replaces."""
 _GKE_LABEL: Final = "cloud.google.com/gke-"

@@ -28,6 +28,7 @@ from noctaya_cli.planner.absent import with_absent_nodes
 from noctaya_cli.planner.arguments import without
 from noctaya_cli.planner.drivers import library_variables
 from noctaya_cli.planner.families import either
+from noctaya_cli.planner.images import default_image
 from noctaya_cli.planner.rented import blocking_labels
 from noctaya_cli.planner.spec import NO_RUNTIME_CLASS, ModelSpec, short_digest
 from noctaya_cli.planner.target import START_SECONDS, Engine, Object, Target, image_engine, value_at
@@ -167,7 +168,10 @@ def _named_engine(spec: ModelSpec, target: Target, families: Sequence[Family]) -
 
 def suits_options(engine: Engine, spec: ModelSpec) -> bool:
     """Tell whether a runtime has the image, the tolerations and the runtime class that were asked for."""
-    return spec.image in {"", engine.runtime.spec.container.image} and meets_options(engine.runtime, spec)
+    image = engine.runtime.spec.container.image
+    if spec.image_registry and not spec.image and not image.startswith(f"{spec.image_registry}/"):
+        return False
+    return spec.image in {"", image} and meets_options(engine.runtime, spec)
 
 
 def _is_reusable(engine: Engine, spec: ModelSpec) -> bool:
@@ -292,7 +296,7 @@ def _new_runtimes(spec: ModelSpec, target: Target, families: Sequence[Family]) -
         digests = {key: short_digest(value, 16) for key, value in own.items() if value}
         labels = {"labels": digests} if digests else {}
         for accelerator, nodes in (*hardware, (None, for_cpus)):
-            if (fields := _new_spec(family, accelerator, spec.image)) is None:
+            if (fields := _new_spec(family, accelerator, spec.image, spec.image_registry)) is None:
                 continue
             # A model that can run on CPUs stays there if AMD's labeller doesn't state the cards' memory.
             is_unsized = accelerator and not (accelerator.memory or spec.accelerator_memory or spec.image)
@@ -315,7 +319,14 @@ def _new_runtimes(spec: ModelSpec, target: Target, families: Sequence[Family]) -
                 # The supervisor takes the place of an entrypoint that only the image knows.
                 fields["container"].setdefault("command", list(FAMILIES[family].command))
             name = _runtime_name(family, accelerator)
-            if name in taken or spec.image or spec.toleration or spec.runtime_class or digests:
+            if (
+                name in taken
+                or spec.image
+                or spec.image_registry
+                or spec.toleration
+                or spec.runtime_class
+                or digests
+            ):
                 name += f"-{short_digest([fields, selector] if selector else fields, 6)}"
             if name not in taken:
                 yield {
@@ -376,19 +387,14 @@ def _selected_by_card(found: Sequence[tuple[Accelerator, Pool]]) -> Iterator[tup
         yield replace(each, selector=selector), node
 
 
-def _new_spec(family: Family, accelerator: Accelerator | None, image: str) -> Object | None:
+def _new_spec(family: Family, accelerator: Accelerator | None, image: str, registry: str) -> Object | None:
     """The family's example, adapted to the hardware; None if no image is known to run there."""
     fields: Object = runtime_manifest(family)["spec"]
     container, vendor = fields["container"], vendor_of(accelerator.resource) if accelerator else Vendor.CPU
     if vendor is Vendor.ASCEND:
         return None  # its images start differently
-    if image:
-        container["image"] = image
-    elif vendor is Vendor.NVIDIA and (tag := FAMILIES[family].nvidia_tag) is not None:
-        container["image"] = FAMILIES[family].image_variant(container["image"], tag)
-    elif vendor is Vendor.AMD and (rocm := FAMILIES[family].amd_image) is not None:
-        container["image"] = rocm(container["image"])
-    elif vendor != fields["vendor"]:
+    container["image"] = image or default_image(family, vendor, registry)
+    if not container["image"]:
         return None
     fields = with_variables(fields, library_variables(container["image"]))
     container = fields["container"]

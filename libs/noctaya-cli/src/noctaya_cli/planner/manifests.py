@@ -15,7 +15,7 @@ from noctaya_api._shared.gateway.aliases import Targets, is_model_name
 from noctaya_api._shared.gateway.model_description import ModelDescription, parse_description
 from noctaya_api.duration import parse_duration
 from noctaya_api.engine.families import NAME_FLAG
-from noctaya_api.model_source import ModelSourceError, parse_model_source
+from noctaya_api.model_source import ModelSourceError, Scheme, parse_model_source
 from noctaya_api.quantity import canonical_quantity
 from noctaya_api.remote_models import fallback_problem
 from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
@@ -101,8 +101,7 @@ def service_manifest(
     if target.is_machine:
         resources = _machine_resources(spec, placement)
     else:
-        cache = {"size": _cache_size(placement), **_cache_place(spec, target, stored), **_given(**cache)}
-        cache |= _given(replaceStranded=target.can_replace_caches)
+        cache = _cluster_cache(spec, placement, target, stored)
         minutes = _start_minutes(model, placement.count) + (NODE_MINUTES if scales else 0)
         # Only a fallback on CPUs stays awake unasked, since an accelerator may be rented.
         least = int(spec.is_fallback and not placement.count)
@@ -298,8 +297,11 @@ def _source(spec: ModelSpec) -> Object:
     """A claim stands for the folder of weights that are on this machine already."""
     if (source := spec.files.source) is None:
         return {"uri": f"pvc://{spec.name}"}
+    if source.scheme is Scheme.PVC:
+        return {"uri": spec.uri}
     return _given(
         uri=spec.uri,
+        allowTags=bool(source.tag),
         endpoint=spec.endpoint or source.endpoint,
         secretRef=_given(name=spec.secret or (token_secret_name(spec.name) if spec.token else "")),
         files=_given(include=list(spec.files.include)),
@@ -318,6 +320,21 @@ def replica_fields(spec: ModelSpec, target: Target, *, scales: bool) -> Object:
         max=spec.max_replicas,
         metric=ScalingMetric.LOAD.value,
         scaleUpStabilization=_RENTED_SCALE_UP if scales else "",
+    )
+
+
+def _cluster_cache(
+    spec: ModelSpec, placement: Placement, target: Target, stored: StoredModel | None
+) -> Object:
+    """Return the fields of `cache` on a cluster. Raises OptionError."""
+    source = spec.files.source
+    if source and source.scheme is Scheme.PVC:
+        return {"strategy": CacheStrategy.NONE.value}
+    return _given(
+        size=_cache_size(placement),
+        **_cache_place(spec, target, stored),
+        prewarm=source is not None,
+        replaceStranded=target.can_replace_caches,
     )
 
 

@@ -49,7 +49,7 @@ def cluster_notes(
     yield from _fit_notes(placement, launch, _cluster_choices(placement, launch, service["spec"]))
     yield from (note("model", text) for text in placement.spec.files.listing.notes)
     engine, runtime, pool = placement.engine, placement.engine.runtime, placement.pool
-    has_download = not former and cache_strategy(service) != CacheStrategy.PER_REPLICA
+    has_download = not former and _keeps_cache(service)
     yield from rented_notes(engine, service, target, has_download=has_download)
     yield from blocked_notes(engine, placement.spec, target)
     yield from any_card_notes(engine, placement.spec)
@@ -84,7 +84,7 @@ def cluster_notes(
         )
     if engine.manifest and placement.spec.env:
         yield note("variable", "`env` is stored in the runtime, which users of other namespaces may read")
-    if cache_strategy(service) != CacheStrategy.PER_REPLICA and (left := nodes_left(engine, former, target)):
+    if _keeps_cache(service) and (left := nodes_left(engine, former, target)):
         where = f"node {left[0]}" + (f" and {len(left) - 1} more" if len(left) > 1 else "")
         remedy = "if its weights are on a disk there, it won't start until you remove it and deploy again"
         if target.can_replace_caches and engine.is_rented:
@@ -224,7 +224,7 @@ def _cluster_choices(placement: Placement, launch: Launch, fields: Object) -> di
         "runtime": f"{fields['runtime']['name']}, {origin}: {engine.runtime.spec.container.image}",
         "available": hardware,
         **fit_rows(fit),
-        "pod": f"{resources['cpu']} CPU, {resources['memory']} of RAM; a cache of {fields['cache']['size']}",
+        "pod": f"{resources['cpu']} CPU, {resources['memory']} of RAM; {_cache_text(fields['cache'])}",
         "timeouts": f"{scaling['activationTimeout']} to start; {scaling['drainTimeout']} to drain; "
         f"{'on standby' if spec.standby else 'asleep'} after {warm or window} idle",
     }
@@ -255,3 +255,11 @@ def _standby_text(placement: Placement) -> str:
     which = "each" if placement.count > 1 else "the"
     left = whole - placement.fit.layout.available // max(1, placement.count)
     return f"{text}; {size_text(left)} of {which} device are left for {others}"
+
+
+def _keeps_cache(service: Object) -> bool:
+    return cache_strategy(service) not in {CacheStrategy.PER_REPLICA, CacheStrategy.NONE}
+
+
+def _cache_text(cache: Object) -> str:
+    return f"a cache of {cache['size']}" if "size" in cache else "no cache"

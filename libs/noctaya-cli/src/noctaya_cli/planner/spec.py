@@ -3,6 +3,7 @@
 import hashlib
 import json
 from dataclasses import dataclass, field, replace
+from pathlib import Path
 from typing import Final
 
 from noctaya_cli.errors import OptionError
@@ -44,6 +45,8 @@ class ModelSpec(Settings):
     """The fields that its models file sets, among those that an option or a default may fill too."""
     turned_off: tuple[str, ...] = ()
     """The settings that the command line gives as `auto` or `false`, which `--keep` must not bring back."""
+    folder: Path = Path()
+    """Where a relative `local_copy` begins. It stays out of the digests, so the models file can move."""
     endpoint: str = ""
     endpoint_is_kept: bool = False
     """Whether the endpoint comes from the service instead of the user, so that it gets no new token."""

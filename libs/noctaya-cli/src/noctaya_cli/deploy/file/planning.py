@@ -8,7 +8,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Final
 
-from noctaya_api.model_source import ModelSourceError, Scheme, parse_model_source
+from noctaya_api.model_source import ModelSourceError, parse_model_source
 
 from noctaya_cli.cluster.access import Cluster
 from noctaya_cli.cluster.objects import condition
@@ -20,6 +20,7 @@ from noctaya_cli.deploy.applying import (
     weights_on_deletion,
 )
 from noctaya_cli.deploy.last_run import LastRun, dropped, keeping, last_run
+from noctaya_cli.deploy.local_copy import copy_problem
 from noctaya_cli.deploy.lookup import look_up, stored_model
 from noctaya_cli.deploy.ownership import PRELOADED, annotations_of, record_of
 from noctaya_cli.deploy.target import may_create_runtimes
@@ -69,7 +70,7 @@ class FileRequest:
 
 def file_request(file: ModelsFile, options: ModelSpec, endpoint_of: Callable[[str], str]) -> FileRequest:
     """Raises OptionError with a line for each entry that no cluster can serve, and OptionError for keys."""
-    shared = replace(options, gateway=options.gateway or DEFAULT_GATEWAY)
+    shared = replace(options, gateway=options.gateway or DEFAULT_GATEWAY, folder=file.path.parent)
     problems = [
         f"{entry.place}: {entry.name}: {problem}"
         for entry in file.entries
@@ -93,7 +94,7 @@ def file_request(file: ModelsFile, options: ModelSpec, endpoint_of: Callable[[st
     )
 
 
-def source_problem(source: str, folder: Path = Path()) -> str:
+def source_problem(source: str, folder: Path = Path(), local_copy: str = "") -> str:
     """Why `deploy` can't take a model from there, and what to do; empty if it can."""
     is_path = (
         source.startswith(("/", ".", "~"))
@@ -106,18 +107,15 @@ def source_problem(source: str, folder: Path = Path()) -> str:
             "hf://ORG/NAME or hf://ORG/NAME-GGUF:Q4_K_M, or upload it and give s3://BUCKET/PATH"
         )
     try:
-        scheme = parse_model_source(source, allow_tags=True).scheme
+        return copy_problem(parse_model_source(source, allow_tags=True), local_copy)
     except ModelSourceError as error:
         return str(error)
-    if scheme in {Scheme.OCI, Scheme.PVC}:
-        return f"the size of a {scheme}:// model can't be read from here; write a manifest"
-    return ""
 
 
 def _problem(entry: Entry, gateway: str, folder: Path) -> str:
     if entry.service == gateway:
         return "the LLMGateway has this name; rename the model, or give another --gateway"
-    return source_problem(entry.source, folder)
+    return source_problem(entry.source, folder, entry.settings.local_copy)
 
 
 def _spec(entry: Entry, options: ModelSpec, endpoint: str) -> ModelSpec:

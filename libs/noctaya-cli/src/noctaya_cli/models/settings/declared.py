@@ -352,6 +352,26 @@ class Settings:
         deploy=Flag("Admit only the gateway to the engine."),
         dropped="any Pod can call the engine without an API key",
     )
+    image_registry: str = setting(
+        default="",
+        kind=kinds.REGISTRY,
+        restarts=True,
+        deploy=Flag("Take the engines' images from this mirror."),
+        dropped="the image may come from a public registry",
+    )
+    local_copy: str = setting(
+        default="",
+        kind=kinds.PATH,
+        restarts=True,
+        file=InFile(
+            "localCopy",
+            "On a cluster: a folder or GGUF file on this machine with the files of an oci:// or pvc:// "
+            "source, from which the model is sized.",
+            manual="a folder or GGUF file on this machine with [the files of an `oci://` or `pvc://` "
+            "source](../guides/offline.md#deploy-a-model)",
+            is_cluster_only=True,
+        ),
+    )
     fallback: str = setting(
         default="",
         kind=kinds.MODEL_NAME,

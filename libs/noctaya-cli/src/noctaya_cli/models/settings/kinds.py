@@ -70,6 +70,20 @@ def number(
     return Kind(parse, "NUMBER", schema or _any_of("integer", "string"), limits=(least, most))
 
 
+def _registry(value: Any) -> str:
+    registry = str(value).rstrip("/")
+    host = r"localhost|[a-z0-9-]+(\.[a-z0-9-]+)+|([a-z0-9.-]+|\[[0-9a-f:]+\]):[0-9]{1,5}"
+    if value and not re.fullmatch(rf"({host})(/[a-z0-9][a-z0-9._-]*)*", registry):
+        raise ValueError("expected a registry's host and an optional path, such as registry.example.com/team")
+    return registry
+
+
+def _path(value: Any) -> str:
+    if not isinstance(value, str) or "\0" in value:
+        raise ValueError("expected the path of a file or a folder")
+    return value
+
+
 def _switch(value: Any) -> bool:
     if (word := str(value).lower()) not in SWITCH_WORDS:
         raise ValueError("expected true or false")
@@ -215,6 +229,8 @@ def _taints(texts: list[str]) -> str:
 
 SWITCH: Final = Kind(_switch, "", _any_of("boolean", "null"))
 TEXT: Final = Kind(str, "TEXT")
+REGISTRY: Final = Kind(_registry, "HOST")
+PATH: Final = Kind(_path, "PATH", _any_of("string", "null"))
 OBJECT_NAME: Final = Kind(str, "NAME")
 """The name of a Kubernetes object, which the command checks."""
 MODEL_NAME: Final = Kind(_one_fallback, "NAME", _any_of("string", "null"))
