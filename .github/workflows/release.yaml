@@ -1,10 +1,12 @@
 # A release from a tag, `v` and the version of the packages: images for two kinds of processors and charts in the
 # registry of the repository's owner, wheels, bills of materials and checksums on the release's page, provenance for all.
 # `./dev release` makes the same on any machine; only the upload is left to this workflow.
+# Started by hand, even on a tag, it tests and builds everything and publishes nothing.
 name: release
 on:
   push:
     tags: ["v*"]
+  workflow_dispatch:
 permissions:
   contents: read
 jobs:
@@ -67,12 +69,14 @@ jobs:
       - run: ./dev release --only files
       - run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$GH_TOKEN"
       - run: ./dev release --upload
+        if: ${{ github.event_name == 'push' }}
       - uses: actions/attest-build-provenance@v3
-        if: ${{ !github.event.repository.private }} # most plans have no attestations for private repositories
+        if: ${{ github.event_name == 'push' && !github.event.repository.private }} # most plans have no attestations for private repositories
         with:
           subject-checksums: dist/SHA256SUMS
       - uses: actions/attest-build-provenance@v3
-        if: ${{ !github.event.repository.private }}
+        if: ${{ github.event_name == 'push' && !github.event.repository.private }}
         with:
           subject-checksums: dist/IMAGES.sha256
       - run: find dist -maxdepth 1 -type f -print0 | xargs -0 gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes
+        if: ${{ github.event_name == 'push' }}
