@@ -13,8 +13,8 @@ from noctaya_docs.commands import NOT_RUN, PAGES, REPOSITORY, WITHOUT_CLUSTER, c
 from noctaya_docs.stage import Shell, Stage
 from noctaya_kit import Child, free_ports, until
 
-WITH_NODES = ("README.md", "docs/cluster.md")
-"""e2e/scenarios/tests/test_new_cluster.py runs the second page, which has the README's cluster commands."""
+WITH_NODES = ("README.md", "docs/cluster.md", "docs/guides/offline.md")
+"""e2e/scenarios runs these pages. The README's cluster commands are on the second page too."""
 ON_A_CLUSTER = {
     page: commands
     for page in PAGES

@@ -7,6 +7,7 @@ import json
 import re
 import shlex
 import subprocess
+import sys
 import tarfile
 import urllib.request
 import zipfile
@@ -65,6 +66,24 @@ def manifest(reference: str) -> Any:
         return json.load(answer)
 
 
+def check_install_without_an_index(bundle: Path, folder: Path) -> None:
+    """Install the command from the bundle alone into an empty environment, and start it."""
+    subprocess.run(["tar", "xzf", bundle, "-C", folder], check=True)
+    subprocess.run([sys.executable, "-m", "venv", "--without-pip", folder / "venv"], check=True)
+    pip = [
+        sys.executable,
+        "-m",
+        "pip",
+        "--isolated",
+        f"--python={folder / 'venv'}",
+        "install",
+        "--no-compile",
+    ]
+    words = ["--no-index", "--find-links=wheels", f"./noctaya-{VERSION}-py3-none-any.whl"]
+    subprocess.run([*pip, *words], cwd=folder / f"noctaya-{VERSION}", env={}, check=True)
+    subprocess.run([folder / "venv/bin/noctaya", "deploy", "--help"], env={}, check=True)
+
+
 @pytest.mark.slow
 @pytest.mark.timeout(900)
 @pytest.mark.usefixtures("small_images")
@@ -92,6 +111,7 @@ def test_a_release_installs_from_the_registry_it_was_pushed_to(
         assert {f"noctaya-{VERSION}-py3-none-any.whl", "examples/security/roles"} <= inside
         chart_values = member(bundle, f"noctaya-{VERSION}/charts/operator/values.yaml").read().decode()
         assert f"registry: {registry}/somebody\n" in chart_values
+    check_install_without_an_index(dist / "noctaya-bundle.tar.gz", tmp_path)
 
     assert main([str(dist), "--upload", *where]) == 0, capsys.readouterr().err
     pushed = dict(reversed(line.split("  ")) for line in (dist / "IMAGES.sha256").read_text().splitlines())
@@ -157,3 +177,13 @@ def test_nothing_is_published_before_all_tests_have_passed() -> None:
     jobs = yaml.safe_load(WORKFLOW.read_text())["jobs"]
     assert "tests" in jobs["publish"]["needs"]
     assert jobs["tests"]["steps"][-1]["run"].endswith(" dev test --release")
+
+
+def test_a_run_by_hand_builds_everything_and_publishes_nothing() -> None:
+    workflow = yaml.safe_load(WORKFLOW.read_text())
+    assert set(workflow[True]) == {"push", "workflow_dispatch"}  # YAML reads `on` as true
+    for job in workflow["jobs"].values():
+        assert "if" not in job
+        for step in job["steps"]:
+            publishes = re.search("--upload|attest|gh release", step.get("run") or step["uses"])
+            assert ("github.event_name == 'push'" in step.get("if", "")) == bool(publishes), step

@@ -7,7 +7,6 @@ At the top of the folder is what people download: the bundle, charts, wheels, bi
 import hashlib
 import shutil
 import sys
-import tarfile
 import tempfile
 from collections.abc import Iterable
 from pathlib import Path
@@ -19,6 +18,7 @@ from noctaya_engine.archive import architecture_of
 from noctaya_engine.catalogue import VERSION
 from noctaya_parts.commands import ToolError, run
 
+from noctaya_release.bundle import PLATFORMS, Platform, write_bundle
 from noctaya_release.destination import OURS, short_name
 from noctaya_release.layout import Layout
 from noctaya_release.registry import Registry
@@ -28,8 +28,6 @@ CHECKSUMS: Final = "SHA256SUMS"
 """Of the files; their provenance is about the same list."""
 IMAGES: Final = "IMAGES.sha256"
 """Names and digests of what was pushed, in the same form."""
-BUNDLE: Final = "noctaya-bundle.tar.gz"
-"""What the manual's commands need of a clone. Its name has no version, so one address gives the latest."""
 SOURCE: Final = "org.opencontainers.image.source"
 
 
@@ -43,7 +41,7 @@ def make_images(folder: Path) -> None:
         shutil.copyfile(built.sbom, folder / f"{short_name(name)}-{architecture}.cdx.json")
 
 
-def make_files(folder: Path, repository: Repository) -> None:
+def make_files(folder: Path, repository: Repository, *, platforms: Iterable[Platform] = PLATFORMS) -> None:
     """Package charts and wheels, which are the same for every processor, and list all files."""
     folder.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(prefix="noctaya-release-") as copy:
@@ -53,16 +51,8 @@ def make_files(folder: Path, repository: Repository) -> None:
         for chart in OURS:
             run(helm, "package", sources / "charts" / chart, f"--destination={folder}")
         run(sys.executable, sources / "e2e/packages/wheels.py", folder)
-        write_bundle(folder, sources)
+        write_bundle(folder, sources, platforms=platforms)
     write_checksums(folder)
-
-
-def write_bundle(folder: Path, sources: Path) -> None:
-    """Pack the charts, the examples and the command's wheel, under the paths that the manual names."""
-    wheel = folder / f"noctaya-{VERSION}-py3-none-any.whl"
-    with tarfile.open(folder / BUNDLE, "w:gz", dereference=True) as bundle:
-        for path in (sources / "charts", sources / "examples", sources / "LICENSE", wheel):
-            bundle.add(path, f"noctaya-{VERSION}/{path.name}")
 
 
 def write_checksums(folder: Path) -> None:
