@@ -142,6 +142,36 @@ spec:
                     && self.retain))'
                 - message: prewarmTimeout must be a duration greater than zero, such as 2h
                   rule: '!has(self.prewarmTimeout) || duration(self.prewarmTimeout) > duration(''0s'')'
+              commonMetadata:
+                description: Labels and annotations for the objects and Pods that are made for the service.
+                properties:
+                  annotations:
+                    additionalProperties:
+                      maxLength: 1024
+                      type: string
+                    description: Annotations to add.
+                    maxProperties: 32
+                    type: object
+                  labels:
+                    additionalProperties:
+                      maxLength: 63
+                      pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$
+                      type: string
+                    description: Labels to add. Put a value that looks like a number in quotes.
+                    maxProperties: 32
+                    type: object
+                type: object
+                x-kubernetes-validations:
+                - message: labels must have keys such as team or example.com/cost-centre
+                  rule: '!has(self.labels) || self.labels.all(key, size(key) <= 253 && key.matches(''^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$''))'
+                - message: labels must not have keys that steer Noctaya, Kubernetes or another controller
+                  rule: '!has(self.labels) || self.labels.all(key, !key.matches(''(^|[.])(noctaya[.]io|kubernetes[.]io|k8s[.]io|x-k8s[.]io|keda[.]sh|karpenter[.]sh|volcano[.]sh|kai[.]scheduler|run[.]ai|yunikorn[.]apache[.]org|koordinator[.]sh|nvidia[.]com|amd[.]com|huawei[.]com|hami[.]io|cri-o[.]io|nri[.]io|istio[.]io|linkerd[.]io|kuma[.]io|cilium[.]io|projectcalico[.]org|cncf[.]io|ovn[.]org|metallb[.]io|tailscale[.]com|amazonaws[.]com|k8s[.]aws|google[.]com|gke[.]io|azure[.]com|azure[.]workload[.]identity|openshift[.]io|spiffe[.]io|hashicorp[.]com|banzaicloud[.]io|cert-manager[.]io|dapr[.]io|opentelemetry[.]io|argoproj[.]io|fluxcd[.]io|helm[.]sh|velero[.]io|k8up[.]io|kyverno[.]io|gatekeeper[.]sh|emberstack[.]com|mittwald[.]de)/|^(pod-template-hash|controller-revision-hash|controller-uid|job-name|aadpodidbinding)$|^(io[.]kubernetes|io[.]katacontainers|io[.]cilium|dev[.]gvisor)[.]'')
+                    || key.matches(''^app[.]kubernetes[.]io/(component|instance|part-of|version)$''))'
+                - message: annotations must have keys such as team or example.com/cost-centre
+                  rule: '!has(self.annotations) || self.annotations.all(key, size(key) <= 253 && key.matches(''^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$''))'
+                - message: annotations must not have keys that steer Noctaya, Kubernetes or another controller
+                  rule: '!has(self.annotations) || self.annotations.all(key, !key.matches(''(^|[.])(noctaya[.]io|kubernetes[.]io|k8s[.]io|x-k8s[.]io|keda[.]sh|karpenter[.]sh|volcano[.]sh|kai[.]scheduler|run[.]ai|yunikorn[.]apache[.]org|koordinator[.]sh|nvidia[.]com|amd[.]com|huawei[.]com|hami[.]io|cri-o[.]io|nri[.]io|istio[.]io|linkerd[.]io|kuma[.]io|cilium[.]io|projectcalico[.]org|cncf[.]io|ovn[.]org|metallb[.]io|tailscale[.]com|amazonaws[.]com|k8s[.]aws|google[.]com|gke[.]io|azure[.]com|azure[.]workload[.]identity|openshift[.]io|spiffe[.]io|hashicorp[.]com|banzaicloud[.]io|cert-manager[.]io|dapr[.]io|opentelemetry[.]io|argoproj[.]io|fluxcd[.]io|helm[.]sh|velero[.]io|k8up[.]io|kyverno[.]io|gatekeeper[.]sh|emberstack[.]com|mittwald[.]de)/|^(pod-template-hash|controller-revision-hash|controller-uid|job-name|aadpodidbinding)$|^(io[.]kubernetes|io[.]katacontainers|io[.]cilium|dev[.]gvisor)[.]'')
+                    || key.matches(''^app[.]kubernetes[.]io/(component|instance|part-of|version)$''))'
               endpoint:
                 default: {}
                 description: The gateway that clients talk to.

@@ -2,6 +2,16 @@
 # judged by the Python models and, in e2e/apiserver, by a real API server; `at` is the field that the refusal names.
 
 LLMService:
+  # commonMetadata
+  - {name: commonMetadata with a cost centre, set: {spec.commonMetadata: {labels: {example.com/cost-centre: "0471", app.kubernetes.io/part-of: shop, mykeda.sh/a: ""}, annotations: {owner: Ada L.}}}, accepted: true}
+  - {name: commonMetadata with a number, set: {spec.commonMetadata: {labels: {centre: 471}}}, accepted: false, at: spec.commonMetadata.labels.centre}
+  - {name: commonMetadata with a space in a value, set: {spec.commonMetadata: {labels: {team: a b}}}, accepted: false, at: spec.commonMetadata.labels.team}
+  - {name: commonMetadata with a bad key, set: {spec.commonMetadata: {labels: {a..b/c: d}}}, accepted: false, at: spec.commonMetadata}
+  - {name: commonMetadata with a selector, set: {spec.commonMetadata: {labels: {app.kubernetes.io/name: a}}}, accepted: false, at: spec.commonMetadata}
+  - {name: commonMetadata with our access label, set: {spec.commonMetadata: {labels: {serving.noctaya.io/client-access: "true"}}}, accepted: false, at: spec.commonMetadata}
+  - {name: commonMetadata with the hash of a ReplicaSet, set: {spec.commonMetadata: {labels: {pod-template-hash: a}}}, accepted: false, at: spec.commonMetadata}
+  - {name: commonMetadata with a pause of KEDA, set: {spec.commonMetadata: {annotations: {autoscaling.keda.sh/paused: "true"}}}, accepted: false, at: spec.commonMetadata}
+  - {name: commonMetadata with another network, set: {spec.commonMetadata: {annotations: {k8s.v1.cni.cncf.io/networks: a}}}, accepted: false, at: spec.commonMetadata}
   # fallback
   - {name: a fallback, set: {spec.endpoint: {fallback: hosted, fallbackAfter: 2s, requestsToWake: 3}}, accepted: true}
   - {name: one request to wake without a fallback, set: {spec.endpoint: {requestsToWake: 1}}, accepted: true}

@@ -36,6 +36,7 @@ from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.observe.shared_gateways import SharedGateways
 from noctaya_operator.plan.error import PlanError, StepFailed
 from noctaya_operator.plan.frontend import Obsolete
+from noctaya_operator.render.common_metadata import with_common_metadata
 from noctaya_operator.render.demand_auth import demand_secret, new_demand_token
 from noctaya_operator.render.document import render_remote_files
 from noctaya_operator.render.shards import REMOTE
@@ -89,7 +90,7 @@ class GatewayReconciler:
                 await self._set_finalizer(stored, wanted=False)
                 return DONE
             await self._ensure(stored, gateway)
-            await self.courier.update_owners(stored)
+            await self.courier.update_metadata(stored)
         except PlanError as error:
             return await self._refused(stored, error.reason, error.message)
         except StepFailed as error:
@@ -145,6 +146,7 @@ class GatewayReconciler:
         # other objects: one that exists before them is not ours, whenever the operator was stopped.
         ref = refs.demand_secret
         secret = owned(demand_secret(ref, labels=shared_labels(key.name), token=new_demand_token()), stored)
+        secret = with_common_metadata(secret, gateway.spec.common_metadata)
         new = not any(self.live.cached(rendered.ref) for rendered in objects)
         if new and await self.objects.dry_run.exists(secret):
             message = f"{ref} exists already; delete it, or give the LLMGateway another name"

@@ -10,6 +10,7 @@ from pydantic import Field
 from noctaya_api._shared.gateway import aliases
 from noctaya_api._shared.gateway.operations_port import HIGHEST, LOWEST, RESERVED, RESERVED_MESSAGE
 from noctaya_api.names import MAX_LLMGATEWAY_NAME_LENGTH
+from noctaya_api.v1alpha1._common_metadata import CommonMetadata
 from noctaya_api.v1alpha1.base import LIST_MAP_KEYS, LIST_TYPE, Condition, KubeModel, ObjectMeta, Rule
 from noctaya_api.v1alpha1.core import LocalObjectReference
 from noctaya_api.v1alpha1.label_selector import LabelSelector
@@ -118,6 +119,11 @@ class LLMGatewaySpec(KubeModel):
         default=None,
         description="Pod port for /metrics and /noctaya/*, which no Service exposes. Defaults to the "
         "operator's gateway.operationsPort; without either, every client can read them.",
+    )
+    common_metadata: CommonMetadata | None = Field(
+        default=None,
+        description="Labels and annotations for the objects and Pods that are made for the gateway. Its "
+        "services have their own.",
     )
     drain_timeout: GoDuration = Field(
         default=GoDuration("2m"),

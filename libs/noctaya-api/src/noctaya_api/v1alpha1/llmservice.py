@@ -7,6 +7,7 @@ from typing import Annotated, ClassVar, Literal
 from pydantic import Field
 
 from noctaya_api.names import MAX_LLMSERVICE_NAME_LENGTH, MAX_STORED_LLMSERVICE_NAME_LENGTH
+from noctaya_api.v1alpha1._common_metadata import CommonMetadata
 from noctaya_api.v1alpha1.base import KubeModel, ObjectMeta, Rule
 from noctaya_api.v1alpha1.core import LocalObjectReference
 from noctaya_api.v1alpha1.llmservice_delivery import Cache, Model
@@ -111,6 +112,10 @@ class LLMServiceSpec(KubeModel):
         default_factory=list,
         exclude_if=lambda value: not value,
         description="Secrets for pulling the images of every Pod of the service.",
+    )
+    common_metadata: CommonMetadata | None = Field(
+        default=None,
+        description="Labels and annotations for the objects and Pods that are made for the service.",
     )
     pod_template: PodTemplate | None = Field(
         default=None,

@@ -39,6 +39,7 @@ from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.observe.poller import Fetch, Unanswered, pod_url
 from noctaya_operator.observe.shared_gateways import SharedGateways
 from noctaya_operator.plan.error import StepFailed
+from noctaya_operator.render.common_metadata import asked_metadata, recorded_metadata, with_common_metadata
 from noctaya_operator.render.shards import REMOTE, SHARDS, digest_of
 from noctaya_operator.render.shared_gateway import render_shard
 
@@ -67,6 +68,7 @@ class Courier:
             check_gateway_ownership(live, gateway, ref=ref)
             owners = self._references(gateway, live)
             desired = owned(render_shard(ref, key_of(gateway).name, data), gateway, owners)
+            desired = with_common_metadata(desired, asked_metadata(gateway))
             if live is None:
                 answer = await self.client.create(desired, field_manager=names.FIELD_MANAGER)
             else:
@@ -78,11 +80,15 @@ class Courier:
         self.live.wrote(ref, answer)
         self.metrics.wrote(ref.resource, "create" if live is None else "update")
 
-    async def update_owners(self, gateway: Object) -> None:
-        """Write the ConfigMaps whose owners have changed. Raises as `write`."""
+    async def update_metadata(self, gateway: Object) -> None:
+        """Write the ConfigMaps whose owners or commonMetadata have changed. Raises as `write`."""
+        common = asked_metadata(gateway)
         for shard in range(SHARDS):
             live = self.live.cached(ref := documents_ref(key_of(gateway), shard))
-            if live is not None and list(owner_references_of(live)) != self._references(gateway, live):
+            if live is None:
+                continue
+            has_new_owners = list(owner_references_of(live)) != self._references(gateway, live)
+            if has_new_owners or recorded_metadata(live) != common:
                 await self.write(gateway, ref, live.get("data") or {})
 
     def _references(self, gateway: Object, live: Object | None) -> list[Object]:

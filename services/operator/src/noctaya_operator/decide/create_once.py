@@ -15,6 +15,7 @@ from noctaya_api import names
 from noctaya_api._shared.cluster.deletion import BEING_RECREATED
 from noctaya_api.quantity import parse_quantity
 
+from noctaya_operator.decide.common_metadata import metadata_changes
 from noctaya_operator.kube.objects import Object, annotations_of, deleting
 from noctaya_operator.kube.resources import JOBS, PVCS, SECRETS
 from noctaya_operator.ownership import check_ownership, control_patch, merge_patch
@@ -59,6 +60,9 @@ def judge(
     adopted = {name: value for name, value in wanted.items() if found.get(name) != value}
     if other_hash and adopted:
         patch["annotations"] = {**patch.get("annotations", {}), **adopted}
+    if rendered.ref.resource in (PVCS, JOBS):  # the operator has no right to patch the other kinds
+        for field, changes in metadata_changes(rendered.object, live, "labels", "annotations").items():
+            patch[field] = patch.get(field, {}) | changes
     if not patch and not spec:
         return None
     return {**merge_patch(live, patch), **({"spec": spec} if spec else {})}

@@ -46,6 +46,7 @@ from noctaya_operator.decide.writes import (
     delete_if_ours,
     needs_dry_run,
     owned,
+    relabel_pods,
 )
 from noctaya_operator.kube.objects import Key, Object, annotations_of, controlled_by, deleting, metadata_of
 from noctaya_operator.ownership import check_ownership
@@ -249,6 +250,7 @@ def _writes(snapshot: Snapshot, objects: Sequence[Rendered], weights: WeightsDec
             yield from apply_if_drifted(without_overlap(rendered, snapshot), service, live, plan)
     yield from _deletions(snapshot)
     yield from last
+    yield from relabel_pods(objects, snapshot)
     yield from image_pull(snapshot)
     yield from evictions(snapshot)
     yield from failing_replacement(snapshot)

@@ -35,6 +35,7 @@ from noctaya_operator.plan.frontend import Obsolete
 from noctaya_operator.plan.prewarm import Prewarm, Way, has_download, mentions, only_resolves
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render.backend import render_claim
+from noctaya_operator.render.common_metadata import with_common_metadata
 from noctaya_operator.render.pod_templates import with_pod_templates
 from noctaya_operator.render.prewarm import as_first_reserved, render_prewarm_job
 from noctaya_operator.report.diagnose import BackendState, diagnose_pod
@@ -274,7 +275,8 @@ def _hashes(plan: ServicePlan, prewarm: Prewarm) -> set[str]:
     jobs = [render_prewarm_job(plan, prewarm)]
     if plan.download_site is not None and plan.download_site.reserve:
         jobs.append(as_first_reserved(jobs[0], plan.download_site.reserve))
-    return {pod_hash(with_pod_templates(job, plan.pod_templates)) for job in jobs}
+    jobs = [with_pod_templates(job, plan.pod_templates) for job in jobs]
+    return {pod_hash(with_common_metadata(job, plan.service.spec.common_metadata)) for job in jobs}
 
 
 def _lacks_files(plan: ServicePlan, prewarm: Prewarm, job: Object) -> bool:

@@ -9,19 +9,21 @@ from enum import StrEnum
 from noctaya_api._shared.cluster.deletion import BEING_RECREATED
 from noctaya_api.conditions import StepReason
 
-from noctaya_operator.decide.adoption import keep_running_template
+from noctaya_operator.decide.common_metadata import backend_to_apply, metadata_changes
 from noctaya_operator.decide.create_once import judge
 from noctaya_operator.decide.drift import drifted, pod_hash, stored_pod_hash, template_sources
 from noctaya_operator.decide.kueue import loses_kueue_label
-from noctaya_operator.kube.objects import Object, controlled_by, deleting, owner_reference
-from noctaya_operator.kube.resources import CLAIM_TEMPLATES
+from noctaya_operator.kube.objects import Object, controlled_by, deleting, key_of, owner_reference
+from noctaya_operator.kube.pods import active, template_of
+from noctaya_operator.kube.resources import CLAIM_TEMPLATES, PODS
 from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.plan.error import PlanError
 from noctaya_operator.plan.frontend import Obsolete
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import Rendered, WriteMode
+from noctaya_operator.render.common_metadata import has_same_record
 from noctaya_operator.render.standby import has_standby_label
-from noctaya_operator.snapshot import Snapshot
+from noctaya_operator.snapshot import Snapshot, pods_of
 
 
 class Verb(StrEnum):
@@ -76,7 +78,7 @@ def apply_if_drifted(
         yield Write(Verb.DELETE, ref, rendered.step, live)
         return
     if backend and plan is not None:
-        desired = keep_running_template(desired, live, plan)
+        desired = owned(backend_to_apply(rendered, live, plan), owner, references)
     if drifted(desired, live):
         yield Write(Verb.APPLY, ref, rendered.step, desired, live)
 
@@ -89,6 +91,22 @@ def create_or_adopt(rendered: Rendered, snapshot: Snapshot) -> Iterator[Write]:
         yield Write(Verb.CREATE, rendered.ref, rendered.step, desired)
     elif patch := judge(snapshot.plan, rendered, live=live, owner=owner, growing=snapshot.growing_classes):
         yield Write(Verb.PATCH, rendered.ref, rendered.step, patch)
+    elif rendered.ref.resource == CLAIM_TEMPLATES and not has_same_record(rendered.object, live):
+        # A template is immutable, and the claims that were made from it don't need it.
+        yield Write(Verb.DELETE, rendered.ref, rendered.step, live)
+        yield Write(Verb.CREATE, rendered.ref, rendered.step, owned(rendered.object, owner))
+
+
+def relabel_pods(objects: Iterable[Rendered], snapshot: Snapshot) -> Iterator[Write]:
+    """Yield the patches that give running engines and downloads the labels of `spec.commonMetadata`."""
+    own = snapshot.plan.names
+    pods = {own.backend: snapshot.backend_pods, own.prewarm_job: pods_of(snapshot.job, snapshot.pods)}
+    for rendered in objects:
+        for pod in filter(active, pods.get(rendered.ref, ())):
+            # The cache lacks a Pod's annotations, so a patch of those could overwrite a webhook's.
+            if changes := metadata_changes(template_of(rendered.object), pod, "labels"):
+                ref = ObjectRef(resource=PODS, key=key_of(pod))
+                yield Write(Verb.PATCH, ref, rendered.step, {"metadata": changes}, optional=True)
 
 
 def delete_if_ours(
@@ -125,5 +143,5 @@ def needs_dry_run(rendered: Rendered, live: Object | None, plan: ServicePlan | N
         return live is None
     desired = rendered.object
     if rendered.mode is WriteMode.CREATE_AT_ZERO and plan is not None:
-        desired = keep_running_template(desired, live, plan)
+        desired = backend_to_apply(rendered, live, plan)
     return pod_hash(desired) != stored_pod_hash(live)

@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from noctaya_api import names
+from noctaya_api.v1alpha1._common_metadata import RECORD
 
 from noctaya_operator.decide import marks
 from noctaya_operator.decide.drift import keep_own_fields
@@ -214,6 +215,7 @@ _NOTICES: Final = (
     names.ANNOTATION_KEY_FILES,
     names.ANNOTATION_STANDBY_POLICY,
     names.ANNOTATION_POD_DELETION_COST,
+    RECORD,
     *marks.ANNOTATIONS,
 )
 _STATUS: Final[Mapping[str, tuple[str, ...]]] = {

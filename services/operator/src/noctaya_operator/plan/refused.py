@@ -14,6 +14,7 @@ from noctaya_api.pod_template.merge import container_of
 from noctaya_api.preflight import secret_reference_problem
 from noctaya_api.schedules import ScheduleError, parse_schedule
 from noctaya_api.v1alpha1 import LLMService
+from noctaya_api.v1alpha1._common_metadata import CommonMetadata
 from noctaya_api.v1alpha1.base import KubeModel, ObjectMeta
 from noctaya_api.v1alpha1.core import LocalObjectReference
 from noctaya_api.v1alpha1.llmservice import LLMServiceSpec
@@ -74,6 +75,7 @@ def plan_refused(
     fields: Object = {
         "endpoint": _endpoint(spec.get("endpoint"), former_engine_key),
         "scaling": _scaling(mapping(spec.get("scaling")), objects.get(own.scaled_object) or {}),
+        "common_metadata": readable(CommonMetadata, mapping(spec.get("commonMetadata"))),
         "image_pull_secrets": list(readable(_PullSecrets, spec).image_pull_secrets),
     }
     # Without the engine's fields, which may be what is wrong. The frontend reads none of them.

@@ -20,6 +20,7 @@ from noctaya_operator.plan.accelerators import device_tolerations
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import security
 from noctaya_operator.render.backend import placement
+from noctaya_operator.render.common_metadata import with_common_metadata
 from noctaya_operator.render.image_holder import install_and_run
 from noctaya_operator.render.metadata import backend_selector, manifest
 from noctaya_operator.render.pod_parts import non_empty
@@ -68,6 +69,7 @@ def render_pull_job(plan: ServicePlan, node: str) -> Object:
     template = {"metadata": _without_mesh({names.LABEL_NAME: ref.key.name}), "spec": pod}
     spec = {"backoffLimit": 0, "activeDeadlineSeconds": PULL_DEADLINE, "template": template}
     rendered = manifest(ref, labels=backend_selector(plan), spec=spec)
+    rendered = with_common_metadata(rendered, plan.service.spec.common_metadata)
     return security.with_platform_users(rendered) if plan.defaults.platform_users else rendered
 
 

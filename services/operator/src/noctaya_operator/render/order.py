@@ -23,6 +23,7 @@ from noctaya_operator.render.backend import (
     render_claim,
     render_claim_template,
 )
+from noctaya_operator.render.common_metadata import with_common_metadata
 from noctaya_operator.render.demand_auth import demand_secret
 from noctaya_operator.render.gateway import frontend_of, render_engine_policy, render_gateway
 from noctaya_operator.render.metadata import backend_selector
@@ -50,6 +51,8 @@ class Rendered:
 
     ref: ObjectRef
     object: Object
+    bare: Object | None = None
+    """A service's object before it got `spec.commonMetadata`."""
     mode: WriteMode = WriteMode.APPLY
     step: StepReason
     """Step reason of a failure to write it."""
@@ -104,7 +107,8 @@ def render_all(
     return tuple(
         Rendered(
             ref=ref,
-            object=objects[ref],
+            object=with_common_metadata(objects[ref], plan.service.spec.common_metadata),
+            bare=objects[ref],
             mode=modes.get(ref, WriteMode.APPLY),
             step=step,
             controlled=not (ref == names.cache_claim and plan.service.spec.cache.retain),

@@ -17,6 +17,7 @@ from noctaya_operator.kube.objects import Object, annotations_of
 from noctaya_operator.kube.pods import is_ready, template_of
 from noctaya_operator.object_names import GatewayNames, ObjectRef, shared_labels, shared_selector
 from noctaya_operator.render import Rendered, security
+from noctaya_operator.render.common_metadata import with_common_metadata
 from noctaya_operator.render.frontend import POD_UID, Frontend, Mounted, demand_token, trace_headers
 from noctaya_operator.render.metadata import manifest
 from noctaya_operator.render.order import customized
@@ -54,8 +55,13 @@ def render_gateway(gateway: LLMGateway, defaults: Defaults, keys: Iterable[str])
     ]
     if gateway.spec.replicas > 1:
         objects.append((refs.gateway_pdb, frontend.budget(), StepReason.APPLY_GATEWAY_PDB))
+    common = gateway.spec.common_metadata
     return tuple(
-        Rendered(ref=ref, object=customized(obj, defaults, defaults.pod_templates), step=step)
+        Rendered(
+            ref=ref,
+            object=with_common_metadata(customized(obj, defaults, defaults.pod_templates), common),
+            step=step,
+        )
         for ref, obj, step in objects
     )
 

@@ -1,0 +1,46 @@
+"""Decides how a change of `spec.commonMetadata` reaches existing objects without a restart. Pure."""
+
+from __future__ import annotations
+
+from noctaya_api.v1alpha1._common_metadata import RECORD
+
+from noctaya_operator.decide.adoption import keep_running_template, runs
+from noctaya_operator.decide.drift import differs, pod_hash, stored_pod_hash
+from noctaya_operator.kube.objects import Object, annotations_of, condition_of
+from noctaya_operator.kube.pods import template_of
+from noctaya_operator.plan.service import ServicePlan
+from noctaya_operator.render.common_metadata import has_same_record, recorded_metadata, with_common_metadata
+from noctaya_operator.render.order import Rendered
+
+
+def backend_to_apply(rendered: Rendered, live: Object, plan: ServicePlan) -> Object:
+    """Keep the running Pod template if only its commonMetadata is outdated, and admission still takes it."""
+    desired, running = rendered.object, template_of(live)
+    is_outdated = not has_same_record(template_of(desired), running)
+    if is_outdated and rendered.bare and runs(live) and not _has_refused_pod(live):
+        former = {"template": template_of(with_common_metadata(rendered.bare, recorded_metadata(running)))}
+        kept = keep_running_template(desired | {"spec": desired["spec"] | former}, live, plan)
+        stored = stored_pod_hash(live)
+        is_unchanged = pod_hash(kept) == stored if stored else not differs(template_of(kept), running)
+        if is_unchanged:
+            return kept
+    return keep_running_template(desired, live, plan)
+
+
+def _has_refused_pod(deployment: Object) -> bool:
+    failure = condition_of(deployment, "ReplicaFailure")
+    return failure.get("status") == "True" and "denied" in str(failure.get("message"))
+
+
+def metadata_changes(wanted: Object, live: Object, *fields: str) -> Object:
+    """Make the merge patch for these fields of an object's metadata. A value that others have set stays."""
+    if has_same_record(wanted, live):
+        return {}
+    before, after = recorded_metadata(live).manifest(), recorded_metadata(wanted).manifest()
+    changes: Object = {"annotations": {RECORD: annotations_of(wanted).get(RECORD)}}
+    for field in fields:
+        old, present = before.get(field, {}), live["metadata"].get(field) or {}
+        for key in old | after.get(field, {}):
+            if present.get(key) in {None, old.get(key)}:
+                changes.setdefault(field, {})[key] = wanted["metadata"].get(field, {}).get(key)
+    return changes

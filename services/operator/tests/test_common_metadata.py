@@ -1,0 +1,112 @@
+"""`spec.commonMetadata` reaches every object and Pod, and a change of it restarts nothing."""
+
+from __future__ import annotations
+
+import pytest
+from cluster import NAMESPACE, Cluster, running
+from noctaya_operator.kinds import LLM_GATEWAYS, SCALED_OBJECTS
+from noctaya_operator.kube.objects import Object, annotations_of, deleting, labels_of
+from noctaya_operator.kube.pods import template_of
+from noctaya_operator.kube.resources import CONFIGMAPS, DEPLOYMENTS, JOBS, PODS, PVCS, SECRETS, SERVICES
+from shared import shared_gateway
+
+pytestmark = pytest.mark.looptime
+
+COMMON = {"labels": {"team": "ml"}, "annotations": {"example.com/owner": "Ada L."}}
+DOWNLOAD = {"strategy": "SharedPVC", "prewarm": True}
+
+
+def made(cluster: Cluster) -> list[Object]:
+    kinds = (CONFIGMAPS, DEPLOYMENTS, JOBS, PVCS, SCALED_OBJECTS, SECRETS, SERVICES)
+    return [cluster.the(kind, name) for kind in kinds for name in cluster.names_of(kind)]
+
+
+def teams(*objects: Object) -> set[str | None]:
+    return {labels_of(each).get("team") for each in objects}
+
+
+async def test_every_object_gets_the_metadata_and_loses_it() -> None:
+    async with Cluster() as cluster:
+        await cluster.idle_service(cache=DOWNLOAD, commonMetadata=COMMON)
+        for each in (*made(cluster), *filter(None, map(template_of, made(cluster)))):
+            assert (teams(each), annotations_of(each)["example.com/owner"]) == ({"ml"}, "Ada L.")
+            assert "team" not in str(each["spec"].get("selector"))
+        await cluster.counted()
+        cluster.forget_requests()
+        await cluster.restart()
+        assert not cluster.writes()
+        await cluster.job_is("Complete")
+        await cluster.change(commonMetadata=None)
+        assert teams(*made(cluster)) == {None}
+        assert "Ada" not in str([each["metadata"] for each in made(cluster)])
+
+
+@pytest.mark.parametrize(("before", "after"), [(None, "ml"), ("ml", "web"), ("ml", None)])
+@pytest.mark.parametrize("occasion", ["zero", "rollout", "policy"])
+async def test_a_running_engine_keeps_its_template(
+    before: str | None, after: str | None, occasion: str
+) -> None:
+    async with Cluster() as cluster:
+        await cluster.idle_service()
+        await cluster.change(commonMetadata={"labels": {"team": before}})
+        await cluster.scale(1, ready=1)
+        await cluster.pod(running(ready=True), name="chat-1")
+        template = template_of(cluster.the_deployment())
+        await cluster.change(commonMetadata={"labels": {"team": after}})
+        assert template_of(cluster.the_deployment()) == template
+        assert teams(cluster.the_deployment(), cluster.the(PODS, "chat-1")) == {after}
+        cluster.forget_requests()
+        await cluster.restart()
+        assert not cluster.writes()
+        if occasion == "zero":
+            await cluster.scale(0)
+        elif occasion == "rollout":
+            await cluster.change(resources={"cpu": "3"})
+        else:
+            message = "ValidatingAdmissionPolicy 'team' with binding 'team' denied request: no team"
+            refusal = {"type": "ReplicaFailure", "status": "True", "message": message}
+            await cluster.scale(2, ready=1, conditions=[refusal])
+        assert teams(template_of(cluster.the_deployment())) == {after}
+
+
+@pytest.mark.parametrize("downloads", [True, False])
+async def test_only_a_job_without_a_running_pod_is_replaced(downloads: bool) -> None:
+    async with Cluster() as cluster:
+        await cluster.idle_service(cache=DOWNLOAD)
+        if downloads:
+            await cluster.prewarm_pod(running(container="prewarm"))
+        await cluster.change(commonMetadata=COMMON)
+        assert deleting(cluster.the(JOBS, "chat-prewarm")) is not downloads
+        if downloads:
+            assert teams(*made(cluster), cluster.the(PODS, "chat-prewarm-x")) == {"ml"}
+
+
+async def test_a_runtimes_template_wins_and_a_refused_service_keeps_its_labels() -> None:
+    async with Cluster() as cluster:
+        await cluster.idle_service(commonMetadata=COMMON)
+        await cluster.change_runtime(podTemplate={"metadata": {"labels": {"team": "platform"}}})
+        assert teams(template_of(cluster.the_deployment())) == {"platform"}
+        await cluster.change(runtime={"name": "absent"})
+        assert teams(*made(cluster)) == {"ml"}
+
+
+async def test_a_shared_gateway_has_only_its_own_labels() -> None:
+    async with Cluster() as cluster:
+        await shared_gateway(cluster, commonMetadata={"labels": {"team": "platform"}})
+        await cluster.service(commonMetadata=COMMON)
+        await cluster.settle(10)
+        for each in made(cluster):
+            assert teams(each) == {"ml" if each["metadata"]["name"].startswith("chat") else "platform"}
+        await cluster.user.patch_merge(LLM_GATEWAYS, NAMESPACE, "models", {"spec": {"commonMetadata": None}})
+        await cluster.settle(10)
+        assert [each["kind"] for each in made(cluster) if teams(each) == {"platform"}] == ["Secret"]
+
+
+async def test_a_replicas_own_claim_gets_the_labels() -> None:
+    async with Cluster() as cluster:
+        await cluster.idle_service(
+            cache={"strategy": "PerReplica", "storageClassName": "a"}, commonMetadata=COMMON
+        )
+        volumes = template_of(cluster.the_deployment())["spec"]["volumes"]
+        claims = [each["ephemeral"]["volumeClaimTemplate"] for each in volumes if "ephemeral" in each]
+        assert teams(*claims) == {"ml"}
