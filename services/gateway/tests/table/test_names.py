@@ -130,3 +130,10 @@ def test_a_change_of_one_service_looks_at_its_own_names_only(monkeypatch: pytest
     names.put([service("s500", aliases=("new",))])
     assert looks == ["default/s500", "s500", "new"]
     assert (names.find("new"), names.find("a500")) == ("default/s500", None)
+
+
+def test_a_full_name_counts_only_in_the_clusters_own_domain() -> None:
+    names = Names(search=("default.svc.corp.example", "svc.corp.example", "corp.example", "other.example"))
+    names.put([service("qwen", hosts=("qwen.default.svc",))])
+    assert names.find_host("qwen.default.svc.Corp.example.:80") == "default/qwen"
+    assert names.find_host("qwen.default.svc.other.example") is None

@@ -21,6 +21,7 @@ from typing import NamedTuple
 
 from noctaya_api._shared.gateway.labels import spellings
 
+from noctaya_gateway.backends.search_domains import SERVICE_SUFFIX, absolute, machine_search_domains
 from noctaya_gateway.catalogue.model_names import LATEST, other_spelling
 from noctaya_gateway.catalogue.patterns import Patterns, is_pattern
 from noctaya_gateway.documents.document import ServiceDocument
@@ -120,9 +121,14 @@ class Names:
 
     Args:
         now: the wall clock in Unix seconds, with which `created` is compared.
+        search: the DNS search list, which has the cluster's domain; by default the machine's.
     """
 
-    def __init__(self, *, now: Callable[[], float] = time.time) -> None:
+    def __init__(
+        self, *, now: Callable[[], float] = time.time, search: tuple[str, ...] | None = None
+    ) -> None:
+        search = machine_search_domains() if search is None else search
+        self._cluster_suffix = absolute(SERVICE_SUFFIX, search).rstrip(".").lower()
         self._now = now
         self._entries: dict[str, _Entry] = {}
         self._names = _Claims()
@@ -226,7 +232,11 @@ class Names:
 
     def find_host(self, header: str) -> str | None:
         """The key of the service that a `Host` header names; None when it names none."""
-        return next(iter(self._hosts.owners.get(comparable_host(header), ())), None)
+        host = comparable_host(header)
+        # No other domain counts: a known host passes the check against DNS rebinding.
+        if host not in self._hosts.owners and host.endswith(self._cluster_suffix):
+            host = host.removesuffix(self._cluster_suffix) + SERVICE_SUFFIX
+        return next(iter(self._hosts.owners.get(host, ())), None)
 
     def listed(self, key: str) -> ListedService:
         """A service as clients see it."""
