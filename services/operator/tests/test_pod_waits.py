@@ -494,3 +494,16 @@ async def test_a_rollout_keeps_the_old_replica_while_a_node_comes_for_the_new_on
         put_event(cluster, *NOMINATED, name=backend.pods[-1].name)
         await cluster.settle(60)
         assert backend.ready() == [OLD]
+
+
+@pytest.mark.parametrize(
+    ("resource", "needs_tag"),
+    [("ephemeral-storage", True), (f"{GPU}.shared", True), (GPU, False), ("memory", False)],
+)
+async def test_the_tag_for_an_empty_group_on_aws_is_named(resource: str, needs_tag: bool) -> None:
+    async with asked() as cluster:
+        put_pod(cluster)
+        put_event(cluster, *not_triggered(f"1 Insufficient {resource}"))
+        await cluster.settle(5)
+        tag = f"k8s.io/cluster-autoscaler/node-template/resources/{resource}"
+        assert (tag in cluster.message("Ready")) == needs_tag

@@ -6,6 +6,7 @@ because those quotes name pools, queues and nodes.
 
 from __future__ import annotations
 
+import re
 from datetime import datetime, timedelta
 from typing import Final
 
@@ -36,6 +37,8 @@ SENTENCES: Final[dict[str, str]] = {
 }
 MAX_DETAIL: Final = 400
 """Characters that are quoted."""
+_INSUFFICIENT: Final = re.compile(r"Insufficient ([\w./-]*\w)")
+_KNOWN_BY_INSTANCE_TYPE: Final = frozenset({"cpu", "memory", "nvidia.com/gpu"})
 _BEFORE_THE_ENGINE: Final = frozenset({"ContainerCreating", "PodInitializing"})
 _FOR_LACK_OF_ROOM: Final = frozenset(
     {WaitCause.ACCELERATORS_IN_USE, WaitCause.NO_MATCHING_POOL, WaitCause.TOO_LARGE, WaitCause.UNSCHEDULABLE}
@@ -93,7 +96,19 @@ def created_at(obj: Object, now: datetime) -> datetime:
 def explain(cause: WaitCause, detail: str, pod: Object | None = None) -> PodWait:
     """Build the status of a wait."""
     quoted = f" ({safe_line(detail, limit=MAX_DETAIL).rstrip('. ')})" if detail else ""
-    return PodWait(cause=cause, message=SENTENCES[cause] + quoted, pod=key_of(pod).name if pod else None)
+    message = SENTENCES[cause] + quoted + _tag_advice(quoted)
+    return PodWait(cause=cause, message=message, pod=key_of(pod).name if pod else None)
+
+
+def _tag_advice(detail: str) -> str:
+    """Name the tags from which the Cluster Autoscaler learns the resources that it finds lacking."""
+    lacking = (
+        set(_INSUFFICIENT.findall(detail.partition("Cluster Autoscaler: ")[2])) - _KNOWN_BY_INSTANCE_TYPE
+    )
+    tags = " and ".join(
+        f"k8s.io/cluster-autoscaler/node-template/resources/{name}" for name in sorted(lacking)
+    )
+    return f"; on AWS, an empty node group needs the tag {tags}" if tags else ""
 
 
 def cache_advice(snapshot: Snapshot) -> str:
