@@ -108,9 +108,19 @@ async def test_a_missing_right_is_reported_until_it_is_granted() -> None:
 
 
 @pytest.mark.looptime
+async def test_a_restored_daemon_set_is_adopted() -> None:
+    async with Cluster() as cluster:
+        cluster.server.put(rendered())
+        await cluster.change_runtime(keepImage=True)
+        assert cluster.server.all(DAEMON_SETS)[0]["metadata"]["ownerReferences"][0]["name"] == "engine"
+
+
+@pytest.mark.looptime
 async def test_a_foreign_daemon_set_is_left_alone() -> None:
     async with Cluster() as cluster:
-        foreign = cluster.server.put(rendered())
+        unlabelled = rendered()
+        del unlabelled["metadata"]["labels"]
+        foreign = cluster.server.put(unlabelled)
         await cluster.change_runtime(keepImage=True)
         assert reason(cluster) == "Refused"
         await cluster.change_runtime(keepImage=False)

@@ -15,6 +15,7 @@ from noctaya_api.v1alpha1 import LLMGateway
 from noctaya_api.v1alpha1.llmgateway import LLMGatewayStatus
 
 from noctaya_operator.apply.courier import Courier
+from noctaya_operator.apply.orphans import adopt_for_gateway
 from noctaya_operator.apply.publish import StatusWriter
 from noctaya_operator.apply.writer import ObjectWriter
 from noctaya_operator.decide.decision import FOREIGN_RETRY, SECRET_RECHECK
@@ -89,6 +90,7 @@ class GatewayReconciler:
                 await self._delete_deployment(key)
                 await self._set_finalizer(stored, wanted=False)
                 return DONE
+            await adopt_for_gateway(stored, GatewayNames(gateway), self.live, self.objects)
             await self._ensure(stored, gateway)
             await self.courier.update_metadata(stored)
         except PlanError as error:

@@ -1,7 +1,8 @@
 """Whose an existing object is.
 
 An object is ours when this very LLMService controls it. A retained cache claim has no controller; it belongs
-to whichever service of its namespace and name comes, and says so by its labels and an annotation.
+to whichever service of its namespace and name comes, and says so by its labels and an annotation. So does an
+orphan: an object with our name and labels and without any owner, as a restore from a backup leaves it.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from noctaya_api import names
 from noctaya_api._shared.cluster.deletion import BEING_RECREATED
 from noctaya_api.conditions import StepReason
 
-from noctaya_operator.kinds import LLM_SERVICES
+from noctaya_operator.kinds import INFERENCE_RUNTIMES, LLM_GATEWAYS, LLM_SERVICES
 from noctaya_operator.kube.objects import (
     Object,
     annotations_of,
@@ -32,13 +33,40 @@ from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.plan.error import PlanError
 
 TRUE: Final = "true"
+_OWNER_LABELS: Final = (
+    (names.LABEL_LLMSERVICE, LLM_SERVICES),
+    (names.LABEL_GATEWAY, LLM_SERVICES),
+    (names.LABEL_SCALER, LLM_SERVICES),
+    (names.LABEL_LLMGATEWAY, LLM_GATEWAYS),
+    (names.LABEL_RUNTIME, INFERENCE_RUNTIMES),
+)
+"""The first of these labels that has a value names the owner."""
 
 
 def belongs_to(live: Mapping[str, Any], owner: Mapping[str, Any], *, ref: ObjectRef) -> bool:
     """Whether `live`, found under `ref`, is this service's."""
     if controlled_by(live, owner):
         return True
-    return ref.resource == PVCS and controller_of(live) is None and _retained_for(live, key_of(owner).name)
+    if ref.resource != PVCS:
+        return is_orphan_of(live, owner)
+    # Users label their own claims too, and an adopted claim is deleted with its service.
+    if is_orphan_of(live, owner) and names.ANNOTATION_CREATE_ONCE_HASH in annotations_of(live):
+        return True
+    return controller_of(live) is None and _retained_for(live, key_of(owner).name)
+
+
+def is_ownerless(live: Mapping[str, Any]) -> bool:
+    """Tell whether an object has no owner of any kind, and is not being deleted."""
+    return not owner_references_of(live) and not deleting(live)
+
+
+def is_orphan_of(live: Mapping[str, Any], owner: Mapping[str, Any]) -> bool:
+    """Tell whether an ownerless object was made for an owner of this kind and name."""
+    labels = labels_of(live)
+    if not is_ownerless(live) or deleting(owner) or labels.get(names.LABEL_MANAGED_BY) != names.MANAGED_BY:
+        return False
+    named = ((resource.kind, labels[label]) for label, resource in _OWNER_LABELS if labels.get(label))
+    return next(named, None) == (owner["kind"], key_of(owner).name)
 
 
 def check_ownership(live: Mapping[str, Any] | None, owner: Mapping[str, Any], *, ref: ObjectRef) -> None:

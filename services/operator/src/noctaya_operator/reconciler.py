@@ -15,6 +15,7 @@ from typing import Final, TypeVar
 from noctaya_api.conditions import ConditionType, StepReason
 
 from noctaya_operator.apply.executor import Executor
+from noctaya_operator.apply.orphans import adopt_for_service
 from noctaya_operator.decide.decision import Decision, decide, decide_frontend, refuse
 from noctaya_operator.decide.move import decide_move
 from noctaya_operator.decide.standby import turning_on
@@ -60,6 +61,9 @@ class ServiceReconciler:
     async def _pass(self, service: Object) -> Result:
         held = None
         try:
+            await adopt_for_service(
+                service, self._observer.caches, self._observer.live, self._executor.writer
+            )
             cached = self._moved(self._observer.from_caches(service))
             decision = decide(await self._observer.complete(cached))
             held = decision.held

@@ -15,6 +15,7 @@ from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.errors import BadRequest, Forbidden, Invalid, NotFound
 from noctaya_operator.kube.objects import Object, controlled_by, generation_of, owner_reference, uid_of
 from noctaya_operator.object_names import ObjectRef
+from noctaya_operator.ownership import is_orphan_of
 from noctaya_operator.report.conditions import Verdict
 
 
@@ -35,6 +36,9 @@ class ImageKeeper:
             live = await self._read(ref)
             if live is None:
                 live = await self._client.apply_new(desired, field_manager=names.FIELD_MANAGER)
+            elif is_orphan_of(live, runtime):
+                desired["metadata"]["uid"] = uid_of(live)
+                live = await self._client.apply(desired, field_manager=names.FIELD_MANAGER)
             elif not controlled_by(live, runtime):
                 return Verdict(False, RuntimeReason.REFUSED, f"{ref} exists, and is not this runtime's")
             elif stored_pod_hash(live) != stored_pod_hash(desired) or self._edited(ref, live):

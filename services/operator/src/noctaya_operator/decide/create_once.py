@@ -52,6 +52,7 @@ def judge(
     spec: Object = {}
     if rendered.ref.resource == SECRETS:
         check_demand_secret(live)
+        return None  # the operator has no right to change Secrets, so a restored one stays without an owner
     if rendered.ref.resource == PVCS and other_hash:
         spec = _check_claim(plan, rendered, live, growing=growing)
     if rendered.ref.resource == JOBS and (why := job_conflict(plan, rendered.object, live)):

@@ -15,8 +15,9 @@ from typing import Final, Generic, TypeVar
 from noctaya_api import names
 from noctaya_api.conditions import ProtectionReason
 
-from noctaya_operator.kube.objects import controlled_by, deleting, labels_of
+from noctaya_operator.kube.objects import deleting, labels_of
 from noctaya_operator.kube.pods import active, finished, is_ready
+from noctaya_operator.ownership import belongs_to
 from noctaya_operator.plan.autoscaling import asked_gateway
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.keys import (
@@ -149,7 +150,8 @@ def keys_mounted(plan: FrontendPlan, member: Membership) -> bool:
 
 def _keys(snapshot: FrontendSnapshot) -> ClientKeys:
     own, member = snapshot.objects.get(snapshot.plan.names.gateway), snapshot.membership
-    recorded = recorded_keys(snapshot.status, own if own and controlled_by(own, snapshot.service) else None)
+    ours = own and belongs_to(own, snapshot.service, ref=snapshot.plan.names.gateway)
+    recorded = recorded_keys(snapshot.status, own if ours else None)
     return keys_in_force(snapshot.plan.service, member.selecting, recorded or member.documented_keys)
 
 

@@ -15,8 +15,9 @@ from noctaya_operator.decide.drift import drifted, pod_hash, stored_pod_hash, te
 from noctaya_operator.decide.kueue import loses_kueue_label
 from noctaya_operator.kube.objects import Object, controlled_by, deleting, key_of, owner_reference
 from noctaya_operator.kube.pods import active, template_of
-from noctaya_operator.kube.resources import CLAIM_TEMPLATES, PODS
+from noctaya_operator.kube.resources import CLAIM_TEMPLATES, JOBS, PODS
 from noctaya_operator.object_names import ObjectRef
+from noctaya_operator.ownership import is_orphan_of
 from noctaya_operator.plan.error import PlanError
 from noctaya_operator.plan.frontend import Obsolete
 from noctaya_operator.plan.service import ServicePlan
@@ -89,6 +90,9 @@ def create_or_adopt(rendered: Rendered, snapshot: Snapshot) -> Iterator[Write]:
     if live is None:
         desired = owned(rendered.object, owner) if rendered.controlled else rendered.object
         yield Write(Verb.CREATE, rendered.ref, rendered.step, desired)
+    elif rendered.ref.resource in {JOBS, CLAIM_TEMPLATES} and is_orphan_of(live, owner):
+        # Neither holds data, and a restored Job may name the nodes or paths of another cluster or namespace.
+        yield Write(Verb.DELETE, rendered.ref, rendered.step, live)
     elif patch := judge(snapshot.plan, rendered, live=live, owner=owner, growing=snapshot.growing_classes):
         yield Write(Verb.PATCH, rendered.ref, rendered.step, patch)
     elif rendered.ref.resource == CLAIM_TEMPLATES and not has_same_record(rendered.object, live):

@@ -14,8 +14,10 @@ from typing import Final
 
 from noctaya_operator.kube.cache import Cache
 from noctaya_operator.kube.objects import Key
+from noctaya_operator.kube.resources import SERVICES
 from noctaya_operator.object_names import ObjectRef, documents_ref
 from noctaya_operator.observe.live_objects import LiveObjects
+from noctaya_operator.ownership import is_ownerless
 from noctaya_operator.render.shards import (
     DOCUMENT,
     ENDINGS,
@@ -235,7 +237,11 @@ class Documents:
             if data := self._data(shard):
                 self.delivery.wrote(shard, revision_of(shard, data), now=loop_time())
         for service in self.services():
-            if not service.endswith(REMOTE) and services.get(Key(self._gateway.namespace, service)) is None:
+            key = Key(self._gateway.namespace, service)
+            public = self._live.cached(ObjectRef(SERVICES, key))
+            # A restore brings the LLMService last, and only its document says which keys it had inherited.
+            awaited = public is not None and is_ownerless(public)
+            if not service.endswith(REMOTE) and services.get(key) is None and not awaited:
                 self.put(service, {})
 
     async def flush(self, write: Callable[[ObjectRef, dict[str, str]], Awaitable[None]]) -> None:

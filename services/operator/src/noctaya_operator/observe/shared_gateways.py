@@ -18,6 +18,7 @@ from noctaya_operator.observe.caches import Caches
 from noctaya_operator.observe.catalogs import GatewayCatalog
 from noctaya_operator.observe.documents import Documents, loop_time
 from noctaya_operator.observe.live_objects import LiveObjects
+from noctaya_operator.ownership import belongs_to
 from noctaya_operator.plan.autoscaling import asked_gateway
 from noctaya_operator.plan.keys import keys_of_document, lacks_record
 from noctaya_operator.plan.move import shared_target
@@ -58,11 +59,15 @@ class SharedGateways:
     def document(self, service: Object) -> tuple[str, Object]:
         """The LLMGateway that has a document of the service, and that document; both empty if none has."""
         key, created = key_of(service), metadata_of(service).get("creationTimestamp")
-        for gateway in self.catalog.of_namespace(key.namespace):
-            text = self.documents(Key(key.namespace, gateway.name)).files(key.name).get(shards.DOCUMENT)
-            # Another date means a deleted service of the same name.
-            if text and (document := json.loads(text)).get("created") == created:
-                return gateway.name, document
+        ref = ObjectNames(service=key.name, namespace=key.namespace).public_service
+        public = self.live.cached(ref)
+        reached = shared_target(public) if public and belongs_to(public, service, ref=ref) else ""
+        gateways = [gateway.name for gateway in self.catalog.of_namespace(key.namespace)]
+        for name in filter(None, (*gateways, reached)):
+            text = self.documents(Key(key.namespace, name)).files(key.name).get(shards.DOCUMENT)
+            # Another date means a deleted service of the same name, unless both were restored together.
+            if text and ((document := json.loads(text)).get("created") == created or name == reached):
+                return name, document
         return "", {}
 
     def membership(self, service: Object, status: LLMServiceStatus) -> Membership:
