@@ -59,6 +59,17 @@ async def test_a_template_is_made_restored_replaced_and_removed() -> None:
         assert not cluster.names_of(CLAIM_TEMPLATES)
 
 
+async def test_a_new_label_reaches_later_claims() -> None:
+    async with Cluster() as cluster:
+        await claiming_service(cluster)
+        name = in_use(cluster)
+        await cluster.change(commonMetadata={"labels": {"team": "ml"}})
+        assert cluster.the(CLAIM_TEMPLATES, name)["spec"]["metadata"]["labels"]["team"] == "ml"
+        cluster.forget_requests()
+        await cluster.restart()
+        assert not cluster.writes()
+
+
 def publish(cluster: Cluster, mode: str) -> None:
     """A GPU as NVIDIA's driver publishes it with `--consumable-shares=MODE`."""
     limits = {"min": "1Mi" if mode == "memory" else "0", "max": "23028Mi", "step": "1Mi"}

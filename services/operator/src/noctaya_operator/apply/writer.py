@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import logging
+import re
 from collections import deque
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
@@ -43,6 +44,7 @@ log = logging.getLogger(__name__)
 REMEMBERED: Final = 256
 """Accepted Pods that are not sent again. A backend that waits for new weights is applied much later."""
 LONGEST_MESSAGE: Final = 800
+_DENIAL: Final = re.compile("denied (the )?request")
 REFUSAL_PAUSE: Final = 300.0
 """Seconds for which an optional write is not sent again after a quota or a policy has refused it."""
 
@@ -221,6 +223,8 @@ class DryRun:
             cause = error.message.rpartition("strict decoding error: ")[2].replace("spec.template.", "")
             if _is_supervised(rendered) and not template_sources(rendered.object):
                 raise _standby_refusal(cause) from error
+            if _DENIAL.search(error.message):  # a policy judges the whole object, such as its labels
+                raise StepFailed(rendered.step, rendered.ref, error) from error
             message = f"the API server refuses the Pod template from {template_sources(rendered.object)}"
             raise PlanError(StepReason.POD_TEMPLATE, f"{message}: {cause[:LONGEST_MESSAGE]}") from error
         except ApiError as error:
