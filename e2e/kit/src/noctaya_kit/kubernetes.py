@@ -33,6 +33,8 @@ CLUSTER_SCOPED: Final = {
     "inferenceruntimes",
     "clustertriggerauthentications",
     "apiservices",
+    "validatingadmissionpolicies",
+    "validatingadmissionpolicybindings",
     "validatingwebhookconfigurations",
     "mutatingwebhookconfigurations",
     "nodepools",
@@ -186,6 +188,8 @@ def path_of(obj: Mapping[str, Any], *, named: bool = True) -> str:
 def plural_of(kind: str) -> str:
     """Good enough for the kinds met here."""
     lower = kind.lower()
+    if kind == "Endpoints":
+        return lower
     if lower.endswith(("s", "x", "ch")):
         return lower + "es"
     return lower[:-1] + "ies" if lower.endswith("y") and not lower.endswith("ay") else lower + "s"
