@@ -73,7 +73,13 @@ rules:
   - apiGroups: [apps]
     resources: [deployments]
     verbs: [get]
-  # For --standby: the Pod Security level of the namespace that the role is bound in.
+  # The rules of the namespace that the role is bound in. Without these, `deploy` plans as if there were none.
+  - apiGroups: [""]
+    resources: [limitranges, resourcequotas]
+    verbs: [list]
+  - apiGroups: [networking.k8s.io]
+    resources: [networkpolicies]
+    verbs: [list]
   - apiGroups: [""]
     resources: [namespaces]
     verbs: [get]

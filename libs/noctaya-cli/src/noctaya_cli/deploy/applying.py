@@ -10,6 +10,7 @@ from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
 
 from noctaya_cli.cluster.absent import read_service
 from noctaya_cli.cluster.access import Cluster, core_path, gateways_path, service_path, services_path
+from noctaya_cli.cluster.objects import condition
 from noctaya_cli.deploy.fallbacks import lost_fallback_notes
 from noctaya_cli.deploy.gateways import alias_patch, aliases_of, recorded_aliases, update_gateway
 from noctaya_cli.deploy.lookup import find
@@ -18,6 +19,7 @@ from noctaya_cli.deploy.target import RUNTIMES
 from noctaya_cli.errors import ClusterError, NotAllowed, NotThere, OptionError, Outdated
 from noctaya_cli.models.file.sources import canonical_uri
 from noctaya_cli.planner.manifests import token_secret_name, without_services
+from noctaya_cli.planner.namespace_rules import breaks_rules
 from noctaya_cli.planner.planning import PlannedModel
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Target, value_at
@@ -45,6 +47,10 @@ def is_deployed(spec: ModelSpec, live: Object, target: Target) -> bool:
         )
     runtime = value_at(live, "spec.runtime.name", "")
     if record.request == digest_of(spec):
+        # An exemption or a webhook may admit what the rules alone would refuse.
+        is_serving = value_at(live, "status.replicas", 0) and condition(live, "Degraded") != "True"
+        if not is_serving and breaks_rules(spec, live, target):
+            return False
         return not runtime or target.engine(runtime) is not None or "runtimes" in target.unreadable
     source = value_at(live, "spec.model.source", Object())
     same_model = canonical_uri(source.get("uri", "")) == canonical_uri(spec.uri)

@@ -12,7 +12,7 @@ from noctaya_api.manifests import printable
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
 
-from noctaya_cli.cluster.access import WRITE_ATTEMPTS, Cluster, gateways_path, service_path
+from noctaya_cli.cluster.access import WRITE_ATTEMPTS, Cluster, core_path, gateways_path, service_path
 from noctaya_cli.cluster.explain import cpu_line
 from noctaya_cli.deploy.applying import apply_plan, is_deployed, lacks_token
 from noctaya_cli.deploy.describing import add_description
@@ -27,8 +27,9 @@ from noctaya_cli.deploy.gateways import (
 from noctaya_cli.deploy.isolation import isolation_notes
 from noctaya_cli.deploy.last_run import dropped, keeping, last_run
 from noctaya_cli.deploy.lookup import find, look_up, stored_model
+from noctaya_cli.deploy.network_paths import cut_paths
 from noctaya_cli.deploy.ownership import essentials, is_ours, record_of
-from noctaya_cli.deploy.target import may_create_runtimes, read_target
+from noctaya_cli.deploy.target import may_create_runtimes, read_target, readable_items, with_rules
 from noctaya_cli.errors import ClusterError, OptionError, Outdated
 from noctaya_cli.planner.engines import require_runtimes
 from noctaya_cli.planner.manifests import hub_aliases, token_secret_name, yaml_text
@@ -55,6 +56,7 @@ Approve = Callable[[list[str]], None]
 def print_manifests(spec: ModelSpec, target: Target, cluster: Cluster | None, *, keep: bool) -> None:
     """The dry run: manifests on stdout, and the reasons on stderr."""
     namespace = spec.namespace or (cluster.namespace if cluster else "default")
+    target = with_rules(target, cluster, namespace) if cluster else target
     live = find(cluster, service_path(namespace, spec.name)) if keep and cluster else None
     if live and (last := last_run(spec.name, live, target)):
         spec = keeping(last, spec)
@@ -117,6 +119,7 @@ def await_services(
     preloads: Sequence[str],
 ) -> dict[str, Exception]:
     """Print the services' progress until all are ready, then start `preloads` in turn. Returns the errors."""
+    tell(cluster, *dict.fromkeys(_network_warnings(cluster, namespace, services, gateway)))
     if timeout is None:
         tell(cluster, f"`noctaya status -n {namespace}` shows the download")
         if preloads:
@@ -150,6 +153,13 @@ def await_services(
         else:
             tell(cluster, *_cpu_warnings(cluster, namespace, name))
     return errors
+
+
+def _network_warnings(cluster: Cluster, namespace: str, services: Sequence[str], asked: str) -> Iterator[str]:
+    policies = readable_items(cluster, core_path("networkpolicies", namespace, group="networking.k8s.io/v1"))
+    for name in services if policies else ():
+        if service := find(cluster, service_path(namespace, name)):
+            yield from cut_paths(service, final_gateway(cluster, service, asked)[0], policies)
 
 
 def _cpu_warnings(cluster: Cluster, namespace: str, name: str) -> Iterator[str]:
@@ -212,7 +222,7 @@ def earlier_runtime(model: PlannedModel) -> list[Object]:
 def _plan_and_apply(spec: ModelSpec, cluster: Cluster, approve: Approve, *, keep: bool) -> ModelSpec:
     """Return the spec with the kept options. Raises Outdated if another writer was faster."""
     namespace = spec.namespace or cluster.namespace
-    target, say = read_target(cluster), partial(tell, cluster)
+    target, say = with_rules(read_target(cluster), cluster, namespace), partial(tell, cluster)
     if target.missing:
         raise OptionError("\n".join(target.missing))
     live = find(cluster, service_path(namespace, spec.name))

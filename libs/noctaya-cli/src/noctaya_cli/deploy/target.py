@@ -10,6 +10,7 @@ from typing import Final
 from noctaya_api import names
 from noctaya_api._shared.cluster import dra
 from noctaya_api._shared.cluster.sharing import registered_gpus
+from noctaya_api._shared.standby.problems import ENFORCE_LABEL
 from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.inference_runtime import SharingMethod
 from noctaya_api.v1alpha1.vendor import Vendor
@@ -40,6 +41,8 @@ from noctaya_cli.views.objects import Object, field, key_of
 RUNTIMES: Final = f"{SERVICES}/inferenceruntimes"
 _DRA: Final = "/apis/resource.k8s.io/v1"
 _DEFAULT_CLASS: Final = "storageclass.kubernetes.io/is-default-class"
+_OPENSHIFT_USERS: Final = "openshift.io/sa.scc.uid-range"
+"""On a namespace in which the platform itself makes Pods meet the Pod Security level."""
 _PLUGINS: Final = (
     (SharingMethod.HAMI, NVIDIA_GPU, "hami.io/node-nvidia-register"),
     (SharingMethod.VOLCANO, VOLCANO_GPU, "volcano.sh/node-vgpu-register"),
@@ -98,6 +101,28 @@ def read_target(cluster: Reader) -> Target:
         unreadable=unreadable,
         missing=tuple(missing),
     )
+
+
+def with_rules(target: Target, cluster: Reader, namespace: str) -> Target:
+    """Add the rules of a namespace, as far as the user may read them."""
+    found = Object()
+    with suppress(NotThere, NotAllowed):
+        found = cluster.get(f"{core_path('namespaces')}/{namespace}")
+    level = field(found, "metadata", "labels").get(ENFORCE_LABEL)
+    return replace(
+        target,
+        is_restricted=level == "restricted"
+        and _OPENSHIFT_USERS not in field(found, "metadata", "annotations"),
+        limit_ranges=readable_items(cluster, core_path("limitranges", namespace)),
+        quotas=readable_items(cluster, core_path("resourcequotas", namespace)),
+    )
+
+
+def readable_items(cluster: Reader, path: str) -> tuple[Object, ...]:
+    """List a collection; empty if the user may not."""
+    with suppress(NotThere, NotAllowed):
+        return tuple(cluster.items(path))
+    return ()
 
 
 def may_create_runtimes(cluster: Cluster) -> bool:

@@ -168,6 +168,7 @@ def _best(candidates: Iterable[Placement], families: Sequence[Family], former: s
             not each.engine.shares_memory,
             rent_order(each),
             each.engine.manifest is not None,
+            not each.engine.is_copy,
             families.index(each.family) if each.family in families else 0,
             shortcomings(each.fit),
             -each.engine.runtime.spec.priority,

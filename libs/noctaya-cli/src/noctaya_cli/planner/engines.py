@@ -29,6 +29,7 @@ from noctaya_cli.planner.arguments import without
 from noctaya_cli.planner.drivers import library_variables
 from noctaya_cli.planner.families import either
 from noctaya_cli.planner.images import default_image
+from noctaya_cli.planner.namespace_rules import admitted_engines
 from noctaya_cli.planner.rented import blocking_labels
 from noctaya_cli.planner.spec import NO_RUNTIME_CLASS, ModelSpec, short_digest
 from noctaya_cli.planner.target import START_SECONDS, Engine, Object, Target, image_engine, value_at
@@ -84,7 +85,7 @@ def find_engines(
         existing = (each for each in target.engines if each.family in families and _is_reusable(each, spec))
         manifests = _new_runtimes(spec, target, families)
         new = (image_engine(InferenceRuntime.model_validate(each), each) for each in manifests)
-        engines = [_with_pools(each, target) for each in (*existing, *new)]
+        engines = [_with_pools(each, target) for each in admitted_engines((*existing, *new), target)]
         # A model that may be running is not moved unasked, and a group of a fixed size keeps its runtimes.
         engines = [
             each
@@ -219,6 +220,10 @@ def _has_devices_for(pool: Pool, engine: Engine) -> bool:
 
 def _with_notes(engine: Engine, spec: ModelSpec, target: Target) -> Engine:
     notes = [note("access", text) for text in access_notes(engine, spec, target)]
+    if target.is_restricted and engine.manifest:
+        notes.append(
+            note("rules", "the namespace enforces Pod Security restricted, so the engine runs without root")
+        )
     if spec.keep_image and (target.has_old_crds or not engine.runtime.spec.keep_image):
         text = "--keep-image has no effect until Noctaya's CRDs and operator are upgraded"
         if not target.has_old_crds:

@@ -481,6 +481,15 @@ def _memory(placement: Placement) -> str:
     )
 
 
+def least_memory(placement: Placement) -> int | None:
+    """Return the bytes of RAM without room for the page cache; None if the Pod has no such room."""
+    if placement.accelerator is None or placement.size is not None:
+        return None
+    fit = placement.fit
+    held = max(held_on_host(placement), fit.estimate.host.total + GIB) + fit.choice.spare_host_memory
+    return math.ceil(max(held, placement.standby_memory) / GIB) * GIB
+
+
 def held_on_host(placement: Placement) -> int:
     """Bytes of RAM for a model on accelerators that keeps a part there; 0 for any other."""
     fit, device = placement.fit, placement.accelerator

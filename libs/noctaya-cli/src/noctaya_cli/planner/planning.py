@@ -19,7 +19,13 @@ from noctaya_cli.models.settings.declared import FALLBACK_SETTINGS
 from noctaya_cli.planner.choice import choose_placement
 from noctaya_cli.planner.engines import placed_engine
 from noctaya_cli.planner.families import choose_families
-from noctaya_cli.planner.manifests import runtime_manifest_for, service_manifest, with_former_engine
+from noctaya_cli.planner.manifests import (
+    least_memory,
+    runtime_manifest_for,
+    service_manifest,
+    with_former_engine,
+)
+from noctaya_cli.planner.namespace_rules import resource_changes
 from noctaya_cli.planner.notes import (
     cluster_notes,
     machine_notes,
@@ -280,6 +286,7 @@ def _write(
     scales = _pool_scales(placement, stored, runtime=name)
     planned = service_manifest(spec, placement, launch, target, runtime=name, stored=stored, scales=scales)
     manifest = with_former_engine(planned, placement, stored)
+    manifest, fitted = _within_rules(manifest, placement, target, stored)
     try:
         service = LLMService.model_validate(manifest)
         runtime = (
@@ -299,7 +306,7 @@ def _write(
             said = with_former_fit(said, placement)
         said = chain(said, replica_notes(spec, placement, manifest["spec"]))
         notes = sorted(said, key=lambda each: each.level is not Level.CHOICE)
-        notes += (*recovery_notes(manifest, runtime), *checked, *spec.notes)
+        notes += (*recovery_notes(manifest, runtime), *fitted, *checked, *spec.notes)
         if not target.has_old_crds and _keeps_kernels(service, placement, stored):
             manifest["spec"]["cache"]["kernels"] = True
     return PlannedModel(
@@ -314,6 +321,30 @@ def _write(
         pool_scales=scales,
         notes=tuple(sorted(dict.fromkeys(notes), key=lambda each: each.level is Level.WARNING)),
     )
+
+
+def _within_rules(
+    manifest: Object, placement: Placement, target: Target, stored: StoredModel | None
+) -> tuple[Object, list[Note]]:
+    """Fit a service's resources to the namespace's quotas and LimitRanges. Raises OptionError."""
+    if not (target.quotas or target.limit_ranges):
+        return manifest, []
+    resources, by_hand = manifest["spec"]["resources"], Object()
+    if stored:
+        live, written = (
+            value_at(each, "spec.resources", Object()) for each in (stored.service, stored.written)
+        )
+        by_hand = {name: value for name, value in live.items() if value != written.get(name)}
+    changes = resource_changes(
+        resources | by_hand,
+        placement.engine.runtime,
+        target,
+        replicas=manifest["spec"]["scaling"]["max"],
+        least_memory=least_memory(placement),
+    )
+    amounts = ", ".join(f"{name} {amount}" for name, amount in changes.items())
+    notes = [note("rules", f"for the namespace's limits, the engine gets {amounts}")] if changes else []
+    return manifest | {"spec": manifest["spec"] | {"resources": resources | changes}}, notes
 
 
 def _pool_scales(placement: Placement, stored: StoredModel | None, *, runtime: str) -> bool:

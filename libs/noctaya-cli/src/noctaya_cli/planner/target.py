@@ -80,6 +80,8 @@ class Engine:
     build: Build
     manifest: Object | None = None
     """Of a runtime that does not exist yet."""
+    is_copy: bool = False
+    """Whether that runtime is made from one of the cluster's, and not from an example."""
     pools: tuple[Pool, ...] = ()
     assumed: bool = False
     """Whether the only pool is one that the user's options describe."""
@@ -207,6 +209,10 @@ class Target:
     """Whether the CRDs have the metric load, scaling.scaleUpStabilization and the cache PerReplica."""
     may_add_sharing: bool = True
     """Whether the user may create a runtime that shares by memory, where the existing ones don't."""
+    is_restricted: bool = False
+    """Whether the namespace enforces the Pod Security level restricted."""
+    limit_ranges: tuple[Object, ...] = ()
+    quotas: tuple[Object, ...] = ()
 
     @property
     def defaults(self) -> Defaults:

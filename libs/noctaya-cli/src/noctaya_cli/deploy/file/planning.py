@@ -23,7 +23,7 @@ from noctaya_cli.deploy.last_run import LastRun, dropped, keeping, last_run
 from noctaya_cli.deploy.local_copy import copy_problem
 from noctaya_cli.deploy.lookup import look_up, stored_model
 from noctaya_cli.deploy.ownership import PRELOADED, annotations_of, record_of
-from noctaya_cli.deploy.target import may_create_runtimes
+from noctaya_cli.deploy.target import may_create_runtimes, with_rules
 from noctaya_cli.errors import OptionError
 from noctaya_cli.manifests.templates import literal
 from noctaya_cli.models.file.key_file import read_key_file
@@ -177,6 +177,7 @@ def plan_file(
             "this cluster's Noctaya is too old for remote models and fallbacks; upgrade the operator's chart "
             "and its CRDs, or take them out of the file"
         )
+    target = with_rules(target, cluster, namespace) if cluster else target
     server = None if dry_run else cluster
     if server and any(each.method for pool in target.pools for each in pool.accelerators.values()):
         target = replace(target, may_add_sharing=may_create_runtimes(server))
