@@ -26,6 +26,9 @@ _RECORD: Final = ".deployed"
 _ECHO: Final = re.compile(r"[A-Za-z0-9+/]{32,}=*")
 """Keys and base64 data, which a refusal of the server or of a webhook may quote."""
 
+Labels = Mapping[str, str] | None
+"""For a Secret that has to be created."""
+
 
 def secret_of(name: str, live_gateway: Object | None = None) -> SecretKeyRef:
     """The Secret that an LLMGateway names, or else the default for an object of this name."""
@@ -40,30 +43,45 @@ def read_keys(cluster: Cluster, namespace: str, ref: SecretKeyRef) -> bytes:
     return _entry(_find(cluster, namespace, ref.name), ref.key)
 
 
-def edit_keys(cluster: Cluster, namespace: str, ref: SecretKeyRef, change: Callable[[bytes], bytes]) -> bytes:
+def edit_keys(
+    cluster: Cluster,
+    namespace: str,
+    ref: SecretKeyRef,
+    change: Callable[[bytes], bytes],
+    *,
+    labels: Labels = None,
+) -> bytes:
     """Change the key file in a Secret, which is created if need be, and return the new content."""
 
     def edit(stored: bytes, known: frozenset[bytes]) -> Merge:
         content = change(stored)
         return Merge(content, known | (keys_in(stored).lines.keys() - keys_in(content).lines.keys()), [])
 
-    return retry_conflicts(lambda: _update(cluster, namespace, ref, edit)).content
+    return retry_conflicts(lambda: _update(cluster, namespace, ref, edit, labels=labels)).content
 
 
 def deploy_keys(
-    cluster: Cluster, namespace: str, ref: SecretKeyRef, content: bytes, *, dry_run: bool = False
+    cluster: Cluster,
+    namespace: str,
+    ref: SecretKeyRef,
+    content: bytes,
+    *,
+    dry_run: bool = False,
+    labels: Labels = None,
 ) -> list[str]:
     """Merge a key file into a Secret, and return a sentence for each difference."""
 
     def edit(stored: bytes, known: frozenset[bytes]) -> Merge:
         return merged(stored, known, content)
 
-    changes = retry_conflicts(lambda: _update(cluster, namespace, ref, edit, dry_run=dry_run)).changes
+    changes = retry_conflicts(
+        lambda: _update(cluster, namespace, ref, edit, dry_run=dry_run, labels=labels)
+    ).changes
     return [*(f"mistake in the key file, {error}" for error in keys_in(content).errors), *changes]
 
 
 def store_entries(
-    cluster: Cluster, namespace: str, name: str, entries: Mapping[str, bytes | None]
+    cluster: Cluster, namespace: str, name: str, entries: Mapping[str, bytes | None], *, labels: Labels = None
 ) -> list[str]:
     """Set entries of a Secret, and name those that changed. None deletes an entry, and with the last entry
     the Secret."""
@@ -76,12 +94,21 @@ def store_entries(
             if (value or b"") != _entry(secret, key)
         }
         if data and any(((secret.get("data") or {}) | data).values()):
-            _write(cluster, namespace, name, secret, data)
+            _write(cluster, namespace, name, secret, data, labels=labels)
         elif data:
             cluster.delete(_path(namespace, name), uid=secret["metadata"]["uid"])
         return list(data)
 
     return retry_conflicts(write) if entries else []
+
+
+def label_secret(cluster: Cluster, namespace: str, name: str, labels: Mapping[str, str | None]) -> None:
+    """Change the labels of a Secret, if it exists. An error quotes none of its data."""
+    try:
+        with suppress(NotThere):
+            cluster.merge(_path(namespace, name), {"metadata": {"labels": labels}})
+    except ClusterError as error:
+        raise type(error)(_ECHO.sub("...", str(error))) from None
 
 
 def retry_conflicts(write: Callable[[], T]) -> T:
@@ -99,6 +126,7 @@ def _update(
     ref: SecretKeyRef,
     edit: Callable[[bytes, frozenset[bytes]], Merge],
     *,
+    labels: Labels,
     dry_run: bool = False,
 ) -> Merge:
     secret = _find(cluster, namespace, ref.name)
@@ -110,12 +138,18 @@ def _update(
         name: b64encode(value).decode() for name, value in entries.items() if value != _entry(secret, name)
     }
     if data and not dry_run:
-        _write(cluster, namespace, ref.name, secret, data)
+        _write(cluster, namespace, ref.name, secret, data, labels=labels)
     return result
 
 
 def _write(
-    cluster: Cluster, namespace: str, name: str, secret: Object, data: Mapping[str, str | None]
+    cluster: Cluster,
+    namespace: str,
+    name: str,
+    secret: Object,
+    data: Mapping[str, str | None],
+    *,
+    labels: Labels,
 ) -> None:
     """Create the Secret, or patch the one that was read. An error quotes none of its data."""
     try:
@@ -123,7 +157,8 @@ def _write(
             version = {"resourceVersion": secret["metadata"]["resourceVersion"]}
             cluster.merge(_path(namespace, name), {"metadata": version, "data": data})
         else:
-            new = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "data": data}
+            metadata: Object = {"name": name, "labels": labels} if labels else {"name": name}
+            new = {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": data}
             cluster.create(core_path("secrets", namespace), new)
     except ClusterError as error:
         path, message = core_path("secrets", namespace), str(error)

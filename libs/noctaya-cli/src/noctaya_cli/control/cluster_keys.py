@@ -49,7 +49,10 @@ class ClusterKeys:
             raise OptionError(
                 f"{self.subject} is meant to need no key; remove its spec.endpoint.public first"
             )
-        content = edit_keys(self._cluster, self._namespace, self._ref, lambda old: with_key(old, key, line))
+        labels = common.labels if (common := self._owner.spec.common_metadata) else None
+        content = edit_keys(
+            self._cluster, self._namespace, self._ref, lambda old: with_key(old, key, line), labels=labels
+        )
         try:
             retry_conflicts(self._require)
         except (ClusterError, OptionError):

@@ -18,7 +18,7 @@ from noctaya_cli.deploy.ownership import digest_of, file_gateway, is_ours, marke
 from noctaya_cli.deploy.target import RUNTIMES
 from noctaya_cli.errors import ClusterError, NotAllowed, NotThere, OptionError, Outdated
 from noctaya_cli.models.file.sources import canonical_uri
-from noctaya_cli.planner.manifests import token_secret_name, without_services
+from noctaya_cli.planner.manifests import token_secret_name, with_labels, without_services
 from noctaya_cli.planner.namespace_rules import breaks_rules
 from noctaya_cli.planner.planning import PlannedModel
 from noctaya_cli.planner.spec import ModelSpec
@@ -155,7 +155,9 @@ def apply_plan(
         owners = [owner | {"uid": service["metadata"]["uid"]}]
         try:
             # A Secret of an earlier run gets the token that has just worked.
-            change = {"metadata": {"ownerReferences": owners}, "data": secret["data"]}
+            change: Object = {"metadata": {"ownerReferences": owners}, "data": secret["data"]}
+            if labels := value_at(patch or {}, "spec.commonMetadata.labels", Object()) | spec.common_labels:
+                change["metadata"]["labels"] = labels
             cluster.merge(_path(secret, namespace), change)
         except ClusterError as error:
             report(f"the Secret {secret['metadata']['name']} will outlive the service: {error}")
@@ -176,7 +178,7 @@ def _secret(cluster: Cluster, spec: ModelSpec, namespace: str) -> tuple[Object |
         raise OptionError(
             f"the Secret {name} was not made by `noctaya deploy`; to use it, add --secret {name}"
         )
-    return secret, stored is not None
+    return with_labels(secret, spec.common_labels), stored is not None
 
 
 def _create(cluster: Cluster, obj: Object, namespace: str, *, dry_run: bool = False) -> Object:

@@ -25,6 +25,7 @@ from noctaya_cli.deploy.gateways import (
     gateway_manifest,
 )
 from noctaya_cli.deploy.isolation import isolation_notes
+from noctaya_cli.deploy.labels import old_operator_warnings
 from noctaya_cli.deploy.last_run import dropped, keeping, last_run
 from noctaya_cli.deploy.lookup import find, look_up, stored_model
 from noctaya_cli.deploy.network_paths import cut_paths
@@ -32,7 +33,7 @@ from noctaya_cli.deploy.ownership import essentials, is_ours, record_of
 from noctaya_cli.deploy.target import may_create_runtimes, read_target, readable_items, with_rules
 from noctaya_cli.errors import ClusterError, OptionError, Outdated
 from noctaya_cli.planner.engines import require_runtimes
-from noctaya_cli.planner.manifests import hub_aliases, token_secret_name, yaml_text
+from noctaya_cli.planner.manifests import hub_aliases, token_secret_name, with_labels, yaml_text
 from noctaya_cli.planner.notes import recovery_notes
 from noctaya_cli.planner.planning import Plan, PlannedModel, plan
 from noctaya_cli.planner.rented import stored_warnings
@@ -82,6 +83,8 @@ def deploy(spec: ModelSpec, cluster: Cluster, *, timeout: float | None, keep: bo
     if errors := await_services(cluster, namespace, [spec.name], asked, timeout, preloads=preloads):
         raise errors[spec.name]
     service = cluster.get(service_path(namespace, spec.name))
+    if spec.common_labels and timeout is not None:
+        tell(cluster, *old_operator_warnings(cluster, namespace, spec.name))
     _, has_keys = final_gateway(cluster, service, asked)
     tell(cluster, *isolation_notes([service], gateway_has_keys=has_keys, from_file=False))
     tell(cluster, "", *usage_lines(cluster, service, asked))
@@ -216,7 +219,7 @@ def _existing_notes(cluster: Cluster, namespace: str, name: str) -> Iterator[str
 def earlier_runtime(model: PlannedModel) -> list[Object]:
     """List the model's runtime if an earlier run made it, since manifests for Git need it too."""
     written = model.runtime.model_dump(mode="json", exclude_unset=True, exclude_none=True)
-    return [essentials(written)] if is_ours(written) else []
+    return [with_labels(essentials(written), model.spec.common_labels)] if is_ours(written) else []
 
 
 def _plan_and_apply(spec: ModelSpec, cluster: Cluster, approve: Approve, *, keep: bool) -> ModelSpec:
@@ -293,7 +296,7 @@ def _new_objects(model: PlannedModel, gateway: Object | None) -> list[Object]:
     """List the runtime and the LLMGateway, where the cluster lacks them."""
     spec, objects = model.spec, [model.new_runtime] if model.new_runtime else []
     if spec.gateway and gateway is None:
-        objects.append(new := gateway_manifest(spec.gateway, spec.namespace))
+        objects.append(new := with_labels(gateway_manifest(spec.gateway, spec.namespace), spec.common_labels))
         if aliases := hub_aliases({spec.name: spec.uri}):
             new["spec"]["aliases"] = alias_values(aliases)
     return objects

@@ -15,6 +15,7 @@ from noctaya_cli.deploy.ownership import options_of, record_of
 from noctaya_cli.models.settings.declaration import Setting
 from noctaya_cli.models.settings.declared import SETTINGS
 from noctaya_cli.models.settings.kinds import SIZE, SWITCH
+from noctaya_cli.models.settings.selector import merged_labels, selector_text
 from noctaya_cli.planner.arguments import flags_of, merged, without
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Target, engine_args_of, value_at
@@ -85,6 +86,7 @@ def keeping(last: LastRun, new: ModelSpec) -> ModelSpec:
     if settings.devices:
         kept = replace(kept, accelerators=None)
     options: dict[str, Any] = options_of(kept) | options_of(new)
+    options["label"] = selector_text(merged_labels(kept.label, new.label))
     return replace(
         new,
         **options,
@@ -100,6 +102,8 @@ def dropped(last: LastRun, spec: ModelSpec, planned: Object, namespace: str) -> 
     labels, new_labels = (
         value_at(each, "metadata.labels", dict[str, str]()) for each in (last.fields, planned)
     )
+    common = value_at(last.fields, "spec.commonMetadata.labels", dict[str, str]())
+    labels = dict(labels.items() - common.items())
     # An LLMGateway without a selector keeps the service.
     if (gateway := last.spec.gateway) and not labels.items() <= new_labels.items():
         url = names.endpoint_url(gateway, namespace)

@@ -89,6 +89,7 @@ def read_target(cluster: Reader) -> Target:
         # No field came with that version, only these words in the description of scaling.concurrency.
         knows_spare_slots=not schema or "spare slots" in schema,
         has_replicas=not schema or '"scaleUpStabilization"' in schema,
+        has_common_metadata=not schema or '"commonMetadata"' in schema,
         has_remote_models=not schema or '"remoteModels"' in schema,
         pools=with_node_pools(nodes, _node_pools(cluster, unreadable)),
         runtime_classes=_runtime_classes(cluster) if any(node.needs_nvidia_class for node in nodes) else None,

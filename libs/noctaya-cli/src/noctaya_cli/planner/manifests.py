@@ -73,7 +73,7 @@ def runtime_manifest_for(placement: Placement, launch: Launch) -> Object | None:
     fields = with_variables(fields, {**launch.env, **own})
     if stored and placement.model.is_imported:
         fields = fields | {"container": linking_container(stored, fields["container"])}
-    return manifest | {"spec": fields}
+    return with_labels(manifest | {"spec": fields}, spec.common_labels)
 
 
 def service_manifest(
@@ -142,7 +142,27 @@ def service_manifest(
             **shortage_annotation(placement.notes),
         },
     }
-    return object_manifest("LLMService", spec.name, spec.namespace, fields, **metadata)
+    check_labels(spec.common_labels, target)
+    manifest = object_manifest("LLMService", spec.name, spec.namespace, fields, **metadata)
+    return with_labels(manifest, spec.common_labels)
+
+
+def check_labels(labels: Mapping[str, str], target: Target) -> None:
+    """Raise OptionError if the cluster would drop a user's labels."""
+    if labels and not target.has_common_metadata:
+        raise OptionError("this cluster's Noctaya is too old for labels; upgrade its chart and CRDs")
+
+
+def with_labels(obj: Object, labels: Mapping[str, str]) -> Object:
+    """Add a user's labels to an object, and to what the operator makes for it. Its own labels win."""
+    if not labels:
+        return obj
+    obj = obj | {"metadata": obj["metadata"] | {"labels": {**labels, **obj["metadata"].get("labels", {})}}}
+    if obj["kind"] in {"LLMService", "LLMGateway"}:
+        common = obj["spec"].get("commonMetadata", {})
+        common = common | {"labels": {**common.get("labels", {}), **labels}}
+        obj["spec"] = obj["spec"] | {"commonMetadata": common}
+    return obj
 
 
 def with_former_engine(manifest: Object, placement: Placement, stored: StoredModel | None) -> Object:

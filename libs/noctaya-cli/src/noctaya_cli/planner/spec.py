@@ -15,7 +15,7 @@ from noctaya_cli.models.settings.declared import (
     Settings,
     setting_of,
 )
-from noctaya_cli.models.settings.selector import labels_of
+from noctaya_cli.models.settings.selector import labels_of, merged_labels
 from noctaya_cli.text.amounts import duration_text
 from noctaya_cli.text.notes import Note
 from noctaya_cli.weights.companions import Companions
@@ -75,6 +75,11 @@ class ModelSpec(Settings):
     def selector(self) -> dict[str, str]:
         """The labels that its nodes must have."""
         return labels_of(self.node_selector)
+
+    @property
+    def common_labels(self) -> dict[str, str]:
+        """The labels for its objects and Pods."""
+        return merged_labels(self.label, self.labels)
 
     @property
     def replicas_problem(self) -> str:

@@ -201,6 +201,8 @@ class Target:
     """Whether the CRDs have cache.replaceStranded."""
     has_remote_models: bool = True
     """Whether the CRDs have remote models and fallbacks."""
+    has_common_metadata: bool = True
+    """Whether the CRDs have spec.commonMetadata."""
     has_concurrency: bool = True
     """Whether the CRDs have scaling.concurrency and endpoint.overflowAfter."""
     knows_spare_slots: bool = True

@@ -23,6 +23,7 @@ from noctaya_cli.deploy.file import gateway, remote
 from noctaya_cli.deploy.file.planning import FilePlan, FileRequest, plan_file
 from noctaya_cli.deploy.following import WaitTimeout, open_warning
 from noctaya_cli.deploy.isolation import isolation_notes
+from noctaya_cli.deploy.labels import old_operator_warnings
 from noctaya_cli.deploy.target import read_target
 from noctaya_cli.errors import NotAllowed, NotThere, OptionError
 from noctaya_cli.planner.manifests import yaml_text
@@ -97,6 +98,9 @@ def deploy(
     say(*remote.dropped_contexts(asked, live))
     _prune_remote_models(asked, cluster, live, services, unmoved, prune=prune)
     working = [each for each in asked.file.entries if each.service in services and each.service not in failed]
+    for spec in asked.models:
+        if spec.common_labels and timeout is not None and spec.name not in {*failed, *plan.waiting}:
+            say(*old_operator_warnings(cluster, namespace, spec.name))
     for entry in working:
         if value_at(services[entry.service], "spec.endpoint.public", default=False):
             say(f"warning: {entry.name} needs no API key, since its spec.endpoint.public is set")
@@ -203,6 +207,7 @@ def _plan_and_apply(
     """Return the plan and the aliases that wait for a model. Raises Outdated if another writer was faster."""
     namespace, say = asked.options.namespace or cluster.namespace, partial(command.tell, cluster)
     live, services = gateway.read_gateway(cluster, namespace, asked), _services(cluster, namespace)
+    asked = gateway.keeping_labels(asked, live) if keep else asked
     gateway.require_consent(asked, live)
     if asked.gateway in services:
         raise OptionError(f"an LLMService has the name {asked.gateway}; give another --gateway")

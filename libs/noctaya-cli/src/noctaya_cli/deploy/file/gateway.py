@@ -1,11 +1,13 @@
 """The LLMGateway of a models file, with its aliases and keys."""
 
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 
+from noctaya_api import names
 from noctaya_api._shared.gateway.aliases import Targets
 
 from noctaya_cli.cluster.access import Cluster, gateways_path
-from noctaya_cli.cluster.keys import deploy_keys, secret_of
+from noctaya_cli.cluster.keys import deploy_keys, label_secret, secret_of
 from noctaya_cli.deploy.file import remote
 from noctaya_cli.deploy.file.planning import FilePlan, FileRequest
 from noctaya_cli.deploy.gateways import (
@@ -17,11 +19,13 @@ from noctaya_cli.deploy.gateways import (
     recorded_aliases,
     update_gateway,
 )
+from noctaya_cli.deploy.labels import label_patch, recorded_labels
 from noctaya_cli.deploy.lookup import find
-from noctaya_cli.deploy.ownership import CREATOR, LABEL, essentials, is_ours
+from noctaya_cli.deploy.ownership import CREATOR, LABEL, annotations_of, essentials, is_ours
 from noctaya_cli.errors import OptionError
 from noctaya_cli.models.file.remote import alias_notes
-from noctaya_cli.planner.manifests import hub_aliases, hub_names, without_absent
+from noctaya_cli.models.settings.selector import selector_text
+from noctaya_cli.planner.manifests import hub_aliases, hub_names, with_labels, without_absent
 from noctaya_cli.planner.target import value_at
 from noctaya_cli.views.objects import Object
 
@@ -32,7 +36,8 @@ def read_gateway(cluster: Cluster | None, namespace: str, asked: FileRequest) ->
     live = find(cluster, f"{gateways_path(namespace)}/{name}") if cluster else None
     if live and live["metadata"].get("deletionTimestamp"):
         raise OptionError(f"the LLMGateway {name} is being deleted; deploy again when it is gone")
-    member = {"metadata": {"namespace": namespace, "labels": member_labels(asked, live) | {LABEL: CREATOR}}}
+    labels = asked.labels | member_labels(asked, live) | {LABEL: CREATOR}
+    member = {"metadata": {"namespace": namespace, "labels": labels}}
     if cluster and (older := final_gateway(cluster, member, name)[0]) not in {"", name}:
         raise OptionError(
             f"the older LLMGateway {older} would serve these models, without the file's aliases and keys; "
@@ -117,7 +122,26 @@ def gateway_object(asked: FileRequest, live: Object | None, aliases: Targets) ->
     spec |= alias_patch({}, merged, {})[0].get("spec", {}) | _authentication(asked, live)
     if entries := remote.wanted_entries(asked, live):
         spec["remoteModels"] = entries
-    return base | {"spec": spec}
+    return with_labels(base | {"spec": spec}, asked.labels if live is None or is_ours(live) else {})
+
+
+def keeping_labels(asked: FileRequest, live: Object | None) -> FileRequest:
+    """Add the labels that the last `--label` gave the gateway."""
+    labels = recorded_labels(live)[0] | asked.options.common_labels
+    return replace(asked, options=replace(asked.options, label=selector_text(labels)))
+
+
+def _relabel(cluster: Cluster, namespace: str, asked: FileRequest, live: Object) -> Iterator[str]:
+    """Change the labels of a gateway that `deploy` made, and of the Secrets that the file fills."""
+    patch = label_patch(live, asked.options.common_labels, asked.file_labels)
+    if not patch or not is_ours(live):
+        return
+    secrets = [secret_of(asked.gateway, live).name] if asked.keys is not None else []
+    secrets += [names.remote_keys_name(asked.gateway)] if asked.remote_keys else []
+    for name in secrets:
+        label_secret(cluster, namespace, name, patch["metadata"]["labels"])
+    cluster.merge(f"{gateways_path(namespace)}/{asked.gateway}", patch)
+    yield f"updated the labels of the LLMGateway {asked.gateway}"
 
 
 def write_gateway(
@@ -134,11 +158,17 @@ def write_gateway(
 
     new, (patch, lines) = gateway_object(asked, None, aliases), alias_patch({}, aliases, aliases)
     lines = remote.add_to_patch(patch, asked, None) + lines
-    new["metadata"] |= patch.get("metadata", {}) | {"labels": {LABEL: CREATOR}}
+    new["metadata"] |= patch.get("metadata", {}) | {"labels": asked.labels | {LABEL: CREATOR}}
+    if record := annotations_of(label_patch(None, asked.options.common_labels, asked.file_labels)):
+        new["metadata"]["annotations"] = annotations_of(new) | record
     if live is None:
         cluster.create(gateways_path(namespace), new, dry_run=True)
+    else:
+        yield from _relabel(cluster, namespace, asked, live)
     if asked.keys is not None:
-        yield from deploy_keys(cluster, namespace, secret_of(asked.gateway, live), asked.keys)
+        yield from deploy_keys(
+            cluster, namespace, secret_of(asked.gateway, live), asked.keys, labels=asked.labels
+        )
     yield from remote.store_keys(cluster, namespace, asked, live)
     if live is None:
         cluster.create(gateways_path(namespace), new)

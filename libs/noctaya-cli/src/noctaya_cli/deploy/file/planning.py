@@ -30,8 +30,9 @@ from noctaya_cli.models.file.key_file import read_key_file
 from noctaya_cli.models.file.reading import Entry, ModelsFile
 from noctaya_cli.models.file.remote import RemoteEntry, read_remote_key
 from noctaya_cli.models.settings.declared import CLUSTER_SETTINGS, FILE_SETTINGS
+from noctaya_cli.models.settings.selector import merged_labels
 from noctaya_cli.planner.engines import may_share_memory, named_engine, require_runtimes
-from noctaya_cli.planner.manifests import idle_times, shared_storage_class, storage_class
+from noctaya_cli.planner.manifests import check_labels, idle_times, shared_storage_class, storage_class
 from noctaya_cli.planner.notes import not_resized
 from noctaya_cli.planner.planning import Plan, PlannedModel, plan
 from noctaya_cli.planner.rented import stored_warnings
@@ -66,6 +67,18 @@ class FileRequest:
     def gateway(self) -> str:
         """The name of the LLMGateway."""
         return self.options.gateway or DEFAULT_GATEWAY
+
+    @property
+    def file_labels(self) -> dict[str, str]:
+        """The file's labels for the LLMGateway: those under `defaults`, and those that all models have."""
+        each = [set(merged_labels(model.labels).items()) for model in self.models]
+        shared = set.intersection(*each) if each else set()
+        return dict(sorted(shared)) | merged_labels(self.file.labels)
+
+    @property
+    def labels(self) -> dict[str, str]:
+        """All labels for the LLMGateway and its Secrets."""
+        return self.options.common_labels | self.file_labels
 
 
 def file_request(file: ModelsFile, options: ModelSpec, endpoint_of: Callable[[str], str]) -> FileRequest:
@@ -172,6 +185,7 @@ def plan_file(
     `services` are those of the namespace. Raises OptionError and ClusterError for what concerns all models.
     """
     _check_options(asked.options, target, dry_run=dry_run)
+    check_labels(asked.labels, target)
     if (asked.remotes or any(each.fallback for each in asked.models)) and not target.has_remote_models:
         raise OptionError(
             "this cluster's Noctaya is too old for remote models and fallbacks; upgrade the operator's chart "

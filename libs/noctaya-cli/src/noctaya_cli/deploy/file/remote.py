@@ -113,8 +113,9 @@ def store_keys(cluster: Cluster, namespace: str, asked: FileRequest, live: Objec
     """Write the keys that differ from those in the Secret. Yields a line for each."""
     owners = {_secret_key(asked.remotes[name], live): name for name in asked.remote_keys}
     keys = {key: asked.remote_keys[name] for key, name in owners.items()}
-    for key in store_entries(cluster, namespace, names.remote_keys_name(asked.gateway), keys):
-        yield f"stored the key for {owners[key]} in the Secret {names.remote_keys_name(asked.gateway)}"
+    secret = names.remote_keys_name(asked.gateway)
+    for key in store_entries(cluster, namespace, secret, keys, labels=asked.labels):
+        yield f"stored the key for {owners[key]} in the Secret {secret}"
 
 
 def drop_keys(cluster: Cluster, namespace: str, gateway: str, before: Object, after: Object) -> None:

@@ -38,6 +38,7 @@ from noctaya_cli.models.on_disk.folders import files_below
 from noctaya_cli.models.settings.arguments import arguments_in, has_keys_line, variables_in, with_home
 from noctaya_cli.models.settings.declared import FALLBACK_SETTINGS, FILE_SETTINGS, GivenSettings, Settings
 from noctaya_cli.models.settings.kinds import suggestion
+from noctaya_cli.models.settings.selector import merged_labels, selector_text
 from noctaya_cli.text.amounts import YEAR, duration_text
 
 MAX_CHARACTERS: Final = 1 << 20
@@ -131,6 +132,8 @@ class ModelsFile:
     keys: Path | None
     is_open: bool = False
     """Whether it says `keys: none`. A file that only lacks `keys` may be half saved."""
+    labels: str = ""
+    """The labels under `defaults`."""
     warnings: tuple[str, ...] = ()
     """Values that may be meant otherwise than they are read, each with its line."""
 
@@ -274,6 +277,7 @@ def parse_models_file(text: str, path: Path) -> ModelsFile:
         aliases=aliases,
         keys=None if is_open else keys,
         is_open=is_open,
+        labels=fields.defaults.settings.labels,
         warnings=(*_with_lines(path, document, doubts), *commas),
     )
 
@@ -395,6 +399,7 @@ def _with_defaults(model: ModelFields, defaults: SettingFields, services: Mappin
         GivenSettings.of(defaults.parsed | model.parsed),
         engine_args=(*shared.engine_args, *own.engine_args),
         env={**shared.env, **own.env},
+        labels=selector_text(merged_labels(shared.labels, own.labels)),
         fallback=services.get(own.fallback, ""),
     )
 

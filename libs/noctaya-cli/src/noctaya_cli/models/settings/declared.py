@@ -440,6 +440,26 @@ class Settings:
         add=Flag("Disk space for its long conversations, such as 40Gi."),
         in_manifest="no such setting",
     )
+    # Two settings, since they add up and `--keep` keeps only the flag's labels.
+    label: str = setting(
+        default="",
+        kind=kinds.COMMON_LABELS,
+        restarts=False,
+        deploy=Flag("Put this label on its objects and Pods; may be repeated."),
+        dropped="its objects and Pods lose these labels",
+    )
+    labels: str = setting(
+        default="",
+        kind=kinds.COMMON_LABELS,
+        restarts=False,
+        file=InFile(
+            "labels",
+            "On a cluster: labels for the model's objects and Pods. They are added to those under defaults.",
+            manual="[labels](labels.md) for the model's objects and Pods, such as `{team: ml}`; they are "
+            "added to those of `defaults` and `--label`",
+            is_cluster_only=True,
+        ),
+    )
 
     def has(self, name: str) -> bool:
         """Tell whether a setting differs from its default."""

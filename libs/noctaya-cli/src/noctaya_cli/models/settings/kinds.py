@@ -218,6 +218,22 @@ def _labels(value: Any) -> str:
     return selector_text(labels_of(value))
 
 
+def _common_labels(value: Any) -> str:
+    from noctaya_api.v1alpha1._common_metadata import MAX_KEYS, is_key, is_reserved
+
+    from noctaya_cli.models.settings.selector import labels_of, selector_text
+
+    labels = labels_of(value, example="team=ml, with up to 63 letters, digits, -, _ and . on each side")
+    if len(labels) > MAX_KEYS:
+        raise ValueError(f"expected at most {MAX_KEYS} labels")
+    for key in labels:
+        if not is_key(key):
+            raise ValueError(f"{key[:80]} is not a key such as team or example.com/cost-centre")
+        if is_reserved(key) or key == "gateway":  # by which `deploy` puts a service behind an LLMGateway
+            raise ValueError(f"{key} steers Noctaya, Kubernetes or another controller; choose another key")
+    return selector_text(labels)
+
+
 def _taints(texts: list[str]) -> str:
     from noctaya_cli.models.settings.selector import parse_toleration
 
@@ -257,5 +273,6 @@ WORDS: Final = Kind(_words, "ARGUMENT", {"type": ["array", "string"], "items": _
 VARIABLES: Final = Kind(_variables, "NAME=VALUE", _PAIRS, may_repeat=True)
 LABELS: Final = Kind(_labels, "KEY=VALUE", _PAIRS, may_repeat=True)
 """As KEY=VALUE, sorted and separated by commas."""
+COMMON_LABELS: Final = LABELS._replace(parse=_common_labels)
 TAINTS: Final = Kind(_taints, "KEY[=VALUE]", may_repeat=True)
 """As `kubectl taint` takes them, sorted and separated by commas."""

@@ -14,7 +14,7 @@ _TAINT: Final = re.compile(
 )
 
 
-def labels_of(value: object) -> dict[str, str]:
+def labels_of(value: object, *, example: str = "karpenter.sh/nodepool=gpu") -> dict[str, str]:
     """Read a mapping, or KEY=VALUE pairs in a list or between commas. Raises ValueError."""
     if isinstance(value, dict):
         # YAML reads {pool=gpu} as a key without a value.
@@ -28,15 +28,20 @@ def labels_of(value: object) -> dict[str, str]:
     labels: dict[str, str] = {}
     for pair in pairs:
         if (found := _LABEL.fullmatch(pair)) is None:
-            raise ValueError(f"{pair[:80]!r} is not a label such as karpenter.sh/nodepool=gpu")
+            raise ValueError(f"{pair[:80]!r} is not a label such as {example}")
         if labels.setdefault(found[1], found[2]) != found[2]:
-            raise ValueError(f"{found[1]} has two values, and a node must have all the labels")
+            raise ValueError(f"{found[1]} has two values, and a label takes only one")
     return labels
 
 
 def selector_text(labels: Mapping[str, str]) -> str:
     """Write labels as `--node-selector` takes them."""
     return ",".join(f"{key}={value}" for key, value in sorted(labels.items()))
+
+
+def merged_labels(*texts: str) -> dict[str, str]:
+    """Read several lists of labels, of which a later one wins."""
+    return {key: value for text in texts for key, value in labels_of(text).items()}
 
 
 def parse_toleration(taint: str) -> dict[str, str]:
