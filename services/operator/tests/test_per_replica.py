@@ -210,6 +210,14 @@ async def test_a_tag_is_pinned_to_its_digest() -> None:
             assert cluster.condition("Degraded")[0] == failed
 
 
+async def test_a_hub_that_cannot_be_reached_is_named_while_the_agent_retries() -> None:
+    async with Cluster() as cluster:
+        await pinned(cluster)
+        cluster.progress[URL] = json.dumps({"bytesDone": 0, "message": "can't connect to hub:443"}).encode()
+        await cluster.pod(downloading())
+        assert "can't connect to hub:443" in cluster.message("Ready")
+
+
 async def test_a_download_is_shown_and_stops_the_requests_timeouts() -> None:
     async with Cluster() as cluster:
         await pinned(cluster)

@@ -77,6 +77,8 @@ class Defaults:
     """Secrets in each service's namespace with which our images are pulled, beside the service's own."""
     platform_users: bool = False
     """Whether the platform gives Pods their users and groups, and refuses ours."""
+    ipv6: bool = False
+    """Whether Services get IPv6 addresses, as the API server's Service has."""
     single_tenant: bool = False
     """Whether all namespaces are one tenant when models on standby take turns."""
     namespace: str = DEFAULT_NAMESPACE

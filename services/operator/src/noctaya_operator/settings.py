@@ -212,6 +212,7 @@ class OperatorSettings(BaseSettings):
             namespace=pod_namespace() or self.lease_namespace(),
             pull_secrets=self.image_pull_secrets,
             platform_users=self.platform_users,
+            ipv6=":" in environ.get("KUBERNETES_SERVICE_HOST", ""),
             pod_templates=PodTemplates(
                 allow=self.allow_pod_templates,
                 gateway=parse_chart_template(self.gateway_pod_template, "gateway"),

@@ -101,7 +101,8 @@ def test_no_example_policy_opens_the_supervisor() -> None:
     assert files
     for policy in (each for file in files for each in yaml.safe_load_all(file.read_text())):
         terms = policy["spec"]["podSelector"].get("matchExpressions", ())
-        if all((term["key"] in labels) == (term["operator"] == "Exists") for term in terms):
+        has_labels = policy["spec"]["podSelector"].get("matchLabels", {}).items() <= labels.items()
+        if has_labels and all((term["key"] in labels) == (term["operator"] == "Exists") for term in terms):
             for rule in policy["spec"].get("ingress", ()):
                 assert rule.get("ports") == [{"protocol": "TCP", "port": "http"}], policy["metadata"]
 

@@ -125,3 +125,11 @@ def test_persist_ends_with_the_run() -> None:
 )
 def test_m2_retry_after_is_read_in_every_form(headers: dict[str, str], pause: float | None) -> None:
     assert asked_pause(headers, now=100.0) == pause
+
+
+def test_the_progress_names_a_failure_until_bytes_arrive() -> None:
+    run = Run(settings())
+    RetryPolicy(run, sleep=Clock().sleep).failed(Retryable("can't connect to hub:443"))
+    assert run.progress.snapshot().as_json()["message"] == "can't connect to hub:443"
+    run.progress.add(1)
+    assert "message" not in run.progress.snapshot().as_json()

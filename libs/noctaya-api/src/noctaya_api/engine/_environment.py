@@ -87,6 +87,8 @@ def family_env(
     ):
         env[traits.modelscope_variable] = "true"
     env |= {name: value.format(address=address) for name, value in traits.env.items()}
+    if runtime.spec.vendor is not Vendor.CPU:
+        env |= traits.accelerator_env
     if writable:
         env |= traits.cache_env
     if traits.load_timeout_variable and (budget := startup_budget(runtime)) > _DEFAULT_LOAD_TIMEOUT:

@@ -5,6 +5,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from noctaya_api import names
+from noctaya_api._shared.engine.ipv6 import ANY_IPV6, missing_host, with_ipv6_host
 from noctaya_api._shared.engine.options import names_repository, options
 from noctaya_api._shared.gateway.aliases import is_model_name
 from noctaya_api._shared.standby.messages import EngineSettings
@@ -80,11 +81,12 @@ def plan_engine(
     storage: Storage,
     *,
     local: bool = False,
+    ipv6: bool = False,
 ) -> EnginePlan:
     """Plan the engine of a service. Raises EnginePlanError.
 
     `local` plans a process on this machine: it listens on loopback at `$(PORT)`, runs as the current user,
-    and gets no flag that depends on the image's version.
+    and gets no flag that depends on the image's version. `ipv6` plans a Pod that is reached over IPv6.
     """
     spec, traits = runtime.spec, FAMILIES[runtime.spec.family]
     path = storage.directory or source.path
@@ -133,6 +135,14 @@ def plan_engine(
     standby = plan_standby(service, runtime, words)
     if standby is not None:
         override, env = [*override, *standby.args], {**env, **standby.env}
+
+    if ipv6:
+        command, args, override = (with_ipv6_host(each, traits) for each in (command, args, override))
+        override += missing_host(command, [*args, *override], traits, f"{list(own_env)} {templates}")
+    host = dict(options([*command, *args, *override])).get(traits.host_flag)
+    if standby and not local and spec.family is Family.SGLANG and host == ANY_IPV6:
+        # Unlike vLLM, SGLang then refuses 127.0.0.1.
+        standby = replace(standby, settings=standby.settings.model_copy(update={"host": "::1"}))
 
     entries = _entries(own_env, env | user)
     served = _served_names(service, runtime, command, (*args, *override), entries, model_path=path)

@@ -231,7 +231,7 @@ class Check:
             return passed("the vendor's tool lists the engine's processes on the card")
         return not_checked(
             "neither a vendor's tool nor the engine's log says where the weights are; "
-            "llama-server logs that with LLAMA_LOG_VERBOSITY=4"
+            "llama-server logs that with `--verbosity 4`, at which old builds also log prompts"
         )
 
     def _burst(self) -> Verdict:

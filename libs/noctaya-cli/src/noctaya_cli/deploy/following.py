@@ -225,6 +225,8 @@ def _download_text(prewarm: Mapping[str, object]) -> str:
         return ""
     done, rate = value_at(prewarm, "bytesDone", 0), value_at(prewarm, "bytesPerSecond", 0)
     pace = f", {size_text(rate)}/s, {age(value_at(prewarm, 'etaSeconds', 0))} left" if rate else ""
+    if not rate and prewarm.get("message"):
+        pace = f": {prewarm['message']}"
     return f"downloading {100 * done // total}% of {size_text(total)}{pace}"
 
 

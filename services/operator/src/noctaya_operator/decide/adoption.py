@@ -13,8 +13,10 @@ from copy import deepcopy
 from typing import Any, Final
 
 from noctaya_api import names
+from noctaya_api._shared.engine.ipv6 import ANY_IPV6, with_ipv6_host
 from noctaya_api.engine.drain import MARGIN, TIMEOUT_FLAG
-from noctaya_api.engine.families import NAME_FLAG, REVISION_FLAG
+from noctaya_api.engine.families import FAMILIES, NAME_FLAG, REVISION_FLAG
+from noctaya_api.pod_template.merge import container_of
 from noctaya_api.quantity import canonical_quantity
 from noctaya_api.v1alpha1.inference_runtime import Health
 
@@ -23,7 +25,8 @@ from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.pods import template_of
 from noctaya_operator.plan.prewarm import mentions
 from noctaya_operator.plan.service import ServicePlan
-from noctaya_operator.render.pod_parts import compile_cache_mount
+from noctaya_operator.render.engine_trust import restore_no_hub_trust
+from noctaya_operator.render.pod_parts import compile_cache_mount, non_empty
 from noctaya_operator.render.standby import restore_running_settings
 
 _SCRIPT: Final = ["python3", "-c"]
@@ -54,8 +57,10 @@ def keep_running_template(desired: Object, live: Object | None, plan: ServicePla
         return desired
     kept = _with_running_agent(desired["spec"]["template"], template, plan)
     _restore_longer_grace(kept["spec"], template["spec"], plan)
-    _restore_no_bytecode(kept["spec"], template["spec"])
+    _restore_fewer_variables(kept["spec"], template["spec"], plan)
+    restore_no_hub_trust(kept["spec"], template["spec"])
     restore_running_settings(kept["spec"], template["spec"])
+    _restore_ipv4_host(kept["spec"], template, plan)
     running = {**desired, "spec": {**desired["spec"], "template": kept}}
     for candidate in (desired, running):
         if pod_hash(candidate) == stored_pod_hash(live):
@@ -101,15 +106,32 @@ def _restore_longer_grace(pod: Object, running: Object, plan: ServicePlan) -> No
             pod[field] = longer
 
 
-def _restore_no_bytecode(pod: Object, running: Object) -> None:
-    """Leave out our directory for Python's bytecode, if the running Pods have none."""
-    serving = pod["containers"][0]
-    if "env" in serving and not mentions(running, names.ENV_PYTHON_CACHE):
-        serving["env"] = [
-            entry
-            for entry in serving["env"]
-            if entry["name"] != names.ENV_PYTHON_CACHE or not mentions(entry, names.COMPILE_CACHE_DIR)
-        ]
+def _restore_fewer_variables(pod: Object, running: Object, plan: ServicePlan) -> None:
+    """Leave out our variables for Python's bytecode and the log's level, if the running Pods lack them."""
+    serving, spec = pod["containers"][0], plan.runtime.spec
+    stated = [
+        running,
+        [each.name for each in spec.container.env],
+        spec.pod_template,
+        plan.service.spec.pod_template,
+    ]
+    newer = (names.ENV_PYTHON_CACHE, *FAMILIES[spec.family].accelerator_env)
+    added = {name for name in newer if not mentions(stated, name)}
+    if env := [entry for entry in serving.pop("env", ()) if entry["name"] not in added]:
+        serving["env"] = env
+
+
+def _restore_ipv4_host(pod: Object, running: Object, plan: ServicePlan) -> None:
+    """Keep the running engine's host, which a proxy in its Pod may reach."""
+    if not plan.defaults.ipv6:
+        return
+    serving, traits = pod["containers"][0], FAMILIES[plan.runtime.spec.family]
+    for field in ("command", "args"):
+        words = container_of(running, names.CONTAINER_SERVING).get(field) or []
+        moved = with_ipv6_host(words, traits)
+        if serving.get(field) in (moved, [*moved, traits.host_flag, ANY_IPV6]):
+            del serving[field]
+            serving |= non_empty(**{field: list(words)})
 
 
 def _restore_0_5_drain(pod: Object, running: Object) -> None:
@@ -133,7 +155,7 @@ def _restore_0_5_drain(pod: Object, running: Object) -> None:
 def _remove_family_defaults(pod: Object, running: Object, plan: ServicePlan) -> None:
     """Give the Pod the environment, probes, mounts and flags of release 0.5.0, the same for every family."""
     serving, engine = pod["containers"][0], plan.serving
-    if serving.get("env", []) == list(engine.env):
+    if all(entry in engine.env for entry in serving.get("env", ())):
         serving.pop("env", None)
         if engine.generic_env:
             serving["env"] = [dict(entry) for entry in engine.generic_env]

@@ -172,7 +172,7 @@ def plan_service(
     reads = engine_reads(way, required=is_required(service, source), precedent=precedent)
     storage = cluster_storage(service, runtime, source, use_prewarmed=reads)
     try:
-        serving = plan_engine(service, runtime, source, storage)
+        serving = plan_engine(service, runtime, source, storage, ipv6=defaults.ipv6)
     except EnginePlanError as error:
         raise PlanError(StepReason.RENDER, str(error)) from error
     _check_lists(service, runtime, serving)

@@ -29,6 +29,7 @@ from noctaya_operator.plan.hashes import spec_hash
 from noctaya_operator.plan.prewarm import Prewarm, Way
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import security
+from noctaya_operator.render.engine_trust import with_hub_trust
 from noctaya_operator.render.metadata import backend_selector, manifest, service_port
 from noctaya_operator.render.pod_parts import (
     AGENT,
@@ -149,7 +150,7 @@ def _pod(plan: ServicePlan) -> Object:
     pod["volumes"] = [volume for volume, _ in volumes]
     if plan.prewarm is not None and plan.cache is not None and plan.cache.per_replica:
         return with_download(pod, plan, plan.prewarm, plan.cache)
-    return pod
+    return with_hub_trust(pod, plan)
 
 
 def placement(plan: ServicePlan, *, has_our_image: bool = True) -> Object:

@@ -108,7 +108,8 @@ def download_status(download: ReplicaDownload, pinned: PrewarmStatus) -> Prewarm
     if report.code == 0:
         return status.model_copy(update={"state": PrewarmState.COMPLETE})
     live = {"bytes_per_second": report.bytes_per_second, "eta_seconds": report.eta_seconds}
-    return status.model_copy(update={"current_file": report.current_file or None, **live})
+    texts = {"current_file": report.current_file or None, "message": report.message or None}
+    return status.model_copy(update={**live, **texts})
 
 
 def _end_of_wait(pod: Object) -> Mapping[str, Any]:

@@ -72,7 +72,7 @@ class RetryPolicy:
         if self._failures == 0:
             self._since = now
         self._failures += 1
-        run.progress.retried()
+        run.progress.retried(str(failure))
         limit = run.settings.retry_limit
         pause = 0.0 if failure.at_once and self._failures == 1 else self._pause()
         if failure.after is not None:

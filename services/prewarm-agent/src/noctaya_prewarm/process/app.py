@@ -148,7 +148,10 @@ async def _on_stop(stop: Stop, run: Run) -> None:
 async def _report(run: Run) -> None:
     while True:
         await asyncio.sleep(_REPORT_EVERY)
-        logger.info("progress", extra=run.progress.snapshot().as_json())
+        now = run.progress.snapshot().as_json()
+        if cause := now.pop("message", ""):  # logging refuses an extra field of that name
+            now["retrying"] = cause
+        logger.info("progress", extra=now)
 
 
 async def _start_server(run: Run, status: StatusApp) -> HttpServer | None:

@@ -43,10 +43,12 @@ class Snapshot:
     currentFile: str  # noqa: N815
     etaSeconds: int | None  # noqa: N815  None while it can't be told
     attempt: int
+    message: str = ""
+    """Why the last request failed, until the run advances."""
 
     def as_json(self) -> dict[str, object]:
         """The JSON object of `/progress`."""
-        return asdict(self)
+        return {name: value for name, value in asdict(self).items() if value or name != "message"}
 
 
 class Progress:
@@ -66,6 +68,7 @@ class Progress:
         self._moving: dict[str, None] = {}
         """Files of which bytes have come and that aren't whole yet, the latest last."""
         self._attempt = 1
+        self._obstacle = ""
         self._moved = 0
         self._samples: deque[tuple[float, int]] = deque([(clock(), 0)])
         self.retries = 0
@@ -77,6 +80,7 @@ class Progress:
         """The run is in `state` from now on."""
         with self._lock:
             self._state = state
+            self._obstacle = ""
             self._samples = deque([(self._clock(), self._moved)])
 
     def plan(self, *, total: int, done: int = 0) -> None:
@@ -104,6 +108,7 @@ class Progress:
                 self._file = name
             self._done += count
             self._moved += count
+            self._obstacle = ""
             now = self._clock()
             if now - self._samples[-1][0] >= _SAMPLE:
                 self._samples.append((now, self._moved))
@@ -119,10 +124,11 @@ class Progress:
         with self._lock:
             self._done = max(0, self._done - count)
 
-    def retried(self) -> None:
+    def retried(self, cause: str = "") -> None:
         """A request is tried again."""
         with self._lock:
             self.retries += 1
+            self._obstacle = cause
 
     def stalled(self) -> None:
         """A range came too slowly and is asked for again."""
@@ -154,6 +160,7 @@ class Progress:
                 currentFile=self._file,
                 etaSeconds=(round(left / rate) if left > 0 else 0) if known else None,
                 attempt=self._attempt,
+                message=self._obstacle,
             )
 
     def _rate(self) -> float:

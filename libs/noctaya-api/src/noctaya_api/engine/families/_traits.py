@@ -68,6 +68,8 @@ class EngineTraits:
 
     env: Mapping[str, str] = field(default_factory=dict)
     """Always set; `{address}` stands for the host and port to listen on."""
+    accelerator_env: Mapping[str, str] = field(default_factory=dict)
+    """Makes an engine that has an accelerator log where its weights are."""
     cache_env: Mapping[str, str] = field(default_factory=dict)
     """Moves the engine's downloads to the cache volume."""
     host_flag: str = ""

@@ -445,6 +445,8 @@ TRAITS: Final = EngineTraits(
     oldest_version=(_OLDEST,),
     devices_flag="--list-devices",
     devices_option=_DEVICES,
+    # Not the flag: in older builds, which ignore this variable, level 4 logs prompts.
+    accelerator_env={"LLAMA_ARG_LOG_VERBOSITY": "4"},
     host_flag="--host",
     host_variable="LLAMA_ARG_HOST",
     program=re.compile(r"\bllama(?:-server|\s+serve)\b"),

@@ -1,0 +1,81 @@
+"""Makes an engine that downloads for itself trust `ca.crt` of the hub's Secret.
+
+Hubs' clients take one file in place of their own CAs, and fail if that file is missing. The operator can't
+read Secrets, so an init container joins the image's CAs with a `ca.crt` that may be absent.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from noctaya_api import names
+from noctaya_api.engine.families import FAMILIES
+from noctaya_api.v1alpha1 import InferenceRuntime
+
+from noctaya_operator.kube.objects import Object
+from noctaya_operator.plan.prewarm import mentions
+from noctaya_operator.plan.service import ServicePlan
+from noctaya_operator.render import security
+from noctaya_operator.render.pod_parts import MODEL_SECRET, env_list, own_resources, volume_mount
+
+_NAME: Final = names.CONTAINER_HUB_TRUST
+_DIR: Final = f"/var/run/noctaya/{_NAME}"
+_BUNDLE: Final = f"{_DIR}/bundle.crt"
+_ENV: Final = env_list({"SSL_CERT_FILE": _BUNDLE, "REQUESTS_CA_BUNDLE": _BUNDLE})
+_OWN_TRUST: Final = re.compile("SSL_CERT_|_CA_BUNDLE|/etc/ssl|/etc/pki|envFrom")
+_SCRIPT: Final = f"""\
+for file in "$SSL_CERT_FILE" "$REQUESTS_CA_BUNDLE" "$CURL_CA_BUNDLE" "`python3 -m certifi 2>/dev/null`" \\
+  /etc/ssl/certs/ca-certificates.crt /etc/pki/tls/certs/ca-bundle.crt \\
+  {names.MODEL_SECRET_DIR}/{names.MODEL_CA_KEY}
+do
+  if [ -f "$file" ]; then cat "$file"; echo; fi
+done > {_BUNDLE}
+"""
+
+
+def with_hub_trust(pod: Object, plan: ServicePlan) -> Object:
+    """Add the bundle to a Pod whose engine gets the Secret, unless the manifests may bring their own CAs."""
+    settings = str([plan.serving.env, plan.runtime.spec.pod_template, plan.service.spec.pod_template])
+    if not plan.serving.token_secret or _OWN_TRUST.search(settings) or not _surely_has_shell(plan.runtime):
+        return pod
+    (serving,) = pod["containers"]
+    step = {
+        "name": _NAME,
+        "image": serving["image"],
+        "imagePullPolicy": "IfNotPresent",
+        "command": ["/bin/sh", "-c", _SCRIPT],
+        "resources": own_resources("helper"),
+        "securityContext": security.OUR_USER | security.RESTRICTED_CONTAINER,
+        "volumeMounts": [
+            volume_mount(MODEL_SECRET, names.MODEL_SECRET_DIR),
+            volume_mount(_NAME, _DIR, read_only=False),
+        ],
+    }
+    mounts = [*serving["volumeMounts"], volume_mount(_NAME, _DIR)]
+    return pod | {
+        "initContainers": [*pod.get("initContainers", ()), step],
+        "containers": [serving | {"env": [*serving["env"], *_ENV], "volumeMounts": mounts}],
+        "volumes": [*pod["volumes"], {"name": _NAME, "emptyDir": {}}],
+    }
+
+
+def restore_no_hub_trust(pod: Object, running: Object) -> None:
+    """Leave out the bundle, if the running Pods have none."""
+    if mentions(running, _BUNDLE) or not mentions(pod, _BUNDLE):
+        return
+    serving = pod["containers"][0]
+    serving["env"] = [entry for entry in serving["env"] if entry not in _ENV]
+    for owner, field in ((serving, "volumeMounts"), (pod, "volumes"), (pod, "initContainers")):
+        if others := [entry for entry in owner.pop(field, ()) if entry["name"] != _NAME]:
+            owner[field] = others
+
+
+def _surely_has_shell(runtime: InferenceRuntime) -> bool:
+    """Say whether the image has a shell. The family is no proof, and a wrong guess would stop the Pod."""
+    if (lifecycle := runtime.spec.lifecycle) is not None and lifecycle.shell is not None:
+        return lifecycle.shell
+    official = (
+        images for traits in FAMILIES.values() for images in (traits.shell_images, traits.root_images)
+    )
+    return any(images and images.fullmatch(runtime.spec.container.image) for images in official)

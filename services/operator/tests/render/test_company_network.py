@@ -1,0 +1,129 @@
+"""Engines under NetworkPolicies, on IPv6 and with a private CA, and what an upgrade does to them."""
+
+import shlex
+import ssl
+import subprocess
+from copy import deepcopy
+from pathlib import Path
+
+import pytest
+import trustme
+import yaml
+from noctaya_api import names
+from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
+from noctaya_operator.decide.adoption import keep_running_template
+from noctaya_operator.decide.drift import with_pod_hash
+from noctaya_operator.kube.objects import Object
+from noctaya_operator.plan.service import ServicePlan, plan_service
+from noctaya_operator.settings import OperatorSettings
+from samples import backend, env_of, plan, pod_of, runtime, service
+
+WITH_SECRET = service(model={"source": {"secretRef": {"name": "hub"}}})
+VLLM = {"image": "mirror.example.com/vllm/vllm-openai:v0.35.0"}
+
+
+def in_each_family(given: LLMService, on: InferenceRuntime) -> list[ServicePlan]:
+    environments = ({"KUBERNETES_SERVICE_HOST": host} for host in ("10.96.0.1", "fd00::1"))
+    return [
+        plan_service(given, runtimes=[on], defaults=OperatorSettings().defaults(each))
+        for each in environments
+    ]
+
+
+def assert_waits_for_zero(former: Object, planned: ServicePlan) -> None:
+    desired, live = backend(planned), with_pod_hash(deepcopy(former))
+    assert keep_running_template(desired, live, planned) == former
+    assert keep_running_template(desired, with_pod_hash(desired), planned) == desired
+    live["spec"]["replicas"] = 0
+    assert keep_running_template(desired, live, planned) == desired
+
+
+@pytest.mark.parametrize("strategy", ["PerReplica", "NodeLocalPVC"])
+def test_the_example_policies_open_a_replica_only_for_its_download(strategy: str) -> None:
+    labels = backend(plan(service(cache={"strategy": strategy})))["spec"]["template"]["metadata"]["labels"]
+    files = (Path(__file__).parents[4] / "examples/security").glob("network-policies*/policies.yaml")
+    policies = [each["spec"] for file in files for each in yaml.safe_load_all(file.read_text())]
+    by_labels = [each for each in policies if set(each["podSelector"]) == {"matchLabels"}]
+    own = [each for each in by_labels if each["podSelector"]["matchLabels"].items() <= labels.items()]
+    assert any(each.get("egress") == [{}] for each in own) is (strategy == "PerReplica")
+    assert (str(names.REPLICA_DOWNLOAD_PORT) in str(own)) is (strategy == "PerReplica")
+
+
+@pytest.mark.parametrize(
+    ("family", "command", "args", "expected"),
+    [
+        ("llamacpp", "", "--host 0.0.0.0", "--host ::"),
+        ("llamacpp", "", "", "--host ::"),
+        ("llamacpp", "", "--host=0.0.0.0,::", None),
+        ("tei", "", "--hostname=0.0.0.0", "--hostname=::"),
+        ("vllm", "vllm serve", "m", "m --host ::"),
+        ("vllm", "sh -c", "'vllm serve m --host 0.0.0.0'", "'vllm serve m --host ::'"),
+        ("vllm", "sh -c", "'vllm serve m'", None),
+        ("vllm", "/start", "m", None),
+        ("vllm", "", "--host 127.0.0.1", None),
+        ("vllm", "", "--config file", None),
+        ("ollama", "", "serve", None),
+        ("custom", "", "--host 0.0.0.0", None),
+    ],
+)
+def test_an_engine_listens_in_the_clusters_family(
+    family: str, command: str, args: str, expected: str | None
+) -> None:
+    on = runtime(family=family, container={"command": command.split(), "args": shlex.split(args)})
+    ipv4, ipv6 = in_each_family(service(), on)
+    assert shlex.join(ipv4.serving.args) == args
+    assert shlex.join(ipv6.serving.args) == (expected or args)
+    assert_waits_for_zero(backend(ipv4), ipv6)
+
+
+def test_the_supervisor_follows_sglang_to_ipv6() -> None:
+    command = shlex.split("python3 -m sglang.launch_server --host 0.0.0.0 --mem-fraction-static 0.8")
+    on = runtime(
+        family="sglang",
+        container={"command": command, "args": []},
+        accelerator={"sharing": {"timeSliced": True}},
+    )
+    ipv4, ipv6 = in_each_family(service(scaling={"standby": "1h"}, resources={"memory": "32Gi"}), on)
+    assert [each.serving.standby and each.serving.standby.host for each in (ipv4, ipv6)] == [
+        "127.0.0.1",
+        "::1",
+    ]
+    assert_waits_for_zero(backend(ipv4), ipv6)
+
+
+@pytest.mark.parametrize("has_ca", [True, False])
+def test_an_engine_trusts_the_secrets_ca_beside_its_images(tmp_path: Path, has_ca: bool) -> None:
+    pod = pod_of(backend(plan(WITH_SECRET, on=runtime(family="vllm", container=VLLM))))
+    pod = yaml.safe_load(yaml.safe_dump(pod, width=10_000).replace("/var/run/noctaya", str(tmp_path)))
+    (step,) = pod["initContainers"]
+    for mount in step["volumeMounts"]:
+        Path(mount["mountPath"]).mkdir()
+    of_image = tmp_path / "image.crt"
+    of_image.write_bytes(trustme.CA(organization_name="of-image").cert_pem.bytes().strip())
+    if has_ca:
+        trustme.CA(organization_name="of-secret").cert_pem.write_to_path(tmp_path / "model-secret/ca.crt")
+    subprocess.run(step["command"], env={"SSL_CERT_FILE": str(of_image)}, check=True)
+    for variable in ("SSL_CERT_FILE", "REQUESTS_CA_BUNDLE"):
+        trusted = str(
+            ssl.create_default_context(cafile=env_of(pod["containers"][0])[variable]).get_ca_certs()
+        )
+        assert ("of-image" in trusted, "of-secret" in trusted) == (True, has_ca)
+
+
+@pytest.mark.parametrize("container", [{}, {**VLLM, "env": [{"name": "SSL_CERT_DIR", "value": "/own"}]}])
+def test_an_unknown_image_and_a_runtime_with_its_own_cas_get_no_bundle(container: Object) -> None:
+    assert "hub-trust" not in str(backend(plan(WITH_SECRET, on=runtime(family="vllm", container=container))))
+
+
+def test_the_bundle_waits_until_no_replica_runs() -> None:
+    former, planned = (plan(WITH_SECRET, on=runtime(lifecycle={"shell": shell})) for shell in (False, True))
+    assert backend(former) != backend(planned)
+    assert_waits_for_zero(backend(former), planned)
+
+
+def test_llamacpp_on_a_gpu_logs_its_devices_from_its_next_start() -> None:
+    assert "VERBOSITY" not in str(backend(plan(on=runtime(family="llamacpp", vendor="cpu"))))
+    planned = plan(on=runtime(family="llamacpp"))
+    former = deepcopy(backend(planned))
+    pod_of(former)["containers"][0]["env"].remove({"name": "LLAMA_ARG_LOG_VERBOSITY", "value": "4"})
+    assert_waits_for_zero(former, planned)
