@@ -119,6 +119,8 @@ def test_o2_somebody_elses_object_is_refused_by_name(kind: str, whose: str) -> N
         "namesake": [{**owner_reference(OWNER), "uid": "of-a-deleted-namesake"}],
     }
     live["metadata"]["ownerReferences"] = owners[whose]
+    if not owners[whose]:
+        del live["metadata"]["labels"]
     with pytest.raises(PlanError, match=kind.replace("/", " team/")) as refused:
         judged(planned, kind, live)
     assert refused.value.reason is StepReason.NAME_CONFLICT
@@ -134,7 +136,7 @@ def test_o2_the_claim_of_a_deleted_namesake_is_only_waited_for() -> None:
 
 def test_o2_the_message_says_how_to_hand_a_claim_over() -> None:
     live = as_created(plan(), CLAIM)
-    live["metadata"]["ownerReferences"] = []
+    live["metadata"] |= {"ownerReferences": [], "annotations": {}}
     with pytest.raises(PlanError, match=r"serving\.noctaya\.io/retain=true"):
         judged(plan(), CLAIM, live)
 
