@@ -165,6 +165,8 @@ rbac:
   create: true
   # Lets the operator read the logs of Pods, so that a service's status shows why its engine failed.
   engineLogs: true
+  # Lets the operator create Pods, which it does only as dry runs, so that the status shows what admission will refuse.
+  podDryRuns: true
   userRoles:
     # Creates roles for users: admin, editor and viewer of LLMServices and of InferenceRuntimes.
     create: true

@@ -19,10 +19,11 @@ class Request:
     """The time of arrival in RFC 3339 with microseconds, which sorts as text."""
     group: str = ""
     answered_at: str = ""
+    dry_run: bool = False
 
     @property
     def writes(self) -> bool:
-        return self.verb not in {"get", "list", "watch"}
+        return self.verb not in {"get", "list", "watch"} and not (self.dry_run and self.resource == "pods")
 
     @property
     def right(self) -> tuple[str, str, str]:
@@ -58,5 +59,6 @@ def _request(event: dict[str, Any]) -> Request:
         at=event["requestReceivedTimestamp"],
         answered_at=event["stageTimestamp"],
         group=target.get("apiGroup", ""),
+        dry_run="dryRun=" in event.get("requestURI", ""),
         **parts,
     )

@@ -14,6 +14,7 @@ from noctaya_api._shared.cluster.operator_rights import (
     KEPT_IMAGES,
     LEADER_ELECTION,
     NAMESPACED,
+    POD_DRY_RUNS,
 )
 
 from noctaya_charts.values import ChartFault, Value, parse_values, render_schema
@@ -41,6 +42,7 @@ CONDITIONS: Final = {
     DEMAND_SECRETS: 'include "noctaya.readsSecrets" .',
     # `helm upgrade --reuse-values` from a release without this value leaves it unset.
     ENGINE_LOGS: 'ne (toString .Values.rbac.engineLogs) "false"',
+    POD_DRY_RUNS: 'ne (toString .Values.rbac.podDryRuns) "false"',
 }
 
 

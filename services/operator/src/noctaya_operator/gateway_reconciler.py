@@ -32,6 +32,7 @@ from noctaya_operator.kube.controller import DONE, Result
 from noctaya_operator.kube.errors import AlreadyExists, NotFound
 from noctaya_operator.kube.objects import Key, Object, deleting, key_of, metadata_of
 from noctaya_operator.object_names import GatewayNames, deployment_ref, shared_labels
+from noctaya_operator.observe.admission import Admission
 from noctaya_operator.observe.documents import Documents, loop_time
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.observe.shared_gateways import SharedGateways
@@ -45,7 +46,7 @@ from noctaya_operator.render.shared_gateway import has_keys, keys_to_mount, rend
 from noctaya_operator.report.conditions import stalls_in
 from noctaya_operator.report.gateway_status import gateway_status, refused_status
 from noctaya_operator.report.model_names import shown
-from noctaya_operator.snapshot import soonest
+from noctaya_operator.snapshot import PodRefusal, soonest
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -58,6 +59,7 @@ class GatewayReconciler:
     writer: StatusWriter
     gateways: SharedGateways
     courier: Courier
+    admission: Admission
     defaults: Defaults
     now: Callable[[], datetime]
     _secret_checks: dict[Key, float] = field(default_factory=dict)
@@ -69,6 +71,7 @@ class GatewayReconciler:
         if stored is None:
             self._secret_checks.pop(key, None)
             self.gateways.forget_gateway(key)
+            self.admission.forget_gateway(key)
             await self._delete_leftover(key)
             return DONE
         gateway, documents = self.gateways.catalog.get(key), self.gateways.documents(key)
@@ -100,12 +103,14 @@ class GatewayReconciler:
                 await self._refused(stored, error.reason, str(error))
             raise error.error from error
         next_delivery = await self.courier.deliver(key)
-        status = self._status(stored, gateway)
+        pods = [*self.gateways.pods(key), *self.gateways.pods(key, label=names.LABEL_SCALER)]
+        refusal, due = await self.admission.of_gateway(key, GatewayNames(gateway), pods, self.now())
+        status = self._status(stored, gateway, refusal)
         await self.writer.publish(stored, status.manifest())
         stall = stalls_in(status.conditions, self.now())
         secret = FOREIGN_RETRY if self._starting(key) else SECRET_RECHECK
         return Result(
-            requeue_after=soonest(next_delivery, documents.seconds_until_write() or None, secret, stall)
+            requeue_after=soonest(next_delivery, documents.seconds_until_write() or None, secret, stall, due)
         )
 
     def _put_remote_models(self, key: Key, gateway: LLMGateway) -> None:
@@ -210,7 +215,7 @@ class GatewayReconciler:
         await self.writer.publish(stored, refused_status(stored, reason, message, now=self.now()).manifest())
         return Result(requeue_after=FOREIGN_RETRY)
 
-    def _status(self, stored: Object, gateway: LLMGateway) -> LLMGatewayStatus:
+    def _status(self, stored: Object, gateway: LLMGateway, refusal: PodRefusal | None) -> LLMGatewayStatus:
         key = key_of(stored)
         documents = self.gateways.documents(key)
         served = sum(len(summary.services) for summary in documents.summaries())
@@ -224,6 +229,7 @@ class GatewayReconciler:
             scalers=self.gateways.pods(key, label=names.LABEL_SCALER),
             services=served - remote,
             remote_models=remote,
+            refusal=refusal,
             notes=[*self.gateways.catalog.overlaps(gateway), *(note if refused else ())],
             unreachable={**documents.unreachable_names(gateway.spec.aliases), **refused},
             now=self.now(),

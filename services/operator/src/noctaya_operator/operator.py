@@ -11,6 +11,7 @@ import uuid
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
+from functools import partial
 from typing import TYPE_CHECKING
 
 from noctaya_api import names
@@ -40,6 +41,7 @@ from noctaya_operator.metrics import OperatorMetrics
 from noctaya_operator.observe import pruning
 from noctaya_operator.observe.activation_poller import ActivationPoller
 from noctaya_operator.observe.activity_poller import ActivityPoller
+from noctaya_operator.observe.admission import Admission
 from noctaya_operator.observe.cache_nodes import CacheNodes
 from noctaya_operator.observe.caches import OURS, SHARED, WRITTEN, Caches, Removals
 from noctaya_operator.observe.catalogs import GatewayCatalog, RuntimeCatalog
@@ -152,7 +154,9 @@ class Operator:
         objects = ObjectWriter(client, live, metrics=metrics)
         gateway_catalog = GatewayCatalog(reflectors[LLM_GATEWAYS], reflectors[LLM_SERVICES])
         self._shared = SharedGateways(self.caches, live, gateway_catalog)
+        self._admission = Admission(client, self.caches, live)
         self._gateways = GatewayReconciler(
+            admission=self._admission,
             live=live,
             services=reflectors[LLM_SERVICES].cache,
             objects=objects,
@@ -214,6 +218,7 @@ class Operator:
                 activations=self._activations,
                 meter=self._meter,
             ),
+            self._admission,
         )
         self._runtimes = RuntimeReconciler(
             self.caches,
@@ -252,6 +257,7 @@ class Operator:
         )
         subscribe(self.caches, triggers)
         self._claim_templates.reflector.subscribe(triggers.owning_service)
+        self._admission.subscribe(partial(triggers.under_rules, self.caches.reflectors[LLM_GATEWAYS].cache))
         self._shared.enqueue = gateways.add_after
         self._gateways.courier.arrived = triggers.member
         self._progress.subscribe(triggers.polled_service)

@@ -23,11 +23,12 @@ from noctaya_operator.kinds import SCALED_OBJECTS
 from noctaya_operator.kube.controller import DONE, Result
 from noctaya_operator.kube.errors import AlreadyExists, ApiError
 from noctaya_operator.kube.objects import Key, Object, condition_of, deleting, key_of
+from noctaya_operator.observe.admission import Admission
 from noctaya_operator.observe.observer import Observer
 from noctaya_operator.plan.error import PlanError, StepFailed
 from noctaya_operator.report.conditions import stalls_in
 from noctaya_operator.report.status import unforeseen
-from noctaya_operator.snapshot import FrontendSnapshot, soonest
+from noctaya_operator.snapshot import FrontendSnapshot, Snapshot, soonest
 
 log = logging.getLogger(__name__)
 
@@ -40,7 +41,8 @@ S = TypeVar("S", bound=FrontendSnapshot)
 class ServiceReconciler:
     """Reconciles LLMServices."""
 
-    def __init__(self, observer: Observer, executor: Executor) -> None:
+    def __init__(self, observer: Observer, executor: Executor, admission: Admission) -> None:
+        self._admission = admission
         self._observer = observer
         self._executor = executor
         self._failures: Counter[Key] = Counter()
@@ -65,9 +67,13 @@ class ServiceReconciler:
                 service, self._observer.caches, self._observer.live, self._executor.writer
             )
             cached = self._moved(self._observer.from_caches(service))
-            decision = decide(await self._observer.complete(cached))
+            snapshot = await self._observer.complete(cached)
+            decision = decide(snapshot)
             held = decision.held
-            await (self._executor.write if decision.refused else self._executor.carry_out)(decision)
+            await self._executor.write(decision)
+            if not decision.refused:
+                decision = await self._with_admission(snapshot, decision)
+                await self._executor.carry_out(decision)
         except PlanError as error:
             decision = self._refusal(service, error.reason, error.message, held=held)
         except StepFailed as failure:
@@ -76,6 +82,12 @@ class ServiceReconciler:
             decision = await self._keep_frontend(decision)
         del self._failures[key_of(service)]
         return Result(requeue_after=soonest(decision.requeue_after, self._stalls_in(decision)))
+
+    async def _with_admission(self, snapshot: Snapshot, written: Decision) -> Decision:
+        """Decide the rest of the pass, with what admission says about the stored workloads."""
+        refusal, due = await self._admission.of_service(snapshot)
+        decision = written if refusal is None else decide(replace(snapshot, pod_refusal=refusal))
+        return replace(decision, dry_runs=(), writes=(), requeue_after=soonest(decision.requeue_after, due))
 
     def _stalls_in(self, decision: Decision) -> float | None:
         """Seconds until the service is Stalled; None also if the API server has refused its status."""

@@ -11,6 +11,7 @@ from noctaya_api import names
 from noctaya_api._shared.engine.tasks import stated_task
 from noctaya_api._shared.gateway.operations_port import operations_port
 from noctaya_api._shared.usage.traffic import TrafficReading, creation_time
+from noctaya_api.conditions import ObservationReason
 from noctaya_api.gateway_activations import ListedActivation
 from noctaya_api.gateway_services import ListedService
 from noctaya_api.remote_models import fallback_problem
@@ -80,6 +81,18 @@ class LostNode:
     """Why a replica is not moved from it; empty if it is."""
     move_at: datetime | None = None
     """When its replicas are deleted; None while Kubernetes has not tainted it."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class PodRefusal:
+    """Why admission refuses one of our Pods, or would refuse it."""
+
+    reason: ObservationReason
+    message: str
+    blocks: bool
+    """Whether no such Pod runs, and surely none can be created."""
+    fails_requests: bool
+    """Whether a real Pod was refused that requests wait for."""
 
 
 class SeenEvent(NamedTuple):
@@ -254,6 +267,10 @@ class Snapshot(FrontendSnapshot):
     """The last answer of the agent in the first replica that downloads."""
     job_refusal: str | None = None
     """Why the prewarm Job can't create its Pod."""
+    job_denial: str = ""
+    """The same in the API server's words."""
+    pod_refusal: PodRefusal | None = None
+    """Known only after the writes of the pass, so it changes none of them."""
 
     replica_removed: datetime | None = None
     """When a Pod of the backend may last have gone."""

@@ -45,6 +45,7 @@ from noctaya_operator.kube.resources import (
 )
 from noctaya_operator.kube.workqueue import WorkQueue
 from noctaya_operator.object_names import ObjectNames
+from noctaya_operator.observe.admission import RULES, keep_rule
 from noctaya_operator.observe.caches import (
     BY_RUNTIME_SELECTOR,
     BY_SHARED_DEVICE,
@@ -66,6 +67,7 @@ from noctaya_operator.observe.pruning import (
 )
 from noctaya_operator.referee import Referee
 from noctaya_operator.render.shards import services_of
+from noctaya_operator.report.admission import replica_failure
 
 BATCH_DELAY: Final = 0.05
 """Seconds for which changes of a service's or a gateway's objects are collected."""
@@ -78,6 +80,7 @@ START_LANE: Final = "start"
 OBJECTS_LANE: Final = "objects"
 RUNTIMES_LANE: Final = "runtimes"
 GATEWAYS_LANE: Final = "gateways"
+RULES_LANE: Final = "rules"
 
 _SUFFIXES: Final = {ref.key.name for ref in ObjectNames(service="", namespace="").all()}
 """What is appended to the name of a service for the names of its objects."""
@@ -180,6 +183,12 @@ class Triggers:
         for service in self.service_cache:
             self.services.add(key_of(service), lane=RUNTIMES_LANE)
 
+    def under_rules(self, gateways: Cache, namespace: str) -> None:
+        """Queue the services and LLMGateways of a namespace whose rules have changed; empty means all."""
+        for queue, cache in ((self.services, self.service_cache), (self.gateways, gateways)):
+            for obj in cache.list(namespace) if namespace else cache:
+                queue.add(key_of(obj), lane=RULES_LANE)
+
     def gateway(self, old: Object | None, new: Object | None) -> None:
         """Queue an LLMGateway that a user has changed."""
         if key := changed_key(old, new, _intent):
@@ -249,7 +258,8 @@ def _relevant(obj: Object | None) -> object:
     ]
     ours = {name: value for name, value in annotations_of(obj).items() if name != _REVISION}
     metadata = {**metadata_of(obj), "annotations": ours}
-    return _without_noise({**obj, "metadata": metadata, "status": {**status, "conditions": failures}})
+    status = {**status, "conditions": failures, "refused": bool(replica_failure(obj))}
+    return _without_noise({**obj, "metadata": metadata, "status": status})
 
 
 def _without_noise(obj: Object) -> Mapping[str, Any]:
@@ -315,6 +325,7 @@ WATCHES: Final[Mapping[Resource, Watch]] = {
     # Whether KEDA's own managed-by or ours ends up on its HPA depends on its version; this label stays.
     HPAS: Watch(keep_hpa, names.LABEL_KEDA_SCALED_OBJECT, optional=True, triggers=(Triggers.owning_service,)),
     STORAGE_CLASSES: Watch(keep_class, optional=True),
+    **dict.fromkeys(RULES, Watch(keep_rule, optional=True)),
 }
 
 

@@ -143,6 +143,7 @@ class Api:
                 target.subresource,
                 status,
                 body,
+                pod_trial=target.resource.plural == "pods" and "dryRun" in asked.query,
             )
         )
         self._recorded.set()

@@ -48,6 +48,8 @@ class Recorded:
     subresource: str
     status: int
     body: Object = field(default_factory=dict, compare=False)
+    pod_trial: bool = False
+    """Whether it is the dry run of a Pod."""
 
 
 @dataclass(frozen=True)

@@ -216,8 +216,8 @@ class FakeApiServer:
             await self.api.recorded()
 
     def writes(self) -> list[Recorded]:
-        """The requests that were no reads."""
-        return [request for request in self.api.requests if request.verb in WRITES]
+        """The requests that were no reads, and no dry runs of Pods."""
+        return [request for request in self.api.requests if request.verb in WRITES and not request.pod_trial]
 
     # HTTP
 

@@ -14,6 +14,7 @@ from noctaya_api._shared.cluster.operator_rights import (
     KEPT_IMAGES,
     LEADER_ELECTION,
     NAMESPACED,
+    POD_DRY_RUNS,
     SELDOM,
     Rule,
 )
@@ -92,7 +93,8 @@ def _features(cluster: Reader) -> tuple[bool, bool]:
 def _needs(operator: Object) -> Iterator[_Need]:
     """What the chart grants an operator with these flags, without the optional right to read logs."""
     one_gateway = flag_value(operator, "--gateway-replicas") in {"", "1"}
-    unused = (ENGINE_LOGS, DEMAND_SECRETS) if one_gateway else (ENGINE_LOGS,)
+    optional = (ENGINE_LOGS, POD_DRY_RUNS)
+    unused = (*optional, DEMAND_SECRETS) if one_gateway else optional
     yield from _expand(CLUSTER_SCOPED, "")
     for namespace in flag_value(operator, "--namespaces").split(","):
         yield from _expand((rule for rule in NAMESPACED if rule not in unused), namespace.strip())

@@ -206,6 +206,7 @@ def _weights(snapshot: Snapshot, backend: BackendState) -> WeightsDecision:
         lost=snapshot.node_lost,
         stranded=bool(snapshot.stranded_cache),
         replicas=backend.pods,
+        denied=bool(snapshot.job_denial),
     )
     return decide_weights(snapshot.plan, facts, now=snapshot.now)
 

@@ -46,6 +46,7 @@ _CREATED: Final[Object] = {
     "fieldsV1": {"f:spec": {"f:template": {}}},
 }
 """What is kept of that manager's entry while it owns more."""
+_PULLS_HASH: Final = f"{names.GROUP}/pulls-hash"
 _ASSUMED: Final = {"protocol": "TCP"}
 _QUANTITIES: Final = frozenset({"limits", "requests"})
 _TRUE_UNLESS_SAID: Final = frozenset({"automountServiceAccountToken", "enableServiceLinks"})
@@ -262,6 +263,17 @@ def pod_hash(obj: Mapping[str, Any]) -> str:
     return hashlib.sha256(json.dumps(template, sort_keys=True).encode()).hexdigest()[:32]
 
 
+def pulls_hash(job: Mapping[str, Any]) -> str:
+    """Hash the images and pull Secrets that a Job was rendered with. Admission may have stored others."""
+    if recorded := annotations_of(job).get(_PULLS_HASH):
+        return recorded
+    pod = job["spec"]["template"]["spec"]
+    containers = [*(pod.get("initContainers") or ()), *pod["containers"]]
+    images = {container["name"]: container["image"] for container in containers}
+    secrets = sorted({secret["name"] for secret in pod.get("imagePullSecrets") or ()})
+    return hashlib.sha256(json.dumps([images, secrets], sort_keys=True).encode()).hexdigest()[:32]
+
+
 def stored_pod_hash(live: Mapping[str, Any]) -> str:
     """The hash on an object in the cluster; empty if an earlier version wrote it."""
     return annotations_of(live).get(names.ANNOTATION_POD_HASH, "")
@@ -272,6 +284,8 @@ def with_pod_hash(obj: Mapping[str, Any]) -> Object:
     if "template" not in obj.get("spec", ()):
         return dict(obj)
     annotations = {**annotations_of(obj), names.ANNOTATION_POD_HASH: pod_hash(obj)}
+    if obj["kind"] == "Job":
+        annotations[_PULLS_HASH] = pulls_hash(obj)
     return {**obj, "metadata": {**obj["metadata"], "annotations": annotations}}
 
 

@@ -18,7 +18,7 @@ from noctaya_api._shared.cluster.deletion import BEING_RECREATED
 from noctaya_api.conditions import ObservationReason, StepReason
 
 from noctaya_operator.decide.create_once import claim_conflicts, job_conflict
-from noctaya_operator.decide.drift import pod_hash, stored_pod_hash, template_sources
+from noctaya_operator.decide.drift import pod_hash, pulls_hash, stored_pod_hash, template_sources
 from noctaya_operator.kube.objects import Object, deleting, metadata_of, time_of
 from noctaya_operator.kube.pods import node_of, template_of
 from noctaya_operator.object_names import ObjectRef
@@ -106,6 +106,8 @@ class WeightsFacts:
     """Whether a Pod waits for the claim, and no node can reach the claim any more."""
     replicas: Sequence[Object] = ()
     """The active Pods of the backend."""
+    denied: bool = False
+    """Whether admission refuses the Job's Pod."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -259,15 +261,16 @@ def _outdated(plan: ServicePlan, prewarm: Prewarm, job: Object, facts: WeightsFa
     if (replace or state is JobState.FAILED) and job_conflict(plan, wanted, job):
         return True
     if was_refused(job):
-        return _pulls(job) != _pulls(wanted)  # another agent may accept the model
+        return pulls_hash(job) != pulls_hash(wanted)  # another agent may accept the model
     if state is JobState.RUNNING and not node_of(pods):
         stored = stored_pod_hash(job)
         placed_differently = stored not in _hashes(plan, prewarm) if stored else template_sources(wanted)
         if placed_differently:
             return not job_conflict(plan, wanted, job)
-    # Its Pods would try for hours to pull an image that a new Job gets from elsewhere.
+    # It would try for hours to run an image that a new Job gets from elsewhere.
     reasons = (diagnose_pod(pod, container=names.CONTAINER_PREWARM).reason for pod in pods)
-    return _pulls(job) != _pulls(wanted) and ObservationReason.IMAGE_PULL_FAILED in reasons
+    is_stuck = facts.denied or ObservationReason.IMAGE_PULL_FAILED in reasons
+    return is_stuck and pulls_hash(job) != pulls_hash(wanted)
 
 
 def _hashes(plan: ServicePlan, prewarm: Prewarm) -> set[str]:
@@ -300,14 +303,6 @@ def _kept(job: Object) -> set[str]:
     return {
         arg for container in containers for arg in container.get("args") or () if arg.startswith("--keep")
     }
-
-
-def _pulls(job: Object) -> tuple[dict[str, str], set[str]]:
-    """A Job's images by container, and its pull Secrets."""
-    pod = job["spec"]["template"]["spec"]
-    containers = [*(pod.get("initContainers") or ()), *pod["containers"]]
-    images = {str(container["name"]): str(container["image"]) for container in containers}
-    return images, {str(secret["name"]) for secret in pod.get("imagePullSecrets") or ()}
 
 
 def _retry_after(plan: ServicePlan, job: Object | None, *, now: datetime) -> float | None:

@@ -25,7 +25,6 @@ from noctaya_operator.kube.resources import EVENTS, NAMESPACES, NODES
 from noctaya_operator.observe.devices import ClaimedDevices
 from noctaya_operator.observe.pruning import keep_node
 from noctaya_operator.observe.read_cache import RETRY_AFTER, ReadCache
-from noctaya_operator.report.diagnose import refusal
 from noctaya_operator.report.engine_failure import Crash, engine_failure, last_crash
 
 log = logging.getLogger(__name__)
@@ -137,18 +136,16 @@ class Lookups:
                     del self._pulled[next(iter(self._pulled))]
         return {key_of(pod).name: time for pod in pods if (time := self._pulled.get(uid_of(pod)))}
 
-    async def job_refusal(self, job: Object | None, *, now: datetime) -> tuple[str | None, float | None]:
+    async def job_denial(self, job: Object | None, *, now: datetime) -> tuple[str, float | None]:
         """Why a running Job has no Pod (a quota, an admission plugin), and seconds until the next look."""
         if job is None:
-            return None, None
+            return "", None
         created = metadata_of(job).get("creationTimestamp")
         age = (now - datetime.fromisoformat(created)).total_seconds() if created else 0.0
         if age < JOB_START_GRACE:
-            return None, JOB_START_GRACE - age
+            return "", JOB_START_GRACE - age
         _, note = await self._last_event(job, "FailedCreate")
-        _, why = refusal(note.removeprefix("Error creating: "))
-        message = f"Job {key_of(job).name} can't create its Pod: {why}" if note else None
-        return message, min(LONGEST, max(SHORTEST, age / 4))
+        return note.removeprefix("Error creating: "), min(LONGEST, max(SHORTEST, age / 4))
 
     async def node_lost(self, node: str, pods: Sequence[Object]) -> bool:
         """Whether unschedulable Pods are tied to a node that has left the cluster."""

@@ -46,6 +46,7 @@ from noctaya_operator.plan.refused import UNKNOWN_ENGINE, plan_refused
 from noctaya_operator.plan.turns import TurnOrders
 from noctaya_operator.render.demand_auth import new_demand_token
 from noctaya_operator.report.conditions import stored_status
+from noctaya_operator.report.diagnose import refusal
 from noctaya_operator.report.replica_download import downloading_pods
 from noctaya_operator.report.state import backend_state
 from noctaya_operator.snapshot import FrontendSnapshot, Snapshot, operations_addresses, pods_of, soonest
@@ -100,7 +101,7 @@ class Observer:
         owner = service_of_weights(claim or {})
         job = cached.job if job_state(cached.job) is JobState.RUNNING else None
         downloaders = list(filter(active, pods_of(job, cached.pods)))
-        refusal, ask_again = await self.lookups.job_refusal(None if downloaders else job, now=cached.now)
+        denial, ask_again = await self.lookups.job_denial(None if downloaders else job, now=cached.now)
         snapshot = await self.claim_templates.with_whole_devices(self._with_gateways(cached, objects))
         replicas = downloading_pods(backends) if plan.replicas_download and not downloaders else []
         snapshot = replace(
@@ -113,7 +114,10 @@ class Observer:
             else {},
             images_pulled=await self.lookups.images_pulled(backends),
             failure=await self.lookups.engine_failure(backends),
-            job_refusal=refusal,
+            job_refusal=f"Job {key_of(job).name} can't create its Pod: {refusal(denial)[1]}"
+            if job and denial
+            else None,
+            job_denial=denial,
             replica_removed=self.removals.last(key),
             volume_contested=await self._volume_contested(cached),
             download=None if replicas else self._download(key, downloaders),

@@ -17,6 +17,7 @@ from noctaya_operator.kube.pods import is_ready
 from noctaya_operator.plan.keys import key_problems
 from noctaya_operator.report.conditions import Verdict, set_conditions, stored_status, with_stalled
 from noctaya_operator.report.diagnose import diagnose_pod
+from noctaya_operator.snapshot import PodRefusal
 
 MAX_UNREACHABLE_NAMES: Final = 100
 
@@ -32,10 +33,15 @@ def gateway_status(
     unreachable: Mapping[str, str],
     now: datetime,
     remote_models: int = 0,
+    refusal: PodRefusal | None = None,
 ) -> LLMGatewayStatus:
     """The status after a successful pass. `notes` are appended to the message of Ready."""
     ready = _ready(pods, scalers, services, remote_models)
     failure = None if ready.holds else _pod_failure(pods, scalers)
+    if refusal is not None and refusal.blocks:
+        ready = failure = Verdict(False, refusal.reason, refusal.message)
+    elif refusal is not None:
+        notes = [*notes, refusal.message]
     if problems := key_problems(gateway):
         ready = failure = Verdict(False, StepReason.INVALID_SPEC, problems)
     ready = ready._replace(message="; ".join((ready.message, *notes)))

@@ -1,8 +1,8 @@
 """Notices to the gateways of a service, which read them from annotations of their Pods or from a document.
 
 * An activation can't succeed. This is sent after a minute, so a quick repair loses no request, but at
-  once if the engine's error is known to be permanent. A gateway believes only a failure that was written
-  after its activation began, so each activation gets it again.
+  once if the engine's error is known to be permanent, or admission has refused a Pod for good. A gateway
+  believes only a failure that was written after its activation began, so each activation gets it again.
 * The spec has changed since a start failed, which ends the pause after failed starts.
 * The weights are being downloaded. The estimate is updated only when it changes by much.
 * The service is asleep.
@@ -92,6 +92,9 @@ def notices_of(
         since = datetime.fromisoformat(degraded.last_transition_time) if degraded is not None else now
         wait = FAILURE_DELAY - (now - since).total_seconds()
     unplaced = _unplaced_download(snapshot) if state.held and not state.backend.ready else None
+    if state.refusal and state.refusal.fails_requests and not (state.backend.ready or override.asleep):
+        why, wait = state.refusal.message[:LIMIT], 0.0
+        unplaced = why if state.held else None
     if why is None and unplaced is not None:
         why = unplaced
     failure = without_quotes(why, pod_wait)[:LIMIT].strip() if why is not None and wait <= 0 else None

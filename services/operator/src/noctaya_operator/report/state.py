@@ -30,7 +30,7 @@ from noctaya_operator.report.prewarm import prewarm_status
 from noctaya_operator.report.replica_download import download_status, replica_downloads, with_downloads
 from noctaya_operator.report.standby import standby_status
 from noctaya_operator.report.turns import is_queued, missed_turn, warm_limit
-from noctaya_operator.snapshot import FrontendSnapshot, Snapshot, engines, pods_of
+from noctaya_operator.snapshot import FrontendSnapshot, PodRefusal, Snapshot, engines, pods_of
 
 UNRESOLVED = "the download did not report the digest or revision; delete the Job to resolve it again"
 STALE_ACTIVE = timedelta(minutes=1)
@@ -68,6 +68,8 @@ class ServiceState:
     """Whether the engine has ended for a cause that every start would meet."""
     downloading: bool = False
     """Whether a replica downloads its weights, and has not failed."""
+    refusal: PodRefusal | None = None
+    """What admission refuses, unless another failure is more urgent."""
 
 
 def backend_state(snapshot: FrontendSnapshot) -> BackendState:
@@ -104,8 +106,11 @@ def service_state(
     if prewarm is not None and prewarm.state is PrewarmState.COMPLETE and downloads:
         prewarm = download_status(downloads[0], prewarm)
     outage = diagnose_outage(snapshot, backend, found)
+    refusal = snapshot.pod_refusal
+    fails_otherwise = outage.finding.hard or job_state(job) is JobState.FAILED
     return replace(
         state,
+        refusal=refusal if refusal and (refusal.fails_requests or not fails_otherwise) else None,
         finding=outage.finding,
         cut_off=outage.cut_off,
         stranded=outage.stranded,

@@ -38,6 +38,7 @@ from noctaya_operator.plan.download import JobState
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.report.activation_record import ActivationFacts, follow_activation, recent, with_wakes
+from noctaya_operator.report.admission import is_pod_refusal
 from noctaya_operator.report.conditions import (
     Verdict,
     failure_of,
@@ -79,6 +80,11 @@ def succeeded(snapshot: Snapshot, state: ServiceState) -> LLMServiceStatus:
     if (failure := in_force(failed)) is not None and not verdicts[ConditionType.DEGRADED].holds:
         phase = Phase.DEGRADED if phase is Phase.SCALED_TO_ZERO else phase
         verdicts |= _after_failed_start(failure, phase, verdicts[ConditionType.READY])
+    if (refusal := state.refusal) is not None:
+        verdicts[ConditionType.DEGRADED] = Verdict(True, refusal.reason, refusal.message)
+        if refusal.blocks and not state.backend.ready:
+            phase = Phase.DEGRADED
+            verdicts[ConditionType.READY] = Verdict(False, refusal.reason, refusal.message)
     conditions = before.conditions
     if failed is not None and failed.superseded and failed != before.failed_start:
         # A change of the runtime leaves the service's generation, and gets its minute all the same.
@@ -192,6 +198,8 @@ def _stalling(status: LLMServiceStatus) -> Verdict | None:
     failure = failure_of(status)
     if failure is None or failure.reason in _OF_REQUESTS:
         return None
+    if is_pod_refusal(failure.message) and status.phase is not Phase.DEGRADED:
+        return None  # Flux would roll back a service that works
     return Verdict(True, failure.reason, failure.message)
 
 

@@ -45,12 +45,31 @@ DRA_CLUSTER_RULE: Final = Rule(
     group="resource.k8s.io", resources=("resourceslices", "deviceclasses"), verbs=("get", "list")
 )
 
+POD_DRY_RUNS: Final = Rule(group="", resources=("pods",), verbs=("create",))
+"""Only for dry runs, for which RBAC has no verb. The chart value `rbac.podDryRuns` takes it away."""
+_NAMESPACE_LIMITS: Final = Rule(
+    group="", resources=("resourcequotas", "limitranges"), verbs=("list", "watch")
+)
+_CLUSTER_POLICIES: Final = (
+    Rule(group="", resources=("namespaces",), verbs=("list", "watch")),
+    Rule(
+        group="admissionregistration.k8s.io",
+        resources=(
+            "validatingadmissionpolicies",
+            "validatingadmissionpolicybindings",
+            "validatingwebhookconfigurations",
+        ),
+        verbs=("list", "watch"),
+    ),
+)
+
 CLUSTER_SCOPED: Final = (
     Rule(group=names.GROUP, resources=("inferenceruntimes",), verbs=READ),
     Rule(group=names.GROUP, resources=("inferenceruntimes/status",), verbs=("update",)),
     Rule(group="storage.k8s.io", resources=("storageclasses",), verbs=("list", "watch")),
     Rule(group="", resources=("nodes",), verbs=("get", "list")),
     Rule(group="", resources=("persistentvolumes",), verbs=("get",)),
+    *_CLUSTER_POLICIES,
     DRA_CLUSTER_RULE,
 )
 """Always in a ClusterRole."""
@@ -72,7 +91,7 @@ NAMESPACED: Final = (
     Rule(group="", resources=("persistentvolumeclaims",), verbs=OWN),
     Rule(group="", resources=("secrets",), verbs=("create",)),
     Rule(group="", resources=("pods",), verbs=("list", "watch", "patch", "delete")),
-    Rule(group="", resources=("resourcequotas",), verbs=("list",)),
+    _NAMESPACE_LIMITS,
     Rule(group="", resources=("namespaces",), verbs=("get",)),
     Rule(group="batch", resources=("jobs",), verbs=OWN),
     Rule(group="policy", resources=("poddisruptionbudgets",), verbs=OWN),
@@ -83,6 +102,7 @@ NAMESPACED: Final = (
     Rule(group="events.k8s.io", resources=("events",), verbs=("list", "create", "patch")),
     Rule(group="kueue.x-k8s.io", resources=("workloads",), verbs=("list",)),
     *DRA_RULES,
+    POD_DRY_RUNS,
     ENGINE_LOGS,
     DEMAND_SECRETS,
 )
@@ -108,6 +128,7 @@ def _rights(*rules: Rule) -> list[Right]:
 SELDOM: Final[Mapping[Right, str]] = {
     **dict.fromkeys(_rights(*DRA_RULES, DRA_CLUSTER_RULE), "devices of dynamic resource allocation"),
     **dict.fromkeys(_rights(*KEPT_IMAGES), "runtimes with keepImage"),
+    **dict.fromkeys(_rights(POD_DRY_RUNS, _NAMESPACE_LIMITS, *_CLUSTER_POLICIES), "to foresee refused Pods"),
     (names.GROUP, "llmservices/finalizers", "update"): (
         "never asked for by itself: the plugin OwnerReferencesPermissionEnforcement wants it of whoever sets "
         "blockOwnerDeletion"
