@@ -187,8 +187,8 @@ REMEDIES: Final[dict[str, Remedy]] = {
         "enforce `baseline` in the namespace. HostPath caches and Ascend need `privileged`.",
     ),
     ObservationReason.ADMISSION_DENIED: Remedy(
-        "An admission policy refused the Pod.",
-        "Change the runtime, or the policy named in the message.",
+        "An admission policy or a LimitRange refuses the Pod.",
+        "Give the Pod the labels, image or resources that the message asks for, or change the rule.",
     ),
     ObservationReason.STORAGE_CLASS_MISSING: Remedy(
         "The cache claim asks for a StorageClass that doesn't exist, or there is no default one.",
