@@ -250,6 +250,7 @@ def test_following_shows_the_download_and_outlasts_a_short_failure() -> None:
         followed(running, UNREACHABLE)
     with pytest.raises(WaitTimeout, match="keeps trying: downloading 25%"):
         followed(running, timeout=60)
+    assert followed(downloading(message="no hub"), READY) == ["downloading 0% of 4.0 GiB: no hub"]
 
 
 def test_following_outlasts_the_deletion_of_an_earlier_services_claim() -> None:
