@@ -10,6 +10,7 @@ import json
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from noctaya_api._shared.cluster.limit_ranges import Bounds
 from noctaya_api.pod_template.engine import Allow, Layer
 from noctaya_api.pod_template.refusals import template_problems
 from noctaya_api.structural import format_path
@@ -27,13 +28,15 @@ MAX_INT32: Final = 2**31 - 1
 
 @dataclass(frozen=True, kw_only=True)
 class PodTemplates:
-    """Templates by the kind of Pod, in merge order. All fields but `engine` come from the chart."""
+    """Templates by the kind of Pod, in merge order. All but `engine` and `bounds` come from the chart."""
 
     allow: Allow = Allow.RUNTIMES
     gateway: tuple[Layer, ...] = ()
     scaler: tuple[Layer, ...] = ()
     prewarm: tuple[Layer, ...] = ()
     engine: tuple[Layer, ...] = ()
+    bounds: tuple[Bounds, ...] = ()
+    """What the namespace's LimitRanges allow. They apply after the templates."""
 
 
 def parse_chart_template(text: str, container: str) -> tuple[Layer, ...]:

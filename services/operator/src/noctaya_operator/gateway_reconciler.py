@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import partial
 
 from noctaya_api import names
+from noctaya_api._shared.cluster.limit_ranges import Bounds
 from noctaya_api.conditions import StepReason
 from noctaya_api.remote_models import remote_problems
 from noctaya_api.v1alpha1 import LLMGateway
@@ -61,6 +62,7 @@ class GatewayReconciler:
     courier: Courier
     admission: Admission
     defaults: Defaults
+    bounds: Callable[[str], tuple[Bounds, ...]]
     now: Callable[[], datetime]
     _secret_checks: dict[Key, float] = field(default_factory=dict)
     """When a Pending Pod may next cause an attempt to create the Secret, by LLMGateway."""
@@ -131,7 +133,8 @@ class GatewayReconciler:
         key, refs = key_of(stored), GatewayNames(gateway)
         needed = {path for summary in self.gateways.documents(key).summaries() for path in summary.keys}
         keys = keys_to_mount(gateway, self.live.cached(refs.gateway), needed)
-        objects = render_gateway(gateway, self.defaults, keys)
+        templates = replace(self.defaults.pod_templates, bounds=self.bounds(key.namespace))
+        objects = render_gateway(gateway, replace(self.defaults, pod_templates=templates), keys)
         services = owning_services(
             self.live.cached(refs.gateway),
             self.gateways.documents(key).services(),

@@ -162,6 +162,7 @@ class Operator:
             objects=objects,
             writer=StatusWriter(client, reflectors[LLM_GATEWAYS], LLM_GATEWAYS, metrics=metrics),
             gateways=self._shared,
+            bounds=self.caches.bounds,
             courier=Courier(client, live, fetch, self._shared, metrics),
             defaults=defaults,
             now=now,

@@ -9,7 +9,7 @@ from typing import Final
 
 from noctaya_api import names
 from noctaya_api._shared.cluster.deletion import BEING_RECREATED
-from noctaya_api.conditions import ConditionStatus, ConditionType, Phase, WaitCause
+from noctaya_api.conditions import ConditionStatus, ConditionType, ObservationReason, Phase, WaitCause
 from noctaya_api.duration import parse_duration
 from noctaya_api.keep import Keep, KeepError, awake, keep_of
 from noctaya_api.v1alpha1.inference_runtime import Family
@@ -34,11 +34,15 @@ from noctaya_cli.views.waterfall import age
 POLL_SECONDS: Final = 1.0
 FAILURE_GRACE: Final = 30.0
 """Seconds for which a service may be Degraded, or unseen by the operator, before following gives up."""
+REFUSAL_GRACE: Final = 4.0
+"""The same if admission refuses a Pod. A refusal that was just mended has left the status by then."""
 NODE_GRACE: Final = 120.0
 """Seconds for which a download may lack a node that is not coming. An autoscaler has answered by then."""
 DELETION_GRACE: Final = 900.0
 """Seconds for which a deleted object may stay in the way, as a claim does while its engine drains."""
 LOCAL_PORT: Final = 8080
+_FORESEEN: Final = "Pod would be refused"
+_DENIALS: Final = frozenset({ObservationReason.POD_SECURITY_DENIED, ObservationReason.ADMISSION_DENIED})
 _PIN_MARGIN: Final = 60
 """Seconds by which the pin outlasts the wait. It has an end in case this process is killed."""
 
@@ -66,6 +70,8 @@ def follow(
     while True:
         view = view_of(service := read_patiently(read, clock, pause))
         if not (line := _move(view, gateway_of(service)) if is_ready(service) else _progress(service)):
+            if view.degraded:
+                yield f"warning: {view.degraded.message}"
             return
         downloads = line == _download_text(view.prewarm)
         if line != shown and not (downloads and clock() < quiet_until):
@@ -73,10 +79,10 @@ def follow(
             yield (shown := line)
         problem = view.problem
         awaits_deletion = problem and BEING_RECREATED in problem.message and clock() - begun < DELETION_GRACE
-        passes = view.awaits_node or awaits_deletion
+        passes = view.awaits_node or awaits_deletion or _is_only_warned(view)
         if problem is None or passes or not (view.degraded or problem.reason == "NotReconciled"):
             healthy_at = clock()
-        elif clock() - healthy_at >= FAILURE_GRACE:
+        elif clock() - healthy_at >= (REFUSAL_GRACE if _is_refused(view) else FAILURE_GRACE):
             raise failure(view, problem)
         if problem is None or not _is_download_stuck(view):
             placeable_at = clock()
@@ -87,6 +93,17 @@ def follow(
                 f"{view.name} is not ready after {age(timeout)}, but the cluster keeps trying: {line}"
             )
         yield ""
+
+
+def _is_refused(view: ServiceView) -> bool:
+    """Tell whether a rule refuses a Pod of the current spec. A quota that is only full may clear."""
+    problem = None if view.stale else view.degraded
+    return problem is not None and (problem.reason in _DENIALS or _FORESEEN in problem.message)
+
+
+def _is_only_warned(view: ServiceView) -> bool:
+    """Tell whether a dry run was refused, although the service may well work."""
+    return view.degraded is not None and _FORESEEN in view.degraded.message and view.phase != Phase.DEGRADED
 
 
 def _is_download_stuck(view: ServiceView) -> bool:
@@ -131,7 +148,8 @@ def is_ready(service: Object) -> bool:
     """Whether the current spec is in force, and a request would be answered or start the model."""
     view, true = view_of(service), _true_conditions(service)
     connected = ConditionType.AUTOSCALING_READY in true or view.paused
-    return not view.stale and ConditionType.READY in true and connected and ConditionType.DEGRADED not in true
+    is_sound = ConditionType.DEGRADED not in true or _is_only_warned(view)
+    return not view.stale and ConditionType.READY in true and connected and is_sound
 
 
 def usage(

@@ -21,7 +21,7 @@ from noctaya_api.quantity import canonical_quantity
 from noctaya_api.v1alpha1.inference_runtime import Health
 
 from noctaya_operator.decide.drift import pod_hash, stored_pod_hash, template_sources
-from noctaya_operator.kube.objects import Object
+from noctaya_operator.kube.objects import Object, condition_of
 from noctaya_operator.kube.pods import template_of
 from noctaya_operator.plan.prewarm import mentions
 from noctaya_operator.plan.service import ServicePlan
@@ -62,7 +62,7 @@ def keep_running_template(desired: Object, live: Object | None, plan: ServicePla
     restore_running_settings(kept["spec"], template["spec"])
     _restore_ipv4_host(kept["spec"], template, plan)
     running = {**desired, "spec": {**desired["spec"], "template": kept}}
-    for candidate in (desired, running):
+    for candidate in (desired, running, _with_running_amounts(running, live, plan)):
         if pod_hash(candidate) == stored_pod_hash(live):
             return candidate
     if template_sources(desired) or template_sources(live):
@@ -96,6 +96,26 @@ def _with_running_agent(template: Object, live: Object, plan: ServicePlan) -> Ob
     new = set(plan.defaults.pull_secrets) - own - running
     secrets = [entry for entry in kept["spec"].pop("imagePullSecrets", ()) if entry["name"] not in new]
     return {**kept, "spec": {**kept["spec"], **({"imagePullSecrets": secrets} if secrets else {})}}
+
+
+def _with_running_amounts(desired: Object, live: Object, plan: ServicePlan) -> Object:
+    """Keep the resources of our init containers when a LimitRange changes, unless a Pod is refused."""
+    layers = (*plan.pod_templates.prewarm, *plan.pod_templates.engine)
+    pods = [layer.template.get("spec") or {} for layer in layers]
+    patches = (
+        each for pod in pods for kind in ("initContainers", "containers") for each in pod.get(kind) or ()
+    )
+    chosen = {each.get("name") for each in patches if "resources" in each}
+    if condition_of(live, "ReplicaFailure").get("status") == "True":
+        return desired
+    kept = deepcopy(desired)
+    amounts = {
+        each["name"]: each.get("resources") for each in template_of(live)["spec"].get("initContainers") or ()
+    }
+    for container in template_of(kept)["spec"].get("initContainers", ()):
+        if container["name"] not in chosen and amounts.get(container["name"]):
+            container["resources"] = amounts[container["name"]]
+    return kept
 
 
 def _restore_longer_grace(pod: Object, running: Object, plan: ServicePlan) -> None:

@@ -68,6 +68,7 @@ def keep_rule(obj: Object) -> Object:
     return {
         "kind": obj.get("kind"),
         "metadata": {"name": key_of(obj).name, "namespace": key_of(obj).namespace},
+        "spec": obj.get("spec") if obj.get("kind") == resources.LIMIT_RANGES.kind else None,
         "digest": hash(text),
         "judgesUser": b"userInfo" in text or b"authorizer" in text,
     }

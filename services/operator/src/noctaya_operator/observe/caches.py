@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Final
 
 from noctaya_api import names
+from noctaya_api._shared.cluster.limit_ranges import Bounds, bounds_of
 
 from noctaya_operator.decide.holdings import sharing_group
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
@@ -22,6 +25,7 @@ from noctaya_operator.kube.resources import (
     DEPLOYMENTS,
     ENDPOINT_SLICES,
     JOBS,
+    LIMIT_RANGES,
     NETWORK_POLICIES,
     PDBS,
     PODS,
@@ -109,6 +113,9 @@ class Caches:
         """Wait until everything needed was listed."""
         for resource in self._required:
             await self.reflectors[resource].synced.wait()
+        # A pass without them would undo the fitted amounts. They never come if the right is missing.
+        with suppress(TimeoutError):
+            await asyncio.wait_for(self.reflectors[LIMIT_RANGES].synced.wait(), timeout=1)
 
     def get(self, resource: Resource, key: Key) -> Object | None:
         """One cached object."""
@@ -122,6 +129,11 @@ class Caches:
         """Pods of an LLMGateway that have a label."""
         found = self.reflectors[resource].cache.by_index(BY_GATEWAY, str(key))
         return [obj for obj in found if label in labels_of(obj)]
+
+    def bounds(self, namespace: str) -> tuple[Bounds, ...]:
+        """Return what a namespace's LimitRanges allow; empty if there are none, or they can't be read."""
+        found = self.reflectors[LIMIT_RANGES].cache.list(namespace)
+        return (bounds_of(found, "cpu"), bounds_of(found, "memory")) if found else ()
 
     def growing_classes(self) -> frozenset[str]:
         """Names of the StorageClasses whose volumes can grow, as far as that can be read."""

@@ -156,6 +156,8 @@ class Observer:
     ) -> S:
         """The facts in the caches that every pass needs."""
         key, named, caches = key_of(service), plan.names, self.caches
+        if bounds := caches.bounds(key.namespace):
+            plan = replace(plan, pod_templates=replace(plan.pod_templates, bounds=bounds))
         objects = self._cached_objects(key)
         scaler_answers = any(
             endpoints["readyEndpoints"]

@@ -22,8 +22,9 @@ from noctaya_operator.render import security
 from noctaya_operator.render.backend import placement
 from noctaya_operator.render.common_metadata import with_common_metadata
 from noctaya_operator.render.image_holder import install_and_run
+from noctaya_operator.render.limits import within_limits
 from noctaya_operator.render.metadata import backend_selector, manifest
-from noctaya_operator.render.pod_parts import non_empty
+from noctaya_operator.render.pod_parts import non_empty, own_resources
 from noctaya_operator.render.prewarm import ACCELERATOR_LABELS
 
 _NAME: Final = "noctaya-image"
@@ -35,7 +36,7 @@ PULL_DEADLINE: Final = 900
 """Seconds after which the Job gives up, so that an image that can't be pulled doesn't keep a rented node."""
 _CONTAINER: Final[Object] = {
     # The limit leaves room for the container runtime's own start.
-    "resources": {"requests": {"cpu": "1m", "memory": "4Mi"}, "limits": {"cpu": "100m", "memory": "64Mi"}},
+    "resources": own_resources("holder"),
     "securityContext": security.RESTRICTED_CONTAINER,
 }
 
@@ -69,6 +70,7 @@ def render_pull_job(plan: ServicePlan, node: str) -> Object:
     template = {"metadata": _without_mesh({names.LABEL_NAME: ref.key.name}), "spec": pod}
     spec = {"backoffLimit": 0, "activeDeadlineSeconds": PULL_DEADLINE, "template": template}
     rendered = manifest(ref, labels=backend_selector(plan), spec=spec)
+    rendered = within_limits(rendered, plan.pod_templates.bounds)
     rendered = with_common_metadata(rendered, plan.service.spec.common_metadata)
     return security.with_platform_users(rendered) if plan.defaults.platform_users else rendered
 

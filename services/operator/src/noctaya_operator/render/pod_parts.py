@@ -18,6 +18,7 @@ _RESOURCES: Final = {
     "scaler": ({"cpu": "10m", "memory": "64Mi"}, {"cpu": "1", "memory": "256Mi"}),
     "transfer": ({"cpu": "100m", "memory": "128Mi"}, {"cpu": "2", "memory": "1Gi"}),
     "helper": ({"cpu": "10m", "memory": "48Mi"}, {"cpu": "1", "memory": "128Mi"}),
+    "holder": ({"cpu": "1m", "memory": "4Mi"}, {"cpu": "100m", "memory": "64Mi"}),
 }
 """Requests are what a container takes at rest. Limits are generous: a gateway uses one core and fills up to
 half of its memory with request bodies."""
@@ -25,10 +26,19 @@ CACHE_VOLUME: Final = "model-cache"
 MODEL_SECRET: Final = "model-secret"  # noqa: S105  the name of a volume
 
 
-def own_resources(role: Literal["gateway", "scaler", "transfer", "helper"]) -> Object:
+def own_resources(role: Literal["gateway", "scaler", "transfer", "helper", "holder"]) -> Object:
     """Requests and limits of one of our containers, so that a namespace with a quota admits it."""
     requests, limits = _RESOURCES[role]
     return {"requests": requests, "limits": limits}
+
+
+def has_own_resources(container: Object) -> bool:
+    """Tell whether a container has the CPUs and the memory of `own_resources`."""
+    resources = container.get("resources") or {}
+    stated = (resources.get(field) or {} for field in ("requests", "limits"))
+    return (
+        tuple({name: each.get(name) for name in ("cpu", "memory")} for each in stated) in _RESOURCES.values()
+    )
 
 
 def non_empty(**fields: Any) -> Object:

@@ -17,6 +17,7 @@ from noctaya_operator.kube.pods import devices_of
 from noctaya_operator.plan.prewarm import has_download, only_resolves
 from noctaya_operator.render.agent_containers import reaches_hub
 from noctaya_operator.render.backend import REPLACE
+from noctaya_operator.render.limits import within_limits
 
 _INHERITED: Final = (
     "nodeSelector",
@@ -41,6 +42,10 @@ def with_pod_templates(obj: Object, templates: PodTemplates) -> Object:
     """The object with the templates for its kind of Pod; the same object when there are none."""
     if "template" not in obj.get("spec", ()):
         return obj
+    return within_limits(_with_layers(obj, templates), templates.bounds)
+
+
+def _with_layers(obj: Object, templates: PodTemplates) -> Object:
     match obj["spec"]["template"]["spec"]["containers"][0]["name"]:
         case names.CONTAINER_GATEWAY:
             return _merged(obj, templates.gateway)

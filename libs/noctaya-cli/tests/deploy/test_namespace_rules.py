@@ -1,0 +1,132 @@
+"""`deploy` under Pod Security, quotas, LimitRanges and NetworkPolicies."""
+
+from itertools import count
+from pathlib import Path
+
+import pytest
+import yaml
+from noctaya_cli.deploy.following import follow
+from noctaya_cli.errors import OptionError
+
+from .conftest import Deploy
+from .samples import Object
+from .store import READY, RUNTIMES, SERVICE, Store
+
+NAMESPACE = "/api/v1/namespaces/models"
+RANGES, QUOTAS = f"{NAMESPACE}/limitranges", f"{NAMESPACE}/resourcequotas"
+POLICIES = "/apis/networking.k8s.io/v1/namespaces/models/networkpolicies"
+FILE = "models:\n  qwen3-8b:\n    source: hf://Qwen/Qwen3-8B\n    maxReplicas: 2\n"
+
+
+def rule(**spec: object) -> list[Object]:
+    return [{"metadata": {"name": "team"}, "spec": spec}]
+
+
+def limits(**fields: object) -> Object:
+    return {RANGES: rule(limits=[{"type": "Container", **fields}])}
+
+
+def restrict(api: Store, **metadata: object) -> None:
+    labels = {"pod-security.kubernetes.io/enforce": "restricted"}
+    api.objects[NAMESPACE] = {"metadata": {"labels": labels, **metadata}}
+
+
+def runtime(api: Store) -> Object:
+    return api.objects[f"{RUNTIMES}/{api.objects[SERVICE]['spec']['runtime']['name']}"]["spec"]
+
+
+@pytest.fixture(params=["model", "file"])
+def run(request: pytest.FixtureRequest, deploy: Deploy, apply: Deploy) -> Deploy:
+    return deploy if request.param == "model" else lambda: apply(FILE)
+
+
+@pytest.mark.parametrize("exists", [False, True])
+@pytest.mark.parametrize(
+    ("rules", "expected"),
+    [
+        ({QUOTAS: rule(hard={"limits.cpu": "100"})}, {"cpu": "4", "cpuLimit": "4"}),
+        (limits(default={"cpu": "500m"}), {"cpu": "4", "cpuLimit": "4"}),
+        (limits(default={"cpu": "16"}, maxLimitRequestRatio={"cpu": "2"}), {"cpuLimit": "4"}),
+        (limits(max={"cpu": "2", "memory": "10Gi"}), {"cpu": "2", "cpuLimit": "2", "memory": "10Gi"}),
+        (limits(min={"cpu": "5", "memory": "40Gi"}), {"cpu": "5", "memory": "40Gi"}),
+    ],
+)
+def test_the_engine_gets_admitted_amounts(
+    api: Store, run: Deploy, rules: Object, expected: Object, exists: bool
+) -> None:
+    if exists:
+        run()
+    api.collections |= rules
+    assert "for the namespace's limits" in run().output
+    assert expected.items() <= api.objects[SERVICE]["spec"]["resources"].items()
+    api.writes.clear()
+    assert (run().exit_code, api.writes) == (0, [])
+
+
+def test_replicas_leave_half_of_a_small_quota(api: Store, apply: Deploy) -> None:
+    api.collections[QUOTAS] = rule(hard={"limits.cpu": "6"})
+    apply(FILE)
+    assert api.objects[SERVICE]["spec"]["resources"]["cpuLimit"] == "1500m"
+
+
+@pytest.mark.parametrize("exists", [False, True])
+def test_a_restricted_namespace_gets_a_runtime_without_root(api: Store, run: Deploy, exists: bool) -> None:
+    if exists:
+        run()
+        runtime(api)["container"]["image"] = "mirror.example/vllm:1"
+    restrict(api)
+    assert run().exit_code == 0
+    assert runtime(api)["podSecurity"] == {"level": "restricted", "runAsUser": 65532}
+    assert (runtime(api)["container"]["image"] == "mirror.example/vllm:1") is exists
+    api.writes.clear()
+    assert (run().exit_code, api.writes) == (0, [])
+
+
+def test_rules_that_admit_a_service_change_nothing(api: Store, run: Deploy) -> None:
+    run()
+    restrict(api, annotations={"openshift.io/sa.scc.uid-range": "1000/10"})
+    api.collections |= limits(default={"cpu": "8"})
+    api.collections[QUOTAS] = rule(hard={"limits.cpu": "9"}) + rule(hard={"cpu": "1"}, scopes=["Terminating"])
+    api.writes.clear()
+    assert (run().exit_code, api.writes) == (0, [])
+
+
+@pytest.mark.parametrize(
+    ("rules", "words"),
+    [
+        (limits(max={"memory": "1Gi"}), "max.memory of the LimitRange team is 1Gi"),
+        ({QUOTAS: rule(hard={"limits.memory": "1Gi"})}, "limits.memory of the ResourceQuota team is 1Gi"),
+    ],
+)
+def test_too_little_memory_is_refused(api: Store, deploy: Deploy, rules: Object, words: str) -> None:
+    api.collections |= rules
+    result = deploy()
+    assert (result.exit_code, api.writes) == (1, [])
+    assert words in result.output
+
+
+def test_a_tenant_needs_no_right_to_read_rules(api: Store, run: Deploy) -> None:
+    api.forbidden |= {f"GET {path}" for path in (NAMESPACE, RANGES, QUOTAS, POLICIES)}
+    assert run().exit_code == 0
+
+
+def test_a_default_deny_is_named_until_the_examples_open_it(api: Store, run: Deploy) -> None:
+    api.collections[POLICIES] = rule(podSelector={}, policyTypes=["Ingress", "Egress"])
+    for example, cut in (("network-policies", "clients"), ("network-policies-egress", "the gateway")):
+        assert f"the NetworkPolicy team denies connections from {cut}" in run().output
+        file = Path(__file__).parents[4] / "examples/security" / example / "policies.yaml"
+        api.collections[POLICIES] += yaml.safe_load_all(file.read_text())
+    assert "denies connections" not in run().output
+
+
+def test_only_a_sure_refusal_ends_the_wait() -> None:
+    message = "the engine's Pod would be refused: no label"
+    degraded = {"type": "Degraded", "status": "True", "reason": "AdmissionDenied", "message": message}
+
+    def lines(phase: str, *conditions: Object) -> list[str]:
+        service = {"metadata": {"name": "m"}, "status": {"phase": phase, "conditions": list(conditions)}}
+        return list(follow(lambda: service, timeout=20, clock=count().__next__, pause=print))
+
+    assert lines("ScaledToZero", degraded, *READY["conditions"]) == [f"warning: {message}"]
+    with pytest.raises(OptionError, match="no label"):
+        lines("Degraded", degraded)
