@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_api._shared.engine.ipv6 import ANY_IPV6, missing_host, with_ipv6_host
+from noctaya_api._shared.engine.ipv6 import missing_host, with_ipv6_host
 from noctaya_api._shared.engine.options import names_repository, options
 from noctaya_api._shared.gateway.aliases import is_model_name
 from noctaya_api._shared.standby.messages import EngineSettings
@@ -140,7 +140,7 @@ def plan_engine(
         command, args, override = (with_ipv6_host(each, traits) for each in (command, args, override))
         override += missing_host(command, [*args, *override], traits, f"{list(own_env)} {templates}")
     host = dict(options([*command, *args, *override])).get(traits.host_flag)
-    if standby and not local and spec.family is Family.SGLANG and host == ANY_IPV6:
+    if standby and not local and spec.family is Family.SGLANG and host == "::":
         # Unlike vLLM, SGLang then refuses 127.0.0.1.
         standby = replace(standby, settings=standby.settings.model_copy(update={"host": "::1"}))
 
