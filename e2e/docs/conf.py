@@ -38,7 +38,7 @@ NAVIGATION = {
     "Concepts": "concepts/runs concepts/engine-choice concepts/states concepts/live-changes concepts/turns "
     "concepts/access concepts/cache concepts/deploying",
     "Operate": "operate/install operate/upgrade operate/older-versions operate/expose operate/security "
-    "operate/monitoring operate/reliability",
+    "operate/monitoring operate/reliability operate/platform",
     "Judge": "architecture comparison performance limits",
     "Reference": "reference/README reference/* /examples/** /charts/** /SECURITY /CHANGELOG",
     "Internals": "internals/README /CONTRIBUTING internals/* decisions/README decisions/0* "

@@ -33,6 +33,21 @@ def test_the_commands_of_a_page_work_in_their_order(page: str, stage: Stage) -> 
         stage.run(command)
 
 
+@pytest.mark.timeout(600)
+@pytest.mark.release
+def test_the_printed_patch_frees_a_gateway_without_an_operator(stage: Stage) -> None:
+    stage.prepare(installed=True)
+    gateway = {"apiVersion": "serving.noctaya.io/v1alpha1", "kind": "LLMGateway", "spec": {}}
+    stage.api.create(gateway | {"metadata": {"name": "stuck", "namespace": "apps"}})
+    stage.run("kubectl wait -n apps llmgateway/stuck --for=jsonpath='{.metadata.finalizers[0]}'")
+    stage.run("helm uninstall noctaya -n noctaya-system")
+    stage.run("kubectl delete -n apps llmgateway/stuck --wait=false")
+    (patch,) = fences("docs/operate/platform.md")
+    stage.run(patch.content.replace("NAME -n NAMESPACE", "stuck -n apps"))
+    assert "stuck" not in stage.run("kubectl get -n apps llmgateways")
+    stage.prepare(installed=True)
+
+
 @pytest.fixture
 def no_weights() -> WeightsUnavailable | None:
     """Fetches the quickstart's model; the error if that fails."""
