@@ -41,6 +41,7 @@ def test_a_files_labels_add_up_as_written_and_go(api: Store, apply: Deploy) -> N
     shared, paths = {"cost-centre": "0471", "team": "no", "tier": "a"}, (GATEWAY, KEYS, f"{OWN_SERVICES}/a")
     assert [labels(api, path) for path in paths] == [shared] * 3
     assert labels(api, f"{OWN_SERVICES}/b") == shared | {"team": "web"}
+    assert len(api.collections[RUNTIMES]) == 1
     api.writes.clear()
     apply(text, "--label=tier=a")
     assert not api.writes

@@ -73,7 +73,7 @@ def runtime_manifest_for(placement: Placement, launch: Launch) -> Object | None:
     fields = with_variables(fields, {**launch.env, **own})
     if stored and placement.model.is_imported:
         fields = fields | {"container": linking_container(stored, fields["container"])}
-    return with_labels(manifest | {"spec": fields}, spec.common_labels)
+    return manifest | {"spec": fields}
 
 
 def service_manifest(

@@ -24,6 +24,7 @@ from noctaya_cli.planner.manifests import (
     runtime_manifest_for,
     service_manifest,
     with_former_engine,
+    with_labels,
 )
 from noctaya_cli.planner.namespace_rules import resource_changes
 from noctaya_cli.planner.notes import (
@@ -283,6 +284,8 @@ def _write(
     if new and not target.is_machine and runtimes.setdefault(name, new) != new:
         name = f"{name[:54]}-{short_digest(new, 6)}"
         new = new | {"metadata": new["metadata"] | {"name": name}}
+    if new:  # only now, since models that differ in their labels can share a runtime
+        new = with_labels(new, placement.spec.common_labels)
     scales = _pool_scales(placement, stored, runtime=name)
     planned = service_manifest(spec, placement, launch, target, runtime=name, stored=stored, scales=scales)
     manifest = with_former_engine(planned, placement, stored)
