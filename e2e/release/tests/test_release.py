@@ -85,7 +85,7 @@ def check_install_without_an_index(bundle: Path, folder: Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(900)
+@pytest.mark.timeout(1800)  # it downloads the wheels of eight platforms
 @pytest.mark.usefixtures("small_images")
 @pytest.mark.release
 def test_a_release_installs_from_the_registry_it_was_pushed_to(

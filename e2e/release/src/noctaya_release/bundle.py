@@ -35,7 +35,7 @@ PLATFORMS: Final = tuple(
 )
 MIRROR: Final = Path(__file__).with_name("mirror.sh")
 _KEDA_IMAGES: Final = ("keda", "keda-metrics-apiserver", "keda-admission-webhooks")
-_MANYLINUX: Final = ("manylinux_2_28", "manylinux_2_17", "manylinux2014")
+_MANYLINUX: Final = (*(f"manylinux_2_{minor}" for minor in range(28, 16, -1)), "manylinux2014")
 """The tags of wheels that run on RHEL 8 and on anything newer."""
 
 
