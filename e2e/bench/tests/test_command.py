@@ -20,7 +20,7 @@ def found(value: float) -> Finding:
 
 def test_everything_but_the_cluster_is_measured_unless_something_is_named() -> None:
     assert parse_arguments([]).only[-3:] == ["O1", "O2", "D1"]
-    assert parse_arguments(["all"]).only == [name for name in MEASURES if name not in {"B4", "S9"}]
+    assert parse_arguments(["all"]).only == [name for name in MEASURES if name not in {"A1", "B4", "S9"}]
     assert parse_arguments(["cluster", "--quick"]).only == ["C1", "C2", "C3", "C4", "C5", "C6"]
     assert parse_arguments(["busy"]).only == ["B1", "B2", "B3", "B5", "B6", "B7", "B8"]
     assert parse_arguments(["cold"]).only == ["C1"]
@@ -34,6 +34,7 @@ def test_a_trace_goes_to_the_measure_that_reads_its_format(tmp_path: Path) -> No
     (tmp_path / "week.csv").write_text("second,chat\n0,1\n600,2\n")
     trace = f"--trace={tmp_path / 'week.csv'}"
     assert parse_arguments(["day", trace]).only == ["S5", "S8", "S9"]
+    assert {"A1", "B4", "S9"} & {*parse_arguments(["all", trace]).only} == {"S9"}
 
 
 @pytest.mark.parametrize(

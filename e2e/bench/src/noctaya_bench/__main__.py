@@ -13,7 +13,7 @@ import tempfile
 import time
 import traceback
 from collections.abc import Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from itertools import groupby
 from pathlib import Path
 from typing import Final
@@ -28,6 +28,7 @@ from .finding import Finding
 from .lab import Lab, describe_python, say
 from .peers import REPOSITORY
 from .rates import read_rates
+from .sessions import read_sessions
 
 MEASURES: Final = {
     "C1": "cold_starts:measure",
@@ -45,6 +46,8 @@ MEASURES: Final = {
     "S7": "many_models:add",
     "S8": "weeks:measure",
     "S9": "busy_week:measure",
+    "A1": "agent_sessions:measure",
+    "A2": "long_conversation:measure",
     "P1": "json_requests:cost",
     "P2": "event_streams:cost",
     "P3": "json_requests:latency",
@@ -78,6 +81,7 @@ MEASURES: Final = {
 SUBJECTS: Final[dict[str, str | tuple[str, ...]]] = {
     "gateway": "P",
     "busy": "B",
+    "agents": "A",
     "keda": "K",
     "nodes": "N",
     "operator": "O",
@@ -91,7 +95,7 @@ SUBJECTS: Final[dict[str, str | tuple[str, ...]]] = {
     "all": "",
 }
 """How the names of a subject's measures begin."""
-TRACE_READERS: Final = {"B4": read_trace, "S9": read_rates}
+TRACE_READERS: Final = {"B4": read_trace, "S9": read_rates, "A1": read_sessions}
 """The measures that need `--trace`."""
 
 
@@ -115,7 +119,7 @@ def parse_arguments(argv: Sequence[str] | None) -> argparse.Namespace:
     """Refuses at once what would make the run fail later."""
     parser = argparse.ArgumentParser(prog="noctaya_bench", description=__doc__)
     parser.add_argument(
-        "subject", nargs="?", choices=tuple(SUBJECTS), help="default: all but busy, cluster and nodes"
+        "subject", nargs="?", choices=tuple(SUBJECTS), help="default: all but agents, busy, cluster and nodes"
     )
     parser.add_argument("--quick", action="store_true", help="shorter and fewer rounds")
     parser.add_argument("--only", type=measure_names, metavar="P1,P2", help="instead of a subject")
@@ -123,7 +127,7 @@ def parse_arguments(argv: Sequence[str] | None) -> argparse.Namespace:
     parser.add_argument("--python", default=sys.executable, metavar="PATH", help="runs gateway and operator")
     parser.add_argument("--baseline", default="", metavar="COMMIT", help="P1, P2, P11, P15 compare with it")
     parser.add_argument(
-        "--trace", type=Path, metavar="FILE", help="real traffic: Mooncake's format for B4, CSV for S9"
+        "--trace", type=Path, metavar="FILE", help="real traffic: Mooncake's format for B4, CSV for S9 or A1"
     )
     parser.add_argument(
         "--rows", default=USUAL_ROWS, metavar="WORKLOAD@ENGINE,...", help="of B6; a missing half means all"
@@ -173,11 +177,23 @@ def parse_arguments(argv: Sequence[str] | None) -> argparse.Namespace:
 
 
 def without_trace(names: Sequence[str], trace: Path | None) -> list[str]:
-    """List the measures that lack their trace. If both want the file, its ending decides."""
+    """List the measures that lack their trace. If several want the file, its format decides."""
     wanting = [name for name in TRACE_READERS if name in names]
     if trace is None:
         return wanting
-    return ["B4" if trace.suffix.lower() == ".csv" else "S9"] if len(wanting) > 1 else []
+    if len(wanting) < 2:
+        return []
+    return [name for name in wanting if name != reader_of(trace)]
+
+
+def reader_of(trace: Path) -> str:
+    """Name the measure whose format a trace has. That measure reports a file that can't be read."""
+    if trace.suffix.lower() != ".csv":
+        return "B4"
+    with suppress(OSError), trace.open("rb") as file:
+        if b"same_tokens" in file.readline():
+            return "A1"
+    return "S9"
 
 
 def measure_names(text: str) -> list[str]:

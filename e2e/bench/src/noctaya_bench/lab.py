@@ -10,7 +10,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Awaitable, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
@@ -43,6 +43,15 @@ class Peer:
         """User and system time: comparable also when other programs share the cores."""
         # Linux's clock id of a process's CPU time. /proc counts in steps of 10 ms, too coarse for streams.
         return time.clock_gettime(~self.process.pid << 3 | 2)
+
+    def tree_cpu_seconds(self) -> float:
+        """Add up the CPU time of the process and its descendants, including those that have ended."""
+        total = 0.0
+        for process in (self.process, *self.process.children(recursive=True)):
+            with suppress(psutil.NoSuchProcess):
+                times = process.cpu_times()
+                total += times.user + times.system + times.children_user + times.children_system
+        return total
 
     def megabytes(self) -> float:
         """Resident memory."""

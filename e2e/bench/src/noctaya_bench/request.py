@@ -6,7 +6,7 @@ import asyncio
 import json
 import secrets
 import time
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from typing import Final
 
@@ -17,6 +17,8 @@ CHAT: Final = "/v1/chat/completions"
 OLLAMA_CHAT: Final = "/api/chat"
 MODEL: Final = "stub"
 BODY_BYTES: Final = 2048
+
+Message = dict[str, str]
 
 
 def chat_body(*, stream: bool) -> bytes:
@@ -49,17 +51,29 @@ async def send(port: int, data: bytes) -> AsyncIterator[tuple[asyncio.StreamRead
 
 def first_token(http: httpx.Client, model: str, text: str = "Hello") -> float:
     """Seconds until the first token of a stream, which is read to its end. Raises RuntimeError for none."""
-    messages = [{"role": "user", "content": text}]
+    return stream_one_token(http, model, [{"role": "user", "content": text}])[0]
+
+
+def stream_one_token(
+    http: httpx.Client, model: str, messages: Sequence[Message], **fields: object
+) -> tuple[float, int]:
+    """Return the seconds until the token, and the prompt's tokens if the stream counts them."""
     question = {"model": model, "max_tokens": 1, "temperature": 0, "stream": True, "messages": messages}
     begun, seconds, lines = time.monotonic(), 0.0, []
-    with http.stream("POST", CHAT, json=question) as answer:
+    prompt_tokens = 0
+    with http.stream("POST", CHAT, json=question | fields) as answer:
         for line in answer.iter_lines():
             lines.append(line)
-            choices = json.loads(line[5:]).get("choices") if line.startswith("data: {") else None
-            if choices and choices[0]["delta"].get("content") and not seconds:
+            event = json.loads(line[5:]) if line.startswith("data: {") else {}
+            if usage := event.get("usage"):
+                prompt_tokens = usage["prompt_tokens"]
+            choices = event.get("choices")
+            has_text = choices and choices[0]["delta"].get("content")
+            # A token that ends the answer has no text, and shows only in the usage.
+            if (has_text or usage) and not seconds:
                 seconds = time.monotonic() - begun
     if not seconds:
         raise RuntimeError(
             f"{model} gave no token, and status {answer.status_code}: {' '.join(lines)[-300:]}"
         )
-    return seconds
+    return seconds, prompt_tokens

@@ -15,6 +15,7 @@ from statistics import median
 from typing import Final
 
 import httpx
+import psutil
 from noctaya_api import names
 from noctaya_demo.weights import MODELS, ensure_weights, folder_of, models_directory
 from noctaya_kit import Child, free_ports, json_lines, until
@@ -22,7 +23,7 @@ from noctaya_kit import Child, free_ports, json_lines, until
 from ..another import MESSAGES
 from ..figures import milliseconds, written
 from ..finding import Headline
-from ..lab import Lab, say
+from ..lab import Lab, Peer, say
 from ..request import CHAT
 
 NAMES: Final = tuple(map(folder_of, MODELS))
@@ -156,6 +157,11 @@ class BareEngine:
 
 def start_run(lab: Lab, program: str, *words: str) -> str:
     """Start `noctaya run WORDS` with `program` first on its PATH. Returns its URL, without `/v1`."""
+    return launch_run(lab, program, *words).url
+
+
+def launch_run(lab: Lab, program: str, *words: str) -> Peer:
+    """Start a run as `start_run` does, for a measure that also needs its process."""
     argv = [sys.executable, "-m", "noctaya_cli", "run", *words, "--port=0", f"--events={lab.folder / EVENTS}"]
     env = dict.fromkeys(("XDG_STATE_HOME", "XDG_CACHE_HOME"), str(lab.folder))
     env["PATH"] = os.pathsep.join([str(Path(program).parent), *os.get_exec_path()])
@@ -168,7 +174,9 @@ def start_run(lab: Lab, program: str, *words: str) -> str:
             (each["url"] for each in json_lines(lab.folder / EVENTS) if each["event"] == "address"), ""
         )
 
-    return until(address, what=f"{OURS} serves").removesuffix("/v1")
+    port = httpx.URL(until(address, what=f"{OURS} serves")).port
+    assert port is not None
+    return Peer(OURS, port, psutil.Process(run.pid))
 
 
 def check_starts(lab: Lab, expected: int) -> None:

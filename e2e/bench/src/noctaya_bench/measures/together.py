@@ -16,7 +16,7 @@ from noctaya_kit import free_ports, until
 
 from ..figures import milliseconds, written
 from ..finding import Headline
-from ..lab import Lab
+from ..lab import Lab, Peer
 from ..request import first_token
 from .swaps import ENGINE, OURS, check_starts, find_engine, start_run
 
@@ -39,7 +39,7 @@ def measure(lab: Lab) -> None:
     program = find_engine(lab)
     urls = {
         OURS: [start_run(lab, program, *map(str, files.values()))] * 2,
-        OLLAMA: [start_ollama(lab, files)] * 2,
+        OLLAMA: [start_ollama(lab, files).url] * 2,
         ALONE: start_engines(lab, program, files),
     }
     connect = partial(httpx.Client, trust_env=False, timeout=300.0)
@@ -95,15 +95,15 @@ def report(lab: Lab, times: Mapping[str, Sequence[Times]]) -> None:
     )
 
 
-def start_ollama(lab: Lab, files: Mapping[str, Path]) -> str:
-    """Start Ollama with default settings and a store of its own that has these models. Returns its URL."""
+def start_ollama(lab: Lab, files: Mapping[str, Path], parameters: str = "", **settings: str) -> Peer:
+    """Start Ollama with a store of its own that has these models. `parameters` ends each Modelfile."""
     program, (port,) = lab.program("ollama"), free_ports(1)
-    env = {"OLLAMA_HOST": f"127.0.0.1:{port}", "HOME": str(lab.folder), "OLLAMA_NO_CLOUD": "1"}
+    env = {"OLLAMA_HOST": f"127.0.0.1:{port}", "HOME": str(lab.folder), "OLLAMA_NO_CLOUD": "1", **settings}
     server = lab.start(OLLAMA, [program, "serve"], port, OLLAMA_MODELS=str(lab.folder / "store"), **env)
     for name, file in files.items():
-        (modelfile := lab.folder / f"{name}.modelfile").write_text(f"FROM {file}\n")
+        (modelfile := lab.folder / f"{name}.modelfile").write_text(f"FROM {file}\n{parameters}")
         subprocess.run([program, "create", name, "-f", modelfile], env=env, check=True, capture_output=True)
-    return server.url
+    return server
 
 
 def start_engines(lab: Lab, program: str, files: Mapping[str, Path]) -> list[str]:
