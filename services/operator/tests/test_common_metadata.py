@@ -8,6 +8,7 @@ from noctaya_operator.kinds import LLM_GATEWAYS, SCALED_OBJECTS
 from noctaya_operator.kube.objects import Object, annotations_of, deleting, labels_of
 from noctaya_operator.kube.pods import template_of
 from noctaya_operator.kube.resources import CONFIGMAPS, DEPLOYMENTS, JOBS, PODS, PVCS, SECRETS, SERVICES
+from noctaya_operator.report.admission import trial_pod
 from shared import shared_gateway
 
 pytestmark = pytest.mark.looptime
@@ -55,6 +56,7 @@ async def test_a_running_engine_keeps_its_template(
         await cluster.change(commonMetadata={"labels": {"team": after}})
         assert template_of(cluster.the_deployment()) == template
         assert teams(cluster.the_deployment(), cluster.the(PODS, "chat-1")) == {after}
+        assert teams(trial_pod(cluster.the_deployment())) == {after}
         cluster.forget_requests()
         await cluster.restart()
         assert not cluster.writes()

@@ -16,12 +16,13 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from noctaya_api import names
+from noctaya_api.v1alpha1._common_metadata import RECORD
 from pydantic_core import to_json
 
 from noctaya_operator.kube import resources
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.errors import ApiError, BadRequest, Forbidden, Invalid
-from noctaya_operator.kube.objects import Key, Object, deleting, key_of, labels_of, uid_of
+from noctaya_operator.kube.objects import Key, Object, annotations_of, deleting, key_of, labels_of, uid_of
 from noctaya_operator.kube.pods import template_of
 from noctaya_operator.object_names import GatewayNames, ObjectRef
 from noctaya_operator.observe.caches import Caches
@@ -169,7 +170,8 @@ class Admission:
         """Return the known answer, or ask again if it may be out of date."""
         namespace, known = key_of(workload).namespace, self._answers.get(uid_of(workload))
         rules = self._revisions[""] + self._revisions[namespace]
-        question = (hash(to_json(template_of(workload))), rules, fails)
+        common = annotations_of(workload).get(RECORD)
+        question = (hash(to_json([template_of(workload), common])), rules, fails)
         since, has_new_pod = now.replace(microsecond=0), False
         if known is not None and known.question == question:
             has_new_pod = bool(known.cause) and any(created_at(pod, now) >= known.since for pod in pods)

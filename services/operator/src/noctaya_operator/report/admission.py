@@ -15,6 +15,7 @@ from noctaya_api.quantity import parse_quantity
 
 from noctaya_operator.kube.objects import Object, condition_of, key_of, labels_of, owner_reference
 from noctaya_operator.kube.pods import active, template_of
+from noctaya_operator.render.common_metadata import recorded_metadata
 from noctaya_operator.report.diagnose import refusal
 from noctaya_operator.snapshot import PodRefusal, pods_of
 
@@ -38,6 +39,11 @@ def trial_pod(workload: Object) -> Object:
         # Blocking would take a right to the owner's finalizers.
         "ownerReferences": [owner_reference(workload) | {"blockOwnerDeletion": False}],
     }
+    # A running engine's template gets a new commonMetadata as soon as a policy denies a Pod.
+    before, after = recorded_metadata(template).manifest(), recorded_metadata(workload).manifest()
+    for field in before | after:
+        others = (metadata.get(field) or {}).items() - before.get(field, {}).items()
+        metadata[field] = after.get(field, {}) | dict(others)
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": template.get("spec")}
 
 
