@@ -36,6 +36,20 @@ def restore(world: World, obj: Object) -> Object:
     return world.api.create(obj, fieldManager="velero")
 
 
+def report_revision(world: World, service: str) -> None:
+    """Give the Pod of a new prewarm Job the agent's report, which the stand-in for the kubelet lacks."""
+
+    def finished() -> Object | None:
+        pods = world.api.get(f"/api/v1/namespaces/{world.namespace}/pods")["items"]
+        of_job = (pod for pod in pods if pod["metadata"]["name"].startswith(f"{service}-prewarm-"))
+        return next((pod for pod in of_job if pod["status"]["phase"] == "Succeeded"), None)
+
+    pod = until(finished, what=f"a new prewarm Job of {service}") | {"apiVersion": "v1", "kind": "Pod"}
+    report = json.dumps({"code": 0, "revision": "a" * 40})
+    pod["status"]["containerStatuses"][0]["state"]["terminated"]["message"] = report
+    world.api.merge(f"{path_of(pod)}/status", {"status": pod["status"]})
+
+
 def test_every_object_is_adopted_and_leaves_the_former_namespace(
     bench: World, start_operator: Callable[..., OperatorProcess]
 ) -> None:
@@ -46,6 +60,8 @@ def test_every_object_is_adopted_and_leaves_the_former_namespace(
         elif obj["kind"] != "Job":  # Velero skips finished Jobs
             restored.append(restore(bench, obj))
     start_operator()
+    for service in ("chat", "code"):
+        report_revision(bench, service)
 
     def adopted(old: Object) -> Object | None:
         new = bench.api.get(path_of(old))
@@ -55,7 +71,9 @@ def test_every_object_is_adopted_and_leaves_the_former_namespace(
 
     for old in restored:
         if old["kind"] == "LLMService":
-            bench.await_phase("ScaledToZero", old["metadata"]["name"])
+            # The stand-in for KEDA starts no minimum.
+            phase = "Pending" if old["spec"]["scaling"].get("min") else "ScaledToZero"
+            bench.await_phase(phase, old["metadata"]["name"])
         elif old["kind"] not in {"LLMGateway", "Secret"}:
             new = until(lambda old=old: adopted(old), what=f"the adoption of {path_of(old)}")
             assert new["metadata"]["uid"] == old["metadata"]["uid"]
