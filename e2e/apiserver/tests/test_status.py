@@ -155,7 +155,7 @@ def enforce(world: World, level: str) -> None:
 def test_o10_everything_but_the_engine_runs_where_pods_are_restricted(world: World) -> None:
     enforce(world, "restricted")
     world.create(cache={"strategy": "SharedPVC", "prewarm": True})
-    world.await_phase("ScaledToZero")
+    world.await_condition("AutoscalingReady", "True", "ScaledObjectApplied")
     scale(world.api, namespace=world.namespace, deployment="chat", replicas=1)
     status = world.await_condition("Degraded", "True", "PodSecurityDenied")
     (said,) = {each["message"] for each in status["conditions"] if each["type"] == "Degraded"}

@@ -88,6 +88,11 @@ def test_the_right_to_read_logs_can_be_withheld(helm: Helm, namespaces: list[str
         assert ("pods/log" in str([each.get("rules") for each in found.values()])) is granted
 
 
+def test_the_right_to_create_pods_can_be_withheld(helm: Helm) -> None:
+    role = render(helm, {"rbac": {"podDryRuns": False}})["ClusterRole", "", f"{FULL_NAME}-manager-role"]
+    assert not any("pods" in rule["resources"] and "create" in rule["verbs"] for rule in role["rules"])
+
+
 def test_with_namespaces_it_has_rights_in_those_only(helm: Helm) -> None:
     found = render(helm, {"namespaces": ["a", "b", "a"]})
     assert found["ClusterRole", "", f"{FULL_NAME}-manager-role"]["rules"] == rules(CLUSTER_SCOPED)

@@ -147,7 +147,7 @@ async def test_requests_fail_at_once_when_the_real_pod_is_refused_too() -> None:
         assert failure_notice(cluster) == f"the engine's Pod is refused: {WEBHOOK}"
 
 
-async def test_a_refused_gateway_shows_without_a_dry_run() -> None:
+async def test_a_refused_gateway_shows_without_a_dry_run_until_its_template_changes() -> None:
     async with Cluster() as cluster:
         await cluster.service()
         cluster.server.set_status(
@@ -155,6 +155,8 @@ async def test_a_refused_gateway_shows_without_a_dry_run() -> None:
         )
         await cluster.settle()
         assert cluster.message("Degraded") == f"the gateway's Pod is refused: {POLICY}"
+        await cluster.change(commonMetadata={"labels": {"team": "search"}})
+        assert cluster.condition("Degraded") == ("False", "Progressing")
 
 
 async def test_a_refused_download_fails_requests_and_is_replaced_for_another_image() -> None:

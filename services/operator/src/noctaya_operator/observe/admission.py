@@ -77,8 +77,10 @@ def keep_rule(obj: Object) -> Object:
 
 @dataclass(frozen=True, kw_only=True)
 class _Answer:
-    question: object
-    """Everything that the answer is known to depend on."""
+    question: tuple[int, int, bool]
+    """The hash of the template, the revision of the rules, and whether a real Pod was refused."""
+    former_failure: str
+    """The refusal of an earlier template, which a Deployment still reports for a while."""
     since: datetime
     cause: str
     """Empty if the Pod is admitted."""
@@ -154,7 +156,8 @@ class Admission:
             if part == admission.DOWNLOAD and (own or job_state(workload) is not JobState.RUNNING):
                 continue
             met = of_job.get(uid_of(workload)) or admission.replica_failure(workload)
-            answer = await self._answer(workload, own, now, fails=bool(met))
+            answer = await self._answer(workload, own, now, met=met)
+            met = "" if met == answer.former_failure else met
             is_void = not met and self._is_about_the_operator(answer.cause, ref.key.namespace)
             cause, certain = "" if is_void else answer.cause, self._is_certain(answer.cause)
             refusals.append(
@@ -164,14 +167,12 @@ class Admission:
                 due = soonest(due, (answer.due - now).total_seconds())
         return admission.gravest(refusals), due
 
-    async def _answer(
-        self, workload: Object, pods: Sequence[Object], now: datetime, *, fails: bool
-    ) -> _Answer:
+    async def _answer(self, workload: Object, pods: Sequence[Object], now: datetime, *, met: str) -> _Answer:
         """Return the known answer, or ask again if it may be out of date."""
         namespace, known = key_of(workload).namespace, self._answers.get(uid_of(workload))
         rules = self._revisions[""] + self._revisions[namespace]
         common = annotations_of(workload).get(RECORD)
-        question = (hash(to_json([template_of(workload), common])), rules, fails)
+        question = (hash(to_json([template_of(workload), common])), rules, bool(met))
         since, has_new_pod = now.replace(microsecond=0), False
         if known is not None and known.question == question:
             has_new_pod = bool(known.cause) and any(created_at(pod, now) >= known.since for pod in pods)
@@ -187,7 +188,10 @@ class Admission:
                 self._disproved[namespace] = refusal(cause)[1]
                 self._queue(namespace)
         due = None if verdict == "" else now + pause
-        answer = _Answer(question=question, since=since, cause=cause, due=due)
+        former = ""
+        if known is not None:
+            former = known.former_failure if known.question[0] == question[0] else met
+        answer = _Answer(question=question, former_failure=former, since=since, cause=cause, due=due)
         self._answers[uid_of(workload)] = answer
         return answer
 
