@@ -48,7 +48,11 @@ def _with_our_fields(live: Object) -> list[Object]:
         fields["f:metadata"] = {
             part: ours
             for part in ("f:labels", "f:annotations")
-            if (ours := {key: {} for key in metadata.get(part, ()) if key.startswith(_OUR_KEYS)})
+            if (
+                ours := {
+                    key: leaf for key, leaf in metadata.get(part, {}).items() if key.startswith(_OUR_KEYS)
+                }
+            )
         }
         if "f:spec" in fields:  # an apply that gave up the replicas would start a sleeping engine
             fields["f:spec"] = {key: inner for key, inner in fields["f:spec"].items() if key != "f:replicas"}
