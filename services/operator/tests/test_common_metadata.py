@@ -71,6 +71,33 @@ async def test_a_running_engine_keeps_its_template(
         assert teams(template_of(cluster.the_deployment())) == {after}
 
 
+async def test_a_denial_for_another_cause_stops_no_replica() -> None:
+    async with Cluster() as cluster:
+        await cluster.idle_service()
+        message = "ValidatingAdmissionPolicy 'team' with binding 'team' denied request: unknown registry"
+        refusal = {"type": "ReplicaFailure", "status": "True", "message": message}
+        await cluster.scale(2, ready=1, conditions=[refusal])
+        await cluster.change(commonMetadata=COMMON)
+        assert teams(template_of(cluster.the_deployment())) == {None}
+
+
+async def test_a_policy_on_templates_does_not_fail_a_running_service() -> None:
+    def judge(verb: str, resource: object, obj: Object) -> str | None:
+        return "denied request" if resource == DEPLOYMENTS and teams(template_of(obj)) == {None} else None
+
+    async with Cluster() as cluster:
+        await cluster.idle_service()
+        await cluster.scale(1, ready=1)
+        await cluster.pod(running(ready=True), name="chat-1")
+        cluster.server.admission.append(judge)
+        await cluster.change(commonMetadata=COMMON)
+        assert cluster.condition("Ready")[0] == "True"
+        assert teams(cluster.the(PODS, "chat-1")) == {"ml"}
+        cluster.server.admission.clear()
+        await cluster.scale(0)
+        assert teams(template_of(cluster.the_deployment())) == {"ml"}
+
+
 @pytest.mark.parametrize("downloads", [True, False])
 async def test_only_a_job_without_a_running_pod_is_replaced(downloads: bool) -> None:
     async with Cluster() as cluster:

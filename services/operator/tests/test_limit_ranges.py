@@ -71,3 +71,17 @@ async def test_a_running_engine_is_fitted_only_when_it_sleeps() -> None:
         assert pod_of(cluster.the_deployment()) == before
         await cluster.scale(0)
         assert amounts(cluster.the_deployment(), "initContainers")["limits"]["cpu"] == "500m"
+
+
+@pytest.mark.parametrize(
+    ("cause", "is_kept"),
+    [("exceeded quota: gpus", True), ("maximum cpu usage per Container is 500m, but limit is 1", False)],
+)
+async def test_only_the_ranges_own_refusal_replaces_a_running_engine(cause: str, is_kept: bool) -> None:
+    async with Cluster() as cluster:
+        await cluster.idle_service(cache={"prewarm": True})
+        refusal = {"type": "ReplicaFailure", "status": "True", "message": cause}
+        await cluster.scale(2, ready=1, conditions=[refusal])
+        before = pod_of(cluster.the_deployment())
+        await limit(cluster, RANGE)
+        assert (pod_of(cluster.the_deployment()) == before) is is_kept

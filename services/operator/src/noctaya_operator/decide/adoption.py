@@ -8,6 +8,7 @@ Pods of it run; the changes come at zero replicas, or with one that restarts the
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from copy import deepcopy
 from typing import Any, Final
@@ -99,14 +100,15 @@ def _with_running_agent(template: Object, live: Object, plan: ServicePlan) -> Ob
 
 
 def _with_running_amounts(desired: Object, live: Object, plan: ServicePlan) -> Object:
-    """Keep the resources of our init containers when a LimitRange changes, unless a Pod is refused."""
+    """Keep the resources of our init containers when a LimitRange changes, unless it refuses a Pod."""
     layers = (*plan.pod_templates.prewarm, *plan.pod_templates.engine)
     pods = [layer.template.get("spec") or {} for layer in layers]
     patches = (
         each for pod in pods for kind in ("initContainers", "containers") for each in pod.get(kind) or ()
     )
     chosen = {each.get("name") for each in patches if "resources" in each}
-    if condition_of(live, "ReplicaFailure").get("status") == "True":
+    failure = condition_of(live, "ReplicaFailure")
+    if failure.get("status") == "True" and re.search(" per (Container|Pod) ", str(failure.get("message"))):
         return desired
     kept = deepcopy(desired)
     amounts = {

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 from noctaya_api.v1alpha1._common_metadata import RECORD
 
 from noctaya_operator.decide.adoption import keep_running_template, runs
@@ -17,7 +19,7 @@ def backend_to_apply(rendered: Rendered, live: Object, plan: ServicePlan) -> Obj
     """Keep the running Pod template if only its commonMetadata is outdated, and admission still takes it."""
     desired, running = rendered.object, template_of(live)
     is_outdated = not has_same_record(template_of(desired), running)
-    if is_outdated and rendered.bare and runs(live) and not _has_refused_pod(live):
+    if is_outdated and rendered.bare and runs(live) and not _needs_new_metadata(live, desired):
         former = {"template": template_of(with_common_metadata(rendered.bare, recorded_metadata(running)))}
         kept = keep_running_template(desired | {"spec": desired["spec"] | former}, live, plan)
         stored = stored_pod_hash(live)
@@ -27,9 +29,21 @@ def backend_to_apply(rendered: Rendered, live: Object, plan: ServicePlan) -> Obj
     return keep_running_template(desired, live, plan)
 
 
-def _has_refused_pod(deployment: Object) -> bool:
-    failure = condition_of(deployment, "ReplicaFailure")
-    return failure.get("status") == "True" and "denied" in str(failure.get("message"))
+def _needs_new_metadata(live: Object, desired: Object) -> bool:
+    """Tell whether a policy denies a Pod for a changed key, or denies one while no replica is ready.
+
+    Under a denial for another cause, a rollout would stop a replica that it can't replace.
+    """
+    failure = condition_of(live, "ReplicaFailure")
+    _, denied, cause = str(failure.get("message")).lower().partition("denied")
+    if failure.get("status") != "True" or not denied:
+        return False
+    old, new = recorded_metadata(template_of(live)), recorded_metadata(desired)
+    changed = (old.labels.items() ^ new.labels.items()) | (old.annotations.items() ^ new.annotations.items())
+    words = {word.strip("./") for word in re.findall(r"[\w./-]+", cause)}
+    return not live["status"].get("readyReplicas") or any(
+        f"/{word}".endswith(f"/{key.lower()}") for key, _ in changed for word in words
+    )
 
 
 def metadata_changes(wanted: Object, live: Object, *fields: str) -> Object:

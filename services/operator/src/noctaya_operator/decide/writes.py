@@ -81,7 +81,9 @@ def apply_if_drifted(
     if backend and plan is not None:
         desired = owned(backend_to_apply(rendered, live, plan), owner, references)
     if drifted(desired, live):
-        yield Write(Verb.APPLY, ref, rendered.step, desired, live)
+        # A policy that requires a label in templates refuses every update that keeps the former template.
+        is_postponed = backend and not has_same_record(template_of(desired), desired)
+        yield Write(Verb.APPLY, ref, rendered.step, desired, live, optional=is_postponed)
 
 
 def create_or_adopt(rendered: Rendered, snapshot: Snapshot) -> Iterator[Write]:
