@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 
 import pytest
 from cluster import EPOCH, NAMESPACE, Cluster, running, waiting
@@ -136,6 +136,41 @@ async def test_a_webhooks_refusal_leaves_the_service_ready_and_a_real_pod_dispro
         cluster.server.remove(PODS, NAMESPACE, "chat-abc")
         await cluster.settle(60)
         assert cluster.condition("Degraded") == ("False", "Inactive")
+
+
+async def test_a_policy_about_owners_is_no_refusal_even_while_a_quota_is_full() -> None:
+    async with Cluster() as cluster:
+        expression = "object.metadata.ownerReferences[0].kind in ['ReplicaSet', 'Job']"
+        await put_rule(cluster, spec={"validations": [{"expression": expression}]})
+        refuse(cluster, POLICY)
+        await cluster.idle_service()
+        assert cluster.condition("Ready") == ("True", "ScaledToZero")
+        await cluster.scale(1, conditions=failed_create(QUOTA.format(2)))
+        assert cluster.condition("Degraded") != DENIED
+
+
+async def test_a_failure_after_a_foreseen_refusal_gets_its_minute() -> None:
+    async with Cluster() as cluster:
+        refuse(cluster, WEBHOOK)
+        await cluster.idle_service()
+        await cluster.gateway_pod()
+        await cluster.settle(70)
+        await cluster.scale(1)
+        await cluster.pod(waiting("ImagePullBackOff"))
+        assert not failure_notice(cluster)
+        await cluster.settle(70)
+        assert failure_notice(cluster)
+
+
+async def test_a_webhook_is_asked_less_often_with_more_workloads(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("noctaya_operator.observe.admission.LONG_PAUSE", timedelta(seconds=10))
+    async with Cluster() as cluster:
+        refuse(cluster, WEBHOOK)
+        await cluster.idle_service()
+        await cluster.settle(170)
+        cluster.forget_requests()
+        await cluster.settle(180)
+        assert trials(cluster) == 1
 
 
 async def test_requests_fail_at_once_when_the_real_pod_is_refused_too() -> None:

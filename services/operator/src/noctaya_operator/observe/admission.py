@@ -49,9 +49,11 @@ TIMEOUT: Final = 3.0
 """Seconds for which a slow webhook may hold up a dry run."""
 FIRST_RECHECK: Final = timedelta(seconds=10)
 LONG_PAUSE: Final = timedelta(minutes=15)
-"""The longest time between two checks of a webhook's refusal, and the pause without the right to ask."""
+"""The pause without the right to ask, and between two checks of a webhook's refusal in a small cluster."""
 
 _POLICY: Final = re.compile(r"ValidatingAdmissionPolicy '([^']+)'")
+_OF_THE_CREATOR: Final = re.compile(b"userInfo|authorizer|ownerReferences|generateName|pod-template-hash")
+"""What differs between the Pod of a dry run and a controller's."""
 _NO_RIGHT: Final = 'cannot create resource "pods"'
 _NO_VERDICT: Final = re.compile(
     'status unknown for quota|serviceaccount "default" not found|not yet ready to handle request'
@@ -71,7 +73,7 @@ def keep_rule(obj: Object) -> Object:
         "metadata": {"name": key_of(obj).name, "namespace": key_of(obj).namespace},
         "spec": obj.get("spec") if obj.get("kind") == resources.LIMIT_RANGES.kind else None,
         "digest": hash(text),
-        "judgesUser": b"userInfo" in text or b"authorizer" in text,
+        "judgesUser": bool(_OF_THE_CREATOR.search(text)),
     }
 
 
@@ -158,7 +160,8 @@ class Admission:
             met = of_job.get(uid_of(workload)) or admission.replica_failure(workload)
             answer = await self._answer(workload, own, now, met=met)
             met = "" if met == answer.former_failure else met
-            is_void = not met and self._is_about_the_operator(answer.cause, ref.key.namespace)
+            is_confirmed = met and not admission.is_only_full(met)
+            is_void = not is_confirmed and self._is_about_the_operator(answer.cause, ref.key.namespace)
             cause, certain = "" if is_void else answer.cause, self._is_certain(answer.cause)
             refusals.append(
                 admission.pod_refusal(part, foreseen=cause, met=met, certain=certain, has_pods=bool(own))
@@ -183,7 +186,7 @@ class Admission:
         cause = known.cause if verdict is None and known is not None else verdict or ""
         pause = max(FIRST_RECHECK, now - since)
         if not self._is_certain(cause):
-            pause = min(pause, LONG_PAUSE)
+            pause = min(pause, max(LONG_PAUSE, timedelta(minutes=len(self._answers))))
             if has_new_pod and verdict and self._disproved.get(namespace) != refusal(cause)[1]:
                 self._disproved[namespace] = refusal(cause)[1]
                 self._queue(namespace)

@@ -86,6 +86,9 @@ def succeeded(snapshot: Snapshot, state: ServiceState) -> LLMServiceStatus:
             phase = Phase.DEGRADED
             verdicts[ConditionType.READY] = Verdict(False, refusal.reason, refusal.message)
     conditions = before.conditions
+    if refusal is None and (former := failure_of(before)) and is_pod_refusal(former.message):
+        # Another failure gets its minute for a repair, however long the refusal has shown.
+        conditions = set_conditions(service, conditions, {ConditionType.DEGRADED: None}, now)
     if failed is not None and failed.superseded and failed != before.failed_start:
         # A change of the runtime leaves the service's generation, and gets its minute all the same.
         conditions = with_stalled(service, conditions, None, now)
