@@ -35,6 +35,12 @@ def runtime(api: Store) -> Object:
     return api.objects[f"{RUNTIMES}/{api.objects[SERVICE]['spec']['runtime']['name']}"]["spec"]
 
 
+def refuse(api: Store) -> None:
+    message = "the engine's Pod would be refused: a rule"
+    degraded = {"type": "Degraded", "status": "True", "reason": "AdmissionDenied", "message": message}
+    api.objects[SERVICE]["status"]["conditions"].append(degraded)
+
+
 @pytest.fixture(params=["model", "file"])
 def run(request: pytest.FixtureRequest, deploy: Deploy, apply: Deploy) -> Deploy:
     return deploy if request.param == "model" else lambda: apply(FILE)
@@ -56,6 +62,7 @@ def test_the_engine_gets_admitted_amounts(
 ) -> None:
     if exists:
         run()
+        refuse(api)
     api.collections |= rules
     assert "for the namespace's limits" in run().output
     assert expected.items() <= api.objects[SERVICE]["spec"]["resources"].items()
@@ -73,6 +80,7 @@ def test_replicas_leave_half_of_a_small_quota(api: Store, apply: Deploy) -> None
 def test_a_restricted_namespace_gets_a_runtime_without_root(api: Store, run: Deploy, exists: bool) -> None:
     if exists:
         run()
+        refuse(api)
         runtime(api)["container"]["image"] = "mirror.example/vllm:1"
     restrict(api)
     assert run().exit_code == 0
@@ -82,8 +90,16 @@ def test_a_restricted_namespace_gets_a_runtime_without_root(api: Store, run: Dep
     assert (run().exit_code, api.writes) == (0, [])
 
 
+def test_a_sleeping_service_with_an_exemption_stays(api: Store, run: Deploy) -> None:
+    run()
+    restrict(api)
+    api.writes.clear()
+    assert (run().exit_code, api.writes) == (0, [])
+
+
 def test_rules_that_admit_a_service_change_nothing(api: Store, run: Deploy) -> None:
     run()
+    refuse(api)
     restrict(api, annotations={"openshift.io/sa.scc.uid-range": "1000/10"})
     api.collections |= limits(default={"cpu": "8"})
     api.collections[QUOTAS] = rule(hard={"limits.cpu": "9"}) + rule(hard={"cpu": "1"}, scopes=["Terminating"])

@@ -48,8 +48,7 @@ def is_deployed(spec: ModelSpec, live: Object, target: Target) -> bool:
     runtime = value_at(live, "spec.runtime.name", "")
     if record.request == digest_of(spec):
         # An exemption or a webhook may admit what the rules alone would refuse.
-        is_serving = value_at(live, "status.replicas", 0) and condition(live, "Degraded") != "True"
-        if not is_serving and breaks_rules(spec, live, target):
+        if condition(live, "Degraded") == "True" and breaks_rules(spec, live, target):
             return False
         return not runtime or target.engine(runtime) is not None or "runtimes" in target.unreadable
     source = value_at(live, "spec.model.source", Object())
