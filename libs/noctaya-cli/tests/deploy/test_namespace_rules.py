@@ -1,5 +1,6 @@
 """`deploy` under Pod Security, quotas, LimitRanges and NetworkPolicies."""
 
+from copy import deepcopy
 from itertools import count
 from pathlib import Path
 
@@ -95,6 +96,15 @@ def test_a_sleeping_service_with_an_exemption_stays(api: Store, run: Deploy) -> 
     restrict(api)
     api.writes.clear()
     assert (run().exit_code, api.writes) == (0, [])
+
+
+def test_a_new_label_keeps_an_engine_with_an_exemption(api: Store, deploy: Deploy) -> None:
+    deploy()
+    before = deepcopy(api.objects[SERVICE]["spec"])
+    restrict(api)
+    api.collections[QUOTAS] = rule(hard={"limits.cpu": "100"})
+    assert deploy("--label=team=ml").exit_code == 0
+    assert api.objects[SERVICE]["spec"] == before | {"commonMetadata": {"labels": {"team": "ml"}}}
 
 
 def test_rules_that_admit_a_service_change_nothing(api: Store, run: Deploy) -> None:

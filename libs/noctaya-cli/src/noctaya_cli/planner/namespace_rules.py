@@ -14,7 +14,7 @@ from noctaya_api.v1alpha1.vendor import Vendor
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.planner.spec import ModelSpec, short_digest
-from noctaya_cli.planner.target import Engine, Object, Target, image_engine, value_at
+from noctaya_cli.planner.target import Engine, Object, StoredModel, Target, image_engine, value_at
 from noctaya_cli.text.sizes import size_text
 
 _ENGINE_SCOPES: Final = frozenset({"NotTerminating", "NotBestEffort"})
@@ -60,6 +60,16 @@ def breaks_rules(spec: ModelSpec, service: Object, target: Target) -> bool:
         return bool(resource_changes(resources, engine.runtime, target, replicas=1, least_memory=0))
     except OptionError:
         return True
+
+
+def with_exemption(target: Target, spec: ModelSpec, stored: StoredModel | None) -> Target:
+    """Leave out the rules for an unchanged engine that works in spite of them, so that it doesn't restart."""
+    if stored is None or not stored.has_same_engine or not breaks_rules(spec, stored.service, target):
+        return target
+    conditions = value_at(stored.service, "status.conditions", list[Object]())
+    if any((each["type"], each["status"]) == ("Degraded", "True") for each in conditions):
+        return target
+    return replace(target, is_restricted=False, limit_ranges=(), quotas=())
 
 
 def resource_changes(

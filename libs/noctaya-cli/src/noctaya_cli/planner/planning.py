@@ -26,7 +26,7 @@ from noctaya_cli.planner.manifests import (
     with_former_engine,
     with_labels,
 )
-from noctaya_cli.planner.namespace_rules import resource_changes
+from noctaya_cli.planner.namespace_rules import resource_changes, with_exemption
 from noctaya_cli.planner.notes import (
     cluster_notes,
     machine_notes,
@@ -181,7 +181,8 @@ def _place_all(
         )
         former = _runtime_of(stored)
         try:
-            best = choose_placement(spec, choices[spec.name], target, tasks=tasks, former=former)
+            own_target = with_exemption(target, spec, stored)
+            best = choose_placement(spec, choices[spec.name], own_target, tasks=tasks, former=former)
             best = with_stated_size(best, target)
         except OptionError as error:
             failures[spec.name] = str(error)
@@ -289,7 +290,7 @@ def _write(
     scales = _pool_scales(placement, stored, runtime=name)
     planned = service_manifest(spec, placement, launch, target, runtime=name, stored=stored, scales=scales)
     manifest = with_former_engine(planned, placement, stored)
-    manifest, fitted = _within_rules(manifest, placement, target, stored)
+    manifest, fitted = _within_rules(manifest, placement, with_exemption(target, spec, stored), stored)
     try:
         service = LLMService.model_validate(manifest)
         runtime = (
