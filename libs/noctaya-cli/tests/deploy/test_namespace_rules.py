@@ -156,3 +156,6 @@ def test_only_a_sure_refusal_ends_the_wait() -> None:
     assert lines("ScaledToZero", degraded, *READY["conditions"]) == [f"warning: {message}"]
     with pytest.raises(OptionError, match="no label"):
         lines("Degraded", degraded)
+    for denial in ("a policy denied request", "a webhook denied the request"):
+        with pytest.raises(OptionError, match=denial):
+            lines("Degraded", degraded | {"reason": "ApplyPrewarmJob", "message": denial})

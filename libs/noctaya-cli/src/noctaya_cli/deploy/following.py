@@ -1,5 +1,6 @@
 """Follows a deployed service until it is ready, preloads it if asked, and says how to send a request."""
 
+import re
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -35,13 +36,14 @@ POLL_SECONDS: Final = 1.0
 FAILURE_GRACE: Final = 30.0
 """Seconds for which a service may be Degraded, or unseen by the operator, before following gives up."""
 REFUSAL_GRACE: Final = 4.0
-"""The same if admission refuses a Pod. A refusal that was just mended has left the status by then."""
+"""The same if admission refuses an object. A refusal that was just mended has left the status by then."""
 NODE_GRACE: Final = 120.0
 """Seconds for which a download may lack a node that is not coming. An autoscaler has answered by then."""
 DELETION_GRACE: Final = 900.0
 """Seconds for which a deleted object may stay in the way, as a claim does while its engine drains."""
 LOCAL_PORT: Final = 8080
 _FORESEEN: Final = "Pod would be refused"
+_REFUSAL: Final = re.compile(f"{_FORESEEN}|denied (the )?request")
 _DENIALS: Final = frozenset({ObservationReason.POD_SECURITY_DENIED, ObservationReason.ADMISSION_DENIED})
 _PIN_MARGIN: Final = 60
 """Seconds by which the pin outlasts the wait. It has an end in case this process is killed."""
@@ -96,9 +98,9 @@ def follow(
 
 
 def _is_refused(view: ServiceView) -> bool:
-    """Tell whether a rule refuses a Pod of the current spec. A quota that is only full may clear."""
+    """Tell whether a rule refuses an object of the current spec. A quota that is only full may clear."""
     problem = None if view.stale else view.degraded
-    return problem is not None and (problem.reason in _DENIALS or _FORESEEN in problem.message)
+    return problem is not None and (problem.reason in _DENIALS or bool(_REFUSAL.search(problem.message)))
 
 
 def _is_only_warned(view: ServiceView) -> bool:
