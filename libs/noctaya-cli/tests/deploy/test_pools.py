@@ -284,6 +284,12 @@ def test_a_selector_may_be_a_pair_in_braces(apply: Deploy) -> None:
     assert "'pool=a b' is not a label" in said
 
 
+def test_labels_may_be_a_list_of_mappings(api: Store, apply: Deploy) -> None:
+    labels = "defaults:\n  labels:\n    - cost-centre: 0471\n    - team=ml\n"
+    apply(SMALL + labels, f"--node-selector={GKE_CARD}=nvidia-l4")
+    assert specs(api)["small"]["commonMetadata"]["labels"] == {"cost-centre": "0471", "team": "ml"}
+
+
 def test_a_stated_idle_time_counts_even_if_it_is_the_default(api: Store, apply: Deploy) -> None:
     option = f"--node-selector={GKE_CARD}=nvidia-l4"
     apply(SMALL, option)

@@ -15,16 +15,17 @@ _TAINT: Final = re.compile(
 
 
 def labels_of(value: object, *, example: str = "karpenter.sh/nodepool=gpu") -> dict[str, str]:
-    """Read a mapping, or KEY=VALUE pairs in a list or between commas. Raises ValueError."""
-    if isinstance(value, dict):
-        # YAML reads {pool=gpu} as a key without a value.
-        pairs = [
-            key if each is None and "=" in str(key) else f"{key}={'' if each is None else each}"
-            for key, each in value.items()
-        ]
-    else:
-        texts = value if isinstance(value, list) else [value]
-        pairs = [pair.strip() for text in texts if text for pair in str(text).split(",")]
+    """Read a mapping, KEY=VALUE pairs between commas, or a list of these. Raises ValueError."""
+    pairs: list[str] = []
+    for item in value if isinstance(value, list) else [value]:
+        if isinstance(item, dict):
+            # YAML reads {pool=gpu} as a key without a value.
+            pairs += [
+                key if each is None and "=" in str(key) else f"{key}={'' if each is None else each}"
+                for key, each in item.items()
+            ]
+        elif item:
+            pairs += [pair.strip() for pair in str(item).split(",")]
     labels: dict[str, str] = {}
     for pair in pairs:
         if (found := _LABEL.fullmatch(pair)) is None:
