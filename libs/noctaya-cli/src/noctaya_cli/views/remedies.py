@@ -57,7 +57,8 @@ class Remedy:
 _WRITE: Final = Remedy(
     "The API server rejected a request from the operator.",
     "Check the message for a missing permission (reinstall the chart's RBAC), an admission policy, a quota "
-    "or a manual edit. The operator retries automatically.",
+    "or a manual edit. The operator retries automatically. "
+    "Set a required label with deploy's --label, or in spec.commonMetadata.",
 )
 
 _FALLBACK_FAILED: Final = "Requests wait for the model itself. The fallback's next answer ends this problem."
@@ -188,7 +189,8 @@ REMEDIES: Final[dict[str, Remedy]] = {
     ),
     ObservationReason.ADMISSION_DENIED: Remedy(
         "An admission policy or a LimitRange refuses the Pod.",
-        "Give the Pod the labels, image or resources that the message asks for, or change the rule.",
+        "Give the Pod the labels, image or resources that the message asks for, or change the rule. "
+        "Set a required label with deploy's --label, or in spec.commonMetadata.",
     ),
     ObservationReason.STORAGE_CLASS_MISSING: Remedy(
         "The cache claim asks for a StorageClass that doesn't exist, or there is no default one.",
