@@ -106,7 +106,7 @@ def test_the_bundle_and_the_guide_lead_to_two_replicas_under_all_rules(
 
         delete_and_restore(scene)
         assert_two_replicas_answer(lab, scene, site)
-        assert "nothing was changed" in site.deploy()
+        assert "unchanged: chat" in site.deploy()
 
 
 def assert_deploy_names_each_rule(scene: Scene, site: OfflineSite, rules: Rules) -> None:
