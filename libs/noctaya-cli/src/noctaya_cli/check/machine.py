@@ -8,13 +8,14 @@ from contextlib import closing, suppress
 from typing import Final
 
 import psutil
-from noctaya_api._shared.gateway.model_description import ModelDescription
+from noctaya_api._shared.gateway.model_description import ModelDescription, parse_description
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
 
-from noctaya_cli.check.report import Report, Verdict, failed, not_checked, passed
+from noctaya_cli.check.placement import judge_shortfall
+from noctaya_cli.check.report import Report, Result, Verdict, failed, not_checked, passed
 from noctaya_cli.check.site import RunningEngine, wait_until
-from noctaya_cli.check.standby.sizes import LARGE_BYTES, Comparison, Part, advice
+from noctaya_cli.check.standby.sizes import LARGE_BYTES, LARGE_SHARE, Comparison, Part, advice
 from noctaya_cli.control.local import LocalControl
 from noctaya_cli.errors import ClusterError
 from noctaya_cli.fit.size import Size
@@ -39,6 +40,8 @@ class Machine:
         self._hardware = detect_hardware(os.environ)
         self._processes: list[psutil.Process] = []
         self._free_before: dict[int, int] = {}
+        self._engine = RunningEngine()
+        self._awake = Reading()
         self._others_before: set[str] = set()
         cards = [
             f"{card.product or card.vendor} with {size_text(card.memory)}"
@@ -60,30 +63,42 @@ class Machine:
 
     def engine(self) -> RunningEngine:
         """Read the engine's processes."""
-        service, command = self._service(), list[str]()
+        service, command, variables = self._service(), list[str](), dict[str, str]()
         with suppress(psutil.Error, IndexError):
             first = psutil.Process(service.pids[0])
             self._processes = [first, *first.children(recursive=True)]
             command = first.cmdline()
-            self._report.privacy.hide_variables(first.environ())
+            variables = first.environ()
+            self._report.privacy.hide_variables(variables)
         version: tuple[int, ...] = ()
         with suppress(ValueError):  # a runtime of the user's has no version
             version = installed_build(Family(service.family), os.environ, self._hardware.cards).version
         self._report.facts["engine"] = (
             f"{service.family or service.view.runtime} {version_text(version)}".strip()
         )
-        return RunningEngine(
+        described = parse_description(service.description)
+        self._engine = RunningEngine(
             command=command,
-            has_accelerator=service.vendor not in {"", Vendor.CPU},
+            variables=variables,
+            # Apple's GPU has the vendor `cpu`.
+            has_accelerator=service.vendor not in {"", Vendor.CPU} or bool(described.device_memory),
             concurrency=service.concurrency,
-            device_bytes=sum(self._usage().cards),
+            device_bytes=sum(self._measure().cards),
+            planned_bytes=described.device_memory or (service.planned_size or Size()).device,
+            shares_host_memory=all(card.shares_host_memory for card in self._hardware.cards),
+            description=described,
         )
+        return self._engine
 
     def memory(self) -> Verdict:
+        """Compare the engine's memory with the plan, in both directions."""
+        return judge_shortfall(self._engine) or self._judge_excess()
+
+    def _judge_excess(self) -> Verdict:
         """Measure the engine on its card, or in RAM if it was planned for none."""
-        service, usage = self._service(), self._usage()
-        planned = service.planned_size or _estimate(service)
-        on_card = bool(usage.cards or planned.device)
+        service, usage = self._service(), self._measure()
+        planned = service.planned_size or _estimate(self._engine.description)
+        on_card = bool(usage.cards or planned.device or self._engine.should_use_accelerator)
         measured = max(usage.cards, default=0) if on_card else usage.host
         where = "on its card" if on_card else "of RAM"
         if not measured:
@@ -113,14 +128,8 @@ class Machine:
             return not_checked("the free memory could not be read before the start")
         if self._other_replicas() != self._others_before or self._service().replicas:
             return not_checked("models have started or stopped meanwhile, which changes the free memory")
-        wait_until(lambda: self._still_taken() <= LARGE_BYTES, FREE_TIMEOUT, interval=1)
-        if (taken := self._still_taken()) > LARGE_BYTES:
-            return failed(
-                f"{size_text(taken)} of a card's memory stay taken {FREE_TIMEOUT:g} s after the engine's end",
-                "Find the process that holds the memory with `nvidia-smi` or `amd-smi process`. "
-                "If there is none, the driver has kept the memory, and the card needs a reset.",
-            )
-        return passed("the cards have as much free memory as before the start")
+        wait_until(lambda: self._judge_cards().result is Result.PASSED, FREE_TIMEOUT, interval=1)
+        return self._judge_cards()
 
     def node(self) -> None:
         """Skip the step, since a machine stays."""
@@ -143,15 +152,30 @@ class Machine:
         with closing(reader):
             return reader.read(pids)
 
-    def _usage(self) -> Usage:
-        engines = self._read([each.pid for each in self._processes[:1]]).engines
-        return next(iter(engines.values()), Usage())
+    def _measure(self) -> Usage:
+        self._awake = self._read([each.pid for each in self._processes[:1]])
+        return next(iter(self._awake.engines.values()), Usage())
 
-    def _still_taken(self) -> int:
-        free = self._read([]).free
-        if self._free_before.keys() - free.keys():
+    def _judge_cards(self) -> Verdict:
+        """Judge the cards after the stop. Other programs take and free memory at any time."""
+        now, awake = self._read(list(self._awake.engines)), self._awake
+        if self._free_before.keys() - now.free.keys():
             raise ClusterError("the free memory could not be read after the stop")
-        return max(before - free[index] for index, before in self._free_before.items())
+        taken = max(before - now.free[index] for index, before in self._free_before.items())
+        if taken <= LARGE_BYTES:
+            return passed("the cards have as much free memory as before the start")
+        held = sum(sum(usage.cards) for usage in awake.engines.values())
+        returned = sum(max(0, free - awake.free.get(index, free)) for index, free in now.free.items())
+        if held and returned >= (1 - LARGE_SHARE) * held:
+            return passed(f"the engine had {size_text(held)}, and its stop freed {size_text(returned)}")
+        text = f"{size_text(taken)} of a card's memory stay taken {FREE_TIMEOUT:g} s after the engine's end"
+        if not (held and awake.free) or now.others - awake.others > LARGE_BYTES:
+            return not_checked(f"{text}, but another program may have taken them")
+        return failed(
+            text,
+            "Find the process that holds the memory with `nvidia-smi` or `amd-smi process`. "
+            "If there is none, the driver has kept the memory, and the card needs a reset.",
+        )
 
     def _survivors(self) -> list[int]:
         alive = []
@@ -162,7 +186,6 @@ class Machine:
         return alive
 
 
-def _estimate(service: RunningService) -> Size:
+def _estimate(described: ModelDescription) -> Size:
     """Read the estimate of a model that runs alone, and so was given no size."""
-    described = ModelDescription.model_validate_json(service.description or "{}")
     return Size(device=described.device_memory, host=described.memory - described.device_memory)

@@ -8,6 +8,7 @@ from contextlib import suppress
 from typing import Final
 
 from noctaya_api import names
+from noctaya_api._shared.gateway.model_description import NO_DESCRIPTION, parse_description
 from noctaya_api.duration import format_duration
 
 from noctaya_cli.check.report import Report, Verdict, failed, not_checked, passed
@@ -97,10 +98,17 @@ class Nodes:
         has_accelerator = should_use_accelerators(self._pod)
         self._report.facts["cards"] = "; ".join(cards) or ("unknown" if has_accelerator else "none")
         command = [*(container.get("command") or ()), *(container.get("args") or ())]
-        scaling = field(self._cluster.get(service_path(self._namespace, self._name)), "spec", "scaling")
-        concurrency = integer_of(scaling.get("concurrency"))
+        service, description = self._cluster.get(service_path(self._namespace, self._name)), NO_DESCRIPTION
+        with suppress(ValueError):
+            annotations = field(service, "metadata", "annotations")
+            description = parse_description(annotations.get(names.ANNOTATION_DESCRIPTION, ""))
         return RunningEngine(
-            command=command, has_accelerator=has_accelerator, concurrency=concurrency, pod=name_of(self._pod)
+            command=command,
+            variables={each["name"]: each.get("value", "") for each in container.get("env") or ()},
+            pod=name_of(self._pod),
+            has_accelerator=has_accelerator,
+            concurrency=integer_of(field(service, "spec", "scaling").get("concurrency")),
+            description=description,
         )
 
     def memory(self) -> Verdict:

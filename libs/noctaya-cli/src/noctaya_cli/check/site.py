@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import Final, Protocol
 
+from noctaya_api._shared.engine.settings import CommandLine
+from noctaya_api._shared.gateway.model_description import ModelDescription
+
 from noctaya_cli.check.report import Verdict
+from noctaya_cli.models.engines import keeps_weights_in_ram
 
 INTERVAL: Final = 0.25
 
@@ -17,6 +21,7 @@ class RunningEngine:
     """A running engine."""
 
     command: Sequence[str] = ()
+    variables: Mapping[str, str] = field(default_factory=dict, repr=False)
     pod: str = ""
     """Empty on one machine."""
     has_accelerator: bool = False
@@ -25,6 +30,20 @@ class RunningEngine:
     """Requests that it gets at once; 0 if that is left to the engine."""
     device_bytes: int = 0
     """What the vendor's tool lists for its processes; 0 if that is unknown."""
+    planned_bytes: int = 0
+    """What the plan gives it on its accelerators; 0 if that is unknown."""
+    shares_host_memory: bool = False
+    description: ModelDescription = field(default_factory=ModelDescription)
+
+    @property
+    def line(self) -> CommandLine:
+        """Its arguments and variables."""
+        return CommandLine(self.command, self.variables)
+
+    @property
+    def should_use_accelerator(self) -> bool:
+        """Whether any weights were planned for an accelerator."""
+        return self.has_accelerator and not keeps_weights_in_ram(self.line)
 
 
 class Site(Protocol):

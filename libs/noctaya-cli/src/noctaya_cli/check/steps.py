@@ -14,7 +14,7 @@ from itertools import islice
 from pathlib import Path
 from typing import Final
 
-from noctaya_api._shared.engine.cpu_only import accelerator_line, cpu_only_line
+from noctaya_api._shared.engine.cpu_only import cpu_only_line
 from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api.engine.families import FAMILIES
 from noctaya_api.keep import KeepState
@@ -33,6 +33,7 @@ from noctaya_cli.check.keeping import (
 )
 from noctaya_cli.check.machine import Machine
 from noctaya_cli.check.nodes import Nodes
+from noctaya_cli.check.placement import judge_placement
 from noctaya_cli.check.report import Report, Result, Step, Verdict, failed, not_checked, passed
 from noctaya_cli.check.site import RunningEngine, Site, wait_until
 from noctaya_cli.check.standby import report as swap_reports
@@ -41,7 +42,6 @@ from noctaya_cli.control.cluster import ClusterControl
 from noctaya_cli.control.interface import Control
 from noctaya_cli.control.local import LocalControl
 from noctaya_cli.errors import ClusterError
-from noctaya_cli.models.engines import keeps_weights_in_ram
 from noctaya_cli.text.status_text import window_in_force
 from noctaya_cli.text.words import counted, listed
 from noctaya_cli.views.processor import cpu_problem
@@ -220,19 +220,9 @@ class Check:
         lines = self._control.logs(self._name, follow=False, tail=None, failed=False, remark=lambda _: None)
         own = (line for replica, line in lines if engine.pod in {"", replica})
         log = self._log = "\n".join(islice(own, LOG_LINES))
-        is_meant = engine.has_accelerator and not keeps_weights_in_ram(CommandLine(engine.command))
-        if is_meant and (line := cpu_only_line(log)):
+        if engine.should_use_accelerator and (line := cpu_only_line(log)):
             return self._problem(cpu_problem(line))
-        if line := accelerator_line(log):
-            return passed(f"the engine said: {line}")
-        if not is_meant:
-            return not_checked("the model was planned for the CPU")
-        if engine.device_bytes:
-            return passed("the vendor's tool lists the engine's processes on the card")
-        return not_checked(
-            "neither a vendor's tool nor the engine's log says where the weights are; "
-            "llama-server logs that with `--verbosity 4`, at which old builds also log prompts"
-        )
+        return judge_placement(engine, log)
 
     def _burst(self) -> Verdict:
         view = self._view()

@@ -53,13 +53,17 @@ _STATE_TAINT: Final = re.compile(r"node\.(cloudprovider\.)?kubernetes\.io/.*|ToB
 def installed_engine(family: Family, build: Build, pool: Pool, environment: Collection[str]) -> Engine:
     """Describe a program of this machine as the family's example runtime, in the machine's one pool."""
     manifest = installed_runtime(family, build)
-    vendor = next((each.vendor for each in usable_cards(family, build, pool.cards)), Vendor.CPU)
+    cards = usable_cards(family, build, pool.cards)
+    vendor = next((each.vendor for each in cards), Vendor.CPU)
     fields = manifest["spec"]
     fields["vendor"] = vendor
     fields["accelerator"] = {"resourceName": f"local/{vendor}"}
     fields["health"] = health_of(family, start_seconds=START_SECONDS, example_image=False)
     # The user's variables win over the example's settings, but not over what its script needs to know.
     variables = fields["container"].get("env", [])
+    if cards and vendor is Vendor.CPU:  # Apple's GPU, which the runtime's vendor doesn't show
+        more = FAMILIES[family].accelerator_env
+        variables = [*variables, *({"name": name, "value": value} for name, value in more.items())]
     fields["container"]["env"] = [
         each for each in variables if each["name"] not in environment or "{{" in each["value"]
     ]

@@ -26,7 +26,10 @@ _FAILURE: Final = re.compile(
     r"|no compatible GPUs were discovered"
 )
 _SYMPTOM: Final = re.compile(r"no usable GPU found|offloaded 0/\d+ layers to GPU")
-_TORCH_DEVICE: Final = re.compile(r"\bdevice_config=(?:cuda|xpu|npu)\b|\bdevice='(?:cuda|xpu|npu)'")
+_LAYERS: Final = re.compile(r"offloaded (\d{1,6})/(\d{1,6}) layers to GPU")
+_TORCH_DEVICE: Final = re.compile(
+    r"\bdevice_config=(?:cuda|xpu|npu)\b|(?:\bdevice=|'device': )'(?:cuda|xpu|npu)'"
+)
 """In the settings that vLLM and SGLang log. They end with an error if they can't use that device."""
 _TIME: Final = re.compile(r"^(?:\d{1,9}(?:\.\d{1,3}){3} [IWE] |time=\S+ level=\w+ source=\S+ )")
 
@@ -60,6 +63,15 @@ def accelerator_line(log: str) -> str:
         if not _HOST.fullmatch(name):
             return _quoted(line)
     return next((found[0] for line in lines if (found := _TORCH_DEVICE.search(line))), "")
+
+
+def offloaded_layers(log: str) -> tuple[int, int]:
+    """Read how many layers are on accelerators, and of how many; zeros if the log doesn't say.
+
+    A draft model has fewer layers than the main model, and trial loads come before the real load.
+    """
+    counts = [(int(layers), int(total)) for layers, total in _LAYERS.findall(log[:MAX_LOG])]
+    return max(reversed(counts), key=lambda count: count[1], default=(0, 0))
 
 
 def _places(pattern: re.Pattern[str], lines: Sequence[str]) -> dict[str, str]:

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Final
 
 import psutil
+from noctaya_api._shared.engine.description import Device
 from noctaya_api.v1alpha1.vendor import Vendor
 
 from noctaya_cli.devices.amd import find_amd
@@ -21,7 +22,9 @@ _NVIDIA_PROCESSES: Final = (
     "nvidia-smi --query-compute-apps=pid,gpu_uuid,used_memory --format=csv,noheader,nounits"
 )
 _NVIDIA_ROW: Final = re.compile(r"^(\d{1,10}), *(\S+), *(\d{1,9})\s*$", re.MULTILINE)
-_AMD_LINE: Final = re.compile(r"^ *(GPU|PID|VRAM_MEM): *(\d{1,15}(?:\.\d{1,9})?) *([KMG]?)", re.MULTILINE)
+_AMD_LINE: Final = re.compile(
+    r"^ *(GPU|PID|GTT_MEM|VRAM_MEM): *(\d{1,15}(?:\.\d{1,9})?) *([KMG]?)", re.MULTILINE
+)
 _SHARES: Final = re.compile(r"^(Pss|Pss_File): +(\d+) kB", re.MULTILINE)
 
 _Allocation = tuple[int, str, int]
@@ -49,6 +52,8 @@ class Reading:
     host: HostMemory | None = None
     engines: Mapping[int, Usage] = field(default_factory=dict)
     """By the pid of each engine's first process."""
+    others: int = 0
+    """Bytes on the accelerators that are listed for other processes; 0 in a reading without engines."""
 
 
 class Reader:
@@ -66,39 +71,53 @@ class Reader:
     def read(self, pids: Collection[int]) -> Reading:
         """The memory now, with that of these processes and their descendants."""
         self._tools.hung.clear()
-        allocations = list(self._allocations()) if pids else []
-        engines = {pid: _usage(pid, allocations) for pid in pids}
         host = host_memory(self._tools.environment)
-        return Reading(free=self._free(host), host=host, engines=engines)
+        cards = self._cards(host)
+        is_integrated = bool(cards) and all(card.shares_host_memory for card in cards.values())
+        allocations = list(self._allocations(is_integrated=is_integrated)) if pids else []
+        engines = {pid: _usage(pid, allocations) for pid in pids}
+        others = sum(size for _, _, size in allocations) - sum(sum(each.cards) for each in engines.values())
+        free = {
+            index: card.free_memory
+            for index, card in cards.items()
+            if card.free_memory and not card.shares_host_memory
+        }
+        return Reading(free=free, host=host, engines=engines, others=others)
 
     def close(self) -> None:
         """End a tool that still runs."""
         self._tools.close()
 
-    def _free(self, host: HostMemory) -> dict[int, int]:
+    def _cards(self, host: HostMemory) -> dict[int, Device]:
         cards = None
         if self._vendor is Vendor.NVIDIA:
             cards = find_nvidia(self._tools, host, [])
         elif self._vendor is Vendor.AMD:
             cards = find_amd(self._tools, host)
-        free = {card.id: card.free_memory for card in cards or () if not card.shares_host_memory}
-        return {index: free[name] for index, name in enumerate(self._ids) if free.get(name)}
+        by_id = {card.id: card for card in cards or ()}
+        return {index: by_id[name] for index, name in enumerate(self._ids) if name in by_id}
 
-    def _allocations(self) -> Iterator[_Allocation]:
+    def _allocations(self, *, is_integrated: bool) -> Iterator[_Allocation]:
         if self._vendor is Vendor.NVIDIA:
             for pid, card, mebibytes in _NVIDIA_ROW.findall(self._tools.output(_NVIDIA_PROCESSES)):
                 yield int(pid), card, int(mebibytes) << 20
         elif self._vendor is Vendor.AMD:
-            yield from amd_allocations(self._tools.output("amd-smi process"))
+            yield from amd_allocations(self._tools.output("amd-smi process"), with_gtt=is_integrated)
 
 
-def amd_allocations(listing: str) -> Iterator[_Allocation]:
-    """The processes in the output of `amd-smi process`, whose GB are taken for the larger GiB."""
+def amd_allocations(listing: str, *, with_gtt: bool = False) -> Iterator[_Allocation]:
+    """List the processes in the output of `amd-smi process`, whose GB are taken for the larger GiB.
+
+    GTT is RAM that a GPU maps: an integrated GPU keeps the weights there, and a card only its overflow.
+    """
+    pools = {"VRAM_MEM", "GTT_MEM"} if with_gtt else {"VRAM_MEM"}
     last: defaultdict[str, str] = defaultdict(str)
     for key, value, unit in _AMD_LINE.findall(listing):
         last[key] = value
-        if key == "VRAM_MEM" and (pid := last.pop("PID", "")).isdecimal():
+        if key in pools and (pid := last["PID"]).isdecimal():
             yield int(pid), last["GPU"], int(float(value) * 1024 ** " KMG".index(unit or " "))
+        if key == "VRAM_MEM":  # the last of a process's figures
+            last["PID"] = ""
 
 
 def _usage(pid: int, allocations: Collection[_Allocation]) -> Usage:
