@@ -67,6 +67,12 @@ def no_runs_of_the_user(tmp_path_factory: pytest.TempPathFactory) -> Iterator[No
         yield
 
 
+@pytest.fixture(autouse=True)
+def no_thread_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Keep plans the same when the tests run under a CPU quota."""
+    monkeypatch.setattr("noctaya_cli.local.plan.threads.thread_limit", lambda: 0)
+
+
 @pytest.fixture
 def environment() -> dict[str, str]:
     return {name: value for name, value in os.environ.items() if not name.startswith("NOCTAYA_")}

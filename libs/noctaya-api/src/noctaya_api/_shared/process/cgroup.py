@@ -1,6 +1,7 @@
-"""The memory limit of this process: that of its control group, version 2 or 1, or of one above it."""
+"""The limits of this process: those of its control group, version 2 or 1, and of the groups above it."""
 
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 
 MEMBERSHIP = Path("/proc/self/cgroup")
@@ -28,31 +29,41 @@ def memory_left(*, membership: Path = MEMBERSHIP, groups: Path = GROUPS) -> int 
     return min(left, default=None)
 
 
+def cpu_quota(*, membership: Path = MEMBERSHIP, groups: Path = GROUPS) -> float | None:
+    """Read the lowest quota of this process's control groups, in CPUs; None when there is none."""
+    quotas = []
+    for folder in _folders("cpu", membership, groups):
+        for files in (("cpu.max",), ("cpu.cfs_quota_us", "cpu.cfs_period_us")):
+            with suppress(OSError, ValueError):  # not to be seen here, or `max`
+                quota, period = map(int, " ".join((folder / each).read_text() for each in files).split())
+                if quota > 0 and period > 0:  # version 1 writes -1 for none
+                    quotas.append(quota / period)
+    return min(quotas, default=None)
+
+
 def _limits(membership: Path, groups: Path) -> Iterator[tuple[Path, int]]:
+    for folder in _folders("memory", membership, groups):
+        for file in _USAGE_FILES:
+            try:
+                value = int((folder / file).read_text())
+            except (OSError, ValueError):  # not to be seen here, or `max`
+                continue
+            if value < 1 << 60:  # version 1 writes a huge number for none
+                yield folder / file, value
+
+
+def _folders(controller: str, membership: Path, groups: Path) -> Iterator[Path]:
+    """Yield this process's groups and the groups above them.
+
+    A container may see the node's path, which does not exist there. Its own group is then the root.
+    """
     try:
         lines = membership.read_text().splitlines()
     except OSError:
         return
     for line in lines:
         _, controllers, path = line.split(":", 2)
-        if controllers == "":
-            yield from _limits_above(groups, path, "memory.max")
-        elif "memory" in controllers.split(","):
-            yield from _limits_above(groups / "memory", path, "memory.limit_in_bytes")
-
-
-def _limits_above(root: Path, path: str, file: str) -> list[tuple[Path, int]]:
-    """Those of the group and the groups above it. Within a container `path` may be that of the node, which is
-    not to be seen there; the container's own group is the root then."""
-    group = root / path.lstrip("/")
-    found = []
-    for folder in (group, *group.parents):
-        if not folder.is_relative_to(root):
-            break
-        try:
-            value = int((folder / file).read_text())
-        except (OSError, ValueError):  # not to be seen here, or `max`
-            continue
-        if value < 1 << 60:  # version 1 writes a huge number for none
-            found.append((folder / file, value))
-    return found
+        if not controllers or controller in controllers.split(","):
+            root = groups / controller if controllers else groups
+            group = root / path.lstrip("/")
+            yield from (each for each in (group, *group.parents) if each.is_relative_to(root))

@@ -29,6 +29,7 @@ from noctaya_cli.local.plan.protection import check_keys, key_warnings
 from noctaya_cli.local.plan.remote import plan_remotes, with_alias_notes, with_fallbacks
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.plan.sharing import fallback_warnings
+from noctaya_cli.local.plan.threads import with_thread_limit
 from noctaya_cli.local.prompt_cache.support import with_disk_cache
 from noctaya_cli.machine.builds import device_names
 from noctaya_cli.machine.hardware import describe_shortage
@@ -205,6 +206,7 @@ def _plan_given(
     placement, traits, fit = model.placement, model.placement.traits, model.placement.fit
     plan = plan_service(service, model.runtime, replace(here, volumes=volumes_of(model)))
     plan = without_inherited(_with_fixed_model(plan), traits, options, shell=options.shell)
+    plan = with_thread_limit(plan, placement.family, shell=options.shell, given=placement)
     has_key = has_own_key(placement.line.words, placement.line.env, placement.family)
     has_key = has_key or inherits_key(plan, traits, shell=options.shell)
     if options.engine_key and not has_key and traits.allows_any_origin:
@@ -251,6 +253,7 @@ def _plan_written(
         here = replace(here, accelerators=None)
     plan = plan_service(service, runtime, here, only_cpus=only_cpus)
     plan = naming_inherited(plan, FAMILIES[runtime.spec.family], options, shell=os.environ)
+    plan = with_thread_limit(plan, runtime.spec.family, shell=os.environ)
     size = plan.turns.size and replace(plan.turns.size, is_stated=True)
     return replace(
         plan, turns=replace(plan.turns, size=size), preload=options.preload, notes=(*plan.notes, *warnings)

@@ -24,7 +24,9 @@ _IGNORED_FLAGS: Final = frozenset(
         *("--cache-ram", "-cram", "--fit-target", "-fitt", "--n-gpu-layers", "--gpu-layers", "-ngl"),
     }
 )
-_IGNORED_VARIABLE: Final = re.compile(r"PORT|\w+_(KEY|KEY_FILE|TOKEN|LOG_FILE|CACHE_RAM|DEVICES?|HOST|PORT)")
+_IGNORED_VARIABLE: Final = re.compile(
+    r"PORT|\w+_(KEY|KEY_FILE|TOKEN|LOG_FILE|CACHE_RAM|DEVICES?|HOST|PORT|THREADS)"
+)
 _INHERITED: Final = ("LLAMA_", "GGML_", "MTMD_", "LD_PRELOAD", "DYLD_INSERT_LIBRARIES")
 """The beginnings of the shell's variables that count."""
 _LIBRARY_PATHS: Final = ("LD_LIBRARY_PATH", "DYLD_LIBRARY_PATH")
