@@ -91,7 +91,7 @@ async def test_the_cpu_and_memory_that_stays_taken_fail(
         "accelerator",
         "memory free",
     ]
-    assert NO_CUDA in steps["accelerator"]["text"]
+    assert "RunsOnCpu" in steps["accelerator"]["text"]
     assert "driver" in steps["accelerator"]["remedy"]
     assert "3.0 GiB of a card's memory stay taken" in steps["memory free"]["text"]
     assert (result.exit_code, device.residents()) == (1, [])
@@ -122,7 +122,13 @@ async def test_another_clients_answer_is_not_ended(
     assert "other clients" in steps["sleep"]["text"]
 
 
-@pytest.mark.parametrize("number", [signal.SIGTERM, pytest.param(signal.SIGINT, marks=pytest.mark.release)])
+@pytest.mark.parametrize(
+    "number",
+    [
+        signal.SIGTERM,
+        *(pytest.param(each, marks=pytest.mark.release) for each in (signal.SIGINT, signal.SIGHUP)),
+    ],
+)
 @pytest.mark.parametrize(
     "found", ["pinned", *(pytest.param(each, marks=pytest.mark.release) for each in ("awake", "asleep"))]
 )
@@ -145,7 +151,7 @@ async def test_a_check_that_is_ended_leaves_the_model_as_it_was(
     finally:
         child.stop()
     keep = shown("one")["keep"]
-    assert bool(keep and not keep.get("until")) is (found == "pinned")
+    assert bool(keep) is (found == "pinned")
     device.release("one", "start")
     await eventually(lambda: shown("one")["state"] == ("awake" if was_up else "asleep"))
 
@@ -172,3 +178,30 @@ async def test_two_sources_are_also_swapped(
     monkeypatch.setattr(check_standby, "_SLEEP_AFTER", "--sleep-after=5s")
     result = await check(*models, "--standby", "-o", "json")
     assert (steps_of(result)["standby"]["result"], result.exit_code) == ("passed", 0), result.stdout
+
+
+@pytest.mark.release
+async def test_a_killed_check_leaves_the_model_kept_asleep(run: Run, device: Device) -> None:
+    await serve(run, device)
+    await noctaya("sleep", "one")
+    device.hold("one", "start")
+    command = [sys.executable, "-m", "noctaya_cli", "check", "one", "--yes"]
+    child = Child("check", command, log=run.directory / "check", env=dict(os.environ))
+    try:
+        await eventually(lambda: device.events("start") and not shown("one")["keep"])
+        child.signal(signal.SIGKILL)
+        await eventually(lambda: shown("one")["keep"])
+    finally:
+        child.stop()
+        device.release("one", "start")
+
+
+@pytest.mark.release
+async def test_a_failed_start_is_published_with_flags_and_without_paths(run: Run, device: Device) -> None:
+    before_engine(run, "{ echo 'error: invalid magic in /home/a b/acme x/m'; exit 3; }")
+    await serve(run, device)
+    result = await check("one", "-o", "json")
+    facts = json.loads(result.stdout)["facts"]
+    assert ("vllm" in facts["engine"], "--port" in facts["flags"]) == (True, True), facts
+    assert "exit code 3; BrokenWeights" in steps_of(result)["start"]["text"]
+    assert "acme" not in result.stdout

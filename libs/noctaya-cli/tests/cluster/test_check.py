@@ -1,7 +1,10 @@
 """`noctaya check` for a service of a cluster, whose operator, gateway and autoscaler are played here."""
 
 import json
+import queue
 import signal
+import subprocess
+import sys
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -10,7 +13,7 @@ from urllib.parse import urlsplit
 
 import pytest
 from noctaya_api import names
-from noctaya_api.keep import Keep, asleep, awake, parse_keep
+from noctaya_api.keep import Keep, asleep, awake
 from noctaya_cli.check import keeping, steps
 from noctaya_cli.check.asking import ask
 from noctaya_cli.check.privacy import Privacy
@@ -19,7 +22,6 @@ from noctaya_cli.check.standby.swaps import Options, await_weights
 from noctaya_cli.control.cluster import ClusterControl
 from noctaya_cli.errors import ClusterError
 from noctaya_cli.main import app
-from noctaya_cli.views.remedies import REMEDIES
 from typer.testing import CliRunner, Result
 
 from . import objects
@@ -131,9 +133,11 @@ def test_a_node_that_another_pod_keeps_fails(
 ) -> None:
     metadata = {"namespace": "web", "name": "shop", "annotations": annotations}
     cluster.others = [{"metadata": metadata, "spec": {"nodeName": NODE}}]
-    result = check("--yes", "--node-wait", wait, "-o", "markdown")
+    result = check("--yes", "--node-wait", wait)
     assert result.exit_code == 1
-    assert f"✖ node failed: the node NODE stays: {cause}" in said(result)
+    assert f"✖ node failed: the node {NODE} stays: {cause}" in said(result)
+    public = said(check("--yes", "--node-wait", wait, "-o", "markdown"))
+    assert ("keeps the node" in public, NODE in public, "shop" in public) == (True, False, False)
 
 
 @pytest.mark.parametrize("output", ["text", "json", "markdown"])
@@ -144,7 +148,10 @@ def test_an_engine_on_the_cpu_fails_and_no_report_has_a_key(
         f"failed to initialize CUDA: {KEY} {ENGINE_KEY} {TOKEN} on {NODE} at 10.1.2.3 in /home/alice"
     )
     result = check("--yes", "-o", output)
-    assert (result.exit_code, "runs on the CPU" in said(result)) == (1, True)
+    assert (result.exit_code, ("runs on the CPU" if output == "text" else "RunsOnCpu") in said(result)) == (
+        1,
+        True,
+    )
     assert "--model … --parallel 4 --api-key ***" in said(result)
     private = ("alice", "10.1.2.3") if output != "text" else ()
     assert [word for word in (KEY, ENGINE_KEY, TOKEN, *private) if word in result.stdout] == []
@@ -250,17 +257,26 @@ def test_a_second_ctrl_c_does_not_lose_the_pin(
     assert (check("--yes").exit_code, kept(cluster)) == (130, awake().text)
 
 
-def test_ctrl_c_after_the_stop_wakes_the_model_only_for_its_idle_time(
+def test_ctrl_c_after_the_stop_wakes_the_model_without_a_pin(
     cluster: Rented, check: Check, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    cluster.service["spec"]["scaling"] |= {"activationTimeout": "60m", "scaleDownStabilization": "10m"}
     cluster.start()
     monkeypatch.setattr(steps.Check, "_cold_answer", Mock(side_effect=KeyboardInterrupt))
-    begun = datetime.now(UTC)
-    result = check("--yes")
-    assert (result.exit_code, "chat is kept awake until" in result.stderr) == (130, True)
-    until = parse_keep(kept(cluster)).until
-    assert begun + timedelta(minutes=9) < until < datetime.now(UTC) + timedelta(minutes=11)
+    assert (check("--yes").exit_code, kept(cluster), cluster.service["status"]["replicas"]) == (130, None, 1)
+
+
+def test_a_killed_check_does_not_lose_the_pin(cluster: Rented, tmp_path: Path) -> None:
+    keep(cluster, awake(2))
+    cluster.service["status"]["phase"] = "Prewarming"
+    written = queue.Queue[str | None]()
+    cluster.on_patch = lambda _: written.put(kept(cluster))
+    words = ["check", "chat", "--yes", "--kubeconfig", str(cluster.kubeconfig(tmp_path))]
+    with subprocess.Popen([sys.executable, "-m", "noctaya_cli", *words]) as child:
+        try:
+            assert written.get(timeout=60) is None
+        finally:
+            child.kill()
+    assert written.get(timeout=60) == awake(2).text
 
 
 def test_a_sleep_that_ends_during_the_check_is_not_put_back(
@@ -332,8 +348,8 @@ def test_both_models_are_named_if_neither_is_put_back(monkeypatch: pytest.Monkey
     monkeypatch.setattr(keeping, "_restore", Mock(side_effect=ClusterError("no answer")))
     control, report = Mock(service=lambda _: objects.llm_service()), Report()
     with (
-        keeping.put_back(control, "chat", report, timeout=1, progress=print),
-        keeping.put_back(control, "coder", report, timeout=1, progress=print),
+        keeping.put_back(control, "chat", report, Options(swaps=2, timeout=1), progress=print),
+        keeping.put_back(control, "coder", report, Options(swaps=2, timeout=1), progress=print),
     ):
         pass
     assert [name in report.verdicts[Step.RESTORE].text for name in ("chat", "coder")] == [True, True]
@@ -394,37 +410,26 @@ def test_a_report_has_no_query_of_the_models_url(cluster: Rented, check: Check) 
     assert "chat (m.gguf)" in said(check("--yes"))
 
 
-@pytest.mark.parametrize(
-    ("text", "public"),
-    [
-        (
-            'not put back: Eve Adams may not patch llmservices.x in the namespace "a"; you may not list it',
-            'not put back: USER may not patch llmservices.x in the namespace "a"; you may not list it',
-        ),
-        ("oidc:eve may not list pods at the cluster scope", "USER may not list pods at the cluster scope"),
-        ("pull 12.dkr.ecr.amazonaws.com/vllm or hub.acme.de/vllm", "pull HOST/vllm or HOST/vllm"),
-        ("Insufficient nvidia.com/gpu for hf://a.ai/b", "Insufficient nvidia.com/gpu for hf://a.ai/b"),
-        ("Pool(host='k8s.acme.de', port=443)", "Pool(host='HOST', port=443)"),
-        ("--context models/api-acme:6443/eve", "--context CLUSTER"),
-        ("no db.acme.de, DB.Acme.Fr or *.acme.bank.", "no HOST, HOST or *HOST."),
-        ("--redis=cache.acme.de for HTTP/status.acme.de", "--redis=HOST for HTTP/HOST"),
-        ("llama.cpp 0.7.1 torch.OutOfMemoryError m.gguf", "llama.cpp 0.7.1 torch.OutOfMemoryError m.gguf"),
-        ("spec.resources, nvidia.com/gpu.product", "spec.resources, nvidia.com/gpu.product"),
-        ("dial 192.168.1.7:8000 or fd00::1:2", "dial ADDRESS:8000 or ADDRESS"),
-        ("on ip-10-0-1-2.ec2.internal, db.corp.example.com, box:8080", "on ADDRESS, HOST, HOST"),
-        ("get https://hub.example/x from '/home/bob/a' as bob@example.org", "get URL from 'PATH' as USER"),
-        (
-            "Bob's hf://org/model has karpenter.sh/do-not-disrupt",
-            "USER's hf://org/model has karpenter.sh/do-not-disrupt",
-        ),
-    ],
-)
-def test_a_public_report_names_nobody(text: str, public: str) -> None:
-    assert Privacy(names={"bob": "USER", "models/api-acme:6443/eve": "CLUSTER"}).anonymous(text) == public
-
-
-def test_no_field_in_a_remedy_is_taken_for_a_host() -> None:
-    assert [each.action for each in REMEDIES.values() if "HOST" in Privacy().anonymous(each.action)] == []
+@pytest.mark.parametrize("output", ["markdown", "json"])
+@pytest.mark.parametrize("is_in_status", [False, True])
+def test_a_failed_start_is_published_with_the_engine_and_without_its_words(
+    cluster: Rented, check: Check, monkeypatch: pytest.MonkeyPatch, output: str, is_in_status: bool
+) -> None:
+    path = "/home/a b/acme x/m.gguf"
+    error = f"exit code 1: failed to open GGUF file {path}"
+    engine = {
+        "name": names.CONTAINER_SERVING,
+        "image": "acme.example/llama:b1",
+        "args": ["-m", path, "-c", "8"],
+    }
+    deployment = {"spec": {"template": {"spec": {"containers": [engine]}}}}
+    cluster.objects["/apis/apps/v1/namespaces/models/deployments/chat"] = deployment
+    if is_in_status:
+        cluster.service["status"]["lastFailure"] = {"message": error}
+    monkeypatch.setattr(steps, "ask", Mock(side_effect=ClusterError(error)))
+    report = said(check("--yes", "-o", output))
+    assert all(each in report for each in ("llama:b1", "-c 8", "exit code 1; MissingWeights")), report
+    assert "acme" not in report
 
 
 def test_flags_show_only_numbers_and_known_choices() -> None:

@@ -6,14 +6,17 @@ import signal
 import threading
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from typing import Final
 
 from noctaya_api.keep import Keep
 
+from noctaya_cli.check.asking import ask
 from noctaya_cli.check.report import Report, Step, failed
 from noctaya_cli.check.site import wait_until
+from noctaya_cli.check.standby.swaps import Options
+from noctaya_cli.check.watchdog import watchdog
 from noctaya_cli.control import keeping
 from noctaya_cli.control.interface import Control
 from noctaya_cli.errors import ClusterError
@@ -99,7 +102,7 @@ def stop(control: Control, name: str, *, timeout: float) -> None:
 
 @contextmanager
 def put_back(
-    control: Control, name: str, report: Report, *, timeout: float, progress: Callable[[str], None]
+    control: Control, name: str, report: Report, options: Options, *, progress: Callable[[str], None]
 ) -> Iterator[None]:
     """Lift a pin or a sleep, and restore it and the model's state however the block ends."""
     view = view_of(control.service(name))
@@ -108,10 +111,13 @@ def put_back(
     was_up = is_up(view)
     lifted: Keep | None = None
     has_ended = False
+    watching = ExitStack()
 
     def lift(found: keeping.Found) -> Keep | None:
         nonlocal lifted
-        lifted = found.keep
+        watching.close()  # the change is decided again after a conflict
+        if lifted := found.keep:
+            watching.enter_context(watchdog(control.target, view.namespace, name, lifted))
         return None
 
     def say(line: str) -> None:
@@ -124,7 +130,7 @@ def put_back(
         if other := report.verdicts.get(Step.RESTORE):
             text = f"{other.text}; {text}"
         remedy = "Set the former state with `noctaya pin`, `sleep`, `wake` or `stop`."
-        report.verdicts[Step.RESTORE] = failed(text, remedy)
+        report.verdicts[Step.RESTORE] = failed(text, remedy).published("a model was not put back", remedy)
 
     try:
         if keeping.change(control, name, lift).changed:
@@ -139,12 +145,12 @@ def put_back(
                     with suppress(ClusterError):
                         await_idle(control, name, IDLE_TIMEOUT)
             finally:
-                with _signals_deferred():
+                with _signals_deferred(), watching:
                     delay = 0 if has_ended else STOP_DELAY
-                    is_done = _restore(control, name, lifted, was_up=was_up, delay=delay, say=say)
+                    is_done = _restore(control, name, lifted, was_up=was_up, delay=delay, options=options)
             # After Ctrl-C the run or the operator finishes the stop alone.
-            if has_ended and is_done and not wait_until(is_done, timeout):
-                note_loss(f"it has not stopped within {timeout:g} s")
+            if has_ended and is_done and not wait_until(is_done, options.timeout):
+                note_loss(f"it has not stopped within {options.timeout:g} s")
         except InUse:
             pass  # their requests would have woken it too
         except ClusterError as error:
@@ -158,7 +164,7 @@ def _restore(
     *,
     was_up: bool,
     delay: float,
-    say: Callable[[str], None],
+    options: Options,
 ) -> Callable[[], bool] | None:
     """Request the former state. If that needs a stop, return a test for the stop's end."""
 
@@ -182,8 +188,34 @@ def _restore(
         token = control.request_stop(name, drain=True)
         return lambda: control.stop_progress(name, token)[1]
     if wait_until(lambda: state() not in {State.AWAKE, State.STANDBY}, delay):
-        say(keeping.sentence(keeping.change(control, name, keeping.wake_for_idle_time), control.target))
+        _wake(control, view, options)
     return None
+
+
+def _wake(control: Control, view: ServiceView, options: Options) -> None:
+    """Begin a start with a request, since `noctaya wake` would keep the model from yielding to others."""
+    gateway = control.gateway(view)
+    errors: list[ClusterError] = []
+
+    def request() -> None:
+        try:
+            ask(gateway, view.name, view.task, options)
+        except ClusterError as error:
+            errors.append(error)
+
+    def is_starting() -> bool:
+        return view_of(control.service(view.name)).state is State.STARTING
+
+    # A daemon, since a request through the API server can't be cancelled.
+    thread = threading.Thread(target=request, daemon=True)
+    thread.start()
+    try:
+        thread.join(STOP_DELAY)
+        wait_until(lambda: not thread.is_alive() or is_starting(), LEAVING_TIMEOUT)
+        if errors:
+            raise errors[0]
+    finally:
+        gateway.cancel()  # the start goes on without its client
 
 
 @contextmanager

@@ -61,6 +61,17 @@ class Machine:
         self._free_before = dict(self._read([]).free)
         self._others_before = self._other_replicas()
 
+    def describe(self) -> None:
+        """Note the engine's version and its planned flags."""
+        service = self._service()
+        version: tuple[int, ...] = ()
+        with suppress(ValueError):  # a runtime of the user's has no version
+            version = installed_build(Family(service.family), os.environ, self._hardware.cards).version
+        self._report.facts["engine"] = (
+            f"{service.family or service.view.runtime} {version_text(version)}".strip()
+        )
+        self._report.facts.setdefault("flags", service.flags or "unknown")
+
     def engine(self) -> RunningEngine:
         """Read the engine's processes."""
         service, command, variables = self._service(), list[str](), dict[str, str]()
@@ -70,12 +81,6 @@ class Machine:
             command = first.cmdline()
             variables = first.environ()
             self._report.privacy.hide_variables(variables)
-        version: tuple[int, ...] = ()
-        with suppress(ValueError):  # a runtime of the user's has no version
-            version = installed_build(Family(service.family), os.environ, self._hardware.cards).version
-        self._report.facts["engine"] = (
-            f"{service.family or service.view.runtime} {version_text(version)}".strip()
-        )
         described = parse_description(service.description)
         self._engine = RunningEngine(
             command=command,

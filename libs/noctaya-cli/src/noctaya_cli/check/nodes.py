@@ -53,14 +53,13 @@ class Nodes:
         self._progress = progress
         self._pod: Object = {}
         self._node: Object = {}
-        report.privacy.hide_names("CLUSTER", [self._cluster.name, control.target.context or ""])
         with suppress(ClusterError):
             report.facts["Kubernetes"] = str(self._cluster.get("/version").get("gitVersion"))
 
     def rent_warning(self) -> str:
         """Look for an autoscaler. Where nodes can't be listed, there may be one."""
         with suppress(ClusterError):
-            nodes, autoscalers = self._nodes(), read_autoscalers(self._cluster)
+            nodes, autoscalers = self._cluster.items(core_path("nodes")), read_autoscalers(self._cluster)
             is_rented = any(autoscaling_of(field(node, "metadata", "labels")) for node in nodes)
             if not (is_rented or autoscalers.node_pools or autoscalers.groups):
                 return ""
@@ -72,11 +71,16 @@ class Nodes:
     def before_start(self) -> None:
         """Note nothing, since the node may not exist yet."""
 
-    def learn_names(self) -> None:
-        """Hide the nodes that have come meanwhile, which an error may name."""
+    def describe(self) -> None:
+        """Read the engine's Deployment, since the Pod of a failed start may be gone."""
         with suppress(ClusterError):
             self._pods()
-            self._nodes()
+        path = f"{core_path('deployments', self._namespace, group='apps/v1')}/{self._name}"
+        for container in field(self._cluster.get(path), "spec", "template", "spec").get("containers") or ():
+            if container["name"] == names.CONTAINER_SERVING:
+                words = [*(container.get("command") or ()), *(container.get("args") or ())]
+                self._report.facts.setdefault("engine", str(container.get("image")).rpartition("/")[2])
+                self._report.facts.setdefault("flags", self._report.privacy.flags(words))
 
     def engine(self) -> RunningEngine:
         """Read the engine's Pod and its node."""
@@ -124,7 +128,7 @@ class Nodes:
             return failed(
                 f"Pod {pod} still holds its memory {POD_TIMEOUT:g} s after the stop",
                 f"`kubectl describe pod {pod} -n {self._namespace}` shows why the Pod doesn't end.",
-            )
+            ).published(f"the engine's Pod is still there {POD_TIMEOUT:g} s after the stop")
         if should_use_accelerators(self._pod):
             return not_checked("the engine's Pod is gone, but Kubernetes doesn't tell a card's free memory")
         return passed("the engine's Pod is gone, so its RAM is free")
@@ -133,10 +137,10 @@ class Nodes:
         """Wait until the node is gone, or until something is found that keeps it for good."""
         if not self._node:
             return not_checked("the engine's node could not be read; that needs permission to get nodes")
-        name, autoscalers = name_of(self._node), read_autoscalers(self._cluster)
+        autoscalers = read_autoscalers(self._cluster)
         rented = autoscaling_of(field(self._node, "metadata", "labels"))
         if not autoscalers.of(self._node) and not (rented and rented.is_presumed):
-            return not_checked(f"no autoscaler removes the node {name}")
+            return not_checked("no autoscaler removes the engine's node")
         return self._await_removal(autoscalers)
 
     def _await_removal(self, autoscalers: Autoscalers) -> Verdict:
@@ -146,20 +150,23 @@ class Nodes:
         while self._node_exists():
             use = read_node_use(self._cluster, self._node, autoscalers, self._namespace, self._cluster.now())
             if use.working:
-                return not_checked(f"the node {name} is still needed: Pod {path_of(use.working)} works on it")
+                needed = f"the node {name} is still needed: Pod {path_of(use.working)} works on it"
+                return not_checked(needed).published("another Pod works on the node")
             left = begun + self._node_wait - time.monotonic()
             if is_known and use.keeper and (use.keeper.is_lasting or left <= 0):
-                return failed(f"the node {name} stays: {use.keeper.what}", use.keeper.remedy)
+                kept = failed(f"the node {name} stays: {use.keeper.what}", use.keeper.remedy)
+                return kept.published("a Pod or a setting keeps the node")
             if left <= 0:
-                stays = f"the node {name} is still there after {limit}"
+                stays = f"the node is still there after {limit}"
                 if not is_known:
                     keeper = f"; if it does, {use.keeper.what}" if use.keeper else ""
-                    return not_checked(f"{stays}, and nothing shows whether its pool scales{keeper}")
+                    unknown = f"{stays}, and nothing shows whether its pool scales"
+                    return not_checked(unknown + keeper).published(unknown)
                 unseen = "no Pod keeps it" if use.is_complete else "a Pod that you may not list could keep it"
                 return failed(f"{stays}; {unseen}", "Read the autoscaler's log, or raise --node-wait.")
             time.sleep(min(NODE_INTERVAL, left))
         seconds = time.monotonic() - begun
-        return passed(f"the node {name} was gone after {seconds:.0f} s", seconds)
+        return passed(f"the node was gone after {seconds:.0f} s", seconds)
 
     def _node_exists(self) -> bool:
         try:
@@ -167,11 +174,6 @@ class Nodes:
         except NotThere:
             return False
         return True
-
-    def _nodes(self) -> list[Object]:
-        nodes = self._cluster.items(core_path("nodes"))
-        self._report.privacy.hide_names("NODE", map(name_of, nodes))
-        return nodes
 
     def _pods(self) -> list[Object]:
         """List the Pods of the service's engines, and learn what the report must hide of them."""
@@ -181,7 +183,6 @@ class Nodes:
             self._report.privacy,
         )
         for pod in pods:
-            privacy.hide_names("NODE", [field(pod, "spec").get("nodeName", "")])
             for container in field(pod, "spec").get("containers") or ():
                 privacy.flags(container.get("args") or ())
                 variables = container.get("env") or ()

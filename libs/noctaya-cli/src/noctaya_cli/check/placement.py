@@ -28,7 +28,8 @@ def judge_placement(engine: RunningEngine, log: str) -> Verdict:
     if not engine.shares_host_memory and (short := judge_shortfall(engine)):
         return short
     if line := accelerator_line(log):
-        return passed(f"the engine said: {line}")
+        share = f"{layers} of {total} layers" if total else "the model"
+        return passed(f"the engine said: {line}").published(f"the log shows {share} on the accelerator")
     if not engine.should_use_accelerator:
         return not_checked("the model was planned for the CPU")
     # A process that has only opened the card is listed too.

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
+from collections.abc import Iterator
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Any, Final
 
@@ -48,6 +48,12 @@ class Verdict:
     text: str
     remedy: str = ""
     seconds: float | None = None
+    public: Verdict | None = None
+    """What a public report shows instead."""
+
+    def published(self, text: str, remedy: str = "") -> Verdict:
+        """Add the wording for a public report, which a verdict needs if it quotes an error, log or name."""
+        return replace(self, public=replace(self, text=text, remedy=remedy))
 
 
 def passed(text: str, seconds: float | None = None) -> Verdict:
@@ -74,7 +80,7 @@ class Report:
     verdicts: dict[Step, Verdict] = field(default_factory=dict)
     privacy: Privacy = field(default_factory=Privacy)
     swaps: list[str] = field(default_factory=list)
-    """The lines of the standby check's own report."""
+    """The lines of the standby check's own report, without its problems."""
 
     def count(self, result: Result) -> int:
         """Count the steps with this result."""
@@ -86,6 +92,11 @@ class Report:
         return [(step, self.verdicts[step]) for step in Step if step in self.verdicts]
 
     @property
+    def public(self) -> Report:
+        """The report with only Noctaya's own words and known fields."""
+        return replace(self, verdicts={step: each.public or each for step, each in self.steps})
+
+    @property
     def summary(self) -> str:
         """How many steps have each result."""
         return ", ".join(f"{self.count(result)} {result}" for result in Result)
@@ -93,20 +104,20 @@ class Report:
 
 def draw_text(report: Report, *, width: int | None) -> Iterator[str]:
     """Draw the report for its user, who may see names but no secrets."""
-    yield from _lines(report, report.privacy.without_secrets, width)
+    yield from _lines(report, width)
     yield from ("", report.summary)
 
 
 def draw_markdown(report: Report) -> list[str]:
     """Draw the report for the public. In a fenced block no text becomes a link, a mention or markup."""
-    lines = list(_lines(report, report.privacy.anonymous, width=100))
+    lines = list(_lines(report.public, width=100))
     fence = "`" * max([3, *(len(run) + 1 for line in lines for run in re.findall("`+", line))])
     return [f"### noctaya check: {report.summary}", "", f"{fence}text", *lines, fence]
 
 
 def json_of(report: Report) -> dict[str, Any]:
     """Describe the report for programs, without names of users and hosts, since people share such files."""
-    clean = report.privacy.anonymous
+    clean = report.privacy.without_secrets
     return {
         "passed": not report.count(Result.FAILED),
         "facts": {name: clean(text) for name, text in report.facts.items()},
@@ -118,12 +129,13 @@ def json_of(report: Report) -> dict[str, Any]:
                 "remedy": clean(verdict.remedy) or None,
                 "seconds": verdict.seconds and round(verdict.seconds, 3),
             }
-            for step, verdict in report.steps
+            for step, verdict in report.public.steps
         ],
     }
 
 
-def _lines(report: Report, clean: Callable[[str], str], width: int | None) -> Iterator[str]:
+def _lines(report: Report, width: int | None) -> Iterator[str]:
+    clean = report.privacy.without_secrets
     for name, text in report.facts.items():
         yield from folded(clean(text), width=width, first=f"  {name:<14}", rest=_INDENT)
     yield ""

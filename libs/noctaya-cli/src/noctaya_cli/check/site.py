@@ -55,6 +55,9 @@ class Site(Protocol):
     def before_start(self) -> None:
         """Note how things are while the model sleeps."""
 
+    def describe(self) -> None:
+        """Add the planned engine and its flags to the report, which needs them most if no start works."""
+
     def engine(self) -> RunningEngine:
         """Look at the running engine, and add its versions and cards to the report."""
 

@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-import getpass
 import os
-import platform
 import re
 import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
-from itertools import islice
-from pathlib import Path
+from dataclasses import replace
+from itertools import islice, takewhile
 from typing import Final
 
 from noctaya_api._shared.engine.cpu_only import cpu_only_line
+from noctaya_api._shared.engine.errors import known_cause
 from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api.engine.families import FAMILIES
 from noctaya_api.keep import KeepState
@@ -45,7 +44,7 @@ from noctaya_cli.errors import ClusterError
 from noctaya_cli.text.status_text import window_in_force
 from noctaya_cli.text.words import counted, listed
 from noctaya_cli.views.processor import cpu_problem
-from noctaya_cli.views.remedies import CommandReason
+from noctaya_cli.views.remedies import REMEDIES, CommandReason
 from noctaya_cli.views.service_advice import advice_on
 from noctaya_cli.views.service_view import Problem, ServiceView, view_of
 from noctaya_cli.views.state import State
@@ -56,6 +55,8 @@ LOG_LINES: Final = 5000
 NEWS_TIMEOUT: Final = 10.0
 """Seconds in which the status follows a start."""
 NO_ANSWER: Final = "the model has not answered"
+SEE_TEXT: Final = "`-o text` shows the details"
+_EXIT: Final = re.compile(r"\bexit code \d{1,3}\b|\bSIG(?:ABRT|BUS|FPE|ILL|KILL|SEGV|TERM)\b")
 _SLOTS: Final = re.compile(r"\bn_slots = (\d{1,6})")
 """In llama-server's log."""
 
@@ -108,16 +109,15 @@ class Check:
             if not _held_up_by(view):
                 await_gateways(self._control, view.name, self._progress)
         with ExitStack() as stack:
-            timeout, progress = self._options.timeout, self._progress
             reason = NO_ANSWER
             if self._may_lift_pins():
                 for name in self._models:
                     stack.enter_context(
-                        put_back(self._control, name, self.report, timeout=timeout, progress=progress)
+                        put_back(self._control, name, self.report, self._options, progress=self._progress)
                     )
                 reason = self._walk()
-            if isinstance(self._site, Nodes):
-                self._site.learn_names()
+            with suppress(ClusterError):
+                self._site.describe()
         skipped = {Step.RESTORE, Step.STANDBY, *([Step.NODE] if self._control.target.local else [])}
         for step in set(Step) - skipped | ({Step.STANDBY} if self._models[1:] else set()):
             self.report.verdicts.setdefault(step, not_checked(reason))
@@ -144,7 +144,9 @@ class Check:
         start = self.report.verdicts[Step.START]
         if start.result is Result.NOT_CHECKED and not self._view().is_running:
             # Otherwise a check that has seen nothing would end as a success.
-            start = self.report.verdicts[Step.START] = failed(start.text, "Run the check again later.")
+            again = "Run the check again later."
+            start = failed(start.text, again).published((start.public or start).text, again)
+            self.report.verdicts[Step.START] = start
         if start.result is Result.FAILED:
             return NO_ANSWER
         if not self._view().is_running:
@@ -168,7 +170,7 @@ class Check:
         try:
             verdict = judge()
         except ClusterError as error:
-            verdict = not_checked(str(error))
+            verdict = not_checked(str(error)).published(_public_error(error))
         if verdict is not None:
             self.report.verdicts[step] = verdict
             self._progress(f"{step}: {verdict.result}")
@@ -278,9 +280,13 @@ class Check:
     def _swap(self) -> Verdict:
         pair = (self._name, self._models[1])
         found = swaps.Check(self._control, pair, self._options, self._progress).run()
-        self.report.swaps = list(swap_reports.draw_report(found, width=None))
+        device = found.device if found.device == swap_reports.CPU else "GPU"  # a card's ID is unique
+        lines = swap_reports.draw_report(replace(found, device=device), width=None)
+        self.report.swaps = list(takewhile(lambda line: not line.startswith("✖"), lines))
         if problems := list(swap_reports.problems(found)):
-            return failed("; ".join(problems), "Serve these models without standby, and report this.")
+            remedy = "Serve these models without standby, and report this."
+            public = f"the swaps had {counted(len(problems), 'problem')}; {SEE_TEXT}"
+            return failed("; ".join(problems), remedy).published(public, remedy)
         if not found.has_memory:
             return not_checked("the models swap and answer as before, but the card's memory can't be read")
         return passed(f"{counted(self._options.swaps, 'swap')} needed no full start, and freed the memory")
@@ -302,7 +308,8 @@ class Check:
     def _failure(self, error: ClusterError) -> Verdict:
         """Name the cause of an error: the engine's own words, or else the model's first problem."""
         if str(error).endswith(swaps.GIVE_KEY):
-            return failed(str(error).removesuffix(swaps.GIVE_KEY).strip(), swaps.GIVE_KEY)
+            refused = failed(str(error).removesuffix(swaps.GIVE_KEY).strip(), swaps.GIVE_KEY)
+            return refused.published("the request needs a valid key", swaps.GIVE_KEY)
         with suppress(ClusterError):
             view = self._control.explain(self._name).service
             problem = view.failure or view.problem
@@ -311,11 +318,28 @@ class Check:
         # The check's own run has ended when the report is read, and only its logs stay.
         command = "logs" if self._control.target.local else "explain"
         more = f"`noctaya {command} {self._name} -n {self._found[0].namespace}` shows more."
-        return failed(str(error), self._control.target.hint(more))
+        return failed(str(error), self._control.target.hint(more)).published(_public_error(error))
 
     def _problem(self, problem: Problem, *, after: str = "") -> Verdict:
         advice = advice_on(problem, self._view(), self._control.target)
-        return failed(after + problem.message, advice.action if advice else "")
+        verdict = failed(after + problem.message, advice.action if advice else "")
+        known = REMEDIES.get(problem.reason)
+        if known and problem.reason != CommandReason.ENGINE_FAILED:
+            return verdict.published(f"{problem.reason}: {known.meaning}", known.action)
+        return verdict.published(f"{problem.reason}: {_public_cause(problem.message)}")
+
+
+def _public_error(error: ClusterError) -> str:
+    """Describe an error without its message, unless the check itself has worded that message."""
+    if isinstance(error, InUse | RequestsUnknown):
+        return str(error)
+    return f"{type(error).__name__}: {_public_cause(str(error))}"
+
+
+def _public_cause(message: str) -> str:
+    """Name the exit code and the known cause in a message, and quote nothing else of it."""
+    cause = known_cause(message)
+    return "; ".join([*_EXIT.findall(message)[:1], f"{cause.name}: {cause.remedy}" if cause else SEE_TEXT])
 
 
 def _checkable(control: Control, name: str) -> ServiceView:
@@ -339,11 +363,8 @@ def _held_up_by(view: ServiceView) -> str:
 def _new_report(view: ServiceView, api_key: str) -> Report:
     source = view.model.partition("?")[0]  # a query may hold a signature
     if not source.startswith("hf://"):
-        source = source.rpartition("/")[2]
+        source = source.rpartition("/")[2] if source.endswith(".gguf") else "its source is left out"
     report = Report(facts={"noctaya": __version__, "model": f"{view.name} ({source})"})
     report.privacy.secrets |= {api_key, swaps.PROMPT}
     report.privacy.hide_variables(os.environ)
-    report.privacy.hide_names("HOST", [platform.node(), platform.node().partition(".")[0]])
-    with suppress(KeyError, OSError, RuntimeError):  # a container's user may have no name
-        report.privacy.hide_names("USER", [getpass.getuser(), Path.home().name])
     return report

@@ -98,11 +98,6 @@ def wake(lasts: float | None) -> Decide:
     return decide
 
 
-def wake_for_idle_time(found: Found) -> Keep | None:
-    """Keep one replica for as long as the model is sure to stay after an answer."""
-    return wake(_scaling_seconds(found.spec, "scaleDownStabilization"))(found)
-
-
 def pin(replicas: int, lasts: float | None) -> Decide:
     """At least so many replicas, for so many seconds or until it is taken back."""
 

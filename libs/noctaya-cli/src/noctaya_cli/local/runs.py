@@ -68,6 +68,8 @@ class RunningService(_Document):
     """The first process of each replica."""
     family: str = ""
     """The kind of its engine."""
+    flags: str = ""
+    """Its engine's flags, without paths and secrets."""
     concurrency: int = 0
     """Requests that a replica gets at once; 0 leaves that to the engine."""
     description: str = ""

@@ -39,6 +39,7 @@ from noctaya_cli.local.runs import Needs, RunningService
 from noctaya_cli.local.sentences import describe
 from noctaya_cli.local.timeline import Activation, Mark
 from noctaya_cli.local.trouble import Failure, Trouble
+from noctaya_cli.text.flags import public_flags
 from noctaya_cli.text.notes import shortage_annotation
 from noctaya_cli.views.demand import GatewayNumbers, Line
 from noctaya_cli.views.origin import Origin
@@ -141,6 +142,7 @@ class ServiceStatus:
             replicas=self.replica_names,
             pids=self.pids,
             family=plan.family,
+            flags=public_flags(*plan.container.command, *plan.container.arguments),
             concurrency=int(plan.endpoint.optional.get(names.ENV_CONCURRENCY, 0)),
             description=plan.endpoint.optional.get(names.ENV_MODEL_DESCRIPTION, ""),
             origin=plan.origin,
