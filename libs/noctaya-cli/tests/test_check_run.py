@@ -79,7 +79,7 @@ async def test_a_model_with_a_key_passes_and_is_kept_asleep_again(run: Run, devi
     assert shown("one")["keep"]["state"] == "Asleep"
 
 
-async def test_the_cpu_and_memory_that_stays_taken_fail(
+async def test_the_cpu_fails_and_another_programs_memory_does_not(
     run: Run, device: Device, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(machine, "FREE_TIMEOUT", 1)
@@ -87,13 +87,10 @@ async def test_the_cpu_and_memory_that_stays_taken_fail(
     await serve(run, device)
     result = await check("one", "-o", "json")
     steps = steps_of(result)
-    assert [name for name, each in steps.items() if each["result"] == "failed"] == [
-        "accelerator",
-        "memory free",
-    ]
+    assert [name for name, each in steps.items() if each["result"] == "failed"] == ["accelerator"]
     assert "RunsOnCpu" in steps["accelerator"]["text"]
     assert "driver" in steps["accelerator"]["remedy"]
-    assert "3.0 GiB of a card's memory stay taken" in steps["memory free"]["text"]
+    assert "its stop freed 6.0 GiB" in steps["memory free"]["text"]
     assert (result.exit_code, device.residents()) == (1, [])
 
 
