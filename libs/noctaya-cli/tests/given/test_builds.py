@@ -245,11 +245,37 @@ def test_ollama_alone_gets_the_amd_card_that_the_kernel_lists(
     assert variables(host, *words) == [{}], "the kernel's numbers are not those of HIP"
 
 
-def test_apple_silicon_is_known_without_a_question(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
-    llama(host, "MTL0: Apple M4 (18186 MiB, 18185 MiB free)")
+@pytest.mark.parametrize(("name", "mebibytes"), [("MTL0", 18_186), ("Metal", 18_186), ("BLAS", 16_384)])
+def test_apple_silicon_has_the_memory_that_metal_lists(
+    host: Host, monkeypatch: pytest.MonkeyPatch, name: str, mebibytes: int
+) -> None:
+    llama(host, f"{name}: Apple M4 (18186 MiB, 18185 MiB free)")
     monkeypatch.setattr(platform, "system", lambda: "Darwin")
     monkeypatch.setattr(platform, "machine", lambda: "arm64")
-    assert (detect_hardware({"PATH": host.path} | RAM).description, asked(host)) == ("Apple silicon", [])
+    capacity = host.options("a.gguf", env={"NOCTAYA_HOST_MEMORY": "24Gi"}).capacity
+    assert capacity is not None
+    assert capacity.host.usable == mebibytes << 20
+
+
+@pytest.mark.parametrize("has_kernel", [False, True])
+def test_a_card_is_preferred_to_larger_integrated_graphics(
+    host: Host, monkeypatch: pytest.MonkeyPatch, has_kernel: bool
+) -> None:
+    monkeypatch.setattr(amd, "DRM", host.folder / "drm")
+    integrated = "AMD Ryzen 7 9800X3D 8-Core Processor (RADV RAPHAEL_MENDOCINO)"
+    card = "AMD Radeon RX 9070 XT (RADV GFX1201)"
+    if has_kernel:
+        integrated, card = "AMD Unknown", "AMD Radeon Graphics"  # both names mislead
+        for index, memory in enumerate((2048, 16_304)):
+            host.write(f"drm/card{index}/device/mem_info_vram_total", b"%d" % (memory << 20))
+            host.write(f"drm/card{index}/device/mem_info_gtt_total", b"%d" % (30 * GIB))
+        host.write("drm/card1/device/mem_busy_percent")
+    llama(
+        host,
+        f"Vulkan0: {integrated} (32768 MiB, 32000 MiB free)",
+        f"Vulkan1: {card} (16304 MiB, 16000 MiB free)",
+    )
+    assert [each["LLAMA_ARG_DEVICE"] for each in variables(host, "a.gguf")] == ["Vulkan1"]
 
 
 def test_a_cache_that_cannot_be_written_only_costs_the_questions(

@@ -25,6 +25,7 @@ from noctaya_cli.devices.visibility import (
     visible_names,
 )
 
+_ROUNDING: Final = 4 << 20
 DRM: Final = Path("/sys/class/drm")
 
 
@@ -108,6 +109,19 @@ def kernel_cards() -> list[Device]:
                 Device(vendor=Vendor.AMD, id=name, product="AMD GPU", memory=memory, free_memory=free)
             )
     return largest_first(cards)
+
+
+def is_integrated_by_kernel(memory: int) -> bool | None:
+    """Tell whether the GPU that Vulkan lists with this memory is integrated; None if that is unclear."""
+    kinds = set()
+    for file in DRM.glob("card*/device/mem_info_vram_total"):
+        with contextlib.suppress(OSError, ValueError):
+            is_integrated = not file.with_name("mem_busy_percent").exists()
+            # An integrated GPU is listed with the RAM that it may map.
+            mapped = int(file.with_name("mem_info_gtt_total").read_text()) if is_integrated else 0
+            if abs(int(file.read_text()) + mapped - memory) <= _ROUNDING:
+                kinds.add(is_integrated)
+    return kinds.pop() if len(kinds) == 1 else None
 
 
 def _cards(tool: _Tool, tools: Tools, host: HostMemory) -> list[Device]:

@@ -16,6 +16,7 @@ from noctaya_api.engine.families import FAMILIES, EngineTraits
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
 
+from noctaya_cli.devices.amd import is_integrated_by_kernel
 from noctaya_cli.devices.products import find_product
 from noctaya_cli.devices.tools import printable
 from noctaya_cli.devices.visibility import is_engines_name, names_in_build
@@ -41,6 +42,8 @@ _VENDORS: Final = {
 _INTEGRATED: Final = re.compile(
     r"Intel(?!.*\b(?:[AB]\d{2,3}M?|Max|Flex)\b)"
     r"|Radeon(?:\(TM\))? (?:Vega \d+ )?Graphics(?! \(RADV (?:NAVI|VEGA|GFX12))"
+    r"|Ryzen|Athlon|-Core Processor|Radeon(?:\(TM\))? \d{3}M\b"
+    r"|RADV (?:RAVEN|RENOIR|VANGOGH|REMBRANDT|RAPHAEL|PHOENIX|STRIX|KRACKAN)"
 )
 """Integrated GPUs that the table of products lacks, since their names state no model."""
 
@@ -306,12 +309,17 @@ def listed_devices(text: str) -> tuple[Device, ...] | None:
 def _device(row: re.Match[str], unified: dict[str, bool]) -> Device:
     name, description, memory = row[1], printable(row[2]), int(row[3]) << 20
     product = find_product(description)
-    is_integrated = product.shares_host_memory or _INTEGRATED.search(description) is not None
+    vendor = next((each for each, sign in _VENDORS.items() if sign.search(row[0])), Vendor.CPU)
+    is_integrated = unified.get(name)
+    if is_integrated is None and vendor is Vendor.AMD:
+        is_integrated = is_integrated_by_kernel(memory)
+    if is_integrated is None:
+        is_integrated = product.shares_host_memory or _INTEGRATED.search(description) is not None
     return Device(
-        vendor=next((each for each, sign in _VENDORS.items() if sign.search(row[0])), Vendor.CPU),
+        vendor=vendor,
         id=name,
         product=description,
         memory=memory,
         free_memory=max(1, min(memory, int(row[4]) << 20)),
-        shares_host_memory=unified.get(name, is_integrated),
+        shares_host_memory=is_integrated,
     )

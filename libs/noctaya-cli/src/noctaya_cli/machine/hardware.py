@@ -99,7 +99,9 @@ def detect_hardware(
         vendor, memory = cards[0].vendor, min(card.memory for card in cards)
         description = _counted(vendor, len(cards))
     elif is_apple_silicon:
-        vendor, memory, description, cards = Vendor.CPU, host.total, APPLE_SILICON, [_apple_silicon(host)]
+        vendor, memory, description = Vendor.CPU, host.total, APPLE_SILICON
+        build = installed_build(Family.LLAMACPP, environment) if asks_engine else Build()
+        cards = [_apple_silicon(host, build)]
     else:
         vendor, memory, description = Vendor.CPU, host.total, "the CPU"
     return Hardware(
@@ -201,9 +203,11 @@ def _tool_notes(tools: Tools, found: Mapping[Vendor, list[Device] | None]) -> li
     ]
 
 
-def _apple_silicon(host: HostMemory) -> Device:
-    """By default Metal may use two thirds of the memory, and three quarters of more than 32 GiB."""
-    memory = host.total * 3 // 4 if host.total > 32 << 30 else host.total * 2 // 3
+def _apple_silicon(host: HostMemory, build: Build) -> Device:
+    """Take Metal's limit from the engine's list, or else assume the default of older versions of macOS."""
+    assumed = host.total * 3 // 4 if host.total > 32 << 30 else host.total * 2 // 3
+    listed = (each.memory for each in build.devices or () if each.id.startswith(("MTL", "Metal")))
+    memory = min(host.total, next(listed, 0) or assumed)
     return Device(vendor=Vendor.CPU, product=APPLE_SILICON, memory=memory, shares_host_memory=True)
 
 
