@@ -8,6 +8,7 @@ import pytest
 from noctaya_cli.fit.size import Size
 from noctaya_cli.local.dry_run import dry_run
 from noctaya_cli.local.plan.service_plan import ServicePlan
+from noctaya_cli.local.scaling.room import Limits, MachineRoom, Need, node_of
 from noctaya_cli.main import app
 from typer.testing import CliRunner
 
@@ -130,6 +131,44 @@ def test_on_unequal_cards_each_model_has_a_place_where_all_fit(host: Host) -> No
     assert [set(each.turns.cards) for each in all_three[:2]] == [{"0"}, {"1"}]
     for card, memory in (("0", 24_564), ("1", 12_282)):
         assert sum(size(each).device for each in all_three if card in each.turns.cards) <= memory << 20
+
+
+@pytest.mark.parametrize("order", ["0,1", "1,0"])
+def test_a_model_on_unequal_cards_stays_beside_an_embedder(host: Host, order: str) -> None:
+    cards(host, 24_564, 12_282)
+    os.truncate(host.folder / "embed.gguf", 300 << 20)
+    words = large_gguf(host, "a.gguf", 26), "embed.gguf"
+    env = RAM | {"CUDA_VISIBLE_DEVICES": order, "CUDA_DEVICE_ORDER": "PCI_BUS_ID"}
+    assert "a and embed fit together" in summary(host, *words, env=env)
+    large, embedder = plans(host, *words, env=env)
+    split = line(large).partition("--tensor-split ")[2].split()[0].split(",")
+    parts = dict(zip(order.split(","), map(int, split), strict=True))
+    assert parts["1"] < 12_282 < parts["0"] < size(large).device >> 20
+    assert sum(parts.values()) > 26 * 1024
+    capacity = host.options(*words, env=env).capacity
+    assert capacity is not None
+    needs = [
+        Need(service=each.name, amount=each.turns.accelerators, size=size(each)) for each in (large, embedder)
+    ]
+    room = MachineRoom(Limits(count=2, capacity=capacity), needs, [], wanting=())
+    assert embedder.turns.cards == {"0"}
+    room.reserve(needs[1], node_of(frozenset({order.split(",").index("0")})))
+    assert room.free_node(needs[0])
+
+
+def test_models_that_take_turns_on_unequal_cards_keep_the_embedder_off_the_full_card(host: Host) -> None:
+    cards(host, 24_564, 12_282)
+    words = large_gguf(host, "a.gguf", 26), large_gguf(host, "b.gguf", 26), "embed.gguf"
+    assert "a and b take turns" in summary(host, *words)
+    assert plans(host, *words)[2].turns.cards == {"0"}
+
+
+@pytest.mark.parametrize("own", ["env: {CUDA_VISIBLE_DEVICES: '1,0'}", "args: [--device, 'CUDA1,CUDA0']"])
+def test_a_model_that_orders_its_own_cards_gets_no_uneven_split(host: Host, own: str) -> None:
+    cards(host, 24_564, 12_282)
+    large_gguf(host, "a.gguf", 26)
+    host.write("models.yaml", f"models: {{a: {{source: a.gguf, {own}}}, b: embed.gguf}}".encode())
+    assert "--tensor-split" not in line(plans(host, "models.yaml")[0])
 
 
 def test_a_model_on_two_cards_has_its_size_on_each(host: Host) -> None:

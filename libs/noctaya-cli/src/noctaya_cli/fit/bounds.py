@@ -11,6 +11,7 @@ from noctaya_api._shared.engine.memory import FREE_SHARE
 from noctaya_api.v1alpha1.task import Task
 from noctaya_api.v1alpha1.vendor import Vendor
 
+from noctaya_cli.devices.visibility import are_alike
 from noctaya_cli.errors import OptionError
 from noctaya_cli.fit.estimate import CONTEXT_STEP, Layout
 from noctaya_cli.fit.fitting import (
@@ -116,6 +117,9 @@ def bounded(fit: Fit, tokens: int, *, more_cache: int = 0, largest: int = 0) -> 
     )
     if not layout.devices:
         return result
+    if parts := _uneven_parts(result):
+        overhead = _even_part(result) - (estimate.main.weights + estimate.main.cache) // count
+        choice = replace(choice, split=tuple(max(0, each - overhead) // MIB for each in parts))
     # vLLM refuses to start unless its fraction of the device is free, even with a cache of a stated size.
     part = (_on_each_device(result) - _DRIVER_CONTEXT) / max(largest, *layout.memories)
     return replace(result, choice=replace(choice, memory_fraction=max(1, math.floor(1000 * part)) / 1000))
@@ -188,7 +192,7 @@ def size_of(fit: Fit) -> Size:
         return Size(host=_rounded(int(layout.settings.memory_fraction * layout.host_memory) or host))
     if layout.devices[0].vendor is Vendor.CPU:
         return Size(host=_rounded(host + _on_each_device(fit)))
-    return Size(device=_rounded(_on_each_device(fit)), host=_rounded(host))
+    return Size(device=_rounded(_on_each_device(fit)), host=_rounded(host), is_uneven=bool(fit.choice.split))
 
 
 def _is_fixed(fit: Fit) -> bool:
@@ -209,6 +213,22 @@ def _cache(layout: Layout, tokens: int, more: int) -> int:
 
 
 def _on_each_device(fit: Fit) -> int:
+    return max(_uneven_parts(fit), default=_even_part(fit))
+
+
+def _uneven_parts(fit: Fit) -> tuple[int, ...]:
+    """Fill the cards that are too small for an even part, and divide the rest; empty for an even split."""
+    layout, level = fit.layout, _even_part(fit)
+    if not layout.use.takes_uneven_split or are_alike(layout.devices) or level <= min(layout.rooms):
+        return ()
+    rest, rooms = level * len(layout.rooms), sorted(layout.rooms)
+    while rooms[0] < min(level, rooms[-1]):
+        rest -= rooms.pop(0)
+        level = rest // len(rooms)
+    return tuple(room if room < rooms[0] else level for room in layout.rooms)
+
+
+def _even_part(fit: Fit) -> int:
     layout, main, count = fit.layout, fit.estimate.main, len(fit.layout.devices)
     if fraction := layout.settings.memory_fraction:
         beyond = layout.use.device_overhead if layout.use.counts_tokens else 0
@@ -285,6 +305,17 @@ def size_together(members: Sequence[Member], fixed: Sequence[Demand], capacity: 
     for number, member in enumerate(members):
         rivals = [demands[other] for other in smallest if other != number]
         sized.append(_in_turns(member, capacity, () if member.is_helper else beside[:MOST_HELPERS], rivals))
+    # A helper that started on a card that an uneven split fills would have to leave again.
+    filled = {
+        card
+        for each in sized
+        for card in each.cards
+        if each.size and each.size.is_uneven and capacity.devices[card].usable < each.size.device
+    }
+    for number, each in enumerate(sized):
+        others = tuple(card for card in each.cards if card not in filled)
+        if is_helper[number] and len(others) >= len(each.fit.layout.devices):
+            sized[number] = replace(each, cards=others)
     return sized
 
 

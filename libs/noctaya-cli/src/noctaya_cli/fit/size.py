@@ -18,6 +18,8 @@ class Size:
     """In the host's memory, with the weights of a sleep if it has standby."""
     remains: int = 0
     """What it keeps on each of its accelerators on standby."""
+    is_uneven: bool = False
+    """Whether only its largest accelerator must hold `device`. It takes all of one that has less."""
     is_measured: bool = False
     is_stated: bool = False
     """Whether a user's manifest has this size."""
@@ -107,6 +109,8 @@ def _pack(demands: Sequence[Demand], capacity: Capacity, *, spread: bool) -> Pac
             card: size.device if size and capacity.devices[card].total else max(1, whole[card])
             for card in demand.cards or range(len(whole))
         }
+        if size and size.is_uneven and any(size.device <= whole[card] for card in needs):
+            needs = {card: min(need, max(1, whole[card])) for card, need in needs.items()}
         roomy = [card for card, need in needs.items() if need <= spare[card]]
         chosen = sorted(roomy, key=lambda card: -spare[card] if spread else spare[card])[: demand.count]
         for card in chosen:

@@ -193,6 +193,9 @@ class _Group:
                 result[name] = replace(each, notes=(*each.notes, *said))
             else:
                 fit = (each.unshared or each).fit
+                if any(key.endswith("VISIBLE_DEVICES") for key in each.spec.env):  # in an unknown order
+                    use = replace(fit.layout.use, takes_uneven_split=False)
+                    fit = replace(fit, layout=replace(fit.layout, use=use))
                 most = most_sleepers(target, each.accelerator, min(fit.layout.memories, default=0))
                 sleepers = min(most, residents - 1 if sleeps else residents)
                 members[name] = Member(
@@ -232,7 +235,8 @@ class _Group:
             ):
                 if part.size is not None:
                     roomy = [each for each in part.cards if capacity.devices[each].usable >= part.size.device]
-                    sized[name] = placed = _with_size(self.models[name], part.fit, part.size, roomy)
+                    cards = part.cards if part.size.is_uneven else roomy
+                    sized[name] = placed = _with_size(self.models[name], part.fit, part.size, cards)
                     added.append((placed.size or part.size).device - part.size.device)
             # A DRA driver may round sizes up; the second round leaves room for that.
             if not any(added):
@@ -304,6 +308,10 @@ def _with_size(placement: Placement, fit: Fit, size: Size, indices: Sequence[int
         devices = tuple(cards[: len(fit.choice.devices)])
         choice, layout = replace(fit.choice, devices=devices), replace(fit.layout, devices=devices)
         fit = replace(fit, choice=choice, layout=layout)
+    if fit.choice.split:  # the engine gets its cards in the pool's order
+        parts = {card.id: part for card, part in zip(fit.layout.devices, fit.choice.split, strict=True)}
+        split = tuple(parts[card.id] for card in placement.pool.cards if card.id in parts)
+        fit = replace(fit, choice=replace(fit.choice, split=split))
     line, ids = (placement.unshared or placement).line, frozenset(card.id for card in cards)
     return replace(placement, line=line, result=fit, size=size, cards=ids)
 

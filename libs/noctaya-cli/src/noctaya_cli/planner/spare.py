@@ -38,7 +38,7 @@ class _Replica(NamedTuple):
 
     cards: frozenset[int]
     """Those that it may get."""
-    card_count: int
+    on_all_cards: int
     device: int
     """On each of its cards."""
     host: int
@@ -205,20 +205,21 @@ def _replica(demand: Demand, capacity: Capacity, placement: Placement | None) ->
     )
     if capacity.shares_host_memory:
         size, added = (replace(each, host=each.host + each.device * demand.count) for each in (size, added))
-    return _Replica(cards, demand.count, size.device, size.host, added, bool(placement and _grows(placement)))
+    total = size.device * demand.count
+    if size.is_uneven:
+        total = sum(min(size.device, capacity.devices[card].usable) for card in cards)
+    return _Replica(cards, total, size.device, size.host, added, bool(placement and _grows(placement)))
 
 
 def _room(own: _Replica, others: Sequence[_Replica], capacity: Capacity, asleep: Size, busy: int) -> Size:
     """Compute a replica's even part of what is left beside the largest others that can be awake with it."""
     on_host = capacity.host.usable - own.host
     # Models that nearly fit together may do so once they are measured.
-    on_cards = (
-        int(sum(each.usable for each in capacity.devices) * (1 + _HEADROOM)) - own.device * own.card_count
-    )
-    beside = [each for each in others if each.host <= on_host and each.device * each.card_count <= on_cards]
+    on_cards = int(sum(each.usable for each in capacity.devices) * (1 + _HEADROOM)) - own.on_all_cards
+    beside = [each for each in others if each.host <= on_host and each.on_all_cards <= on_cards]
     most = min(
         _most_within([each.host for each in beside], on_host),
-        _most_within([each.device * each.card_count for each in beside], on_cards),
+        _most_within([each.on_all_cards for each in beside], on_cards),
     )
 
     def left(free: int, sizes: Sequence[int]) -> int:

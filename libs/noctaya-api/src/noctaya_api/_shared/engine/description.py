@@ -174,6 +174,8 @@ class Choice:
     """Whether other models use the same memory, so that the engine must stay within the estimate."""
     margin: int = 0
     """What an engine that spills must leave free on each device; 0 for its default."""
+    split: tuple[int, ...] = ()
+    """Each device's part of the layers; empty for even parts."""
     spilled: int = 0
     """What the devices have no room for, and must stay in host memory."""
     max_sequences: int = 0

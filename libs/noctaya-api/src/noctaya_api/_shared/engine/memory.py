@@ -33,6 +33,8 @@ class MemoryUse:
     """What a chosen context leaves free on each device. An engine that spills does so to keep it free."""
     can_be_bounded: bool = True
     """Whether flags can keep it within an estimate, whatever else is on its devices."""
+    takes_uneven_split: bool = False
+    """Whether each device can be given its own part of the layers."""
     takes_placement: bool = False
     """Whether flags set its margin, and an even split of its layers."""
     cache_step: int = 0

@@ -300,7 +300,7 @@ def _bounds(model: Model, choice: Choice, line: CommandLine) -> tuple[str, ...]:
     if choice.margin and _has_option(choice.build, _MARGIN):
         args += line.default(_MARGIN, choice.margin >> 20)
     if choice.is_bounded and len(choice.devices) > 1:
-        args += line.default(_SPLIT, ",".join("1" * len(choice.devices)))
+        args += line.default(_SPLIT, ",".join(map(str, choice.split or [1] * len(choice.devices))))
     has_checkpoints = any(each.kind in {CacheKind.WINDOW, CacheKind.RECURRENT} for each in model.layers)
     if has_checkpoints and _has_option(choice.build, _CHECKPOINTS):
         args += line.default(_CHECKPOINTS, max(1, memory.CHECKPOINTS // _slots(line)))
@@ -353,6 +353,8 @@ def _memory_use(model: Model, _device: Device | None, build: Build, line: Comman
         use,
         can_be_bounded=not fills and not line.has(_SPLIT),
         takes_placement=not line.has(_MARGIN),
+        # The user's own list may have the devices in another order.
+        takes_uneven_split=not line.has(_DEVICES),
         keeps_prompts=has_prompt_cache and not line.has(_PROMPT_CACHE),
         prompt_cache=0 if model.is_encoder else prompts << 20,
         # Its fitting never exceeds the model's limit, which several slots would then divide.

@@ -44,6 +44,7 @@ from noctaya_api.model_source import Scheme
 from noctaya_api.schedules import parse_schedules
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMGateway, LLMService
 from noctaya_api.v1alpha1.core import Probe as ApiProbe
+from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmgateway import CaRef
 from noctaya_api.v1alpha1.llmservice_scaling import EngineKeyRef, SecretKeyRef
 from noctaya_api.v1alpha1.vendor import Vendor
@@ -422,11 +423,15 @@ def plan_size(service: LLMService, runtime: InferenceRuntime, capacity: Capacity
     if not totals or not all(totals):
         return None
     amount = min(max(1, resources.accelerators), len(totals))
-    if size > (most := totals[amount - 1]):
+    usable = sorted((device.usable for device in capacity.devices), reverse=True)
+    is_split = amount > 1 and runtime.spec.family is Family.LLAMACPP
+    is_uneven = is_split and usable[amount - 1] < size <= totals[0]
+    if size > (most := totals[amount - 1]) and not is_uneven:
         which = "the largest accelerator has" if amount == 1 else f"each of {amount} accelerators has"
         message = f"{size_text(size)} is more than {which} ({size_text(most)})"
         raise PlanError(subject_of(service), "spec.resources.fraction.memory", message)
-    return Size(device=size, host=host, remains=sleeper_remains(size) if service.spec.scaling.standby else 0)
+    remains = sleeper_remains(size) if service.spec.scaling.standby else 0
+    return Size(device=size, host=host, remains=remains, is_uneven=is_uneven)
 
 
 def share_of(size: Size | None, capacity: Capacity | None) -> float:
