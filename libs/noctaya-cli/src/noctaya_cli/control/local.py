@@ -17,6 +17,7 @@ from noctaya_api.keep import Keep, keep_of, time_text
 from noctaya_cli.errors import ClusterError, NotThere, Outdated
 from noctaya_cli.gateway_client import ACTIVITY, SERVICES, USAGE, GatewayClient, RunGateway
 from noctaya_cli.local.request_files import RequestFiles
+from noctaya_cli.local.reserve import disk_problem
 from noctaya_cli.local.runs import Run, RunningService, RunState, read_run
 from noctaya_cli.text.words import listed
 from noctaya_cli.views.demand import GatewayNumbers, last_request
@@ -84,7 +85,13 @@ class LocalControl:
             hindrance = "the run is ending"
         elif view.state in {State.ASLEEP, State.STANDBY} and (kept := kept_in_the_way(name, needs)):
             hindrance = f"it has no room to start beside what is kept awake: {listed(kept)}"
-        return Explanation(service=view, now=self.now(), target=self.target, hindrance=hindrance)
+        full = disk_problem(self.run.directory)
+        if full and not hindrance:
+            hindrance = "the disk is full"
+        remarks = (full,) if full else ()
+        return Explanation(
+            service=view, now=self.now(), target=self.target, hindrance=hindrance, remarks=remarks
+        )
 
     def usage(self, name: str | None = None) -> UsageReport:
         """From the run's file and its gateway; no services if it has ended."""

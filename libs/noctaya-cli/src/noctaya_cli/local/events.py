@@ -12,7 +12,6 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 from pathlib import Path
-from typing import TextIO
 
 from noctaya_cli.text.notes import Level, Note
 
@@ -119,23 +118,30 @@ class EventFile:
     """Appends every event to a file as one line of JSON, flushed at once."""
 
     def __init__(self, path: Path) -> None:
-        self._file: TextIO = path.open("a", encoding="utf-8")
+        self._file = path.open("ab")
+        self._is_failing = False
 
     def __call__(self, event: Event) -> None:
         """Write one event."""
         if self._file.closed:
             return
         try:
-            self._file.write(event.as_json() + "\n")
+            self._file.flush()  # completes the line that a full disk has cut
+            self._file.write(f"{event.as_json()}\n".encode())
             self._file.flush()
-        except OSError as error:  # a full disk ends the file, not the services
-            print(f"noctaya: stopped writing events: {error.strerror}", file=sys.stderr)
-            with contextlib.suppress(OSError):
-                self._file.close()
+        except OSError as error:  # a full disk loses events, and ends no service
+            if not self._is_failing:
+                message = f"noctaya: stopped writing events: {error.strerror}; trying again"
+                with contextlib.suppress(OSError):  # standard error may be on the same disk
+                    print(message, file=sys.stderr)
+            self._is_failing = True
+        else:
+            self._is_failing = False
 
     def close(self) -> None:
         """Close the file."""
-        self._file.close()
+        with contextlib.suppress(OSError):
+            self._file.close()
 
 
 def note_event(note: Note) -> tuple[EventKind, str]:

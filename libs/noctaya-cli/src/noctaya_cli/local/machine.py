@@ -11,6 +11,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from noctaya_cli.local.reserve import NO_ROOM, refill, release, reserve_for
+
 if TYPE_CHECKING:  # `noctaya status` reads the files of runs, and does without half a second of imports
     from noctaya_cli.local.plan.ports import PortPool
     from noctaya_cli.local.replicas.child import Spawn
@@ -66,10 +68,19 @@ def is_running(directory: Path) -> bool:
 
 
 def write_atomically(path: Path, text: str) -> None:
-    """Replace the file as a whole, so that a reader never sees half of it."""
+    """Replace the file as a whole, so that a reader never sees half of it. A full disk uses the reserve."""
     temporary = path.with_name(f".{path.name}.new")
-    temporary.write_text(text, encoding="utf-8")
+    content, reserve = text.encode(), reserve_for(path)
+    try:
+        temporary.write_bytes(content)
+    except OSError as error:
+        if reserve is None or error.errno not in NO_ROOM:
+            raise
+        release(reserve, len(content))
+        temporary.write_bytes(content)
     temporary.replace(path)
+    if reserve is not None:
+        refill(reserve)
 
 
 def replica_logs(directory: Path, service: str) -> dict[int, Path]:

@@ -48,6 +48,7 @@ from noctaya_cli.local.timeline import TimelineRecorder
 from noctaya_cli.local.trouble import FailureWatch, Trouble
 from noctaya_cli.local.usage import UsageRecorder
 from noctaya_cli.models.engines import keeps_weights_in_ram
+from noctaya_cli.models.on_disk.mounts import await_files
 from noctaya_cli.views.processor import cpu_problem
 from noctaya_cli.views.remedies import LOCAL_REMEDIES
 
@@ -125,6 +126,7 @@ class LocalService:
                 has_demand=lambda: self._scaling.active,
                 has_answered=self._watch.has_answered,
                 saver=self._exchange,
+                await_files=await_files,
             ),
             ports=machine.ports,
             changed=self._changed,

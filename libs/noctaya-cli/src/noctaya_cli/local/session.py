@@ -42,6 +42,7 @@ from noctaya_cli.local.replicas.accelerators import Accelerators, TooFewVisible
 from noctaya_cli.local.replicas.child import base_environment, spawn_guarded
 from noctaya_cli.local.replicas.log_tail import LogFollower
 from noctaya_cli.local.replicas.probing import ProbeClient
+from noctaya_cli.local.reserve import reserving
 from noctaya_cli.local.run_file import RunFile
 from noctaya_cli.local.scaling.preload import Preloader
 from noctaya_cli.local.scaling.rotation import Rotation
@@ -194,10 +195,10 @@ async def run_plans(
     pool = PortPool()
     operations = operations_address(options, plans, pool)
     listen = options.host, shared_port(options.host, options.port, pool)
-    stamp = time.strftime("%Y%m%d-%H%M%S") + f"-{os.getpid()}"
-    directory = make_run_directory(state_directory(), stamp=stamp)
+    directory = make_run_directory(state_directory(), stamp=f"{time.strftime('%Y%m%d-%H%M%S')}-{os.getpid()}")
     write_engine_key(directory, options.engine_key)
     async with contextlib.AsyncExitStack() as stack:
+        stack.enter_context(reserving(directory))
         attempt = ProbeClient()
         stack.push_async_callback(attempt.close)
         events = EventLog()

@@ -32,6 +32,7 @@ from noctaya_cli.local.plan.service_plan import ContainerPlan, ServicePlan, Stan
 from noctaya_cli.local.request_files import RequestFiles
 from noctaya_cli.local.scaling.room import Portion
 from noctaya_cli.local.scaling.rotation import Rotation
+from noctaya_cli.models.on_disk.mounts import MountHangs, read_briefly
 from noctaya_cli.planner.standby import resident_memory
 from noctaya_cli.state import state_directory
 
@@ -68,6 +69,7 @@ class Supervision:
         self.plan = plan
         self._locks = lock_directory(create=True)
         self.environment = {ENV_TOKEN: machine.standby_token}
+        self._weights_size = 0
         self._token = ControlFile(token_file(machine.directory), failed=failed)
         self._token.tell(machine.standby_token)
         self._policy = ControlFile(policy_file(machine.directory, plan.service.name), failed=failed)
@@ -105,7 +107,11 @@ class Supervision:
     def host_memory(self) -> int:
         """Bytes that a resident takes: `resources.memory`, or else an estimate from its weights on disk."""
         plan = self.plan
-        return plan.memory or resident_memory(_weights_bytes(plan.weights), on_cpu=plan.vendor is Vendor.CPU)
+        if plan.memory:
+            return plan.memory
+        with contextlib.suppress(MountHangs):
+            self._weights_size = read_briefly(_weights_bytes, plan.weights)
+        return resident_memory(self._weights_size, on_cpu=plan.vendor is Vendor.CPU)
 
     def write_policy(self, override: Override) -> None:
         """Make the plan and the override known to the supervisor, which follows them without a restart."""

@@ -24,6 +24,7 @@ from noctaya_cli.errors import ModelUnavailable
 from noctaya_cli.local.plan.service_plan import Download
 from noctaya_cli.local.replicas.child import Child, CommandFailed, Exit, spawn_guarded
 from noctaya_cli.models.on_disk.hub_cache import agent_environment
+from noctaya_cli.models.on_disk.mounts import MountHangs, read_briefly
 from noctaya_cli.weights.inspection import AGENT_COMMAND, agent_failure
 from noctaya_cli.weights.weights_cache import (
     has_left_out,
@@ -71,12 +72,16 @@ def may_need_no_download(download: Download) -> bool:
     if download.hub_cache is None:
         return False
     repository = parse_model_source(download.uri).repository
-    return os.path.isdir(repository_folder(download.hub_cache.directory, repository))  # noqa: PTH112 - never raises
+    with suppress(MountHangs):
+        return read_briefly(os.path.isdir, repository_folder(download.hub_cache.directory, repository))
+    return False
 
 
 def describe_location(download: Download) -> str:
     """Where the files of a complete model lie, as a sentence."""
-    links = read_links(download.directory)
+    links = None
+    with suppress(MountHangs):
+        links = read_briefly(read_links, download.directory)
     if links is None:
         return f"weights from {download.directory}"
     rest = f", and {decimal(links.downloaded)} that it lacks from {download.directory}"
@@ -221,14 +226,19 @@ class Downloads:
         for download in wanted:
             if download in self._complete or download in self._missing:
                 continue
-            if is_complete(download):
-                self._complete.add(download)
-            else:
+            with suppress(MountHangs):  # then the agent waits for the files, in its own process
+                if read_briefly(is_complete, download):
+                    self._complete.add(download)
+            if download not in self._complete:
                 self._start(download)
 
     def check(self, download: Download) -> None:
         """Fetch weights again that were complete, if a file has gone or changed since."""
-        if download in self._complete and marked_files(download.directory) is None:
+        try:
+            is_lost = download in self._complete and read_briefly(marked_files, download.directory) is None
+        except MountHangs:  # the replica's start reports it
+            return
+        if is_lost:
             self._complete.remove(download)
             with suppress(OSError):  # the agent reports a cache that can't be written
                 hold_again(download.directory)

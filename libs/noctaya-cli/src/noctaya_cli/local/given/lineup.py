@@ -105,20 +105,23 @@ class Lineup:
         others = {*self.asked.left_out, *(spec.name for spec in self.given)}
         others |= {service.name for service in written.services}
         others |= {each.service for each in file.remotes} if file else set()
-        sources, problems = self._sources(file, entries or file.entries, others) if file else ({}, {})
+        sources, problems = (
+            self._sources(file, entries or file.entries, others, waits=wait is None) if file else ({}, {})
+        )
         remotes = file.remotes if file else ()
         problems |= self._key_problems(remotes)
         check_open_files(len(sources) + len(others))  # before seconds of planning
-        listings = self.lookups.read([model for _, model in sources.values()], wait=wait)
+        readable = {name: model for name, (_, model) in sources.items() if name not in problems}
+        listings = dict(zip(readable, self.lookups.read(readable.values(), wait=wait), strict=True))
         specs: list[ModelSpec] = []
-        for (entry, model), found in zip(sources.values(), listings, strict=True):
+        for entry, model in sources.values():
             assert file is not None
             spec = entry_spec(self.defaults, settings_here(file, entry), uri=model.label, name=model.name)
             if model.name in problems:
                 specs.append(replace(spec, problem=problems[model.name][1]))
             else:
-                specs.append(self._with_contents(spec, model, found))
-        pending = tuple(spec.name for spec, found in zip(specs, listings, strict=True) if found is PENDING)
+                specs.append(self._with_contents(spec, model, listings[model.name]))
+        pending = tuple(name for name, found in listings.items() if found is PENDING)
         lineup = replace(
             self,
             file=file,
@@ -186,7 +189,7 @@ class Lineup:
         return problems
 
     def _sources(
-        self, file: ModelsFile, entries: Sequence[Entry], taken: Collection[str]
+        self, file: ModelsFile, entries: Sequence[Entry], taken: Collection[str], *, waits: bool
     ) -> tuple[Sources, dict[str, tuple[str, str]]]:
         """Find the file's models, and each failure's place and reason. A failed source keeps its models."""
         sources, problems, finder = (
@@ -194,6 +197,8 @@ class Lineup:
             dict[str, tuple[str, str]](),
             EntryModels(file),
         )
+        if not waits:
+            finder.probe(entries)
         served = defaultdict[str, list[Located]](list)
         for name in filter(self.plan.models.__contains__, self.sources):
             served[self.sources[name][0].service].append(self.sources[name][1])

@@ -8,7 +8,6 @@ import fcntl
 import hashlib
 import json
 import shutil
-from collections.abc import Iterator
 from dataclasses import asdict, dataclass, replace
 from itertools import islice
 from pathlib import Path
@@ -19,6 +18,7 @@ from pydantic import TypeAdapter, ValidationError
 from noctaya_cli.fit.size import Capacity, Size
 from noctaya_cli.local.machine import write_atomically
 from noctaya_cli.local.plan.service_plan import ServicePlan
+from noctaya_cli.models.on_disk.mounts import named_paths, read_briefly
 
 MARGIN: Final = 0.1
 """Added to a measurement, since activations grow with the requests."""
@@ -162,16 +162,15 @@ def key_of(plan: ServicePlan, capacity: Capacity, *, path: str) -> str:
     variables = [entry for entry in container.environment if not entry[0].endswith(("_KEY", "_TOKEN"))]
     words = [*container.command, *container.arguments, *(value for _, value in variables)]
     program = shutil.which(words[0], path=path) or "" if words else ""
-    files = [each for word in (program, *words) for each in _files(word.rpartition("=")[2])]
+    files = [each for named in named_paths((program, *words)) for each in read_briefly(_files, named)]
     cards = [plan.turns.vendor, plan.turns.accelerators, [each.total for each in capacity.devices]]
     facts = [plan.model, words, [name for name, _ in variables], files, cards]
     return hashlib.sha256(json.dumps(facts).encode()).hexdigest()[:32]
 
 
-def _files(word: str) -> Iterator[tuple[str, int]]:
-    """Name and size of the file, or of the files in the folder, that a word names."""
+def _files(path: Path) -> list[tuple[str, int]]:
+    """List the name and size of a file, or of the files in a folder."""
     with contextlib.suppress(OSError, ValueError):
-        if (path := Path(word)).is_absolute():
-            for file in sorted(islice(path.iterdir(), MAX_FILES)) if path.is_dir() else [path]:
-                if file.is_file():
-                    yield file.name, file.stat().st_size
+        files = sorted(islice(path.iterdir(), MAX_FILES)) if path.is_dir() else [path]
+        return [(file.name, file.stat().st_size) for file in files if file.is_file()]
+    return []

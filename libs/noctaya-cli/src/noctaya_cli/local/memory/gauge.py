@@ -2,6 +2,7 @@
 
 import time
 from collections.abc import Callable, Collection
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -20,6 +21,7 @@ from noctaya_cli.local.replicas.replica import Replica, ReplicaPhase
 from noctaya_cli.local.scaling.claim import Claim
 from noctaya_cli.local.scaling.rotation import Rotation
 from noctaya_cli.local.trouble import Lack, find_lack
+from noctaya_cli.models.on_disk.mounts import MountHangs
 
 LOG_BYTES: Final = 1 << 16
 RETRY_NOTE: Final = "ran out of memory beside {others}; it starts again alone, and its requests wait"
@@ -214,12 +216,13 @@ class Gauge:
     def _load(self) -> None:
         """The key changes with an edit, and when the weights have been downloaded."""
         plan, capacity = self._plan(), self._run.rotation.limits.capacity
-        key = key_of(plan, capacity, path=self._run.path)
-        if (size := plan.turns.size) is not None and size.is_stated:
-            key += f"-{size.device}-{size.host}"  # an edited size counts, until it is measured anew
-        if key != self._key:
-            self._key, self._outgrown = key, 0
-            self._known = self._saved = self._run.store.load(key)
+        with suppress(MountHangs):  # the next change of its processes tries again
+            key = key_of(plan, capacity, path=self._run.path)
+            if (size := plan.turns.size) is not None and size.is_stated:
+                key += f"-{size.device}-{size.host}"  # an edited size counts, until it is measured anew
+            if key != self._key:
+                self._key, self._outgrown = key, 0
+                self._known = self._saved = self._run.store.load(key)
         # vLLM refuses to start unless its whole share is free, and SGLang would shrink its cache.
         line = CommandLine((*plan.container.command, *plan.container.arguments))
         share = max(traits.sizing.read(line).memory_fraction for traits in FAMILIES.values())
@@ -244,5 +247,5 @@ class Gauge:
         if size != self.claim.need.size:
             self.claim.resize(size)
             run.rotation.changed()
-        if self._known != self._saved and run.store.save(self._key, self._known):
+        if self._key and self._known != self._saved and run.store.save(self._key, self._known):
             self._saved = self._known

@@ -3,6 +3,7 @@
 import hashlib
 import os
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -18,6 +19,7 @@ from noctaya_cli.local.plan.service_plan import Download
 from noctaya_cli.manifests.rendering import PlanError, subject_of
 from noctaya_cli.models.on_disk import ollama_links
 from noctaya_cli.models.on_disk.hub_cache import OFFLINE_SWITCHES, find_hub_cache, is_offline
+from noctaya_cli.models.on_disk.mounts import MountHangs, read_briefly
 from noctaya_cli.weights.weights_cache import cache_directory, weights_directory
 
 _URI = "spec.model.source.uri"
@@ -90,8 +92,9 @@ def locate_model(
     if directory is None:
         raise PlanError(subject, _URI, f"say where the claim {source.claim} is: --volume {source.claim}=DIR")
     path = directory / source.subpath
-    if not path.exists():
-        raise PlanError(subject, _URI, f"{path} does not exist (--volume {source.claim}={directory})")
+    with suppress(MountHangs):  # only this model fails, at its start
+        if not read_briefly(Path.exists, path):
+            raise PlanError(subject, _URI, f"{path} does not exist (--volume {source.claim}={directory})")
     return storage_at(path)
 
 

@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple, Protocol
 
 from noctaya_api import names
+from noctaya_api._shared.process.threads import in_daemon_thread
 from noctaya_api.duration import format_duration
 from noctaya_api.manifests import ManifestError
 
@@ -244,7 +245,7 @@ class Reloader:
             if self._in_force is not self.options:  # the plans would bring back what was taken away
                 return
             try:
-                edit = await asyncio.to_thread(plan_change, self.options)
+                edit = await in_daemon_thread(lambda: plan_change(self.options))
             except Exception:  # noqa: BLE001 - no change may end the models that run
                 return
             before = self._services.plans
@@ -263,7 +264,7 @@ class Reloader:
         if await self._has_changed() or not (self._clock() >= self._due or self._retries()):
             return
         settled = self._clock() >= self._seen_at + LONG_SETTLE_TIME
-        outcome = await asyncio.to_thread(self._plan_edit)
+        outcome = await in_daemon_thread(self._plan_edit)
         if await self._has_changed():  # the plans may mix two versions
             return
         if not settled and (isinstance(outcome, str) or self._takes_away(outcome)):
@@ -330,7 +331,7 @@ class Reloader:
 
     async def _withdraw(self) -> list[str]:
         """Apply what a refused edit takes away. Return warnings if the files cannot be read."""
-        file, manifests = await asyncio.to_thread(self._read_grants)
+        file, manifests = await in_daemon_thread(self._read_grants)
         if await self._has_changed():  # they may be half saved, and are read again when they have settled
             return []
         before = self._services.plans

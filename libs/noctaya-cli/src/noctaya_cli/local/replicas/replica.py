@@ -87,6 +87,8 @@ class ReplicaHost:
     has_demand: Callable[[], bool] = lambda: False
     has_answered: Callable[[float], Awaitable[bool]] | None = None
     """Tells whether the service has answered a request within the last so many seconds."""
+    await_files: Callable[[list[str], Callable[[], bool]], Awaitable[None]] | None = None
+    """Raises OSError if a path hangs. An engine that reads such a path may outlive even SIGKILL."""
     saver: SlotSaver | None = None
 
 
@@ -280,11 +282,14 @@ class Replica:
         with contextlib.suppress(OSError):
             self.log_start = self.log.stat().st_size
         words = self._plan.command_line(port=self.port)
-        if self._saver is not None:
-            words += await self._saver.prepare(self.port, self._engine, self._host.environment)
-            self._is_unconfirmed = True
-            self._loaded.clear()
         try:
+            if self._host.await_files is not None:
+                values = [value for _, value in self._plan.environment]
+                await self._host.await_files([*words, *values], lambda: self.stopping)
+            if self._saver is not None:
+                words += await self._saver.prepare(self.port, self._engine, self._host.environment)
+                self._is_unconfirmed = True
+                self._loaded.clear()
             child = await self._host.spawn(words, env=environment, log=self.log)
         except (CommandFailed, OSError) as error:  # also what this machine has no room for
             self._hopeless, self.was_ready, self.hold_reason = True, False, ""

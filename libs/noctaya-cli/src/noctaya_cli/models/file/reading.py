@@ -5,6 +5,7 @@ import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import cache
 from pathlib import Path
 from typing import Any, Final
 
@@ -35,6 +36,7 @@ from noctaya_cli.models.file.remote import RemoteEntry, fallback_problems, plain
 from noctaya_cli.models.file.values import MAX_EXPANDED, TOO_LARGE, ValueReader
 from noctaya_cli.models.naming import service_name, services_meant, services_of
 from noctaya_cli.models.on_disk.folders import files_below
+from noctaya_cli.models.on_disk.mounts import hung_paths
 from noctaya_cli.models.settings.arguments import arguments_in, has_keys_line, variables_in, with_home
 from noctaya_cli.models.settings.declared import FALLBACK_SETTINGS, FILE_SETTINGS, GivenSettings, Settings
 from noctaya_cli.models.settings.kinds import suggestion
@@ -442,11 +444,12 @@ def _alias_problems(fields: FileFields, path: Path) -> Iterator[tuple[FieldPath,
         yield ("aliases", alias), problem.replace("an LLMService", "a model").replace("LLMService", "model")
     # The models in a folder are named after their files, which are not known here.
     sources = (each.source for each in fields.models.values() if isinstance(each, ModelFields))
-    has_folder = any(os.path.isdir(path_in(path, each)) for each in sources)  # noqa: PTH112
+    paths = [path_in(path, each) for each in sources if "://" not in each]
+    may_have_folder = cache(lambda: bool(hung_paths(paths)) or any(map(os.path.isdir, paths)))
     for alias, found in _targets_of(fields).items():
         targets = aliases.targets[alias]
         missing = [name for name, service in zip(targets, found, strict=True) if service not in services]
-        if missing and not has_folder:
+        if missing and not may_have_folder():
             advice = suggestion(missing[0], list(fields.models)) if services else "add it first"
             yield ("aliases", alias), f"there is no model {missing[0]}; {advice}"
         elif (alias in services or alias in fields.models) and alias not in targets:

@@ -23,7 +23,14 @@ from noctaya_cli.models.file.reading import Entry, ModelsFile, size_of
 from noctaya_cli.models.file.values import MAX_EXPANDED, TOO_LARGE
 from noctaya_cli.models.naming import full_name, service_name
 from noctaya_cli.models.on_disk.folders import models_in_folder
-from noctaya_cli.models.on_disk.ollama_store import SCHEME, OllamaModel, find_stored, stored_manifests
+from noctaya_cli.models.on_disk.mounts import MountHangs, hung_paths, named_paths
+from noctaya_cli.models.on_disk.ollama_store import (
+    SCHEME,
+    OllamaModel,
+    find_stored,
+    store_folders,
+    stored_manifests,
+)
 from noctaya_cli.models.on_disk.other_sources import (
     OLLAMA_NAME,
     advice_on_file,
@@ -101,10 +108,26 @@ class EntryModels:
         self._numbered = set(file.aliases)
         self._unseen = iter(file.entries)
         self._folders: dict[str, list[Located]] = {}
+        self._hung: set[Path] = set()
+
+    def probe(self, entries: Iterable[Entry]) -> None:
+        """Find the entries whose files hang, so that `of` refuses them instead of waiting."""
+        self._hung = hung_paths(path for entry in entries for path in self._paths(entry))
+
+    def _paths(self, entry: Entry) -> list[Path]:
+        named = named_paths((*entry.settings.engine_args, *entry.settings.env.values()))
+        if entry.source.lower().startswith(SCHEME):
+            return [*store_folders(os.environ), *named]
+        return named if "://" in entry.source else [self._base / with_home(entry.source), *named]
+
+    def _resolve(self, entry: Entry) -> list[Located]:
+        if hung := self._hung.intersection(self._paths(entry)):
+            raise OptionError(str(MountHangs(min(hung))))
+        return resolve_source(entry.source, self._base)
 
     def of(self, entry: Entry) -> list[Located]:
         """Return an entry's models, under names that no other model or alias has. Raises OptionError."""
-        found = resolve_source(entry.source, self._base)
+        found = self._resolve(entry)
         if found[0].folder is None:
             return [replace(found[0], name=entry.service)]
         if len(found) * size_of(entry.settings) > MAX_EXPANDED:
@@ -113,7 +136,7 @@ class EntryModels:
             for earlier in takewhile(lambda each: each.name != entry.name, self._unseen):
                 with suppress(OptionError):
                     if "://" not in earlier.source:
-                        self._add(resolve_source(earlier.source, self._base), earlier)
+                        self._add(self._resolve(earlier), earlier)
             self._add(found, entry)
         return self._folders[entry.name]
 

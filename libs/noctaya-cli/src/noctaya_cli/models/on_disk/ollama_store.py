@@ -71,7 +71,7 @@ def stored_manifests(environment: Mapping[str, str], model: str = "*") -> dict[s
     """
     folder = "".join(f"[{each.lower()}{each.upper()}]" if each.isalpha() else each for each in model)
     found: dict[str, Path] = {}
-    for store in _stores(environment):
+    for store in store_folders(environment):
         if os.access(store / "manifests", os.R_OK):
             for path in sorted(store.glob(f"manifests/*/*/{folder}/*")):
                 if _NAME.fullmatch(name := name_of(path)):
@@ -106,7 +106,7 @@ def key_of(source: str) -> str:
 
 def why_closed(environment: Mapping[str, str]) -> str:
     """Name a store that the user may not read, as a clause; empty if there is none."""
-    closed = next(filter(_is_closed, _stores(environment)), None)
+    closed = next(filter(_is_closed, store_folders(environment)), None)
     return f"you may not read {closed}, which usually takes membership in the group ollama" if closed else ""
 
 
@@ -158,14 +158,15 @@ def _read_json(file: Path) -> dict[str, Any]:
     return document
 
 
-def _stores(environment: Mapping[str, str]) -> list[Path]:
+def store_folders(environment: Mapping[str, str]) -> list[Path]:
+    """List the folders in which Ollama may keep its models."""
     if stated := environment.get("OLLAMA_MODELS", "").strip().strip("\"'"):  # as Ollama reads it
         return [Path(os.path.expanduser(stated)).absolute()]  # noqa: PTH111 - never raises
     return [Path(environment.get("HOME") or Path.home(), ".ollama", "models"), *map(Path, SERVICE_STORES)]
 
 
 def _searched(environment: Mapping[str, str]) -> str:
-    stores = _stores(environment)
+    stores = store_folders(environment)
     return ", ".join(map(str, [*filter(os.path.isdir, stores)] or stores[:1]))
 
 
