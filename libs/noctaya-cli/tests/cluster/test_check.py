@@ -425,7 +425,7 @@ def test_a_failed_start_is_published_with_the_engine_and_without_its_words(
     deployment = {"spec": {"template": {"spec": {"containers": [engine]}}}}
     cluster.objects["/apis/apps/v1/namespaces/models/deployments/chat"] = deployment
     if is_in_status:
-        cluster.service["status"]["lastFailure"] = {"message": error}
+        cluster.service["status"]["lastFailure"] = {"exitCode": 1, "message": error.partition(": ")[2]}
     monkeypatch.setattr(steps, "ask", Mock(side_effect=ClusterError(error)))
     report = said(check("--yes", "-o", output))
     assert all(each in report for each in ("llama:b1", "-c 8", "exit code 1; MissingWeights")), report

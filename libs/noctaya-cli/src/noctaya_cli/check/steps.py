@@ -43,6 +43,7 @@ from noctaya_cli.control.local import LocalControl
 from noctaya_cli.errors import ClusterError
 from noctaya_cli.text.status_text import window_in_force
 from noctaya_cli.text.words import counted, listed
+from noctaya_cli.views.objects import field
 from noctaya_cli.views.processor import cpu_problem
 from noctaya_cli.views.remedies import REMEDIES, CommandReason
 from noctaya_cli.views.service_advice import advice_on
@@ -321,12 +322,15 @@ class Check:
         return failed(str(error), self._control.target.hint(more)).published(_public_error(error))
 
     def _problem(self, problem: Problem, *, after: str = "") -> Verdict:
-        advice = advice_on(problem, self._view(), self._control.target)
+        view = self._view()
+        advice = advice_on(problem, view, self._control.target)
         verdict = failed(after + problem.message, advice.action if advice else "")
         known = REMEDIES.get(problem.reason)
         if known and problem.reason != CommandReason.ENGINE_FAILED:
             return verdict.published(f"{problem.reason}: {known.meaning}", known.action)
-        return verdict.published(f"{problem.reason}: {_public_cause(problem.message)}")
+        code = field(view.stored, "status", "lastFailure").get("exitCode")
+        message = f"exit code {code}: {problem.message}" if code else problem.message
+        return verdict.published(f"{problem.reason}: {_public_cause(message)}")
 
 
 def _public_error(error: ClusterError) -> str:

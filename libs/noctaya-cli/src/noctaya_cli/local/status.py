@@ -322,6 +322,7 @@ def _keep(keep: Keep, maximum: int) -> dict[str, Any]:
 
 
 def _failure(failure: Failure) -> dict[str, Any]:
+    code = failure.reason.removeprefix("exit code ")
     message = failure.said or f"{failure.reason}; it printed nothing"
     if failure.said and not failure.by_itself:  # its last words are no error then
         message = f"{failure.reason}; it said: {failure.said}"
@@ -329,6 +330,7 @@ def _failure(failure: Failure) -> dict[str, Any]:
         {
             "time": _timestamp(failure.at),
             "pod": failure.replica,
+            "exitCode": int(code) if code.isdecimal() else None,
             "message": message,
             "cause": failure.cause and failure.cause.name,
             "remedy": failure.cause and failure.cause.remedy,
