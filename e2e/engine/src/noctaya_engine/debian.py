@@ -1,4 +1,4 @@
-"""A Python image out of Debian's packages, for machines that reach no image registry."""
+"""Base images out of Debian's packages, for machines that reach no image registry."""
 
 import hashlib
 import os
@@ -12,17 +12,21 @@ from .engine import SCRATCH, Engine
 SUITE: Final = "bookworm"
 PACKAGES: Final = "ca-certificates,libgomp1,libstdc++6,media-types,netbase,python3-venv"
 OPTIONS: Final = (
-    "--variant=essential",
-    f"--include={PACKAGES}",
     "--dpkgopt=force-unsafe-io",
     *(f"--dpkgopt=path-exclude=/usr/share/{folder}/*" for folder in ("man", "locale", "info")),
 )
 
 
 def ensure_python_image(engine: Engine, *, fresh: bool, report: Report) -> str:
+    """Return the name of an image with Python."""
+    return ensure_debian_image(engine, "python", PACKAGES, fresh=fresh, report=report)
+
+
+def ensure_debian_image(engine: Engine, name: str, packages: str, *, fresh: bool, report: Report) -> str:
     """Return the image's name. mmdebstrap mounts file systems, so it runs in the engine's namespaces."""
-    key = hashlib.sha256(" ".join(OPTIONS).encode()).hexdigest()[:12]
-    reference = f"localhost/noctaya-python:{SUITE}-{key}"
+    options = ("--variant=essential", f"--include={packages}", *OPTIONS)
+    key = hashlib.sha256(" ".join(options).encode()).hexdigest()[:12]
+    reference = f"localhost/noctaya-{name}:{SUITE}-{key}"
     if engine.identity(reference) and not fresh:
         return reference
     report("base image: installing Debian's packages")
@@ -34,7 +38,7 @@ def ensure_python_image(engine: Engine, *, fresh: bool, report: Report) -> str:
         f"deb {mirror}/debian-security {SUITE}-security main",
     ]
     tar = SCRATCH / "debian.tar"
-    command = ["mmdebstrap", *OPTIONS, SUITE, str(tar), *(sources if mirror else [])]
+    command = ["mmdebstrap", *options, SUITE, str(tar), *(sources if mirror else [])]
     run(*engine.enter, *command, env={"TMPDIR": str(SCRATCH)}, label="mmdebstrap")
     engine("import", tar, reference)
     run(*engine.enter, "rm", tar)

@@ -29,6 +29,7 @@ PROGRAMS = {
         Program("oras", conda_forge("oras=1"), "bin/oras", use_path=False),
         Program("registry", debian_package("docker-registry"), "usr/bin/docker-registry"),
         Program("buildah", debian_package("buildah"), "usr/bin/buildah"),
+        Program("docker-compose", conda_forge("docker-compose"), "bin/docker-compose", use_path=False),
         Program("containerd", debian_package("containerd"), "usr/bin/containerd"),
         # The pause container of a pod, when it is called with -P.
         Program("catatonit", debian_package("catatonit"), "usr/bin/catatonit", use_path=False),
