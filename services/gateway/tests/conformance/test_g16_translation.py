@@ -9,6 +9,7 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
 
+import httpx
 import pytest
 import pytest_asyncio
 from noctaya_api._shared.usage.gateway_usage import parse_gateway_usage
@@ -351,3 +352,50 @@ async def test_g16_an_endless_answer_fills_no_memory(rig: ServicesRig, stream: b
         else:
             assert "32 MiB" in (await client.reply()).json()["error"]
     assert len(sent) < 200
+
+
+@pytest.mark.parametrize("owner", ["llamacpp", "library"])
+@pytest.mark.parametrize("fails", [False, True])
+async def test_g16_a_silent_stream_gets_lines_without_content(
+    rig: ServicesRig, owner: str, fails: bool
+) -> None:
+    async def refuse(call: Call) -> None:
+        call.reply(b'{"error":"no luck"}', status=b"400 Bad Request")
+
+    name, engine = await serve(rig, owner, awake=False, heartbeatInterval="50ms")
+    if fails:
+        engine.script = refuse
+    bodies = (request(name, stream=False), request(name, messages=[]))
+    whole = [asyncio.create_task(rig.gateway.ask(target=CHAT, body=body)) for body in bodies]
+    await rig.shows(name, pending=2)
+    url = f"http://127.0.0.1:{rig.gateway.port}/api/chat"
+    async with (
+        httpx.AsyncClient(timeout=60) as client,
+        client.stream("POST", url, content=request(name)) as reply,
+    ):
+        assert reply.headers["content-type"] == "application/x-ndjson"
+        pieces = (json.loads(line) async for line in reply.aiter_lines())
+        for piece in (await anext(pieces), await anext(pieces)):
+            assert (piece["model"], piece["message"]["content"], piece["done"]) == (name, "", False)
+        await rig.set_healthy(**{name: True})
+        last = [piece async for piece in pieces][-1]
+    assert last["error"] == "no luck" if fails else last["done"]
+    assert [len(lines(await each)) for each in whole] == [1, 1]
+
+
+@pytest.mark.parametrize(("owner", "zero"), [("llamacpp", "0m"), ("ollama", 0)])
+async def test_g16_keep_alive_0_of_an_admin_stops_the_model_after_the_answer(
+    rig: ServicesRig, tmp_path: Path, owner: str, zero: object
+) -> None:
+    (keys := tmp_path / "keys").write_text("sk-client\nsk-admin admin=true\n")
+    stop = tmp_path / "stop"
+    name, about = f"model{next(_numbers)}", json.dumps({"engine": owner})
+    engine = await rig.add(name, stopFile=str(stop), clientApiKeyFile=str(keys), modelDescription=about)
+    engine.script = native if owner == "ollama" else openai_only
+    await rig.set_healthy(**{name: True})
+    for key, keep_alive in ((b"sk-client", zero), (b"sk-admin", "5m"), (b"sk-admin", zero)):
+        assert not stop.exists()
+        body = request(name, padding="x" * 2_000_000, keep_alive=keep_alive)
+        assert lines(await rig.gateway.ask(target=CHAT, body=body, headers=[(b"x-api-key", key)]))[-1]["done"]
+    await eventually(stop.exists)
+    rig.remove(name)  # its keys would close the list of models

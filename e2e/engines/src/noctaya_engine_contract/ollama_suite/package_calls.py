@@ -326,6 +326,8 @@ def load_and_unload(clients: Clients, model: str) -> None:
     until(lambda: model not in clients.loaded(), what="the model is unloaded")
     assert [part.done_reason for part in clients.package.generate(model, stream=True)] == ["load"]
     assert model in clients.loaded()
+    assert clients.package.chat(model, MESSAGES, options=SHORT, keep_alive="0m").done
+    until(lambda: model not in clients.loaded(), what="the model is unloaded after its answer")
 
 
 @call(PLAIN)

@@ -18,7 +18,7 @@ from typing import NamedTuple
 
 import msgspec
 
-WANTED = frozenset(("stream",))
+WANTED = frozenset(("stream", "keep_alive"))
 """What the gateway decides by beside the model; names in lower case."""
 
 MODEL = b"model"

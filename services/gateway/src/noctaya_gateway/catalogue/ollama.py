@@ -72,7 +72,12 @@ def older_name(request: dict[str, Any]) -> str:
 
 def asks_to_unload(request: dict[str, Any]) -> bool:
     """Whether a request to generate is that of `ollama stop`: no input, and `keep_alive` 0."""
-    return not _has_input(request) and _ZERO.fullmatch(str(request.get("keep_alive"))) is not None
+    return not has_input(request) and has_zero_keep_alive(request)
+
+
+def has_zero_keep_alive(request: dict[str, Any]) -> bool:
+    """Tell whether a request wants its model unloaded as soon as it is answered."""
+    return _ZERO.fullmatch(str(request.get("keep_alive"))) is not None
 
 
 def capabilities_of(about: ModelDescription) -> tuple[str, ...]:
@@ -140,9 +145,13 @@ def show_reply(entry: Entry, about: ModelDescription, created: int) -> Reply:
 
 def done_reply(path: bytes, name: str, reason: str) -> Reply:
     """The answer to a request without input; `reason` is `load` or `unload`."""
+    return json_reply(200, empty_piece(path, name) | {"done": True, "done_reason": reason})
+
+
+def empty_piece(path: bytes, name: str) -> dict[str, Any]:
+    """Make a piece of an answer that has no content."""
     empty = {"message": {"role": "assistant", "content": ""}} if path == b"/api/chat" else {"response": ""}
-    now = datetime.now(UTC).isoformat()
-    return json_reply(200, {"model": name, "created_at": now, **empty, "done": True, "done_reason": reason})
+    return {"model": name, "created_at": datetime.now(UTC).isoformat(), **empty, "done": False}
 
 
 def pulled_reply(request: dict[str, Any]) -> Reply:
@@ -152,7 +161,8 @@ def pulled_reply(request: dict[str, Any]) -> Reply:
     return Reply(200, ((b"content-type", media), (b"content-length", b"%d" % len(body))), body)
 
 
-def _has_input(request: dict[str, Any]) -> bool:
+def has_input(request: dict[str, Any]) -> bool:
+    """Tell whether a request to generate does more than load or unload its model."""
     return bool(request.get("prompt") or request.get("messages"))
 
 

@@ -43,7 +43,7 @@ class Answer:
         status: the status sent, 0 before a head was.
         sent: body bytes handed to the client.
         tail: the backend's last bytes, if the answer is a stream.
-        promised: the gateway itself began an event stream before the backend answered.
+        promised: the gateway itself began a stream before the backend answered.
         begun: a backend's head was taken, so no other backend may answer.
         opening: if set, collects the first bytes of a renamed answer.
         blocked: the client takes no more bytes for now.
@@ -106,7 +106,11 @@ class Answer:
     # By the gateway itself
 
     def reply(self, reply: Reply, extra: list[bytes]) -> None:
-        """Send a complete response."""
+        """Send a complete response, or its body as the last of the JSON lines that were promised."""
+        if self.promised and self._stream != EVENTS:
+            self._send(reply.body + b"\n")
+            self._client.finish()
+            return
         self.status = reply.status
         close = any(name == b"connection" for name, _ in reply.headers)
         headers = [header for header in reply.headers if header[0] != b"connection"]
@@ -154,18 +158,19 @@ class Answer:
 
     @property
     def awaits_events(self) -> bool:
-        """True while no byte of an event stream has come, and none of another answer."""
-        return not self.tail and (self.status == 0 or self._stream == EVENTS)
+        """True while no byte of a promised stream or an event stream has come, and none of another answer."""
+        return not self.tail and (self.status == 0 or self.promised or self._stream == EVENTS)
 
     def heartbeat(self, extra: list[bytes], comment: bytes = HEARTBEAT) -> None:
         """Send a heartbeat, promising the stream where no head was sent yet; a client that does not read gets
-        none. `comment` is one line that begins with a colon, and nothing after its end."""
+        none. `comment` is one line that clients skip, and nothing after its end."""
         if self.status == 0:
             self.promised = True
-            self._stream = EVENTS
+            self._stream = self._dialect.media
             self.status = 200
             self._follow_events()
-            self._client.send_head(200, b"", [*lines_of(STREAM_HEADERS), *extra], UNKNOWN)
+            headers = dict(STREAM_HEADERS) | {b"content-type": self._stream}
+            self._client.send_head(200, b"", [*lines_of(list(headers.items())), *extra], UNKNOWN)
         if not self.blocked:
             self._send(comment)
 
@@ -197,7 +202,7 @@ class Answer:
         if self.promised:
             if coded:
                 self._inflater = Inflater(headers)
-            if not (200 <= status < 300 and stream):
+            if not (200 <= status < 300 and (stream or self._stream != EVENTS)):
                 self._reframing = Reframing(status, self._dialect)
             if self._model:
                 self._renamed = renamed_answer(self._model, EVENTS)

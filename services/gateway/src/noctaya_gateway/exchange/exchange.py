@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING
 
 from noctaya_gateway.backends.response_head import MalformedResponseError
 from noctaya_gateway.bodies.body import MEBIBYTE
-from noctaya_gateway.catalogue.ollama import GENERATE_PATHS, MANAGEMENT_PATHS
+from noctaya_gateway.catalogue.ollama import MANAGEMENT_PATHS
 from noctaya_gateway.client.conversation import Client, ModelConversation
 from noctaya_gateway.client.request import Request
 from noctaya_gateway.client.responses import HEARTBEAT
@@ -34,6 +34,7 @@ from noctaya_gateway.errors import (
     Unreachable,
 )
 from noctaya_gateway.exchange.context import SILENCE, ProxyContext
+from noctaya_gateway.exchange.ollama_client import OllamaClient
 from noctaya_gateway.exchange.own_answers import answer_open, is_show, own_answer
 from noctaya_gateway.exchange.preparation import Preparation, correct_held_name, may_read_whole
 from noctaya_gateway.exchange.sse import expects_events, may_expect_events
@@ -42,7 +43,13 @@ from noctaya_gateway.exchange.store_changes import check_store_change
 from noctaya_gateway.exchange.stored import stored_path
 from noctaya_gateway.exchange.tokens.request import engine_to_ask
 from noctaya_gateway.exchange.transaction import Transaction
-from noctaya_gateway.exchange.translation import Translation, check_translation, may_translate, open_upstream
+from noctaya_gateway.exchange.translation import (
+    Translation,
+    check_translation,
+    engine_kind,
+    may_translate,
+    open_upstream,
+)
 from noctaya_gateway.exchange.upstream import Upstream
 from noctaya_gateway.exchange.wait import Outcome, Refused, ToReplica, Wait
 from noctaya_gateway.fallback.consent import RESPONSES_PATHS, allows_fallback
@@ -50,6 +57,7 @@ from noctaya_gateway.keys.admin_routes import refuse_model_change, refuse_slot_a
 from noctaya_gateway.keys.usage import Tally
 from noctaya_gateway.keys.web_guard import WebGuard
 from noctaya_gateway.line.admission import Poll, Slot
+from noctaya_gateway.ollama.calls import ROUTES as OLLAMA_ROUTES
 from noctaya_gateway.services.cold_answers import answer_unwoken, progress_comment, unwoken_error
 from noctaya_gateway.services.service import Service
 from noctaya_gateway.services.slots import take_slot, take_slot_without_waking
@@ -72,8 +80,8 @@ class Exchange:
     """One proxied request: the conversation of a client's connection."""
 
     __slots__ = (
-        "_names", "_permit", "_phase", "_preparation", "_slot", "_upstream", "_wait", "may_divert", "request",
-        "service", "transaction", "was_held",
+        "_names", "_ollama", "_permit", "_phase", "_preparation", "_slot", "_upstream", "_wait", "may_divert",
+        "request", "service", "transaction", "was_held",
     )  # fmt: skip
 
     def __init__(
@@ -88,6 +96,7 @@ class Exchange:
         """True if its service has a fallback, and its head allows that."""
         self._phase = BODY
         self._names = service.names
+        self._ollama: OllamaClient | None = None
         self._preparation = preparation
         self._permit: Permit | Tally | None = None
         self._slot: Slot | Poll | None = None
@@ -215,7 +224,7 @@ class Exchange:
             if (
                 misdirected
                 or not (request.wakes and service.balancer.ready)
-                or request.target in GENERATE_PATHS
+                or request.target in OLLAMA_ROUTES
             ):
                 body, key, answer = self.transaction.body, self.transaction.key, self.transaction.answer
                 if (reply := own_answer(service, request, body, key, answer.client_model)) is not None:
@@ -225,6 +234,8 @@ class Exchange:
                     self.reply(answer_unwoken(service, request))
                     return
                 check_translation(service, self.transaction)
+                if self._ollama is None and request.wakes and request.target in OLLAMA_ROUTES:
+                    self._ollama = OllamaClient(self.transaction, service)
             if request.wakes:
                 self._admit_for_inference()
             else:
@@ -329,26 +340,33 @@ class Exchange:
             correct_held_name(transaction, service.names, at_arrival=self._names)
 
     def heartbeat(self) -> None:
-        """Send a heartbeat if the answer is an event stream (rule G1).
+        """Send a heartbeat if the answer is a stream (rule G1).
 
         Called once an interval: while this request is held, and until the first byte of its answer.
         """
-        request, service = self.request, self.service
-        answer, body = self.transaction.answer, self.transaction.body
-        if not body.whole or self._keeps_status():
+        answer = self.transaction.answer
+        if not self.transaction.body.whole or self._keeps_status():
             return
-        if not answer.awaits_events or not (answer.status or expects_events(request, body)):
-            service.heartbeats.stop(self)
+        if self._ollama is not None and not engine_kind(self.service):
+            return  # an unknown program may answer in another form; an engine is known once it has started
+        if not answer.awaits_events or not (line := self._heartbeat_line()):
+            self.service.heartbeats.stop(self)
             return
-        wanted = service.settings.progress if request.progress is None else request.progress
-        comment = (
-            progress_comment(service, self._seconds_in_line())
-            if wanted and self._phase is HELD
-            else HEARTBEAT
-        )
         if self.may_divert and self.connection is None:
             self.transaction.chosen = False  # a head that goes out now can't name what will answer
-        answer.heartbeat(self.extra_lines(), comment)
+        answer.heartbeat(self.extra_lines(), line)
+
+    def _heartbeat_line(self) -> bytes:
+        """Return the next heartbeat; nothing if the client reads no stream."""
+        request, service = self.request, self.service
+        if self._ollama is not None:
+            return self._ollama.heartbeat()
+        if not (self.transaction.answer.status or expects_events(request, self.transaction.body)):
+            return b""
+        wanted = service.settings.progress if request.progress is None else request.progress
+        if wanted and self._phase is HELD:
+            return progress_comment(service, self._seconds_in_line())
+        return HEARTBEAT
 
     def _keeps_status(self) -> bool:
         """Tell whether to skip a heartbeat, so that a busy engine can still answer with its own status.
@@ -418,6 +436,8 @@ class Exchange:
             self._slot.release()
         if (work := self.transaction.work) is not None:
             self.service.room.end(work)
+        if self._ollama is not None and upstream is not None:
+            self._ollama.unload_if_asked()
         if self._permit is not None:
             if not asked_model or (not self.request.wakes and is_show(self.request)):
                 tally = Tally()  # which is booked nowhere: to describe, pull or unload a model is no usage
@@ -472,10 +492,10 @@ class Exchange:
 
     @property
     def beats(self) -> bool:
-        """Whether heartbeats are welcome, if the answer will be an event stream."""
+        """Whether heartbeats are welcome, if the answer will be a stream."""
         request = self.request
         wanted = self.service.settings.heartbeats and request.heartbeats and not request.safe
-        return wanted and may_expect_events(request)
+        return wanted and (may_expect_events(request) if self._ollama is None else self._ollama.may_stream)
 
     def extra_lines(self, cors: bool = True, answering: Service | None = None) -> list[bytes]:
         """Return the gateway's header lines for the response; `answering` is a fallback that gives it."""

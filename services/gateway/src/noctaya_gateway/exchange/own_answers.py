@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from pathlib import Path
 from typing import Any, Final
 
 from noctaya_api._shared.keys.key_file import ClientKey
@@ -109,19 +110,24 @@ def _is_live(service: Service, path: bytes) -> bool:
     return asks_engine and may_run_ollama(service)
 
 
+def permitted_stop_file(service: Service, key: ClientKey | None) -> Path | None:
+    """Return the file that stops the service, if a client of Ollama with this key may have it stopped."""
+    if service.ready and may_run_ollama(service) and service.models.has_several:
+        return None  # a stop would also unload Ollama's other models
+    return service.settings.stop_file if key is None or key.admin else None
+
+
 def _unload(service: Service, name: str, key: ClientKey | None) -> bool:
     """Have the model stopped, or return False to leave the request to Ollama. Raises if neither can be."""
-    file, is_loaded = service.settings.stop_file, service.ready and service.remote is None
-    is_ollama = is_loaded and may_run_ollama(service)
-    # A stop would also unload Ollama's other models.
-    if file is not None and (key is None or key.admin) and not (is_ollama and service.models.has_several):
+    is_loaded = service.ready and service.remote is None
+    if (file := permitted_stop_file(service, key)) is not None:
         service.models.require(name)
         if service.state is not State.COLD:  # else the stop might meet the next start
             service.unloading.ask(file)
-    elif is_ollama:
+    elif is_loaded and may_run_ollama(service):
         return False
     elif is_loaded:
-        raise StaysLoaded(service.name, needs_admin=file is not None)
+        raise StaysLoaded(service.name, needs_admin=service.settings.stop_file is not None)
     return True
 
 
