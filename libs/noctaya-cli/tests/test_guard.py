@@ -144,3 +144,24 @@ async def test_a_kill_is_carried_out_by_a_guard_that_was_suspended_with_its_chil
     finally:
         if is_alive(child.guard_pid):
             os.kill(child.guard_pid, signal.SIGCONT)
+
+
+@pytest.mark.parametrize(
+    ("words", "order"), [("run --rm image", "rm --force --volumes"), ("container run image", "kill")]
+)
+async def test_a_container_is_killed_before_the_exit_is_reported(
+    environment: dict[str, str], log: Path, words: str, order: str
+) -> None:
+    docker = log.with_name("docker")
+    docker.write_text("""#!/bin/sh
+        for word; do
+            case $word in --cidfile=*) printf c0ffee > "${word#*=}"; echo on port; exec sleep 600;; esac
+        done
+        echo "$@" > "$0.order"
+    """)
+    docker.chmod(0o755)
+    child = await spawn_guarded([str(docker), *words.split()], env=environment, log=log)
+    await eventually(lambda: serves(log))
+    child.kill()
+    assert await child.wait() == Exit(signal=signal.SIGKILL)
+    assert said(docker.with_suffix(".order")) == f"{order} c0ffee\n"

@@ -226,3 +226,25 @@ async def test_a_run_moves_its_engine_and_keeps_every_other_listener_on_loopback
     assert [each.laddr.ip.removeprefix("::ffff:") for each in sockets if each.status == "LISTEN"] == [
         "127.0.0.1"
     ] * 4
+
+
+@pytest.mark.parametrize(
+    ("given", "wanted"),
+    [
+        ("-p $(PORT):8000", "-p 127.0.0.1:1234:8000 image --host 0.0.0.0 --port 8000"),
+        (
+            "--publish=0.0.0.0:$(PORT):$(PORT)",
+            "--publish=127.0.0.1:1234:1234 image --host 0.0.0.0 --port 1234",
+        ),
+        ("--network host", "--network host image --host 127.0.0.1 --port 1234"),
+    ],
+)
+def test_a_container_is_reached_on_loopback(given: str, wanted: str) -> None:
+    words = f"docker run {given} image --host 0.0.0.0 --port 8000".split()
+    assert line(plan(runtime("llamacpp", *words))).startswith(f"docker run {wanted}")
+
+
+def test_a_container_that_cannot_be_reached_or_killed_gets_advice() -> None:
+    notes = str(plan(runtime("llamacpp", "sh", "-c", "podman run -p 8000:8000 image")).notes)
+    assert "write -p $(PORT):8000" in notes
+    assert "make docker or podman itself the command" in notes

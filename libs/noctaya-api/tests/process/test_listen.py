@@ -27,9 +27,11 @@ def test_a_bad_listen_address_is_refused_with_itself_in_the_message(text: str) -
         parse_listen(text)
 
 
-async def test_an_empty_host_listens_on_ipv4_and_ipv6_with_one_port() -> None:
-    sockets = await bind_sockets("", 0)
+@pytest.mark.parametrize("everywhere", ["", "::"])
+async def test_all_interfaces_are_ipv4_and_ipv6_with_one_port(everywhere: str) -> None:
+    sockets = await bind_sockets(everywhere, 0)
     try:
+        assert sockets[0].family == socket.AF_INET
         assert len({bound.getsockname()[1] for bound in sockets}) == 1
         port = sockets[0].getsockname()[1]
         for bound in sockets:

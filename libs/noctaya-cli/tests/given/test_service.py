@@ -3,6 +3,7 @@
 import plistlib
 import re
 import shlex
+import shutil
 import subprocess
 import sys
 
@@ -14,6 +15,7 @@ from typer.testing import CliRunner, Result
 from .conftest import Host
 
 ODD = """a "b" 'c' %h $HOME \\"""
+ANALYZE = shutil.which("systemd-analyze") or ""
 
 
 def service(host: Host, *words: str, **variables: str) -> Result:
@@ -32,9 +34,10 @@ def test_the_command_finds_models_and_engines_with_only_the_units_environment(ho
     lines = re.findall(r"^(\w+)=(.*)", result.stdout.replace("%%", "%"), re.MULTILINE)
     settings = dict(lines)
     assert (settings["KillMode"], settings["TimeoutStopSec"]) == ("mixed", "360")
+    assert settings["Restart"] == "always"
     ran = subprocess.run(
         [*shlex.split(settings["ExecStart"]), "--dry-run"],
-        cwd=settings["WorkingDirectory"],
+        cwd=settings["WorkingDirectory"].removeprefix("-"),
         env=dict(shlex.split(value)[0].split("=", 1) for name, value in lines if name == "Environment"),
         capture_output=True,
         text=True,
@@ -43,11 +46,26 @@ def test_the_command_finds_models_and_engines_with_only_the_units_environment(ho
     assert "runs with llama-server" in ran.stderr
 
 
+@pytest.mark.skipif(not ANALYZE, reason="needs systemd-analyze, of the package systemd")
+def test_systemd_finds_no_fault_in_the_unit(host: Host) -> None:
+    unit = host.folder / "noctaya.service"
+    unit.write_text(service(host, "a.gguf", "--for=systemd", "--", "--path", ODD).stdout)
+    ran = subprocess.run(
+        [ANALYZE, "--user", "verify", str(unit)],
+        env={"XDG_RUNTIME_DIR": str(host.folder), "HOME": str(host.folder)},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert ran.returncode == 0, ran.stderr
+    assert unit.name not in ran.stderr  # a setting that it ignores is only a warning
+
+
 def test_text_stays_text_in_a_unit() -> None:
     lines = systemd_unit(Unit(["/o'b/n", ODD, ";", "", "a\nb"], "/a %h ", {"A": ODD})).splitlines()
     assert lines[4:7] == [
         r'''ExecStart=/bin/sh -c "exec \"$$@\"" sh "/o'b/n" "a \"b\" 'c' %%h $$HOME \\" ";" "" "a\nb"''',
-        "WorkingDirectory=/a %%h /",
+        "WorkingDirectory=-/a %%h /",
         r'''Environment="A=a \"b\" 'c' %%h $HOME \\"''',
     ]
 
@@ -60,6 +78,7 @@ def test_a_plist_has_the_arguments_and_settings_but_no_secrets(host: Host) -> No
     assert agent["ProgramArguments"][0] == sys.executable
     assert agent["ProgramArguments"][-5:] == ["run", "a.gguf", "--", "--for", "<&>"]
     assert kept.items() <= agent["EnvironmentVariables"].items()
+    assert agent["KeepAlive"] is True
     assert "hush" not in result.output
     assert all(name in result.stderr for name in secret)
 

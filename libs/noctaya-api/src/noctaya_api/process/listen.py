@@ -35,13 +35,13 @@ def parse_listen(value: str) -> tuple[str, int]:
 async def bind_sockets(host: str, port: int, *, backlog: int = 2048) -> list[socket.socket]:
     """Listening sockets for `host`, non-blocking; all of them have the same port.
 
-    "" gives one IPv4 and one IPv6-only socket rather than a dual-stack one, so that a peer's address is never
-    an IPv4-mapped IPv6 address. A machine without IPv6 gets the IPv4 socket alone.
+    "" and "::" give one IPv4 and one IPv6-only socket rather than a dual-stack one, so that a peer's address
+    is never an IPv4-mapped IPv6 address. A machine without IPv6 gets the IPv4 socket alone.
 
     Raises:
         OSError: the address can't be resolved or bound.
     """
-    if host:
+    if host not in ("", "::"):
         loop = asyncio.get_running_loop()
         found = await loop.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
         family, _, _, _, address = found[0]

@@ -69,6 +69,7 @@ def systemd_unit(unit: Unit) -> str:
     command = " ".join(_quoted(word).replace("$", "$$") for word in (*shell, *unit.command))
     variables = "\n".join(f"Environment={_quoted('='.join(each))}" for each in unit.environment.items())
     # This setting takes no quotes; the slash protects a final space or backslash.
+    # Its dash lets the service start after the folder has been deleted.
     directory = unit.directory.replace("%", "%%").rstrip("/") + "/"
     return f"""\
 [Unit]
@@ -76,7 +77,7 @@ Description=Noctaya
 
 [Service]
 ExecStart={command}
-WorkingDirectory={directory}
+WorkingDirectory=-{directory}
 {variables}
 # Optional, for secrets such as HF_TOKEN.
 EnvironmentFile=-%h/{SECRETS_FILE}
@@ -85,7 +86,8 @@ KillMode=mixed
 TimeoutStopSec={STOP_SECONDS}
 # An engine that runs out of memory must not stop the others.
 OOMPolicy=continue
-Restart=on-failure
+# A run exits with 0 after SIGHUP or a stray SIGTERM.
+Restart=always
 RestartSec={RESTART_SECONDS}
 
 [Install]
@@ -101,7 +103,7 @@ def launchd_plist(unit: Unit, home: Path) -> str:
         "WorkingDirectory": unit.directory,
         "EnvironmentVariables": dict(unit.environment),
         "RunAtLoad": True,
-        "KeepAlive": {"SuccessfulExit": False},
+        "KeepAlive": True,
         "ThrottleInterval": RESTART_SECONDS,
         "ExitTimeOut": STOP_SECONDS,
         "ProcessType": "Interactive",  # other types get less CPU time and disk bandwidth

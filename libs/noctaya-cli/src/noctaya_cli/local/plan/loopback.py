@@ -24,11 +24,22 @@ _SHELL_WORD: Final = r"""(?:"[^"]*"|'[^']*'|\$\([^)]*\)|[^\s"');&|\\])+"""
 _ALL_INTERFACES: Final = re.compile(r"(?<![\w.:\]])(?:0\.0\.0\.0(?![\w.])|\[::\]|::(?![\w:]))")
 _NAMES_LOOPBACK: Final = re.compile(r"127\.0\.0\.1|\blocalhost\b")
 _PORT_FLAG: Final = re.compile(r"(?<=\s)--port\b")
+_CONTAINER_RUN: Final = re.compile(r"\b(?:docker|podman|nerdctl)\s+(?:container\s+)?run\s")
+_HOST_NETWORK: Final = re.compile(r"""--net(?:work)?[=\s]+["']?host\b""")
+_PUBLISHED_PORT: Final = re.compile(
+    r"""(^|-p|[\s="'])(?:0\.0\.0\.0:|127\.0\.0\.1:)?(\$[({]?PORT[)}]?:[\d$])"""
+)
 
 
 def on_loopback(engine: EnginePlan, runtime: InferenceRuntime, *, note: Callable[[str], None]) -> EnginePlan:
     """The engine with its family's flag and variable set to loopback, or a note if that is impossible."""
     traits, words = FAMILIES[runtime.spec.family], [*engine.command, *engine.args]
+    line = " ".join(words)
+    if container := _CONTAINER_RUN.search(line):
+        if container.start() > len(words[0]):
+            note("a frozen container would keep running; make docker or podman itself the command")
+        if not _HOST_NETWORK.search(line):
+            return _publish_on_loopback(engine, note)
     script = _script_index(words)
     rewritten = _rewrite_words(words, traits)
     if script is not None:
@@ -40,7 +51,7 @@ def on_loopback(engine: EnginePlan, runtime: InferenceRuntime, *, note: Callable
 
     if traits.host_flag and not traits.host_variable and not _has_flag(rewritten, traits.host_flag):
         # vLLM is the default family, so a runtime without one may run a program that lacks the flag.
-        known = "family" in runtime.spec.model_fields_set or _names_engine(" ".join(words), traits)
+        known = "family" in runtime.spec.model_fields_set or _names_engine(line, traits)
         if known and (script is None or _passes_arguments(words, script)):
             rewritten += [traits.host_flag, LOOPBACK]
         elif script is not None:
@@ -53,6 +64,22 @@ def on_loopback(engine: EnginePlan, runtime: InferenceRuntime, *, note: Callable
         )
     split = len(engine.command)
     return replace(engine, command=tuple(rewritten[:split]), args=tuple(rewritten[split:]), env=env)
+
+
+def _publish_on_loopback(engine: EnginePlan, note: Callable[[str], None]) -> EnginePlan:
+    """Confine a container's published port. The loopback within a container can't be reached from outside."""
+
+    def confine(words: Sequence[str]) -> tuple[str, ...]:
+        return tuple(_PUBLISHED_PORT.sub(rf"\g<1>{LOOPBACK}:\2", word) for word in words)
+
+    if any(map(_PUBLISHED_PORT.search, (*engine.command, *engine.args))):
+        note(f"the container's port is published on {LOOPBACK}; within it, the engine must listen on 0.0.0.0")
+    else:
+        note(
+            "the container can't be reached, since each start has another port; "
+            "write -p $(PORT):8000 if its engine listens on 0.0.0.0:8000"
+        )
+    return replace(engine, command=confine(engine.command), args=confine(engine.args))
 
 
 def _script_index(words: Sequence[str]) -> int | None:

@@ -95,6 +95,8 @@ class ContainerPlan:
         """
         variables = self.process_environment(port=port, base={})
         words = [expand(word, variables) for word in (*self.command, *self.arguments)]
+        if self._publishes_port:
+            return words
         fixed = str(self.container_port)
         for index, word in enumerate(words):
             if word == f"--port={fixed}":
@@ -102,6 +104,12 @@ class ContainerPlan:
             elif word == fixed and index > 0 and words[index - 1] == "--port":
                 words[index] = str(port)
         return words
+
+    @property
+    def _publishes_port(self) -> bool:
+        """Whether the replica's port leads to the manifest's, as with `docker run -p $(PORT):8000`."""
+        mapping = f"$({PORT_VARIABLE}):{self.container_port}"
+        return any(mapping in word for word in (*self.command, *self.arguments))
 
     @property
     def refers_to_port(self) -> bool:
@@ -115,6 +123,8 @@ class ContainerPlan:
 
         Empty when there are none.
         """
+        if self._publishes_port:
+            return ""
         words = (*self.command, *self.arguments)
         fixed = str(self.container_port)
         if f"--port={fixed}" in words:

@@ -14,7 +14,8 @@ SIGKILL to everything.
 
 When the child has ended, whatever it left running is killed, as a container runtime does. On Linux the
 guard is the subreaper of everything below it, so that a grandchild in a session of its own is found too,
-and the child dies with the guard (PR_SET_PDEATHSIG).
+and the child dies with the guard (PR_SET_PDEATHSIG). The container of a `docker run` belongs to a daemon, so
+the guard asks that daemon to kill it.
 """
 
 import contextlib
@@ -23,11 +24,14 @@ import select
 import signal
 import sys
 import time
+from collections.abc import Iterator
 from types import FrameType
 
 PR_SET_PDEATHSIG = 1
 PR_SET_CHILD_SUBREAPER = 36
 CANNOT_EXECUTE = 127
+CONTAINER_PROGRAMS = ("docker", "podman", "nerdctl")
+CONTAINER_KILL_SECONDS = 30
 
 
 class Guard:
@@ -52,6 +56,11 @@ class Guard:
 
     def run(self, command: list[str]) -> None:
         """Start the child and stay until it and all it started are gone."""
+        with ending_container(command) as words:
+            outcome = self._run_child(words)
+        self._tell(outcome)
+
+    def _run_child(self, command: list[str]) -> str:
         failure_read, failure_write = os.pipe()
         guard = os.getpid()
         self._child = os.fork()
@@ -61,15 +70,12 @@ class Guard:
         failure = os.read(failure_read, 4096).decode(errors="replace")
         if failure:
             os.waitpid(self._child, 0)
-            self._tell(f"failed {failure}")
-            return
+            return f"failed {failure}"
         self._tell(f"pid {self._child}")
         self._watch()
         self._kill_everything()
         status = self._status or 0
-        self._tell(
-            f"signal {os.WTERMSIG(status)}" if os.WIFSIGNALED(status) else f"exit {os.WEXITSTATUS(status)}"
-        )
+        return f"signal {os.WTERMSIG(status)}" if os.WIFSIGNALED(status) else f"exit {os.WEXITSTATUS(status)}"
 
     def _watch(self) -> None:
         poll = select.poll()
@@ -135,6 +141,28 @@ class Guard:
     def _tell(self, line: str) -> None:
         with contextlib.suppress(OSError):  # the parent is gone
             os.write(self._control, (line + "\n").encode())
+
+
+@contextlib.contextmanager
+def ending_container(command: list[str]) -> Iterator[list[str]]:
+    """Yield the command to start. If it runs a container, have it record the id, and kill that afterwards."""
+    verb = ["container", "run"] if command[1:2] == ["container"] else ["run"]
+    options = 1 + len(verb)
+    if command[0].rpartition("/")[2] not in CONTAINER_PROGRAMS or command[1:options] != verb:
+        yield command
+        return
+    import subprocess  # noqa: PLC0415 - these would slow the start of every other child
+    import tempfile  # noqa: PLC0415
+    from pathlib import Path  # noqa: PLC0415
+
+    with tempfile.TemporaryDirectory(prefix="noctaya-container-") as folder:
+        id_file = Path(folder, "id")
+        yield [*command[:options], f"--cidfile={id_file}", *command[options:]]
+        # Without the file no container was created, or it is removed already.
+        with contextlib.suppress(OSError, subprocess.TimeoutExpired):
+            order = ["rm", "--force", "--volumes"] if "--rm" in command else ["kill"]
+            words = [command[0], *order, id_file.read_text().strip()]
+            subprocess.run(words, capture_output=True, timeout=CONTAINER_KILL_SECONDS, check=False)  # noqa: S603
 
 
 def execute(command: list[str], *, failure: int, guard: int) -> None:
