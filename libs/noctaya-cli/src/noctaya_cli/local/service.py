@@ -14,8 +14,10 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Final
 
+from noctaya_api import names
 from noctaya_api._shared.engine.cpu_only import cpu_only_line
 from noctaya_api._shared.engine.settings import CommandLine
+from noctaya_api._shared.gateway.model_description import parse_description
 from noctaya_api._shared.scaling.override import Override
 from noctaya_api.gateway_services import ListedService
 from noctaya_api.keep import Keep
@@ -401,7 +403,10 @@ class LocalService:
         """Warn if an engine that was planned for accelerators has become ready on the CPU."""
         container = self.plan.container
         line = CommandLine((*container.command, *container.arguments), dict(container.environment))
-        if self.plan.turns.vendor == Vendor.CPU or replica.cpu_line or keeps_weights_in_ram(line):
+        description = parse_description(self.plan.endpoint.optional.get(names.ENV_MODEL_DESCRIPTION, ""))
+        # The GPU of a Mac has the vendor `cpu`.
+        is_for_cpu = self.plan.turns.vendor == Vendor.CPU and not description.device_memory
+        if is_for_cpu or replica.cpu_line or keeps_weights_in_ram(line):
             return
         replica.cpu_line = cpu_only_line(read_beginning(replica.log, start=replica.log_start))
         if replica.cpu_line:
