@@ -28,6 +28,21 @@ def test_control_files_borrow_from_the_reserve(tmp_path: Path, monkeypatch: pyte
     assert not (tmp_path / FILE).exists()
 
 
+def test_control_files_are_written_without_inodes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def write(path: Path, content: bytes) -> None:
+        if not path.exists():
+            raise OSError(errno.ENOSPC, "No space left on device")
+        path.write_text(content.decode())
+
+    monkeypatch.setattr(Path, "write_bytes", write)
+    file = tmp_path / "endpoints"
+    with reserving(tmp_path):
+        for text in map(str, range(100)):
+            write_atomically(file, text)
+            assert file.read_text() == text
+    assert list(tmp_path.iterdir()) == [file]
+
+
 def test_a_full_disk_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     assert not disk_problem(tmp_path)
     monkeypatch.setattr(tempfile, "TemporaryFile", lambda **_: Path("/dev/full").open("wb"))  # noqa: SIM115

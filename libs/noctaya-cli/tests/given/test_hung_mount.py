@@ -2,13 +2,16 @@
 
 import os
 import threading
+import time
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any
 
 import pytest
 from noctaya_cli.fit.size import Capacity
+from noctaya_cli.local.given.lineup import Lineup
 from noctaya_cli.local.memory.experience import key_of
 from noctaya_cli.local.plan.loading import make_plans
 from noctaya_cli.models.on_disk import mounts
@@ -85,3 +88,14 @@ def test_an_edit_applies_beside_models_that_hang(host: Host, mount: Mount) -> No
     mount.come_back()
     assert options.lineup
     assert not options.lineup.after_edit(options).left_out
+
+
+def test_the_start_of_a_run_waits_for_a_disk_to_spin_up(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    host.install("llama-server")
+    host.write("chat.gguf", CHAT)
+    host.write("models.yaml", b"models: {chat: chat.gguf}")
+    lineup = host.options("models.yaml").lineup
+    assert isinstance(lineup, Lineup)
+    monkeypatch.setattr(mounts, "PLAN_SECONDS", 0)
+    monkeypatch.setattr(mounts, "_probe", lambda _: time.sleep(0.2))
+    assert not replace(lineup, file=None).planned(lineup.file, lineup.written, wait=60).left_out

@@ -76,7 +76,7 @@ def write_atomically(path: Path, text: str) -> None:
     except OSError as error:
         if reserve is None or error.errno not in NO_ROOM:
             raise
-        release(reserve, len(content))
+        release(reserve, temporary, len(content))
         temporary.write_bytes(content)
     temporary.replace(path)
     if reserve is not None:

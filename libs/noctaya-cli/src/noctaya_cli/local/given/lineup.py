@@ -198,7 +198,7 @@ class Lineup:
             EntryModels(file),
         )
         if not waits:
-            finder.probe(entries)
+            finder.probe(entries, is_start=self.file is None)
         served = defaultdict[str, list[Located]](list)
         for name in filter(self.plan.models.__contains__, self.sources):
             served[self.sources[name][0].service].append(self.sources[name][1])

@@ -110,9 +110,9 @@ class EntryModels:
         self._folders: dict[str, list[Located]] = {}
         self._hung: set[Path] = set()
 
-    def probe(self, entries: Iterable[Entry]) -> None:
+    def probe(self, entries: Iterable[Entry], *, is_start: bool) -> None:
         """Find the entries whose files hang, so that `of` refuses them instead of waiting."""
-        self._hung = hung_paths(path for entry in entries for path in self._paths(entry))
+        self._hung = hung_paths((path for entry in entries for path in self._paths(entry)), is_start=is_start)
 
     def _paths(self, entry: Entry) -> list[Path]:
         named = named_paths((*entry.settings.engine_args, *entry.settings.env.values()))

@@ -57,10 +57,11 @@ def named_paths(words: Iterable[str]) -> list[Path]:
     return [Path(value) for value in values if value.startswith("/")]
 
 
-def hung_paths(paths: Iterable[Path]) -> set[Path]:
+def hung_paths(paths: Iterable[Path], *, is_start: bool = False) -> set[Path]:
     """Probe all paths at once, and return those that don't answer."""
     reads = {path: _begin(_probe, path) for path in set(paths)}
-    return {path for path, read in reads.items() if not read.ends_within(PLAN_SECONDS)}
+    seconds = START_SECONDS if is_start else PLAN_SECONDS
+    return {path for path, read in reads.items() if not read.ends_within(seconds)}
 
 
 async def await_files(words: Iterable[str], is_stopping: Callable[[], bool]) -> None:
