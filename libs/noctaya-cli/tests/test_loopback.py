@@ -248,3 +248,12 @@ def test_a_container_that_cannot_be_reached_or_killed_gets_advice() -> None:
     notes = str(plan(runtime("llamacpp", "sh", "-c", "podman run -p 8000:8000 image")).notes)
     assert "write -p $(PORT):8000" in notes
     assert "make docker or podman itself the command" in notes
+
+
+@pytest.mark.parametrize(
+    ("more", "is_open"),
+    [("", False), ("-p 127.0.0.1:80:80", False), ("-p 80:80", True), ("-P", True), ("-p [::]:80:80", True)],
+)
+def test_a_containers_open_port_gets_a_note(more: str, is_open: bool) -> None:
+    words = f"docker run -p $(PORT):8000 {more} image".split()
+    assert ("without an API key" in str(plan(runtime("llamacpp", *words)).notes)) == is_open

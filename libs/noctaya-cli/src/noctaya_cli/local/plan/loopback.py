@@ -29,6 +29,9 @@ _HOST_NETWORK: Final = re.compile(r"""--net(?:work)?[=\s]+["']?host\b""")
 _PUBLISHED_PORT: Final = re.compile(
     r"""(^|-p|[\s="'])(?:0\.0\.0\.0:|127\.0\.0\.1:)?(\$[({]?PORT[)}]?:[\d$])"""
 )
+_OPEN_PORT: Final = re.compile(
+    r"""\s(?:-P\s|--publish-all|(?:-p|--publish)[=\s"']*(?!127\.|\[::1\])[\d$[])"""
+)
 
 
 def on_loopback(engine: EnginePlan, runtime: InferenceRuntime, *, note: Callable[[str], None]) -> EnginePlan:
@@ -76,10 +79,13 @@ def _publish_on_loopback(engine: EnginePlan, note: Callable[[str], None]) -> Eng
         note(f"the container's port is published on {LOOPBACK}; within it, the engine must listen on 0.0.0.0")
     else:
         note(
-            "the container can't be reached, since each start has another port; "
+            "the gateway may not reach the container, since each start has another port; "
             "write -p $(PORT):8000 if its engine listens on 0.0.0.0:8000"
         )
-    return replace(engine, command=confine(engine.command), args=confine(engine.args))
+    command, args = confine(engine.command), confine(engine.args)
+    if _OPEN_PORT.search(" ".join((*command, *args))):
+        note(f"the container publishes a port beyond {LOOPBACK}, where it can be reached without an API key")
+    return replace(engine, command=command, args=args)
 
 
 def _script_index(words: Sequence[str]) -> int | None:
