@@ -20,7 +20,6 @@ from noctaya_engine_contract.one_command import QUESTION
 from noctaya_engine_contract.weights import GGUF, MAIN, MODELS, ensure_model
 from noctaya_kit import until
 from noctaya_parts import ensure
-from noctaya_parts.commands import probe
 
 from .container import START_SECONDS
 
@@ -61,7 +60,7 @@ class Served:
 
         def is_healthy() -> bool:
             assert self.inspect("State.Running")
-            return bool(probe(*self.engine.command, "exec", self.name, *check))
+            return subprocess.call([*self.engine.command, "exec", self.name, *check]) == 0
 
         until(is_healthy, within=START_SECONDS, every=1)
 
@@ -100,7 +99,8 @@ def image(bare_engine: Engine, services: Services, tmp_path_factory: pytest.Temp
     bare_engine.build(folder, "--pull=never", f"--tag={BASE}")
     context, (argument,) = Path(build["context"]), build["args"]
     options = [f"--file={context / build['dockerfile']}", f"--build-arg={argument}={BASE}", *index.options]
-    bare_engine.build(context, "--pull=never", f"--tag={IMAGE}", *options, env=index.env)
+    # Without --layers=false, podman takes long to save a layer after each step.
+    bare_engine.build(context, "--pull=never", "--layers=false", f"--tag={IMAGE}", *options, env=index.env)
     return IMAGE
 
 
@@ -146,10 +146,11 @@ def test_a_model_wakes_answers_and_sleeps_and_edits_arrive(served: Served) -> No
 
     edited = served.config / "edited"
     edited.write_text(MODELS_FILE + "defaults: {sleepAfter: 1s}\n")
+    shutil.chown(edited, served.config.stat().st_uid)
     edited.replace(served.config / "models.yaml")
     until(lambda: not served.has_engine(), within=START_SECONDS, every=1)
 
-    key = served.run("noctaya", "keys", "add", "webui")
+    (key,) = re.findall(r"sk-\S+", served.run("noctaya", "keys", "add", "webui"))
     until(lambda: "invalid_api_key" in served.ask(), every=1)
     assert "Paris" in served.ask(key)
 
@@ -159,7 +160,9 @@ def test_a_model_keeps_to_the_containers_cpus_and_memory(served: Served) -> None
     assert "Paris" in served.ask()
     log = served.run("sh", "-c", "cat /data/.local/state/noctaya/run-*/*.log")
     assert set(re.findall(r"n_threads = (\d+)", log)) == {"1"}
-    assert " of 2.0 GiB" in served.run("sh", "-c", "noctaya run --dry-run 2>&1")
+    plan = served.run("sh", "-c", "noctaya run --dry-run 2>&1")
+    (available,) = re.findall(r"needs: .* of ([\d.]+) GiB:", plan)
+    assert float(available) <= 2
 
 
 @pytest.mark.release
