@@ -37,6 +37,9 @@ class Part:
     async def stop(self) -> None:
         self._note("stop")
 
+    def kill(self) -> None:
+        self._note("kill")
+
     async def close(self) -> None:
         self._note("close")
 
@@ -87,6 +90,20 @@ async def test_a_signal_ends_the_run(number: signal.Signals, audible_hangup: Non
     os.kill(os.getpid(), number)
     await asyncio.wait_for(running, 20)
     assert calls.count("stopping") == 1
+
+
+@pytest.mark.parametrize("first", [signal.SIGHUP, signal.SIGTERM])
+@pytest.mark.parametrize(("second", "kills"), [(signal.SIGHUP, False), (signal.SIGINT, True)])
+async def test_a_hangup_never_cuts_answers(
+    first: signal.Signals, second: signal.Signals, kills: bool, audible_hangup: None
+) -> None:
+    calls: list[str] = []
+    running = asyncio.create_task(embedded(calls=calls).run())
+    await eventually(lambda: "services run" in calls)
+    signal.raise_signal(first)
+    signal.raise_signal(second)
+    await asyncio.wait_for(running, 20)
+    assert ("gateway kill" in calls) == kills
 
 
 async def test_under_nohup_a_hangup_is_ignored(silenced_hangup: None) -> None:

@@ -92,7 +92,7 @@ class Embedded:
         loop = asyncio.get_running_loop()
         handled = [number for number in SIGNALS if not was_silenced(number)]
         for number in handled:
-            loop.add_signal_handler(number, self._signalled)
+            loop.add_signal_handler(number, self._signalled, number)
         try:
             await self._serve()
         finally:
@@ -103,10 +103,11 @@ class Embedded:
         """Begin the ordered end, as the first signal does."""
         self._stop.set()
 
-    def _signalled(self) -> None:
+    def _signalled(self, number: signal.Signals) -> None:
         self._signals += 1
         self._stop.set()
-        if self._signals > 1:
+        # A terminal that closes may send SIGHUP twice, and systemd may send it right after SIGTERM.
+        if self._signals > 1 and number is not signal.SIGHUP:
             self._gateway.kill()
             self._services.kill()
 
