@@ -317,7 +317,8 @@ def test_the_gateway_learns_what_the_model_can_do_as_it_is_served(host: Host) ->
     assert on_ollama.digest != plain.digest
 
 
-async def test_the_gateways_stop_file_asks_for_a_stop_that_cuts_no_answer(host: Host) -> None:
+@pytest.mark.parametrize("minimum", [0, 1])
+async def test_an_unload_cuts_no_answer_and_restarts_no_kept_model(host: Host, minimum: int) -> None:
     pull(host)
     host.install("llama-server")
     (plan,) = host.plans("ollama://llama3:8b")
@@ -328,10 +329,17 @@ async def test_the_gateways_stop_file_asks_for_a_stop_that_cuts_no_answer(host: 
     replicas, files = Mock(replicas=()), RequestFiles(host.folder, plan.name)
     activity = AsyncMock(return_value={plan.name: Activity(running=1)})
     stopper = Stopper(
-        plan.name, files=files, replicas=replicas, timeout=lambda: 0, activity=activity, changed=lambda: None
+        plan.name,
+        files=files,
+        replicas=replicas,
+        timeout=lambda: 0,
+        activity=activity,
+        changed=lambda: None,
+        minimum=lambda: minimum,
     )
     stopping = asyncio.create_task(stopper.run())
-    await eventually(lambda: activity.await_count > 1 or replicas.stop_all.called)
+    await eventually(lambda: activity.await_count > 1 or files.stop() is None)
+    assert activity.called == (minimum == 0)
     assert not replicas.stop_all.called
     files.ask_stop(drain=True)
     await eventually(lambda: replicas.stop_all.called)

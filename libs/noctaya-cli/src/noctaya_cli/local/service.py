@@ -145,6 +145,7 @@ class LocalService:
             timeout=lambda: self.plan.turns.yield_timeout,
             activity=gateway.activity,
             changed=self._apply_overrides,
+            minimum=lambda: self._scaling.minimum,
         )
         self._listeners = ListenerCheck(lambda text: self._emit(EventKind.WARNING, text=text))
         self._claim: Claim | None = None

@@ -75,6 +75,7 @@ class Stopper:
         timeout: returns the seconds that running answers get.
         activity: returns the requests of each service; None if the gateway does not answer.
         changed: called whenever `state` or `notice` has changed.
+        minimum: returns the replicas that run without demand.
     """
 
     def __init__(
@@ -86,6 +87,7 @@ class Stopper:
         timeout: Callable[[], float],
         activity: Callable[[], Awaitable[Mapping[str, Activity] | None]],
         changed: Callable[[], None],
+        minimum: Callable[[], int],
     ) -> None:
         self.state: StopState | None = None
         """None while no stop goes on. No replica may start while it is `STOPPING`."""
@@ -96,14 +98,17 @@ class Stopper:
         self._replicas = replicas
         self._timeout = timeout
         self._activity = activity
+        self._minimum = minimum
         self._changed = changed
 
     async def run(self) -> None:
         """Serve requests until cancelled."""
         while True:
-            if self._files.stop() is not None:
-                await self._drain()
-                await self._stop()
+            if (asked := self._files.stop()) is not None:
+                # An unload frees no memory if the model starts again at once.
+                if asked != UNLOAD or not self._minimum():
+                    await self._drain()
+                    await self._stop()
                 self._files.forget_stop()
             await asyncio.sleep(INTERVAL)
 
