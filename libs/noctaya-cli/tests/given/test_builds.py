@@ -108,6 +108,13 @@ def test_a_program_is_asked_again_only_when_its_answer_may_have_changed(
     assert asked_by_a_new_run() == asked_by_a_new_run(LD_LIBRARY_PATH="/opt") == everything
 
 
+@pytest.mark.parametrize("label", ["1 (3c585b3)", "1.0.0-dev (build 1, commit f5e6915)"])
+def test_a_build_from_a_shallow_clone_is_named_by_its_commit(host: Host, label: str) -> None:
+    host.install("llama-server", script=f"echo 'version: {label} in /home/ann' >&2")
+    build = ask(host)
+    assert (build.version, build.label) == ((), label)
+
+
 def test_devices_and_their_free_memory_are_never_stale(host: Host) -> None:
     llama(host, BLAS)
     assert ask(host, Family.LLAMACPP, CARD).devices == ()

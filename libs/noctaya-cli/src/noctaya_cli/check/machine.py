@@ -64,12 +64,11 @@ class Machine:
     def describe(self) -> None:
         """Note the engine's version and its planned flags."""
         service = self._service()
-        version: tuple[int, ...] = ()
+        version = ""
         with suppress(ValueError):  # a runtime of the user's has no version
-            version = installed_build(Family(service.family), os.environ, self._hardware.cards).version
-        self._report.facts["engine"] = (
-            f"{service.family or service.view.runtime} {version_text(version)}".strip()
-        )
+            build = installed_build(Family(service.family), os.environ, self._hardware.cards)
+            version = version_text(build.version) or build.label
+        self._report.facts["engine"] = f"{service.family or service.view.runtime} {version}".strip()
         self._report.facts.setdefault("flags", service.flags or "unknown")
 
     def engine(self) -> RunningEngine:

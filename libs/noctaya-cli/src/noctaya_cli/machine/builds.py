@@ -27,6 +27,7 @@ _FLAG: Final = re.compile(r"(?<![\w-])--[a-z][\w-]*")
 _INSTALLERS_FOLDER: Final = ".llama-app"
 _RELEASE: Final = re.compile(r"(?!0\.0\.)(\d{1,9})\.(\d{1,9})\.(\d{1,9})")
 """A checkout without tags builds a package of the version 0.0.0 or 0.1.dev1."""
+_LABEL: Final = re.compile(r"version: ([\d.]{1,20}(?:-dev)? \((?:build \d{1,9}, commit )?[0-9a-f]{7,40}\))")
 _CPU_LIBRARY: Final = re.compile(r"libggml(?:-base|-cpu[\w-]*|-blas)?\.so[\d.]*")
 _HEADING: Final = "Available devices:"
 _ROW: Final = re.compile(r" +(\w{1,30}): (.{1,200}) \((\d{1,9}) MiB, (\d{1,20}) MiB free\)\s*")
@@ -145,6 +146,8 @@ def _ask_program(
         return Build(command=command, crash=questions.crash)
     printed = traits.printed_version.search(text)
     build = Build(command=command, version=tuple(map(int, printed.groups())) if printed else ())
+    if label := _LABEL.search(text):
+        build = replace(build, label=label[1])
     if not traits.devices_flag:
         return replace(build, devices=() if _has_only_cpu_libraries(program, environment) else None)
     if "version" not in text:  # a wrapper that ignores its arguments might start a model for each question

@@ -138,6 +138,8 @@ class Build:
     command: tuple[str, ...] = ()
     """The installed program's path and the words before its arguments; empty for an image."""
     version: tuple[int, ...] = ()
+    label: str = field(default="", compare=False)
+    """The release and commit that llama.cpp prints, which name a build that has no number."""
     cuda: int = 0
     """The major version of CUDA, if the image's tag names one."""
     flags: frozenset[str] = frozenset()
