@@ -179,7 +179,7 @@ CAUSES: Final = (
         name="MissingWeights",
         permanent=True,
         remedy="the engine finds no weights in its format: check the model's URI and include patterns "
-        "(llama.cpp and Ollama need a GGUF file)",
+        "(llama.cpp and Ollama need a GGUF file), and the files that its arguments name",
         signs=(
             *("failed to open gguf file", "there is no .gguf file", "cannot find any model weights"),
             "invalid repository id or local directory",
