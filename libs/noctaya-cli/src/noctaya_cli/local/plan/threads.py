@@ -5,6 +5,7 @@ thread that the kernel has throttled stalls them all.
 """
 
 import os
+import sys
 from collections.abc import Collection
 from dataclasses import replace
 from functools import cache
@@ -29,6 +30,8 @@ _VLLM_UNBINDS: Final = (0, 12)
 @cache  # another number would restart every engine at the next edit
 def thread_limit() -> int:
     """Count the whole CPUs that quotas and affinity allow; 0 if every core can have a thread."""
+    if sys.platform == "darwin":  # a Mac has neither
+        return 0
     cores = psutil.cpu_count(logical=False) or os.cpu_count() or 1
     allowed = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else cores
     limit = max(1, int(min(allowed, cpu_quota() or allowed)))
