@@ -96,6 +96,7 @@ def test_an_engine_trusts_the_secrets_ca_beside_its_images(tmp_path: Path, has_c
     pod = pod_of(backend(plan(WITH_SECRET, on=runtime(family="vllm", container=VLLM))))
     pod = yaml.safe_load(yaml.safe_dump(pod, width=10_000).replace("/var/run/noctaya", str(tmp_path)))
     (step,) = pod["initContainers"]
+    assert step["resources"]["requests"] == step["resources"]["limits"]
     for mount in step["volumeMounts"]:
         Path(mount["mountPath"]).mkdir()
     of_image = tmp_path / "image.crt"

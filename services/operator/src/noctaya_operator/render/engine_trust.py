@@ -45,7 +45,7 @@ def with_hub_trust(pod: Object, plan: ServicePlan) -> Object:
         "image": serving["image"],
         "imagePullPolicy": "IfNotPresent",
         "command": ["/bin/sh", "-c", _SCRIPT],
-        "resources": own_resources("helper"),
+        "resources": own_resources("trust"),
         "securityContext": security.OUR_USER | security.RESTRICTED_CONTAINER,
         "volumeMounts": [
             volume_mount(MODEL_SECRET, names.MODEL_SECRET_DIR),

@@ -18,6 +18,8 @@ _RESOURCES: Final = {
     "scaler": ({"cpu": "10m", "memory": "64Mi"}, {"cpu": "1", "memory": "256Mi"}),
     "transfer": ({"cpu": "100m", "memory": "128Mi"}, {"cpu": "2", "memory": "1Gi"}),
     "helper": ({"cpu": "10m", "memory": "48Mi"}, {"cpu": "1", "memory": "128Mi"}),
+    # Equal amounts leave an engine's Pod Guaranteed.
+    "trust": ({"cpu": "500m", "memory": "64Mi"}, {"cpu": "500m", "memory": "64Mi"}),
     "holder": ({"cpu": "1m", "memory": "4Mi"}, {"cpu": "100m", "memory": "64Mi"}),
 }
 """Requests are what a container takes at rest. Limits are generous: a gateway uses one core and fills up to
@@ -26,7 +28,7 @@ CACHE_VOLUME: Final = "model-cache"
 MODEL_SECRET: Final = "model-secret"  # noqa: S105  the name of a volume
 
 
-def own_resources(role: Literal["gateway", "scaler", "transfer", "helper", "holder"]) -> Object:
+def own_resources(role: Literal["gateway", "scaler", "transfer", "helper", "trust", "holder"]) -> Object:
     """Requests and limits of one of our containers, so that a namespace with a quota admits it."""
     requests, limits = _RESOURCES[role]
     return {"requests": requests, "limits": limits}
