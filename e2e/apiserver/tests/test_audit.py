@@ -195,7 +195,9 @@ def deleted(world: World) -> None:
 
 
 def test_o10_nothing_the_operator_asked_for_was_refused(life: list[Request]) -> None:
-    assert not {right for each in life if each.code == 403 for right in used([each])}
+    trials = [each for each in life if each.dry_run and each.resource == "pods"]
+    assert {201, 403} <= {each.code for each in trials}  # admission denies with 403 too
+    assert not used(each for each in life if each.code == 403 and each not in trials)
 
 
 def test_o10_every_call_is_covered_by_a_rule(life: list[Request]) -> None:

@@ -30,9 +30,9 @@ PREWARMED = {"strategy": "SharedPVC", "prewarm": True}
 EVERYTHING: Object = yaml.safe_load("""
 metadata: {labels: {team: search}, annotations: {example.com/note: "$(as written)"}}
 spec:
-  priorityClassName: models
-  runtimeClassName: nvidia
-  serviceAccountName: reader
+  priorityClassName: templated
+  runtimeClassName: templated
+  serviceAccountName: templated
   hostIPC: false
   tolerations: [{key: dedicated, operator: Exists}]
   affinity:
@@ -61,6 +61,18 @@ spec:
 """)
 
 
+@pytest.fixture
+def named_objects(bench: World) -> None:
+    """Create what EVERYTHING names, or admission would refuse its Pod."""
+    metadata = {"name": "templated"}
+    for obj in (
+        {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "value": 1},
+        {"apiVersion": "node.k8s.io/v1", "kind": "RuntimeClass", "handler": "runc"},
+        {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata | {"namespace": bench.namespace}},
+    ):
+        bench.api.apply({"metadata": metadata, **obj})
+
+
 def pod_of(world: World, name: str = "chat", kind: str = DEPLOYMENTS) -> Object:
     pod: Object = world.await_object(kind, name)["spec"]["template"]["spec"]
     return pod
@@ -85,6 +97,7 @@ def specs(world: World) -> Object:
     return {name: (obj["metadata"]["uid"], obj.get("spec")) for name, obj in world.objects().items()}
 
 
+@pytest.mark.usefixtures("named_objects")
 def test_a_template_reaches_the_pod_and_its_removal_leaves_nothing(
     bench: World, start_operator: Start
 ) -> None:
@@ -230,6 +243,7 @@ def mutating_webhook(bench: World) -> Iterator[None]:
 
 
 @pytest.mark.usefixtures("mutating_webhook")
+@pytest.mark.usefixtures("named_objects")
 def test_defaults_and_mutating_admission_cause_no_writes_but_an_edit_is_reverted(
     workshop: ControlPlane, bench: World, start_operator: Start
 ) -> None:

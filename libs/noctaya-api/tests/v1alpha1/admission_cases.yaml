@@ -7,6 +7,7 @@ LLMService:
   - {name: commonMetadata with a number, set: {spec.commonMetadata: {labels: {centre: 471}}}, accepted: false, at: spec.commonMetadata.labels.centre}
   - {name: commonMetadata with a space in a value, set: {spec.commonMetadata: {labels: {team: a b}}}, accepted: false, at: spec.commonMetadata.labels.team}
   - {name: commonMetadata with a bad key, set: {spec.commonMetadata: {labels: {a..b/c: d}}}, accepted: false, at: spec.commonMetadata}
+  - {name: commonMetadata with a bad key of an annotation, set: {spec.commonMetadata: {annotations: {a b: c}}}, accepted: false, at: spec.commonMetadata}
   - {name: commonMetadata with a selector, set: {spec.commonMetadata: {labels: {app.kubernetes.io/name: a}}}, accepted: false, at: spec.commonMetadata}
   - {name: commonMetadata with our access label, set: {spec.commonMetadata: {labels: {serving.noctaya.io/client-access: "true"}}}, accepted: false, at: spec.commonMetadata}
   - {name: commonMetadata with the hash of a ReplicaSet, set: {spec.commonMetadata: {labels: {pod-template-hash: a}}}, accepted: false, at: spec.commonMetadata}
