@@ -7,6 +7,8 @@ from pathlib import Path
 
 import httpx
 import pytest
+from noctaya_api._shared.scaling.stop_order import LONG_ANSWER
+from noctaya_api.gateway_services import ListedService
 from noctaya_api.names import ENV_CONCURRENCY, ENV_ENGINE_PRIORITIES, ENV_ENGINE_ROOM
 from noctaya_cli.fit.size import Capacity, Memory, Size
 from noctaya_cli.local.plan.service_plan import ServicePlan
@@ -93,12 +95,18 @@ async def start(run: Run, *options: str) -> str:
     return url
 
 
+def has_long_answer(listed: object) -> bool:
+    return any(each.oldest_seconds >= LONG_ANSWER for each in ListedService.model_validate(listed).replicas)
+
+
 @pytest.mark.slow
 async def test_replicas_are_replaced_in_turn_and_a_long_answer_delays_no_request(
     run: Run, client: httpx.AsyncClient
 ) -> None:
     url = await start(run, "--accelerators", "3")
     reply, tokens = await stream(client, url, tokens=100_000)
+    # A younger answer weighs as much as a short request, so its replica might not go last.
+    await until_listed(client, url, "wide", has_long_answer)
     await run.edit(wide("--stub-token-count", "2", concurrency=4))
     async with asyncio.timeout(120):
         while len(run.events("replica_draining")) < 3:
