@@ -18,7 +18,7 @@ from noctaya_engine.engine import Engine, limits
 from noctaya_engine.package_index import machine_settings
 from noctaya_engine_contract.one_command import QUESTION
 from noctaya_engine_contract.weights import GGUF, MAIN, MODELS, ensure_model
-from noctaya_kit import until
+from noctaya_kit import Unavailable, until
 from noctaya_parts import ensure
 
 from .container import START_SECONDS
@@ -90,7 +90,7 @@ def services() -> Services:
 @pytest.fixture(scope="module")
 def image(bare_engine: Engine, services: Services, tmp_path_factory: pytest.TempPathFactory) -> str:
     if not bare_engine.enter:
-        pytest.skip("only root's podman makes a base without an image registry")
+        raise Unavailable("needs root and NOCTAYA_ENGINE=podman, to make a base without an image registry")
     folder, index, build = tmp_path_factory.mktemp("base"), machine_settings(), services["noctaya"]["build"]
     packages = "apt,ca-certificates,curl,libgomp1"
     debian = ensure_debian_image(bare_engine, "debian", packages, fresh=False, report=print)
