@@ -27,8 +27,7 @@ jobs:
       # Ubuntu may have promtool in a package of its own, on which this one depends.
       - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends prometheus
       # The runner has kind, which would be the default, but can't add nodes. The provider `host` needs root.
-      # Docker would be the default too, but the tests of the command's image need podman to make their base.
-      - run: sudo env "PATH=$PATH" CI=true NOCTAYA_E2E_CLUSTER=host NOCTAYA_ENGINE=podman python3 dev test --release
+      - run: sudo env "PATH=$PATH" CI=true NOCTAYA_E2E_CLUSTER=host python3 dev test --release
   images:
     strategy:
       matrix:

@@ -1,10 +1,12 @@
 """The command's image on a base with real llama-server, run with the settings of compose.yaml."""
 
 import json
+import os
 import re
 import shutil
 import subprocess
 from collections.abc import Iterator
+from contextlib import nullcontext
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
@@ -14,7 +16,7 @@ from noctaya_api.duration import parse_duration
 from noctaya_cli.local.units import STOP_SECONDS
 from noctaya_engine.catalogue import ROOT
 from noctaya_engine.debian import ensure_debian_image
-from noctaya_engine.engine import Engine, limits
+from noctaya_engine.engine import Engine, limits, opened
 from noctaya_engine.package_index import machine_settings
 from noctaya_engine_contract.one_command import QUESTION
 from noctaya_engine_contract.weights import GGUF, MAIN, MODELS, ensure_model
@@ -88,9 +90,16 @@ def services() -> Services:
 
 
 @pytest.fixture(scope="module")
+def bare_engine(bare_engine: Engine) -> Iterator[Engine]:
+    """Root's podman, also where the other tests use Docker. Only it makes a base without a registry."""
+    if os.geteuid() != 0:
+        raise Unavailable("needs root, to make a base image from Debian's packages")
+    with nullcontext(bare_engine) if bare_engine.enter else opened(program="podman", report=print) as podman:
+        yield podman
+
+
+@pytest.fixture(scope="module")
 def image(bare_engine: Engine, services: Services, tmp_path_factory: pytest.TempPathFactory) -> str:
-    if not bare_engine.enter:
-        raise Unavailable("needs root and NOCTAYA_ENGINE=podman, to make a base without an image registry")
     folder, index, build = tmp_path_factory.mktemp("base"), machine_settings(), services["noctaya"]["build"]
     packages = "apt,ca-certificates,curl,libgomp1"
     debian = ensure_debian_image(bare_engine, "debian", packages, fresh=False, report=print)

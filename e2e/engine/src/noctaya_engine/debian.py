@@ -30,7 +30,7 @@ def ensure_debian_image(engine: Engine, name: str, packages: str, *, fresh: bool
     if engine.identity(reference) and not fresh:
         return reference
     report("base image: installing Debian's packages")
-    ensure_packages("mmdebstrap", report=report)
+    ensure_packages("mmdebstrap", "debian-archive-keyring", report=report)  # Ubuntu lacks Debian's keys
     mirror = os.environ.get("NOCTAYA_DEBIAN_MIRROR", "").rstrip("/")
     sources = [
         f"deb {mirror}/debian {SUITE} main",

@@ -57,9 +57,9 @@ def cache_folder() -> Path:
 
 
 @contextmanager
-def opened(folder: Path | None = None, *, report: Report) -> Iterator[Engine]:
+def opened(folder: Path | None = None, *, program: str = "", report: Report) -> Iterator[Engine]:
     """This machine's engine. Root's podman stores images in `folder`, which one process uses at a time."""
-    program = _choose(report)
+    program = _choose(program or os.environ.get(VARIABLE), report)
     if program != "podman" or os.geteuid() != 0:
         yield Engine(program)
         return
@@ -72,8 +72,7 @@ def opened(folder: Path | None = None, *, report: Report) -> Iterator[Engine]:
         engine("image", "prune", "--force", "--filter=until=240h")
 
 
-def _choose(report: Report) -> str:
-    program = os.environ.get(VARIABLE)
+def _choose(program: str | None, report: Report) -> str:
     if not program:
         if probe("docker", "version"):
             return "docker"
