@@ -4,6 +4,7 @@ import re
 import resource
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from pathlib import Path
 from stat import S_IMODE
 
@@ -145,7 +146,9 @@ def test_without_the_setting_no_prompt_reaches_the_disk(desk: Desk) -> None:
     give_turn_away(desk)
     assert set(desk.home.rglob("*.slot")) <= before
     files = [path for path in desk.home.rglob("*") if path.is_file() and not path.is_symlink()]
-    assert [path for path in files if secret[0]["content"][:20].encode() in path.read_bytes()] == []
+    for path in files:
+        with suppress(FileNotFoundError):  # the run renames its drafts
+            assert secret[0]["content"][:20].encode() not in path.read_bytes(), path
     assert desk.ask("plain", go_on(secret)).reused == 0
 
 

@@ -134,6 +134,7 @@ async def test_a_scale_in_spares_the_long_answer_and_drains_without_pre_stop_dra
     while len(streams) < 3:
         reply, tokens = await stream(client, url, tokens=100_000)
         streams[replicas[pid_of(reply)]] = reply, tokens
+    await eventually(lambda: [event["pending"] for event in run.events("demand")][-1:] == [3])
     await streams.pop("wide-1")[0].aclose()
     await eventually(lambda: [event["pending"] for event in run.events("demand")][-1:] == [2])
     await until_listed(client, url, "wide", lambda wide: wide["pending"] == 2)

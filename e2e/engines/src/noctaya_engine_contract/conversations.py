@@ -139,12 +139,16 @@ class Desk:
 
 @contextmanager
 def running(
-    home: Path, models: Mapping[str, object], *words: str, build: str = "llama-server", exit_code: int = 0
+    home: Path,
+    models: Mapping[str, object],
+    *words: str,
+    build: str = "llama-server",
+    exit_codes: tuple[int, ...] = (0,),
 ) -> Iterator[Desk]:
     """Serve a models file in `home`."""
     defaults = {"context": CONTEXT, "args": ARGUMENTS}
     (home / "models.yaml").write_text(json.dumps({"defaults": defaults, "models": models}, default=str))
-    with serving(NOCTAYA, home, build, "models.yaml", *words, exit_code=exit_code) as client:
+    with serving(NOCTAYA, home, build, "models.yaml", *words, exit_codes=exit_codes) as client:
         yield Desk(home, client)
 
 

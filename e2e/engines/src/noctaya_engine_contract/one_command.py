@@ -42,7 +42,7 @@ def environment_of(home: Path, programs: str, *, hub: str = "") -> dict[str, str
 
 @contextmanager
 def serving(
-    noctaya: Path, home: Path, programs: str, *words: str, hub: str = "", exit_code: int = 0
+    noctaya: Path, home: Path, programs: str, *words: str, hub: str = "", exit_codes: tuple[int, ...] = (0,)
 ) -> Iterator[httpx.Client]:
     """`noctaya run WORDS` in `home`, with only the engines `programs`."""
     env, events = environment_of(home, programs, hub=hub), home / "events"
@@ -60,7 +60,7 @@ def serving(
     finally:
         code = run.stop(grace=60)
         print((home / "log").read_text(errors="replace")[-10_000:])  # shown with a failure
-    assert code == exit_code
+    assert code in exit_codes
 
 
 def ask(client: httpx.Client, model: str) -> str:

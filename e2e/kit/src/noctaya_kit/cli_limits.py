@@ -15,6 +15,8 @@ LIMITS = (
     "noctaya_cli.local.given.lineup.EDIT_WAIT",
     "noctaya_cli.local.preparation.START_WAIT",
     "noctaya_cli.machine.answers.TIMEOUT",
+    "noctaya_cli.models.on_disk.mounts.BRIEF_SECONDS",
+    "noctaya_cli.models.on_disk.mounts.PLAN_SECONDS",
     "noctaya_cli.check.standby.swaps.NEWS_TIMEOUT",
 )
 

@@ -47,6 +47,7 @@ def mount(monkeypatch: pytest.MonkeyPatch) -> Iterator[Mount]:
     mount = Mount()
     for name in ("stat", "lstat", "statvfs"):
         monkeypatch.setattr(os, name, partial(mount.look, getattr(os, name)))
+    monkeypatch.setattr(mounts, "BRIEF_SECONDS", 2)
     monkeypatch.setattr(mounts, "PLAN_SECONDS", 2)
     yield mount
     mount.come_back()

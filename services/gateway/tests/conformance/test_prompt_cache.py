@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import time
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -29,6 +30,7 @@ class Llama:
         self.record = root / f"{two.engine.endpoint.rpartition(':')[2]}.json"
         self.actions: list[str] = []
         self.tasks, self.token_ms = 0, 1.0
+        self.listed_tasks = 0
         self.checkpoints = ""
         self.disk_is_free = asyncio.Event()
         self.disk_is_free.set()
@@ -74,6 +76,7 @@ class Llama:
         call.reply(json.dumps({"usage": usage, "timings": timings}).encode())
 
     async def _list(self, call: Call) -> None:
+        self.listed_tasks = self.tasks
         call.reply(json.dumps([slot | {"is_processing": False} for slot in self.slots]).encode())
 
     async def _transfer(self, slot: dict[str, Any], action: str, call: Call) -> None:
@@ -178,8 +181,11 @@ async def test_a_file_beyond_the_budget_is_written_once_and_pushes_out_nothing(l
 async def test_a_slot_that_the_engine_has_emptied_keeps_its_earlier_file(llama: Llama) -> None:
     await llama.reads(BOB)
     await llama.restart(slots=2, budget=12_000)
-    for text in (ALICE, "Title?", ALICE + MORE, "Title?"):
+    os.utime(*llama.files(), times=(time.time() - 60,) * 2)  # two quick saves may get the same time
+    for text in (ALICE, ALICE + MORE):
         await llama.reads(text)
+        await until(lambda: llama.listed_tasks == llama.tasks)
+        await llama.reads("Title?")
     llama.slots[0]["text"] = ""
     await llama.restart()
     assert await llama.reads(ALICE + MORE) == len(MORE)
