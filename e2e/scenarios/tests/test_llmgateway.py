@@ -137,7 +137,7 @@ def test_a_model_wakes_after_its_gateway_was_deleted_and_deployed_again(scene: S
             scene.apply(names.API_VERSION, names.LLMGATEWAY_KIND, "models", spec={})
         scene.create(**spec)
         scene.scaled_object()
-        answer = scene.await_reach().ask()
+        answer = scene.await_reach().ask(model="chat")
         assert answer.status == 200, answer
 
     deploy_and_ask()
