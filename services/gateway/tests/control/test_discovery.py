@@ -68,6 +68,7 @@ class Rig:
         search: Sequence[str] = (),
         leaving: Path | None = None,
         running: Path | None = None,
+        files: EndpointFiles | None = None,
         supervised: bool = False,
     ) -> None:
         self.names = Names()
@@ -84,6 +85,7 @@ class Rig:
             resolver=self.names,
             leaving_file=leaving,
             running_file=running,
+            files=files,
             supervised=supervised,
         )
 
@@ -108,6 +110,7 @@ async def rig(
     search: Sequence[str] = (),
     leaving: Path | None = None,
     running: Path | None = None,
+    files: EndpointFiles | None = None,
     supervised: bool = False,
 ) -> AsyncIterator[Rig]:
     made = Rig(
@@ -116,6 +119,7 @@ async def rig(
         search=search,
         leaving=leaving,
         running=running,
+        files=files,
         supervised=supervised,
     )
     made.discovery.start()

@@ -8,8 +8,10 @@ from contextlib import AsyncExitStack
 from pathlib import Path
 
 import pytest
+from noctaya_api.process.supervisor import Supervisor
 from noctaya_gateway.backends import discovery
 from noctaya_gateway.backends.discovery import Discovery, parse_endpoints
+from noctaya_gateway.backends.endpoint_files import EndpointFiles
 from noctaya_kit import eventually
 
 from .test_discovery import SERVICE, A, B, rig
@@ -110,6 +112,24 @@ async def test_where_replicas_are_told_a_service_without_any_sleeps_until_somebo
         found.urgent = False
         await found.look_again()
         assert found.known() == ()
+
+
+@pytest.mark.looptime
+@pytest.mark.parametrize("is_shared", [False, True])
+async def test_a_gateway_that_slept_through_a_start_follows_dns_when_its_files_freeze(
+    tmp_path: Path, is_shared: bool
+) -> None:
+    """The files of a terminating Pod change no more, and neither do any while the operator is away."""
+    running, files = tmp_path / "running", EndpointFiles(Supervisor()) if is_shared else None
+    async with rig("dns://model-pods:8000", running=running, files=files) as found:
+        await asyncio.sleep(1)
+        running.write_text(A.host)
+        if is_shared:
+            found.discovery.look_at_replicas()
+        for replica in (A, B):
+            found.names.answer = (replica,)
+            await asyncio.sleep(discovery.RESOLVE_INTERVAL + discovery.SLEEPING_LOOK)
+            assert found.known() == (replica,)
 
 
 @pytest.mark.looptime

@@ -341,8 +341,11 @@ class Discovery:
 
     def look_at_replicas(self) -> None:
         """Take up what the files with replicas say now."""
+        slept = self._sleeps
         if self._name is not None and self._leaving.look() | self._running.look():
             self._use_found()
+            if slept:  # the next look-up may be minutes away, and the files may stop changing before it
+                self._woken.set()
 
     @property
     def asleep(self) -> bool:
