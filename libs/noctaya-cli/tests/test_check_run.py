@@ -140,7 +140,9 @@ async def test_a_check_that_is_ended_leaves_the_model_as_it_was(
         await ask(client, run.events("service_started")[0]["url"], "one")
     device.hold("one", "start")
     command = [sys.executable, "-m", "noctaya_cli", "check", "one", "--yes"]
+    before = signal.signal(number, signal.SIG_DFL)  # under nohup, the check would inherit SIG_IGN
     child = Child("check", command, log=run.directory / "check", env=dict(os.environ))
+    signal.signal(number, before)
     try:
         await eventually(lambda: device.events("start")[was_up:] or not child.running)
         child.signal(number)
