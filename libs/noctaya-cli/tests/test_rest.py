@@ -46,6 +46,7 @@ class CountingGateway:
 
     async def stream_is_active(self) -> AsyncGenerator[bool, None]:
         yield False
+        self.asked["stream"] += 1
         await asyncio.Event().wait()
 
     async def is_active(self) -> bool:
@@ -93,9 +94,8 @@ async def resting(directory: Path, count: int) -> AsyncIterator[tuple[Fleet, Cou
     assert fleet.statuses()[0] is fleet.statuses()[0], "no snapshot is repeated while the gateway starts"
     running = asyncio.gather(fleet.run(), Lookout(fleet.resting, gateway=gateway, directory=directory).run())
     try:
-        await eventually(
-            lambda: len(fleet.resting()) == count and all(map(gateway.asked.get, gateway.numbers))
-        )
+        # A service may rest before its stream has connected, which renews its snapshot.
+        await eventually(lambda: len(fleet.resting()) == gateway.asked["stream"] == count, every=0)
         yield fleet, gateway
     finally:
         running.cancel()
