@@ -57,6 +57,7 @@ async def test_one_service_becomes_two_and_one_again_while_its_stream_goes_on(
     await eventually(lambda: of(run, "service_started", "two"))
     own = of(run, "service_started", "two")[0]["url"]
     assert engine != pid_of(await ask(client, url, "two")) == pid_of(await ask(client, own)) > 0
+    await eventually(lambda: of(run, "replica_ready", "two"))
 
     tuned = awake("one").replace("activationTimeout: 60s", "activationTimeout: 90s")
     await run.edit(f"# a comment\n{tuned}{awake('two')}{KEYS}  aliases: {{gpt-4o: [one]}}\n")

@@ -124,7 +124,12 @@ async def test_given_models_swap_with_default_settings_and_a_model_without_stand
     assert (run.usage("one").starts, run.usage("one").accelerators.held) == (1, 0.5)
     assert {span.device for span in run.usage("two").history} == {"0"}
     await eventually(lambda: [shown(name)["sleep"]["to"] for name in ("one", "two")] == ["standby", "zero"])
-    report = json.loads((await noctaya("usage", "one", "-o", "json")).stdout)
+
+    async def saved() -> Any:
+        found = json.loads((await noctaya("usage", "one", "-o", "json")).stdout)
+        return any(each["hours"]["wakes"] for each in found["services"]) and found
+
+    report = await eventually(saved)
     (used,) = report["services"]
     assert (used["hours"]["unit"], used["hours"]["wakes"], used["traffic"]["requests"]) == (
         "accelerator",

@@ -185,6 +185,7 @@ async def test_answers_count_that_end_after_a_removal_or_a_stop(run: Run, client
     run.add("two", idle="300s")
     one, two = await run.start()
     _, lines = await stream(client, two, tokens=50, model="two")
+    await eventually(lambda: run.events("replica_ready"))  # the gateway may have probed first
     await run.edit(manifests_of("one", idle="300s"))
     assert "data: [DONE]" in [line async for line in lines]
     _, lines = await stream(client, one, tokens=10, model="one")

@@ -8,10 +8,12 @@ from .waiting import WAIT_SECONDS
 LIMITS = (
     "noctaya_api._shared.usage.database.LOCK_TIMEOUT",
     "noctaya_cli.doctor.machine_checks.SOURCE_WAIT",
+    "noctaya_cli.cluster.pod_port.PROXY_TIMEOUT",
     "noctaya_cli.commands.completion.CLUSTER_TIMEOUT",
     "noctaya_cli.control.file.following.TIMEOUT",
     "noctaya_cli.local.device_watch.TIMEOUT",
     "noctaya_cli.local.gateway.process.TIMEOUT",
+    "noctaya_cli.local.gateway_watch.ANSWER_CHECK",
     "noctaya_cli.local.given.lineup.EDIT_WAIT",
     "noctaya_cli.local.preparation.START_WAIT",
     "noctaya_cli.machine.answers.TIMEOUT",

@@ -13,6 +13,7 @@ from typing import IO
 import pytest
 import pytest_asyncio
 
+from .harness import process
 from .harness.backend import FakeBackend
 from .harness.client import leave_all
 from .harness.pairs import Pair
@@ -191,6 +192,22 @@ async def serve(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator
         await rig.stop()
     for rig in made:
         assert_sound(rig)
+
+
+PATIENT_GATEWAY = """
+from noctaya_gateway.app import main
+from noctaya_gateway.engines import catalogue_reader, room_reader
+catalogue_reader.SHORTEST_INTERVAL = room_reader.SHORTEST_INTERVAL = 30
+"""
+
+
+@pytest.fixture
+def patient_reads(tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch) -> None:
+    """New gateways read an engine's models and room before it gets requests, even on a stalled machine."""
+    folder = tmp_path_factory.mktemp("program")
+    (folder / "patient_gateway.py").write_text(PATIENT_GATEWAY)
+    monkeypatch.syspath_prepend(folder)
+    monkeypatch.setattr(process, "PROGRAM", "patient_gateway:main")
 
 
 def assert_sound(rig: Rig | ServicesRig) -> None:

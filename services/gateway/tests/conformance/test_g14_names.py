@@ -111,6 +111,7 @@ async def test_g14_an_adapter_is_asked_for_behind_the_main_model(serve: Serve) -
 
 
 @pytest.mark.parametrize("name", ["any", "a-longer-alias"])
+@pytest.mark.usefixtures("patient_reads")
 async def test_g14_a_held_request_gets_the_name_in_the_engines_list(serve: Serve, name: str) -> None:
     rig = serve()
     backend = await rig.add("any", healthy=False, aliases=["a-longer-alias"], probeRise=5)

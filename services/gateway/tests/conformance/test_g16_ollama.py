@@ -274,6 +274,7 @@ async def test_g16_ollama_unloads_one_of_its_several_models_itself(serve: Serve,
         return "large" in str(await Asker(rig, b"shared")("/api/tags"))
 
     await eventually(is_learned)
+    await rig.set_healthy(smol=True)
     await Asker(rig, b"shared")("/api/generate", {"model": "large:latest", "keep_alive": 0})
     assert rig.calls() == {"smol": ["large:latest"]}
     assert not (tmp_path / "stop").exists()

@@ -50,9 +50,9 @@ async def gateways(serve: Serve) -> AsyncIterator[Gateways]:
         await own.stop()
 
 
-def turn(conversation: int, number: int, *, filler: int = 1) -> bytes:
+def turn(conversation: int, number: int, *, filler: int = 1, system_words: int = 500) -> bytes:
     messages = [
-        {"role": "system", "content": "shared " * 500},
+        {"role": "system", "content": "shared " * system_words},
         {"role": "user", "content": f"on {conversation}"},
     ]
     messages += [{"role": "assistant", "content": "a" * filler}, {"role": "user", "content": "more"}] * number
@@ -73,15 +73,16 @@ async def test_g18_all_turns_go_to_one_replica_and_conversations_to_all(gateways
 
 
 async def test_g18_an_overloaded_replica_is_passed_over(gateways: Gateways) -> None:
+    """The prompts are short, because a long one outweighs several running requests while it is read."""
     rig, _ = gateways
     at_x: list[int] = []
     for conversation in itertools.count():
-        if (await rig.gateway.ask(body=turn(conversation, 0))).json() == "x":
+        if (await rig.gateway.ask(body=turn(conversation, 0, system_words=1))).json() == "x":
             at_x.append(conversation)
         if len(at_x) == 24:
             break
-    loads = await held(rig, [turn(conversation, 1) for conversation in at_x])
-    assert 8 <= loads["x"] <= 1.25 * 8 + 2
+    loads = await held(rig, [turn(conversation, 1, system_words=1) for conversation in at_x])
+    assert 8 < loads["x"] <= 1.25 * 8 + 2
 
 
 async def test_g18_equal_requests_at_once_go_by_load(gateways: Gateways) -> None:

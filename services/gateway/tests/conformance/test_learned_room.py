@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from pathlib import Path
 
+import pytest
 from noctaya_kit import eventually
 
 from .conftest import Serve
@@ -12,6 +13,7 @@ from .harness.backend import hold
 from .harness.services import chat
 
 
+@pytest.mark.usefixtures("patient_reads")
 async def test_a_cold_backlog_fills_only_the_slots_that_were_read_with_the_engines_key(
     serve: Serve, tmp_path: Path
 ) -> None:

@@ -6,6 +6,7 @@ import json
 from typing import Any
 
 import pytest
+from noctaya_kit import eventually
 
 from .harness.backend import FakeBackend, hold
 from .harness.pairs import Pair
@@ -20,6 +21,8 @@ async def start(two: Pair, props: dict[str, Any] = PROPS, **fields: Any) -> Fake
     two.engine.documents["/props"] = props
     two.engine.script = hold
     await two.rig.set_healthy(**{two.model: True})
+    # A replica becomes ready without this read, if the read is slow.
+    await eventually(lambda: any(read.head.target == b"/props" for read in two.engine.reads))
     return two.engine
 
 
