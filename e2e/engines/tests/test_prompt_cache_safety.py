@@ -82,6 +82,7 @@ def test_weights_that_are_replaced_during_a_run_get_no_old_cache(
         if moment == "awake":
             other.replace(weights)
         desk.stop("chat")
+        assert any(tmp_path.rglob("*.slot"))
         if moment == "asleep":
             other.replace(weights)
         assert desk.ask("chat", SECOND).distance(ask_fresh_engine(weights, SECOND)) < ROUNDING
@@ -117,6 +118,7 @@ def test_scales_of_a_request_neither_take_nor_leave_a_cache(
         desk.stop("chat")
         assert desk.ask("chat", SECOND).distance(usual) < ROUNDING
         desk.stop("chat")
+        assert any(tmp_path.rglob("*.slot")) == (build != NEWEST)  # that one saves nothing with an adapter
         desk.ask("chat", begin("short", 10), lora=scales)
         assert desk.ask("chat", SECOND, lora=scales).distance(scaled) < ROUNDING
 
