@@ -336,6 +336,7 @@ class OllamasClients:
             comparison.ask_noctaya_together(OLLAMA_CALLS)
             yield comparison
 
+    @pytest.mark.release
     @pytest.mark.parametrize("call", OLLAMA_CALLS)
     def test_the_answers_agree_with_ollamas(self, comparison: Comparison, call: str) -> None:
         assert comparison.unlisted_differences(call) == {}
@@ -442,7 +443,11 @@ class Stopping:
 class TestVllm(Stopping, Busy, OllamasClients, StoredResponses, Serving):
     family, stub = VLLM, False
 
-    @pytest.mark.release  # a third start of vLLM
+    @pytest.mark.release  # two more starts of vLLM
+    def test_the_engine_takes_sigterm_as_its_family_says(self, warm: Run) -> None:
+        super().test_the_engine_takes_sigterm_as_its_family_says(warm)
+
+    @pytest.mark.release  # the turn has stopped vLLM
     def test_a_drain_finishes_the_running_answer(self, warm: Run) -> None:
         super().test_a_drain_finishes_the_running_answer(warm, MAIN)
 

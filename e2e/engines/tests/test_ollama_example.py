@@ -27,6 +27,7 @@ def restart_and_ask(run: Run) -> str:
     return Call(run.url, "chat", MAIN, members=WHO).send().content
 
 
+@pytest.mark.release
 def test_a_model_is_imported_once_and_again_after_a_deletion_or_a_change(run: Run) -> None:
     first = restart_and_ask(run)
     tags = run.http.get(f"{run.engine_url(MAIN)}/api/tags").json()

@@ -17,6 +17,7 @@ from noctaya_kit import until
 
 pytestmark = pytest.mark.timeout(900)
 
+WITH_VLLM = [pytest.param(engines, marks=pytest.mark.release) for engines in ("vllm and stub", "vllm")]
 DEVELOPMENT_ROUTES = (
     *("POST /sleep", "POST /wake_up", "GET /is_sleeping", "POST /collective_rpc", "GET /server_info"),
     *("POST /pause", "POST /abort_requests", "POST /reset_prefix_cache", "POST /update_weights"),
@@ -24,7 +25,7 @@ DEVELOPMENT_ROUTES = (
 )
 
 
-@pytest.fixture(params=["vllm and stub", "stub", pytest.param("vllm", marks=pytest.mark.release)])
+@pytest.fixture(params=["stub", *WITH_VLLM])
 def run(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Run]:
     run = Run(VLLM, tmp_path, stub=request.param == "stub", stub_neighbour="and stub" in request.param)
     run.manifests = standby_manifests()

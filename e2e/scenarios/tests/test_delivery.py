@@ -139,6 +139,7 @@ def test_o6_a_model_that_serves_goes_on_while_its_successor_fails_to_come_and_is
     assert_served(scene, successor)
 
 
+@pytest.mark.release
 def test_m5_m6_a_tag_of_a_private_registry_is_pulled_once_the_secret_works(scene: Scene, hub: Hub) -> None:
     files = model(MIB)
     digest = hub.artifact("team/model", files, tag="v1", users={USER: PASSWORD})

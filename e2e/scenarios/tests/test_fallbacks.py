@@ -16,7 +16,7 @@ from noctaya_scenarios.rented import RentedPool
 from noctaya_scenarios.scene import READY_SECONDS, Scene
 from noctaya_scenarios.traffic import ANSWERED, WHOLE, Traffic
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.release]
 
 PROVIDER_KEY, CLIENT_KEY = "key-of-the-provider", "key-of-the-client"
 ENOUGH = 20
@@ -108,7 +108,6 @@ def test_a_remote_model_answers_until_the_node_has_come(lab: Lab, scene: Scene) 
     assert not [text for text in (*logs, objects) if PROVIDER_KEY in text]
 
 
-@pytest.mark.release
 def test_no_request_fails_while_a_remote_model_changes(lab: Lab, scene: Scene, tmp_path: Path) -> None:
     """Each provider refuses the key of the other, so a key that went astray would fail a request."""
     keys = {"first": "key-of-the-first", "second": "key-of-the-second"}

@@ -17,6 +17,7 @@ def gets_everywhere(client: Client, status: int) -> bool:
 
 
 @pytest.mark.long
+@pytest.mark.release
 def test_e13_keys_guard_a_service_through_a_cold_start_and_rotate_without_a_restart(scene: Scene) -> None:
     scene.secret("keys", keys="first-key\n")
     keys = {"authentication": {"secretRef": {"name": "keys", "key": "keys"}}}

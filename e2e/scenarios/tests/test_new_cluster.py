@@ -214,6 +214,7 @@ def commands_between(first: str, last: str) -> list[str]:
 
 
 @pytest.mark.usefixtures("turns")  # for the report of a failure
+@pytest.mark.release
 def test_the_demo_works_as_printed(newcomer: Newcomer, tmp_path: Path) -> None:
     """The demo runs in one terminal, and the page's other commands in another."""
     start, *commands = commands_between("./dev demo --cluster", "noctaya explain smollm2")

@@ -10,7 +10,7 @@ from noctaya_scenarios.rented import RentedPool
 from noctaya_scenarios.scene import Scene
 from noctaya_scenarios.slow_registry import slow_registry
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.release]
 
 FILES = model(MIB)
 PER_REPLICA = {"strategy": "PerReplica", "size": "1Gi"}
@@ -24,10 +24,7 @@ def sent(hub: Hub) -> int:
     return sum(request["sent"] for request in hub.requests("cdn"))
 
 
-@pytest.mark.parametrize(
-    "cache",
-    [pytest.param(CACHE, id="job"), pytest.param(PER_REPLICA, id="per_replica", marks=pytest.mark.release)],
-)
+@pytest.mark.parametrize("cache", [CACHE, PER_REPLICA], ids=["job", "per_replica"])
 def test_a_new_node_pulls_the_engines_image_while_it_downloads_the_weights(
     lab: Lab, scene: Scene, cache: dict[str, object]
 ) -> None:
@@ -63,7 +60,6 @@ def test_a_new_node_pulls_the_engines_image_while_it_downloads_the_weights(
             scene.until(lambda: not scene.pods("job", "chat-image"), within=60, what="the pull's Pod is gone")
 
 
-@pytest.mark.release
 def test_a_second_node_takes_half_of_a_backlog_and_the_scale_in_spares_the_long_answer(
     lab: Lab, scene: Scene
 ) -> None:

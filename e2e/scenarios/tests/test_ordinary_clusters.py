@@ -27,6 +27,7 @@ def apply(scene: Scene, kind: str, spec: dict[str, Any], *, version: str = "v1",
 
 
 @pytest.mark.long
+@pytest.mark.release
 def test_a_model_answers_under_a_quota_restricted_pod_security_and_policies_that_deny_all(
     lab: Lab, scene: Scene
 ) -> None:

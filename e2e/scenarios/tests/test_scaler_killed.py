@@ -6,7 +6,7 @@ import pytest
 from noctaya_scenarios.manifests import LONG, SLOW
 from noctaya_scenarios.scene import WAKE_SECONDS, Scene
 
-pytestmark = [pytest.mark.long, pytest.mark.fault]
+pytestmark = [pytest.mark.long, pytest.mark.fault, pytest.mark.release]
 
 HELD = 20
 RUNNING = 10
@@ -16,7 +16,6 @@ The scaler's own tests show that it never reports the demand of only some gatewa
 """
 
 
-@pytest.mark.release
 def test_a_scaler_that_dies_during_a_hold_loses_no_demand_and_many_requests_share_one_activation(
     scene: Scene,
 ) -> None:

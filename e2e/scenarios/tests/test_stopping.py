@@ -60,7 +60,8 @@ def test_an_idle_replica_is_gone_at_once_and_a_busy_one_with_its_last_answer(sce
     assert ended < GONE_SECONDS
 
 
-@pytest.mark.parametrize("engine", ["", pytest.param("sglang", marks=pytest.mark.release)])
+@pytest.mark.release
+@pytest.mark.parametrize("engine", ["", "sglang"])
 def test_an_engine_that_can_not_be_told_to_finish_is_stopped_when_it_is_idle(
     scene: Scene, engine: str
 ) -> None:
