@@ -48,7 +48,9 @@ def measure(lab: Lab) -> None:
     }
     parameters = f"PARAMETER num_thread 1\nPARAMETER num_ctx {CONTEXT}\n"
     peers = {name: run.peer for name, run in runs.items()}
-    peers[OLLAMA] = start_ollama(lab, files, parameters, OLLAMA_MAX_LOADED_MODELS="1")
+    # This version's flash attention is slow on CPUs, which would flatter the cache.
+    settings = {"OLLAMA_MAX_LOADED_MODELS": "1", "OLLAMA_FLASH_ATTENTION": "0"}
+    peers[OLLAMA] = start_ollama(lab, files, parameters, **settings)
     clients = {name: connect(lab, peer.url) for name, peer in peers.items()}
 
     words, tokens = random.Random(0), lab.pick(quick=1200, full=7000)
