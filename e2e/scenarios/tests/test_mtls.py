@@ -106,6 +106,7 @@ def files(folder: Path, issued: tuple[str, str], *, trusted: str) -> ClientTls:
 
 @pytest.mark.long
 @pytest.mark.fault
+@pytest.mark.release
 def test_e15_s2_only_who_has_a_certificate_talks_to_the_scaler_while_all_certificates_rotate(
     scene: Scene, tmp_path: Path
 ) -> None:

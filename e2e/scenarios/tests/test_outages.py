@@ -13,7 +13,7 @@ from noctaya_scenarios.scene import WAKE_SECONDS, Scene
 from noctaya_scenarios.traffic import Traffic
 from noctaya_scenarios.turns import Turns
 
-pytestmark = [pytest.mark.alone, pytest.mark.fault]
+pytestmark = [pytest.mark.alone, pytest.mark.fault, pytest.mark.release]
 
 MODELS = ("warm", "cold")
 TEN_MINUTES = 12_000

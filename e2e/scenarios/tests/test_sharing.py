@@ -30,6 +30,7 @@ Kill = Callable[[str], None]
 
 
 @pytest.mark.long
+@pytest.mark.release
 def test_models_and_a_job_share_a_device_by_memory(lab: Lab, scene: Scene) -> None:
     with dra_device(lab.cluster, scene) as device:
         share(lab, device, create_models(device), kill=lambda _: None)
