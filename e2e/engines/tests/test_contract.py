@@ -447,7 +447,7 @@ class TestVllm(Stopping, Busy, OllamasClients, StoredResponses, Serving):
     def test_the_engine_takes_sigterm_as_its_family_says(self, warm: Run) -> None:
         super().test_the_engine_takes_sigterm_as_its_family_says(warm)
 
-    @pytest.mark.release  # the turn has stopped vLLM
+    @pytest.mark.release  # without the test above, this would start vLLM again
     def test_a_drain_finishes_the_running_answer(self, warm: Run) -> None:
         super().test_a_drain_finishes_the_running_answer(warm, MAIN)
 

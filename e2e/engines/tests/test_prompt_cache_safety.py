@@ -118,7 +118,7 @@ def test_scales_of_a_request_neither_take_nor_leave_a_cache(
         desk.stop("chat")
         assert desk.ask("chat", SECOND).distance(usual) < ROUNDING
         desk.stop("chat")
-        assert any(tmp_path.rglob("*.slot")) == (build != NEWEST)  # that one saves nothing with an adapter
+        assert any(tmp_path.rglob("*.slot")) == (build != NEWEST)  # NEWEST saves nothing with an adapter
         desk.ask("chat", begin("short", 10), lora=scales)
         assert desk.ask("chat", SECOND, lora=scales).distance(scaled) < ROUNDING
 
