@@ -34,6 +34,22 @@ def test_noctaya_requires_what_its_parts_require() -> None:
     assert set(project(".")["dependencies"]) == needed
 
 
+@pytest.mark.parametrize(
+    ("required", "is_declared"),
+    [("kubernetes", False), ("noctaya-api[http]", False), ("noctaya-api[yaml]", True), ("PyYAML>=6", True)],
+)
+def test_the_check_finds_an_import_that_only_another_requirement_brings(
+    tmp_path: Path, required: str, is_declared: bool
+) -> None:
+    (tmp_path / "pyproject.toml").write_text(f'[project]\nname = "sample"\ndependencies = ["{required}"]\n')
+    (tmp_path / "src/sample").mkdir(parents=True)
+    (tmp_path / "src/sample/__init__.py").write_text("import json\ndef read():\n    import yaml\n")
+    command = [sys.executable, "e2e/checks/declared_imports.py", tmp_path]
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+    assert (done.returncode == 0) == is_declared
+    assert ("sample imports yaml" in done.stdout) != is_declared
+
+
 def test_there_is_one_version() -> None:
     versions = {folder: str(project(folder)["version"]).partition("+")[0] for folder in (".", *ALONE)}
     versions |= {
