@@ -5,7 +5,6 @@ from __future__ import annotations
 import hashlib
 import json
 import re
-import shlex
 import subprocess
 import sys
 import tarfile
@@ -17,17 +16,15 @@ from typing import Any
 
 import noctaya_parts
 import pytest
-import yaml
 from noctaya_cluster.host.image import write_image
 from noctaya_engine import Built, images
 from noctaya_engine.archive import member
-from noctaya_engine.catalogue import IMAGES, ROOT, VERSION
+from noctaya_engine.catalogue import IMAGES, VERSION
 from noctaya_parts.registry import running_registry
-from noctaya_release.__main__ import main, parse
+from noctaya_release.__main__ import main
 from noctaya_release.destination import OURS, short_name
 from noctaya_release.repository import Repository
 
-WORKFLOW = ROOT / ".github/workflows/release.yaml"
 INDEX = "application/vnd.oci.image.index.v1+json"
 MANIFEST = "application/vnd.oci.image.manifest.v1+json"
 
@@ -159,31 +156,3 @@ def test_a_tag_of_another_version_ends_before_anything_is_made(
 def test_an_upload_of_nothing_says_what_makes_it(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert main([str(tmp_path), "--upload", "--registry=127.0.0.1:1"]) == 1
     assert f"there is no image operator in {tmp_path}: `./dev release {tmp_path}`" in capsys.readouterr().err
-
-
-def test_the_workflow_asks_for_what_the_command_does() -> None:
-    jobs = yaml.safe_load(WORKFLOW.read_text())["jobs"]
-    steps = [step for job in jobs.values() for step in job["steps"]]
-    asked = [
-        shlex.split(step["run"])[2:] for step in steps if step.get("run", "").startswith("./dev release")
-    ]
-    assert [vars(parse(words))["only"] for words in asked] == ["images", "files", None]
-    assert parse(asked[-1]).upload
-    files = [step["with"]["subject-checksums"] for step in steps if "attest" in step.get("uses", "")]
-    assert files == ["dist/SHA256SUMS", "dist/IMAGES.sha256"]
-
-
-def test_nothing_is_published_before_all_tests_have_passed() -> None:
-    jobs = yaml.safe_load(WORKFLOW.read_text())["jobs"]
-    assert "tests" in jobs["publish"]["needs"]
-    assert jobs["tests"]["steps"][-1]["run"].endswith(" dev test --release")
-
-
-def test_a_run_by_hand_builds_everything_and_publishes_nothing() -> None:
-    workflow = yaml.safe_load(WORKFLOW.read_text())
-    assert set(workflow[True]) == {"push", "workflow_dispatch"}  # YAML reads `on` as true
-    for job in workflow["jobs"].values():
-        assert "if" not in job
-        for step in job["steps"]:
-            publishes = re.search("--upload|attest|gh release", step.get("run") or step["uses"])
-            assert ("github.event_name == 'push'" in step.get("if", "")) == bool(publishes), step

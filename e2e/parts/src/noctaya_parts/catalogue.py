@@ -38,6 +38,7 @@ PROGRAMS = {
         # Debian's Prometheus can't discover targets in Kubernetes, conda-forge's comes without promtool.
         Program("prometheus", conda_forge("prometheus"), "bin/prometheus", use_path=False),
         Program("promtool", debian_package("prometheus"), "usr/bin/promtool"),
+        Program("actionlint", conda_forge("actionlint"), "bin/actionlint", use_path=False),
         Program("nginx", conda_forge("nginx"), "bin/nginx"),
         Program("wrk", conda_forge("wrk"), "bin/wrk"),
         Program("llama-server", conda_forge("llama.cpp=9222"), "bin/llama-server"),
