@@ -16,6 +16,10 @@ from .vllm import VLLM
 KUBE_SOURCE = conda_forge(f"kubernetes-server={KUBERNETES}", f"kubernetes-client={KUBERNETES}", "etcd")
 KUBE_VERSION = re.escape(f"v{KUBERNETES}.")
 KUBE_SERVERS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet", "kube-proxy")
+# Bookworm's Docker has neither buildx nor Compose 2. These packages also run on bookworm.
+DOCKER_SOURCE = debian_package(
+    "docker.io", "docker-cli", "docker-buildx", "docker-compose", "containerd", suite="trixie"
+)
 PROGRAMS = {
     program.name: program
     for program in (
@@ -29,6 +33,7 @@ PROGRAMS = {
         Program("oras", conda_forge("oras=1"), "bin/oras", use_path=False),
         Program("registry", debian_package("docker-registry"), "usr/bin/docker-registry"),
         Program("buildah", debian_package("buildah"), "usr/bin/buildah"),
+        Program("dockerd", DOCKER_SOURCE, "usr/sbin/dockerd", use_path=False),
         Program("docker-compose", conda_forge("docker-compose"), "bin/docker-compose", use_path=False),
         Program("containerd", debian_package("containerd"), "usr/bin/containerd"),
         # The pause container of a pod, when it is called with -P.

@@ -1,5 +1,6 @@
 """Sources that unpack packages into the cache. None of them needs root."""
 
+import os
 import re
 import shutil
 import sys
@@ -11,6 +12,7 @@ from .program import Source
 
 UV = (sys.executable, "-m", "uv", "--quiet")
 RATTLER = "py-rattler==0.28.0"
+DEBIAN_KEYS = "/usr/share/keyrings/debian-archive-keyring.gpg"
 
 
 def conda_forge(*specs: str) -> Source:
@@ -49,22 +51,45 @@ def wheel_sources(spec: str) -> Source:
     return Source("sources-" + spec.replace("==", "-"), fill)
 
 
-def debian_package(name: str) -> Source:
+def debian_package(*names: str, suite: str = "") -> Source:
+    """Unpack packages of this machine's release, or of the release of Debian that `suite` names."""
+
     def fill(folder: Path, report: Report) -> None:
         if not shutil.which("apt-get"):
-            raise ToolError(f"it comes from Debian's package {name}, and there is no apt-get here")
-        try:
-            run("apt-get", "download", "-qq", name, cwd=folder)
-        except ToolError:  # the package lists are missing or old, and only root may update them
-            lists = folder / "apt"
-            private = [f"-oDir::State={lists}/state", f"-oDir::Cache={lists}/cache", "-oDebug::NoLocking=1"]
-            (lists / "state/lists/partial").mkdir(parents=True)
-            (lists / "cache/archives/partial").mkdir(parents=True)
-            run("apt-get", "update", "-qq", *private, cwd=folder)
-            run("apt-get", "download", "-qq", name, *private, cwd=folder)
-            shutil.rmtree(lists)
+            raise ToolError(f"it comes from Debian's package {names[0]}, and there is no apt-get here")
+        if suite:
+            _download_with_own_lists(names, folder, suite)
+        else:
+            try:
+                run("apt-get", "download", "-qq", *names, cwd=folder)
+            except ToolError:  # the package lists are missing or old, and only root may update them
+                _download_with_own_lists(names, folder)
         for archive in folder.glob("*.deb"):
             run("dpkg-deb", "--extract", archive, folder)
             archive.unlink()
 
-    return Source(f"debian-{name}", fill)
+    return Source("-".join(filter(None, ["debian", suite, *names])), fill)
+
+
+def _download_with_own_lists(names: tuple[str, ...], folder: Path, suite: str = "") -> None:
+    lists = folder / "apt"
+    options = [f"-oDir::State={lists}/state", f"-oDir::Cache={lists}/cache", "-oDebug::NoLocking=1"]
+    (lists / "state/lists/partial").mkdir(parents=True)
+    (lists / "cache/archives/partial").mkdir(parents=True)
+    if suite:
+        (lists / "sources.list").write_text(
+            f"deb [signed-by={DEBIAN_KEYS}] {_debian_mirror()} {suite} main\n"
+        )
+        options += [f"-oDir::Etc::SourceList={lists}/sources.list", "-oDir::Etc::SourceParts=-"]
+    run("apt-get", "update", "-qq", *options, cwd=folder)
+    run("apt-get", "download", "-qq", *names, *options, cwd=folder)
+    shutil.rmtree(lists)
+
+
+def _debian_mirror() -> str:
+    if named := os.environ.get("NOCTAYA_DEBIAN_MIRROR"):
+        return f"{named.rstrip('/')}/debian"
+    for source in run("apt-get", "indextargets", "--no-release-info", "--format=$(REPO_URI)").split():
+        if source.endswith("/debian/"):
+            return source
+    raise ToolError("apt knows no mirror of Debian here: set NOCTAYA_DEBIAN_MIRROR")
