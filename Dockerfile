@@ -45,7 +45,11 @@ ENV TITLE=noctaya-model-hub FOLDER=e2e/model_hub
 
 FROM tools AS llamacpp-server-source
 ENV TITLE=noctaya-llamacpp-server FOLDER=e2e/model_servers/llamacpp
-RUN rm -r /runtime && python3 /runtime.py /runtime libgomp.so.1
+# llama.cpp needs OpenMP, which neither its wheel nor the base has.
+RUN apt-get update \
+ && apt-get install --yes --no-install-recommends libgomp1 \
+ && rm -r /runtime /var/lib/apt/lists/* \
+ && python3 /runtime.py /runtime libgomp.so.1
 
 # A stage of its own, so that a new version number doesn't install the same libraries again.
 FROM ${IMAGE}-source AS requirements
@@ -56,7 +60,7 @@ RUN python3 services/image/requirements.py "$FOLDER[$EXTRAS]" $LIBRARY > /requir
 
 FROM ${IMAGE}-source AS build
 # What the service needs, in a layer that only a change of its needs renews.
-COPY services/image/trim.py services/image/
+COPY services/image/trim.py services/image/libraries.py services/image/
 COPY --from=requirements /requirements.txt /
 RUN --mount=type=secret,id=pip,target=/etc/pip.conf \
     --mount=type=secret,id=ca \
@@ -65,17 +69,19 @@ RUN --mount=type=secret,id=pip,target=/etc/pip.conf \
     /tools/bin/pip --python /opt/noctaya/bin/python3 install --quiet --no-compile \
       --constraint constraints.txt --requirement /requirements.txt \
  && python3 services/image/trim.py /opt/noctaya/lib/python3*/site-packages \
+ && python3 services/image/libraries.py /runtime /opt/noctaya \
  && python3 -m compileall -q --invalidation-mode unchecked-hash /opt/noctaya/lib
 # The service itself, below /app, in a layer of its own.
 COPY --from=requirements /src /src
 COPY libs/noctaya-api/src libs/noctaya-api/src
 COPY ${FOLDER}/src ${FOLDER}/src
-COPY services/image/imports.py services/image/bill.py services/image/
+COPY services/image/stoppable.py services/image/imports.py services/image/bill.py services/image/
 COPY LICENSE /app/opt/noctaya/
 RUN touch libs/noctaya-api/README.md $FOLDER/README.md \
  && /tools/bin/pip wheel --quiet --no-deps --no-index --no-build-isolation --wheel-dir /wheels $LIBRARY $FOLDER \
  && /tools/bin/pip --python /opt/noctaya/bin/python3 install --quiet --no-deps --no-compile --no-index \
       --find-links /wheels --root /app $(ls /wheels | cut -d- -f1) \
+ && python3 services/image/stoppable.py /app/opt/noctaya/bin/* \
  && python3 -m compileall -q --invalidation-mode unchecked-hash -s /app -p / /app/opt/noctaya/lib \
  && PYTHONPATH=$(echo /app/opt/noctaya/lib/python3*/site-packages) \
       /opt/noctaya/bin/python3 -B services/image/imports.py $(basename $FOLDER/src/noctaya_*/) \

@@ -26,6 +26,8 @@ LIBRARIES = (
     "libutil.so.1",
 )
 """Compiled packages from the package index expect them on every system (PEP 600)."""
+PROGRAMS = ("env",)
+"""The commands start through it; stoppable.py says why."""
 DATA = (
     "/etc/debian_version",
     "/etc/group",
@@ -50,9 +52,9 @@ LINKS = {
 FOLDERS = ("dev", "home", "mnt", "opt", "proc", "root", "run", "sys", "tmp", "var/tmp")
 NOT_NEEDED = re.compile(
     r"test|tests|idlelib|tkinter|turtledemo|ensurepip|lib2to3|pydoc_data|config-3.*|(site|dist)-packages|"
-    r"__pycache__|EXTERNALLY-MANAGED"
+    r"_tkinter.*|__pycache__|EXTERNALLY-MANAGED"
 )
-"""Parts of the standard library."""
+"""Parts of the standard library. The official base has `_tkinter` without the libraries that it needs."""
 DPKG = Path("/var/lib/dpkg")
 USER = 65532
 
@@ -130,17 +132,21 @@ def is_elf(path: Path) -> bool:
 
 
 def find(name: str) -> Path:
-    """A program or library by its name."""
+    """Return the path of a program or library, or exit if the base lacks it."""
     places = [Path("/usr/bin", name), *Path("/usr/lib").glob(f"*-linux-gnu/{name}")]
-    return next(path for path in places if path.exists())
+    for path in places:
+        if path.exists():
+            return path
+    sys.exit(f"the base image lacks {name}; install its package in the Dockerfile")
 
 
 def main(target: Path, names: list[str]) -> None:
     """Make the folder."""
+    named = [find(name) for name in (*PROGRAMS, *LIBRARIES, *names)]
     root = Root(target)
     python = Path(sys.base_prefix, "bin/python3")
     standard_library = Path(sysconfig.get_path("stdlib"))
-    for path in (python, standard_library, *map(Path, DATA), *map(find, (*LIBRARIES, *names))):
+    for path in (python, standard_library, *map(Path, DATA), *named):
         root.add(path)
     root.add_libraries()
     root.record_packages()

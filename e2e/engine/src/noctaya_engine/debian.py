@@ -10,7 +10,8 @@ from noctaya_parts.debian import ensure_packages
 from .engine import SCRATCH, Engine
 
 SUITE: Final = "bookworm"
-PACKAGES: Final = "ca-certificates,libgomp1,libstdc++6,media-types,netbase,python3-venv"
+PACKAGES: Final = "apt,ca-certificates,netbase,python3-venv"
+"""What `python:3.11-slim-bookworm` has too. A further library here would hide that users' builds lack it."""
 OPTIONS: Final = (
     "--dpkgopt=force-unsafe-io",
     *(f"--dpkgopt=path-exclude=/usr/share/{folder}/*" for folder in ("man", "locale", "info")),
