@@ -21,7 +21,7 @@ PROGRAMS = ("docker", "podman", "buildah")
 ALIASES = {"private": "podman", "system": "docker"}
 """The names that release 0.5.0 offered."""
 SCRATCH = Path("/run/noctaya")
-"""A private tmpfs in podman's namespace. Podman refuses a `runroot` longer than 50 characters."""
+"""A tmpfs in the private namespaces. Podman refuses a `runroot` longer than 50 characters."""
 
 
 class Engine:
@@ -92,20 +92,27 @@ def _choose(program: str | None, report: Report) -> str:
 
 @contextmanager
 def _private_podman(folder: Path) -> Iterator[Engine]:
-    SCRATCH.mkdir(exist_ok=True)
-    mount = "mount -t tmpfs -o mode=755 noctaya"
-    script = f"{mount} {SCRATCH} && {mount} /dev/shm && echo ready && exec sleep infinity"
-    unshare = ["unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
     options = [f"--root={folder}/storage", f"--runroot={SCRATCH}/run", f"--tmpdir={SCRATCH}/podman"]
     options += ["--cgroup-manager=cgroupfs", "--events-backend=none"]
     if shutil.which("runc"):
         options.append("--runtime=runc")
-    init = Child("podman's namespace", [*unshare, "sh", "-c", script], log=folder / "namespace.log")
+    with private_namespaces(folder / "namespace.log") as enter:
+        yield Engine("podman", *options, enter=enter)
+
+
+@contextmanager
+def private_namespaces(log: Path) -> Iterator[tuple[str, ...]]:
+    """Make mount and PID namespaces that end with this process, and yield the prefix that enters them."""
+    SCRATCH.mkdir(exist_ok=True)
+    mount = "mount -t tmpfs -o mode=755 noctaya"
+    script = f"{mount} {SCRATCH} && {mount} /dev/shm && echo ready && exec sleep infinity"
+    unshare = ["unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
+    init = Child("the private namespace", [*unshare, "sh", "-c", script], log=log)
     try:
-        until(lambda: "ready" in init.output() or not init.running, what="podman's namespace is ready")
+        until(lambda: "ready" in init.output() or not init.running, what="the private namespace is ready")
         init.check_running()
         pid = Path(f"/proc/{init.pid}/task/{init.pid}/children").read_text().strip()
-        yield Engine("podman", *options, enter=("nsenter", f"--target={pid}", "--mount", "--pid"))
+        yield ("nsenter", f"--target={pid}", "--mount", "--pid")
     finally:
         init.kill()
 
