@@ -144,11 +144,12 @@ def running(
     *words: str,
     build: str = "llama-server",
     exit_codes: tuple[int, ...] = (0,),
+    noctaya: Path = NOCTAYA,
 ) -> Iterator[Desk]:
     """Serve a models file in `home`."""
     defaults = {"context": CONTEXT, "args": ARGUMENTS}
     (home / "models.yaml").write_text(json.dumps({"defaults": defaults, "models": models}, default=str))
-    with serving(NOCTAYA, home, build, "models.yaml", *words, exit_codes=exit_codes) as client:
+    with serving(noctaya, home, build, "models.yaml", *words, exit_codes=exit_codes) as client:
         yield Desk(home, client)
 
 
