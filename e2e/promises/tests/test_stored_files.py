@@ -29,6 +29,7 @@ from typer.testing import CliRunner
 STORED = Path(__file__).parents[1] / "stored/a277aef9"
 WITH_FALLBACK = STORED.with_name("b89481d3")
 WITH_REPLICAS = STORED.with_name("3134a243")
+WITH_LABELS = STORED.with_name("7b2340cf")
 KEYS = [
     {"name": "laptop", "rpm": None, "tpm": None, "concurrent": None, "admin": False},
     {"name": "batch", "rpm": 60, "tpm": 20000, "concurrent": 4, "admin": False},
@@ -134,6 +135,8 @@ def assert_as_stored(path: Path) -> None:
         (WITH_FALLBACK, "deployed-models.yaml", ".config/noctaya/keys.txt"),
         (WITH_REPLICAS, "models.yaml", ".config/noctaya/keys.txt"),
         (WITH_REPLICAS, "deployed-models.yaml", ".config/noctaya/keys.txt"),
+        (WITH_LABELS, "models.yaml", ".config/noctaya/keys.txt"),
+        (WITH_LABELS, "deployed-models.yaml", ".config/noctaya/keys.txt"),
     ],
 )
 def test_a_models_file_means_what_it_meant(folder: Path, name: str, keys: str) -> None:
@@ -148,6 +151,7 @@ def test_a_models_file_means_what_it_meant(folder: Path, name: str, keys: str) -
         (STORED, "typed-models.yaml"),
         (WITH_FALLBACK, "models.yaml"),
         (WITH_REPLICAS, "models.yaml"),
+        (WITH_LABELS, "models.yaml"),
     ],
 )
 def test_adding_and_removing_a_model_changes_no_other_line(folder: Path, name: str) -> None:
@@ -174,7 +178,7 @@ def test_keys_keep_their_names_and_limits_while_others_are_added_and_revoked(fol
     assert_as_stored(folder / "models.yaml")
 
 
-@pytest.mark.parametrize("release", [STORED, WITH_FALLBACK, WITH_REPLICAS])
+@pytest.mark.parametrize("release", [STORED, WITH_FALLBACK, WITH_REPLICAS, WITH_LABELS])
 def test_usage_has_the_numbers_that_the_release_reported(release: Path) -> None:
     """`usage.json` is what the release's `noctaya usage --since 2026-01-01 -o json` printed."""
     printed = json.loads((release / "usage.json").read_text())
@@ -268,3 +272,13 @@ def test_a_run_has_the_stored_replicas_and_concurrency_and_adds_to_their_usage(f
         until(lambda: rooms()["coder3-5"] == 2 * 2, within=60, what="two replicas with room for two")
     answered = {row["name"]: row["traffic"]["inputTokens"] for row in usage()["keys"]}
     assert answered == {"laptop": 2 + 2, "batch": 8}
+
+
+@pytest.mark.parametrize("release", [WITH_LABELS])
+def test_a_run_adds_to_usage_that_has_waits_at_a_busy_model(folder: Path) -> None:
+    key, _ = keys_in(folder)
+    with running(folder) as ask:
+        until(lambda: ask(key).status_code == 200, within=60, what="the first answer")
+    traffic = {row["name"]: row["traffic"] for row in usage()["keys"]}
+    assert traffic["laptop"]["inputTokens"] == 1 + 1
+    assert traffic["batch"]["busyWaited"] == 3

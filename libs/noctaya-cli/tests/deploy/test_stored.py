@@ -3,6 +3,7 @@
 import copy
 import json
 from pathlib import Path
+from typing import Any
 from unittest.mock import Mock
 
 import pytest
@@ -21,6 +22,7 @@ from .test_pools import CARD, GKE_POOL, GPU, TYPE, node_pool
 
 STORED = Path(__file__).parents[4] / "e2e/promises/stored/deployed.yaml"
 WITH_REPLICAS = STORED.with_name("3134a243")
+WITH_LABELS = STORED.with_name("7b2340cf")
 COLLECTIONS = {
     "InferenceRuntime": RUNTIMES,
     "LLMGateway": GATEWAYS,
@@ -40,7 +42,7 @@ def described(api: Store, name: str) -> ModelDescription:
     return parse_description(api.objects[f"{OWN_SERVICES}/{name}"]["metadata"]["annotations"][DESCRIPTION])
 
 
-def specs(api: Store) -> dict[str, object]:
+def specs(api: Store) -> dict[str, Any]:
     return {path: copy.deepcopy(obj.get("spec")) for path, obj in api.objects.items()}
 
 
@@ -134,7 +136,7 @@ def test_a_file_and_a_model_with_many_options_change_no_setting_of_a277aef9(
 
 @pytest.fixture
 def both_engines(api: Store, deploy: Deploy, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Set up the hub and the node of 3134a243's objects. The node has memory for larger caches."""
+    """Set up the hub and the node of 3134a243 and 7b2340cf. The node has memory for larger caches."""
     monkeypatch.setattr(lookup, "inspect_model", lambda uri, **_: gguf() if "GGUF" in uri else checkpoint())
     api.collections[NODES] = [gpu_node(count=8, ram="256Gi")]
 
@@ -187,3 +189,31 @@ def test_the_first_change_turns_guesses_into_facts(
     # Clusters store this digest, so another value would restart their engines at the next edit.
     record = json.loads(api.objects[path]["metadata"]["annotations"][ANNOTATION])
     assert (record["engine_request"], record["pool_scales"]) == ("8a1b2c80387cf0db", False)
+
+
+@pytest.mark.usefixtures("both_engines")
+def test_a_file_with_labels_changes_nothing_of_7b2340cf(api: Store, deploy: Deploy) -> None:
+    hold_only(api, WITH_LABELS / "deployed.yaml")
+    done = deploy("--prune", "--label=stage=test", uri=str(WITH_LABELS / "deployed-models.yaml"))
+    assert (done.exit_code, api.writes) == (0, []), done.output
+    assert "unchanged: chat, code" in done.stdout
+
+
+@pytest.mark.usefixtures("both_engines")
+def test_a_label_that_left_the_file_is_all_that_changes_of_7b2340cf(api: Store, apply: Deploy) -> None:
+    hold_only(api, WITH_LABELS / "deployed.yaml")
+    expected = specs(api)
+    for path in (f"{GATEWAYS}/models", f"{OWN_SERVICES}/chat"):
+        del expected[path]["commonMetadata"]["labels"]["cost-centre"]
+    text = (WITH_LABELS / "deployed-models.yaml").read_text()
+    apply(text.replace("defaults:\n  labels: {cost-centre: 0471}\n", ""), "--label=stage=test")
+    assert specs(api) == expected
+
+
+@pytest.mark.usefixtures("both_engines")
+@pytest.mark.parametrize("uri", ["hf://org/a", "hf://org/b-GGUF"])
+def test_the_same_command_changes_nothing_of_7b2340cf(api: Store, deploy: Deploy, uri: str) -> None:
+    hold_only(api, WITH_LABELS / "deployed-singly.yaml")
+    done = deploy("--label=stage=test", uri=uri)
+    assert (done.exit_code, api.writes) == (0, []), done.output
+    assert "already deployed" in done.stdout
