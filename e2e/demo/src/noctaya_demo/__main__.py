@@ -9,6 +9,7 @@ from pathlib import Path
 from noctaya_kit import ChildFailed
 
 from noctaya_demo import local
+from noctaya_demo.failure import describe
 from noctaya_demo.weights import WeightsUnavailable
 
 QUICKSTART = Path("examples/quickstart")
@@ -52,7 +53,7 @@ def main() -> int:
             failures += cluster.FAILURES
             cluster.show(options.manifests[0] if options.manifests else QUICKSTART, options)
     except failures as error:
-        print(f"\n\n  ✗ The demo stopped here and is shut down: {error}\n", file=sys.stderr)
+        print(f"\n\n  ✗ The demo stopped here and is shut down: {describe(error)}\n", file=sys.stderr)
         return 1
     except KeyboardInterrupt:
         print("\n\n  Interrupted; everything is stopped.\n")

@@ -3,14 +3,17 @@
 import subprocess
 import tempfile
 from argparse import Namespace
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
+from functools import partial
 from pathlib import Path
 
 import noctaya_parts
 from noctaya_cluster import Cluster, ClusterError, Kubectl, choose_provider
 from noctaya_engine import images
 from noctaya_kit import Child, until
+from noctaya_parts.commands import probe, tail
 
+from noctaya_demo.failure import explain, explained
 from noctaya_demo.story import SERVICE, say, stay, step, wake_and_sleep
 from noctaya_demo.weights import MODEL, ensure_weights, folder_of, models_directory
 
@@ -19,6 +22,7 @@ SYSTEM = "noctaya-system"
 MODEL_IMAGE = "llamacpp-server"
 IMAGES = ("operator", "gateway", "aggregate-scaler", MODEL_IMAGE)
 HERE = f"--namespace={NAMESPACE}"
+ENGINES = f"--selector=serving.noctaya.io/llmservice={SERVICE}"
 FAILURES = (ClusterError, subprocess.CalledProcessError)
 FOLDER = folder_of(MODEL)
 RECEIVE = f"""
@@ -36,42 +40,65 @@ def show(manifests: Path, options: Namespace) -> None:
         ensure_weights(models_directory())
         cluster = choose_provider(options.cluster or None, confirmed=options.yes_use_this_cluster)
         start_cluster(cluster, undo)
-        kubectl = cluster.kubectl
         built = images.ensure(*IMAGES, report=print)
         cluster.load_image(*(image.tar for image in built.values()))
-        install(cluster, undo)
-        with step("apply"):
-            kubectl.run("create", "namespace", NAMESPACE)
-            undo.callback(kubectl.run, "delete", "namespace", NAMESPACE)
-            objects = (HERE, f"--filename={manifests}", "--ignore-not-found")
-            if not kubectl.run("get", *objects, "--output=name"):  # a runtime that was there before stays
-                undo.callback(kubectl.run, "delete", *objects)
-            fill_claim(kubectl, image=built[MODEL_IMAGE].reference)
-            kubectl.run("apply", HERE, f"--filename={manifests}")
-            for state in ("jsonpath={.status.phase}=ScaledToZero", "condition=AutoscalingReady"):
-                kubectl.run("wait", HERE, f"--for={state}", f"llmservice/{SERVICE}", "--timeout=180s")
-            say(f"{manifests} as it is, on {cluster.name}")
-        folder = undo.enter_context(tempfile.TemporaryDirectory(prefix="noctaya-demo-"))
-        forward = [*kubectl.prefix, "port-forward", HERE, f"service/{SERVICE}", f"{options.port or ''}:80"]
-        service = Child("kubectl port-forward", forward, log=Path(folder, "log"))
-        undo.callback(service.stop)
+        with explained(partial(keep_logs, cluster)):
+            run_steps(cluster, undo, manifests, options, image=built[MODEL_IMAGE].reference)
 
-        def url() -> str:
-            service.check_running()
-            _, found, rest = service.output().partition("Forwarding from ")
-            return f"http://{rest.split()[0]}/v1" if found and "\n" in rest else ""
 
-        address = until(url, what="kubectl port-forward listens", seen=service.last_words)
-        label = f"--selector=serving.noctaya.io/llmservice={SERVICE}"
+def run_steps(cluster: Cluster, undo: ExitStack, manifests: Path, options: Namespace, *, image: str) -> None:
+    kubectl = cluster.kubectl
+    install(cluster, undo)
+    with step("apply"):
+        kubectl.run("create", "namespace", NAMESPACE)
+        undo.callback(kubectl.run, "delete", "namespace", NAMESPACE)
+        objects = (HERE, f"--filename={manifests}", "--ignore-not-found")
+        if not kubectl.run("get", *objects, "--output=name"):  # a runtime that was there before stays
+            undo.callback(kubectl.run, "delete", *objects)
+        fill_claim(kubectl, image=image)
+        kubectl.run("apply", HERE, f"--filename={manifests}")
+        for state in ("jsonpath={.status.phase}=ScaledToZero", "condition=AutoscalingReady"):
+            kubectl.run("wait", HERE, f"--for={state}", f"llmservice/{SERVICE}", "--timeout=180s")
+        say(f"{manifests} as it is, on {cluster.name}")
+    folder = undo.enter_context(tempfile.TemporaryDirectory(prefix="noctaya-demo-"))
+    forward = [*kubectl.prefix, "port-forward", HERE, f"service/{SERVICE}", f"{options.port or ''}:80"]
+    service = Child("kubectl port-forward", forward, log=Path(folder, "log"))
+    undo.callback(service.stop)
 
-        def running() -> set[str]:
-            return {SERVICE} if kubectl.run("get", "pods", HERE, label, "--output=name") else set()
+    def url() -> str:
+        service.check_running()
+        _, found, rest = service.output().partition("Forwarding from ")
+        return f"http://{rest.split()[0]}/v1" if found and "\n" in rest else ""
 
-        wake_and_sleep(address, running, names=[SERVICE])
-        if options.keep:
-            print(f"\n  export KUBECONFIG={cluster.kubeconfig}")
-            print(f"  kubectl --namespace {NAMESPACE} get llmservices,pods")
-            stay(address, service, place=[f"--kubeconfig={cluster.kubeconfig}", HERE])
+    address = until(url, what="kubectl port-forward listens", seen=service.last_words)
+
+    def running() -> set[str]:
+        return {SERVICE} if kubectl.run("get", "pods", HERE, ENGINES, "--output=name") else set()
+
+    wake_and_sleep(address, running, names=[SERVICE])
+    if options.keep:
+        print(f"\n  export KUBECONFIG={cluster.kubeconfig}")
+        print(f"  kubectl --namespace {NAMESPACE} get llmservices,pods")
+        stay(address, service, place=place_of(cluster))
+
+
+def place_of(cluster: Cluster) -> list[str]:
+    """Return the options with which `noctaya` finds the demo's service."""
+    return [f"--kubeconfig={cluster.kubeconfig}", HERE]
+
+
+def keep_logs(cluster: Cluster, folder: Path) -> str:
+    """Save the cluster's objects, Events and logs, and return what most likely tells the cause."""
+    # First, because the engine's Pod goes soon after the last request.
+    engine = probe(*cluster.kubectl.prefix, "logs", HERE, ENGINES, "--all-containers", "--tail=-1")
+    (folder / "engine.log").write_text(engine)
+    pods = probe(*cluster.kubectl.prefix, "get", "pods", HERE)
+    causes = [explain(SERVICE, place_of(cluster)).strip(), pods]
+    if engine:
+        causes.append(f"The engine's log ends with:\n{tail(engine, 10)}")
+    with suppress(ClusterError):  # the cluster itself may be what has failed
+        cluster.diagnostics(folder, namespaces=(NAMESPACE,))
+    return "\n\n".join(filter(None, causes))
 
 
 def start_cluster(cluster: Cluster, undo: ExitStack) -> None:

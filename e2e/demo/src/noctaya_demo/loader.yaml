@@ -4,10 +4,17 @@ kind: PersistentVolumeClaim
 metadata: {name: models}
 spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
 ---
+# A Pod is refused without its account, and a new namespace gets `default` only some time later.
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: loader}
+automountServiceAccountToken: false
+---
 apiVersion: v1
 kind: Pod
 metadata: {name: loader}
 spec:
+  serviceAccountName: loader
   securityContext:
     runAsUser: 65532
     fsGroup: 65532

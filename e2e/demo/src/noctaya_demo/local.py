@@ -3,10 +3,12 @@
 import importlib
 import json
 import os
+import shutil
 import sys
 import tempfile
 from collections.abc import Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -15,6 +17,7 @@ from noctaya_api.manifests import load_manifests
 from noctaya_kit import Child, json_lines, until
 
 from noctaya_demo import weights
+from noctaya_demo.failure import explained
 from noctaya_demo.picture import picture_data
 from noctaya_demo.story import say, stay, step, wake_and_sleep
 
@@ -41,18 +44,27 @@ def show(manifests: Sequence[Path], *, port: int, keep: bool, picture: Path | No
             return found
 
         try:
-            with step("run"):
-                say(f"noctaya {' '.join(command)}")
-                services = until(started, what="noctaya run serves", seen=service.last_words)
-            address = services[0]["url"]  # all services share it
-            names = [record["service"] for record in services]
-            timing = wake_and_sleep(address, lambda: running(service.pid), names=names)
-            if picture is not None:
-                picture.write_text(json.dumps(picture_data(timing, records()), indent=2) + "\n")
-            if keep:
-                stay(address, service, place=[f"--run={service.pid}"])
+            with explained(partial(keep_logs, service, events)):
+                with step("run"):
+                    say(f"noctaya {' '.join(command)}")
+                    services = until(started, what="noctaya run serves", seen=service.last_words)
+                address = services[0]["url"]  # all services share it
+                names = [record["service"] for record in services]
+                timing = wake_and_sleep(address, lambda: running(service.pid), names=names)
+                if picture is not None:
+                    picture.write_text(json.dumps(picture_data(timing, records()), indent=2) + "\n")
+                if keep:
+                    stay(address, service, place=[f"--run={service.pid}"])
         finally:
             service.stop(grace=60)
+
+
+def keep_logs(service: Child, events: Path, folder: Path) -> str:
+    """Save the run's log and its events, and return the log's end."""
+    shutil.copy(service.log, folder / "run.log")
+    if events.exists():
+        shutil.copy(events, folder)
+    return f"The log of noctaya run ends with:\n{service.last_words(15)}"
 
 
 def prepare_weights(manifests: Sequence[Path], scratch: Path) -> Path:
