@@ -21,6 +21,7 @@ services:
       # A folder, because editors replace the models file, and a mounted file would stay the old one.
       - ./config:/config/noctaya:z
       - data:/data # weights, logs and usage
+    shm_size: 8gb # vLLM needs more than Docker's 64 MB. Only what is used takes memory.
     stop_grace_period: 6m # longer than Noctaya waits for the answers in progress
     restart: unless-stopped
 
@@ -30,6 +31,8 @@ services:
       OPENAI_API_BASE_URL: http://noctaya:8080/v1
       OPENAI_API_KEY: ${WEBUI_KEY:-none}
       ENABLE_OLLAMA_API: "false"
+      # Outside the volume, each new container would make a new key, which logs everyone out.
+      WEBUI_SECRET_KEY_FILE: /app/backend/data/.webui_secret_key
     ports:
       - 127.0.0.1:3000:8080
     volumes:
