@@ -16,6 +16,7 @@ PACKAGES: Final = "apt,ca-certificates,netbase,python3-venv"
 """What `python:3.11-slim-bookworm` has too. A further library here would hide that users' builds lack it."""
 PATH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 OPTIONS: Final = (
+    "--hook-dir=/usr/share/mmdebstrap/hooks/merged-usr",  # else usrmerge brings Perl's libraries
     "--dpkgopt=force-unsafe-io",
     *(f"--dpkgopt=path-exclude=/usr/share/{folder}/*" for folder in ("man", "locale", "info")),
 )
