@@ -14,11 +14,6 @@ from .provider import Cluster
 PROVIDERS = ("kind", "host", "existing")
 ENVIRONMENT = "NOCTAYA_E2E_CLUSTER"
 STATE = "NOCTAYA_CLUSTER_STATE"
-KIND_NEEDS = {
-    "kind (https://kind.sigs.k8s.io)": ("kind", "version"),
-    # Without a daemon, some versions of docker print nothing and succeed.
-    "a Docker that answers": ("docker", "info", "--format", "{{.ServerVersion}}"),
-}
 
 
 def choose_provider(name: str | None = None, *, confirmed: bool = False, report: Report = print) -> Cluster:
@@ -36,12 +31,12 @@ def choose_provider(name: str | None = None, *, confirmed: bool = False, report:
 
 
 def _detect() -> str:
-    missing = [need for need, argv in KIND_NEEDS.items() if not probe(*argv, timeout=15)]
-    if not missing:
+    # Without a daemon, some versions of docker print nothing and succeed.
+    if probe("docker", "info", "--format", "{{.ServerVersion}}", timeout=15):
         return "kind"
     if not missing_for_host():
         return "host"
     raise ToolError(
-        f"no cluster can be made here. kind lacks {' and '.join(missing)}; host lacks {missing_for_host()}; "
+        f"no cluster can be made here. kind lacks a Docker that answers; host lacks {missing_for_host()}; "
         f"or name a cluster of your own: --cluster existing {FLAG}"
     )

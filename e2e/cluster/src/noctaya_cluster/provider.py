@@ -1,6 +1,7 @@
 """What all providers have in common."""
 
 import hashlib
+import os
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager
@@ -82,9 +83,15 @@ class Cluster(ABC):
     def diagnostics(self, folder: Path, *, namespaces: tuple[str, ...] = ()) -> None:
         collect(self.kubectl, folder, namespaces)
 
+    def on_node(self, node: str) -> list[str]:
+        """Return the prefix that runs a command as root, where it sees the processes of a node's Pods."""
+        if os.geteuid() != 0:
+            raise ToolError(f"provider {self.name} needs root to reach the processes of {node}")
+        return []
+
     def pause_component(self, name: str) -> AbstractContextManager[None]:
         """Suspend a process such as `node-1/kubelet`: its connections stay open and requests hang."""
-        raise ToolError(f"provider {self.name} can't pause {name}: use provider host")
+        raise ToolError(f"provider {self.name} can't pause {name}: use provider host or kind")
 
     def added_node(self, pool: NodePool) -> AbstractContextManager[str]:
         """Add a node and yield its name. After the block, delete the node with its disk, without a drain."""

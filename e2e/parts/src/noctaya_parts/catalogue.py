@@ -3,7 +3,7 @@
 import re
 from pathlib import Path
 
-from . import autoscalers, keda, kube_router
+from . import autoscalers, keda, kind, kube_router
 from .commands import Report, ToolError, ToolMissing
 from .gomodule import GO, go_program, module_folder
 from .llamacpp import NEWEST_LLAMA_SERVER
@@ -25,6 +25,7 @@ PROGRAMS = {
     for program in (
         *(Program(name, KUBE_SOURCE, f"bin/{name}", KUBE_VERSION) for name in KUBE_SERVERS),
         Program("kubectl", KUBE_SOURCE, "bin/kubectl", KUBE_VERSION, ("version", "--client")),
+        Program("kubeadm", KUBE_SOURCE, "bin/kubeadm", use_path=False),
         Program("etcd", KUBE_SOURCE, "bin/etcd", r"etcd Version: 3\.[456]\."),
         Program("helm", conda_forge("kubernetes-helm=3"), "bin/helm", r"v3\.", ("version", "--short")),
         Program("helm4", conda_forge("kubernetes-helm=4"), "bin/helm", use_path=False),
@@ -63,6 +64,7 @@ PROGRAMS = {
         ),
         Program("opencode", npm_package("opencode-ai@1.19.5"), "node_modules/.bin/opencode", use_path=False),
         GO,
+        *kind.PROGRAMS,
         go_program("keda-operator", KEDA_MODULE, KEDA, "./cmd/operator", "version.Version", keda.prune),
         go_program("keda-adapter", KEDA_MODULE, KEDA, "./cmd/adapter", "version.Version", keda.prune),
         go_program("keda-webhooks", KEDA_MODULE, KEDA, "./cmd/webhooks", "version.Version", keda.prune),

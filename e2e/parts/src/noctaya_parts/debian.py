@@ -14,6 +14,12 @@ POLICY = Path("/usr/sbin/policy-rc.d")
 """Debian runs this before it starts a service; exit code 101 forbids the start."""
 MARK = "# by noctaya_parts:"
 OPTIONS = ("--yes", "--quiet", "--no-remove", "--no-install-recommends", "--option=DPkg::Lock::Timeout=300")
+SUITE = "bookworm"
+ROOT_OPTIONS = (
+    "--variant=essential",
+    "--dpkgopt=force-unsafe-io",
+    *(f"--dpkgopt=path-exclude=/usr/share/{folder}/*" for folder in ("man", "locale", "info")),
+)
 
 
 def ensure_packages(*names: str, report: Report = print) -> None:
@@ -60,3 +66,16 @@ def no_service_starts() -> Iterator[None]:
         yield
     finally:
         POLICY.unlink(missing_ok=True)
+
+
+def bootstrap_command(packages: str, tar: Path, *, report: Report) -> list[str]:
+    """Return the command that writes a Debian root with these packages. It mounts file systems."""
+    ensure_packages("mmdebstrap", "debian-archive-keyring", report=report)  # Ubuntu lacks Debian's keys
+    command = ["mmdebstrap", *ROOT_OPTIONS, f"--include={packages}", SUITE, str(tar)]
+    if mirror := os.environ.get("NOCTAYA_DEBIAN_MIRROR", "").rstrip("/"):
+        command += [
+            f"deb {mirror}/debian {SUITE} main",
+            f"deb {mirror}/debian {SUITE}-updates main",
+            f"deb {mirror}/debian-security {SUITE}-security main",
+        ]
+    return command

@@ -26,7 +26,7 @@ def go_program(
     module: str,
     version: str,
     package: str,
-    version_variable: str,
+    version_variable: str | None,
     prune: Callable[[Path, Report], None] | None = None,
     *,
     variant: str = "",
@@ -44,7 +44,8 @@ def go_program(
         if prune:
             prune(source, report)
         build = [str(provide(GO, report)), "-C", str(source), "build", *FLAGS, "-o", str(folder / name)]
-        build += [f"-ldflags=-s -w -X {module}/{version_variable}={version}", package]
+        stamp = f" -X {module}/{version_variable}={version}" if version_variable else ""
+        build += [f"-ldflags=-s -w{stamp}", package]
         _wait_for(Child(name, build, log=folder / "build.log", env=STATIC_AND_NATIVE), report)
         shutil.rmtree(source)
 

@@ -5,9 +5,14 @@ The code that scales is untouched. What calls a part left out gets an error from
 
 import re
 import shutil
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Final
+
+from .commands import Report, run
+from .gomodule import GO, module_folder
+from .program import provide
+from .versions import KEDA, KEDA_MODULE
 
 TRIGGERS: Final = {"cron": "Cron", "external": "External", "external-push": "ExternalPush"}
 SCALERS: Final = ("cron_scaler.go", "external_scaler.go")
@@ -38,3 +43,21 @@ def with_triggers(builder: str) -> str:
         lambda found: found[1] + cases + found[2],
         builder,
     )
+
+
+def share_libraries(source: Path, package: str, *, own: Sequence[str], report: Report) -> None:
+    """Give another module KEDA's versions of libraries, which are compiled already.
+
+    `own` names the libraries that `package` needs and KEDA does not.
+    """
+    keda = module_folder(KEDA_MODULE, KEDA, report)
+    requirements = source / "go.mod"
+    original = requirements.read_text()
+    (heading,) = re.findall(r"(?m)^module \S+", original)
+    kept = re.findall(rf"(?:{'|'.join(map(re.escape, own))}) v\S+", original)
+    shared = (keda / "go.mod").read_text().replace(f"module {KEDA_MODULE}", heading)
+    requirements.write_text(shared + "".join(f"require {library}\n" for library in kept))
+    checksums = source / "go.sum"
+    checksums.write_text(checksums.read_text() + (keda / "go.sum").read_text())
+    # Lets Go raise the versions where KEDA's libraries ask for more.
+    run(provide(GO, report), "list", "-mod=mod", "-deps", package, cwd=source, env={"GOWORK": "off"})

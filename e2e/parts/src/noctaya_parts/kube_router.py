@@ -8,10 +8,8 @@ import re
 from pathlib import Path
 from typing import Final
 
-from .commands import Report, run
-from .gomodule import GO, module_folder
-from .program import provide
-from .versions import KEDA, KEDA_MODULE
+from .commands import Report
+from .keda import share_libraries
 
 MODULE: Final = "github.com/cloudnativelabs/kube-router/v2"
 OWN_LIBRARIES: Final = (
@@ -38,12 +36,5 @@ def prune(source: Path, report: Report) -> None:
         text = re.sub(pattern, "", text)
     program.write_text(text)
 
-    keda = module_folder(KEDA_MODULE, KEDA, report)
-    requirements, checksums = source / "go.mod", source / "go.sum"
-    own = re.findall(rf"github\.com/(?:{'|'.join(OWN_LIBRARIES)}) \S+", requirements.read_text())
-    shared = (keda / "go.mod").read_text().replace(f"module {KEDA_MODULE}", f"module {MODULE}")
-    requirements.write_text(shared + "".join(f"require {library}\n" for library in own))
-    checksums.write_text(checksums.read_text() + (keda / "go.sum").read_text())
-    # Lets Go raise the versions where KEDA's libraries ask for more.
-    go = provide(GO, report)
-    run(go, "list", "-mod=mod", "-deps", "./cmd/kube-router", cwd=source, env={"GOWORK": "off"})
+    libraries = [f"github.com/{name}" for name in OWN_LIBRARIES]
+    share_libraries(source, "./cmd/kube-router", own=libraries, report=report)

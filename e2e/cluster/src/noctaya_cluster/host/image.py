@@ -10,33 +10,44 @@ from pathlib import Path
 from typing import Final
 
 TRUSTED: Final = Path("/etc/ssl/certs/ca-certificates.crt")
+PATH: Final = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 ARCHITECTURES: Final = {"x86_64": "amd64", "aarch64": "arm64"}
 
 
 def write_image(
-    files: Mapping[str, Path], target: Path, *, names: Sequence[str], entry: Sequence[str]
+    files: Mapping[str, Path],
+    target: Path,
+    *,
+    names: Sequence[str],
+    entry: Sequence[str],
+    base: Path | None = None,
+    user: int = 1000,
 ) -> None:
-    """`files` maps paths in the image to programs."""
+    """`files` maps paths in the image to programs. `base` is an archive of the files below them."""
     layer = io.BytesIO()
     with tarfile.open(fileobj=layer, mode="w") as tar:
         for path, file in files.items():
             _add(tar, path, file.read_bytes(), mode=0o755)
         if TRUSTED.exists():
             _add(tar, str(TRUSTED).lstrip("/"), TRUSTED.read_bytes())
-    digest = hashlib.sha256(layer.getbuffer()).hexdigest()
+    contents = [base.read_bytes(), layer.getvalue()] if base else [layer.getvalue()]
+    layers = {hashlib.sha256(content).hexdigest(): content for content in contents}
     config = {
         "architecture": ARCHITECTURES.get(platform.machine(), platform.machine()),
         "os": "linux",
         # A number: without /etc/passwd there are no names, and `runAsNonRoot` wants to be sure.
-        "config": {"Entrypoint": entry, "User": "1000", "WorkingDir": "/"},
-        "rootfs": {"type": "layers", "diff_ids": [f"sha256:{digest}"]},
+        "config": {"Entrypoint": entry, "User": str(user), "Env": [PATH], "WorkingDir": "/"},
+        "rootfs": {"type": "layers", "diff_ids": [f"sha256:{digest}" for digest in layers]},
     }
-    manifest = [{"Config": "config.json", "RepoTags": names, "Layers": [f"{digest}.tar"]}]
+    manifest = [
+        {"Config": "config.json", "RepoTags": names, "Layers": [f"{digest}.tar" for digest in layers]}
+    ]
     partial = target.with_suffix(".new")
     with tarfile.open(partial, "w") as tar:
         _add(tar, "config.json", json.dumps(config).encode())
         _add(tar, "manifest.json", json.dumps(manifest).encode())
-        _add(tar, f"{digest}.tar", layer.getvalue())
+        for digest, content in layers.items():
+            _add(tar, f"{digest}.tar", content)
     partial.replace(target)
 
 

@@ -56,7 +56,7 @@ class Startup:
         for node in NODES:
             self._start(node, "kubelet", "kube-proxy")
         addons = load_objects(self._state / CONTROL / "addons.yaml")
-        for obj in (*addons, *keda.installation(Path(self._programs["keda.json"]))):
+        for obj in (*addons, *keda.installation(Path(self._programs["keda.json"]).read_text())):
             self._api.create(obj)
         for node in NODES:
             path, pods = f"/api/v1/nodes/{node}", self._values[node]["node_pods"]

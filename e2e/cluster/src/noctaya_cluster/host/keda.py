@@ -28,17 +28,22 @@ def render(kubectl: Path, folder: Path) -> Path:
     """Write KEDA's objects to a file, once per version: it takes seconds."""
     file = folder / f"keda-{KEDA}.json"
     if not file.exists():
-        text = run(kubectl, "kustomize", keda_source() / "config" / "default")
         partial = file.with_suffix(f".{os.getpid()}")
-        partial.write_text(json.dumps([_adapt(obj) for obj in yaml.safe_load_all(text) if obj]))
+        partial.write_text(objects(kubectl))
         partial.replace(file)
     return file
 
 
-def installation(rendered: Path) -> list[Object]:
+def objects(kubectl: Path) -> str:
+    """Return KEDA's objects as JSON."""
+    text = run(kubectl, "kustomize", keda_source() / "config" / "default")
+    return json.dumps([_adapt(obj) for obj in yaml.safe_load_all(text) if obj])
+
+
+def installation(rendered: str) -> list[Object]:
     """The objects to create, with the namespace and the CRDs first."""
-    objects = [_certificates(), *json.loads(rendered.read_text())]
-    return sorted(objects, key=lambda obj: obj["kind"] not in {"Namespace", "CustomResourceDefinition"})
+    wanted = [_certificates(), *json.loads(rendered)]
+    return sorted(wanted, key=lambda obj: obj["kind"] not in {"Namespace", "CustomResourceDefinition"})
 
 
 def _adapt(obj: Object) -> Object:
