@@ -11,7 +11,7 @@ spec:
     name: llamacpp-cpu
   resources:
     accelerators: 0
-    cpu: "1"
+    cpu: 200m                    # a request, not a limit: the engine uses all free cores
     memory: 1Gi
   scaling:
     min: 0

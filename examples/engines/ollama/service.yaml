@@ -9,7 +9,7 @@ spec:
   runtime:
     name: ollama
     argsOverride: [PARAMETER num_ctx 8192]   # by default Ollama cuts prompts to 4096 tokens on CPUs
-  resources: { accelerators: 0, cpu: "1", memory: 2Gi }
+  resources: { accelerators: 0, cpu: 200m, memory: 2Gi }
   scaling: { min: 0, max: 1, activationTimeout: 20m }
   cache: { size: 2Gi, prewarm: true }
   endpoint: { stallTimeout: 10m }

@@ -9,7 +9,7 @@ spec:
       files: { include: ["*.json", model.safetensors, onnx/model.onnx] }
   runtime:
     name: tei
-  resources: { accelerators: 0, cpu: "1", memory: 2Gi }
+  resources: { accelerators: 0, cpu: 200m, memory: 2Gi }
   scaling: { min: 0, max: 1, activationTimeout: 20m }
   cache: { size: 2Gi, prewarm: true }
   endpoint: { stallTimeout: 10m }

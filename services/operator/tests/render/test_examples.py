@@ -156,7 +156,7 @@ def test_the_quickstart_needs_no_device_and_mounts_the_claim_it_names() -> None:
     plan = planned("quickstart")
     assert "Job/smollm2-prewarm" not in objects(plan)
     assert engine(plan)["resources"] == {
-        "requests": {"cpu": "1", "memory": "1Gi"},
+        "requests": {"cpu": "200m", "memory": "1Gi"},
         "limits": {"memory": "1Gi"},
     }
     claims = [volume.get("persistentVolumeClaim") for volume in pod_of(backend(plan))["volumes"]]
@@ -190,3 +190,13 @@ def test_the_pod_template_example_reaches_the_engine_and_its_download() -> None:
     found = objects(plan(in_a_cluster(manifests.services[0]), on=manifests.runtimes[0]))
     for name in ("Deployment/qwen-dedicated", "Job/qwen-dedicated-prewarm"):
         assert pod_of(found[name])["tolerations"][-1]["key"] == "dedicated"
+
+
+@pytest.mark.parametrize(
+    "folders",
+    ["quickstart second-model", "many-models/cpu", "engines/llamacpp", "engines/ollama", "engines/tei"],
+)
+def test_the_models_of_an_example_for_cpus_fit_one_kind_node_with_two_cores(folders: str) -> None:
+    free = 2000 - 1250 - 100  # millicores, less those of Kubernetes with KEDA, and of Noctaya's own Pods
+    services = load_manifests([EXAMPLES / folder for folder in folders.split()]).services
+    assert 0 < sum(1000 * service.spec.resources.cpu.amount for service in services) <= free
