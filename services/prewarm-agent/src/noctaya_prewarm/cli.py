@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 NAME = "noctaya-prewarm"
 # Files belong to the pod's fsGroup; the next agent may run with another uid.
 _UMASK = 0o002
-_PRUNE = "first remove every other model of this cache, but none that an agent works on"
+_PRUNE = "remove the cache's other models once this one is complete, or earlier if it needs their room"
 _SIDECAR = "serve the result for 30 s; after a success, then sleep until stopped"
 
 
@@ -208,7 +208,7 @@ def _download(run: Run, arguments: argparse.Namespace) -> None:
         exclude=tuple(arguments.exclude),
         keep=tuple(arguments.keep),
         keep_gguf=arguments.keep_gguf,
-        prune=arguments.prune,
+        prune=arguments.prune or run.settings.prune,
         update=arguments.update,
         reuse=_reuse(arguments),
         revision=arguments.revision,
@@ -245,7 +245,7 @@ def _stage(run: Run, arguments: argparse.Namespace) -> None:
         source=arguments.source,
         target=arguments.target,
         marker=arguments.marker,
-        prune=arguments.prune,
+        prune=arguments.prune or run.settings.prune,
         run=run,
     )
 

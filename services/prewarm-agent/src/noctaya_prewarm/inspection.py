@@ -71,9 +71,10 @@ def inspect(run: Run, *, source: str, wanted: Wanted, reuse: Reuse = NO_REUSE) -
 
 
 def check_access(run: Run, source: Source, files: Iterable[RemoteFile]) -> None:
-    """Read from the largest file, since a gated repository lists its files to all. Raises PrewarmError."""
+    """Read from each file, since a gated repository lists its files to all. Raises PrewarmError."""
     with _client(run) as client:
-        RemoteReader(run, source, client, max(files, key=lambda file: file.size)).read(1)
+        for file in files:
+            RemoteReader(run, source, client, file).read(1)
 
 
 def _client(run: Run) -> AbstractContextManager[Client]:

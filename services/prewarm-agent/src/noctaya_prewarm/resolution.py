@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from noctaya_prewarm.cache.disk import human
-from noctaya_prewarm.errors import NoSpace, RevisionGone
+from noctaya_prewarm.errors import NoSpace, NotFound, RevisionGone
 from noctaya_prewarm.inspection import check_access
 from noctaya_prewarm.oci.manifest_check import resolve_artifact
 from noctaya_prewarm.process.progress import State
@@ -54,7 +54,12 @@ def resolve(
 def _list(run: Run, source: str, wanted: Wanted, revision: str) -> int:
     """List the model, check that it may be read, and return its size."""
     origin = Origin(run, parse_source(source, run.settings), wanted, NO_REUSE, revision=revision)
-    listing = origin.supply().choice.listing
-    check_access(run, origin.hub, listing.files)
+    choice = origin.supply().choice
+    listing = choice.listing
+    if run.settings.prune and choice.missing:
+        raise NotFound(f"with these file patterns, the model lacks {choice.missing}")
+    # Weights will be deleted on the strength of this answer, and a bucket can refuse single files.
+    probed = listing.files if run.settings.prune else [max(listing.files, key=lambda file: file.size)]
+    check_access(run, origin.hub, probed)
     run.revision = listing.revision
     return listing.total

@@ -2,7 +2,7 @@ from pathlib import Path
 
 import pytest
 from noctaya_prewarm.cache.lease import hold
-from noctaya_prewarm.cache.prune import is_model_name, prune
+from noctaya_prewarm.cache.prune import OtherModels, is_model_name
 from noctaya_prewarm.errors import BadSettings
 from noctaya_prewarm.process.run import Run
 
@@ -28,6 +28,10 @@ def cache(tmp_path: Path) -> Path:
     return tmp_path
 
 
+def prune(target: Path) -> None:
+    OtherModels(Run(settings()), target).remove()
+
+
 def left(cache: Path) -> set[str]:
     return {str(path.relative_to(cache)) for path in cache.glob("*/*")}
 
@@ -38,9 +42,15 @@ def test_every_other_model_goes_and_nothing_else(cache: Path) -> None:
 
 
 def test_what_an_agent_works_on_stays(cache: Path) -> None:
-    with hold(Run(settings()), cache / OTHERS[0]):
+    with hold(Run(settings(lease=3)), cache / OTHERS[0]):
         prune(cache / "models/hf-00000000000000ff")
         assert (cache / OTHERS[0] / "weights").exists()
+
+
+def test_what_a_killed_agent_of_another_pod_has_left_goes(cache: Path) -> None:
+    (cache / "models/s3-0000000000000002.lock.1").write_text("an agent that gives no sign of life")
+    OtherModels(Run(settings(lease=1)), cache / "models/hf-00000000000000ff").remove()
+    assert not (cache / OTHERS[1]).exists()
 
 
 def test_a_link_is_never_followed_nor_removed(cache: Path, tmp_path: Path) -> None:

@@ -1,5 +1,6 @@
 """Staging: what was pulled becomes a model that the marker vouches for, once (M1, M5)."""
 
+import errno
 import json
 import logging
 import os
@@ -12,7 +13,15 @@ from typing import Any
 import pytest
 from noctaya_prewarm.cache.lease import hold
 from noctaya_prewarm.cache.verify import verify
-from noctaya_prewarm.errors import BadSettings, Busy, Interrupted, NoSpace, PrewarmError
+from noctaya_prewarm.errors import (
+    BadSettings,
+    Busy,
+    IntegrityFault,
+    Interrupted,
+    NoSpace,
+    PrewarmError,
+    Refused,
+)
 from noctaya_prewarm.oci.stage import stage
 from noctaya_prewarm.process.progress import State
 from noctaya_prewarm.process.run import Run
@@ -229,6 +238,43 @@ def test_prune_removes_other_models_and_keeps_this_one(
     assert other.exists()
     stager(digest, prune=True)
     assert sorted(path.name for path in cache.iterdir()) == [f"sha256-{digest}", "somebody-elses"]
+
+
+@pytest.mark.parametrize("same_target", [False, True])
+@pytest.mark.parametrize("size", [4_000_000, 7_000_000], ids=["room for one", "room for two"])
+def test_only_an_artifact_that_is_sound_and_fits_replaces_a_model(
+    layout: LayoutWriter,
+    stager: Stager,
+    cache: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    size: int,
+    same_target: bool,
+) -> None:
+    def free(_: Path) -> int:
+        return size - sum(path.stat().st_size for path in cache.rglob("*") if path.is_file())
+
+    def write(handle: int, content: bytes) -> None:
+        if len(content) > free(cache):
+            raise OSError(errno.ENOSPC, "No space left on device")
+        os.write(handle, content)
+
+    old = stager(layout.files(FILES))
+    monkeypatch.setattr("noctaya_prewarm.cache.disk.free_bytes", free)
+    monkeypatch.setattr("noctaya_prewarm.oci.unpacking.write_all", write)
+    place = {"target": str(old), "marker": str(old / ".noctaya-ready")}
+    options = place if same_target else {"prune": True}
+    weights = os.urandom(500_000) + bytes(2_500_000)  # its archive alone would fit beside the old model
+    damaged = layout.files({"model.gguf": weights})
+    layout.blob(weights[::-1], name=sha256(weights))
+    refused = layout.archives(tar_of([("model.gguf", weights), ("../outside", b"x")]))
+    huge = layout.archives(tar_of([("model.gguf", 3 * weights)]))
+    for digest, error in ((damaged, IntegrityFault), (refused, Refused), (huge, NoSpace)):
+        with pytest.raises(error):
+            stager(digest, **options)
+        assert tree_of(old) == FILES
+        assert marker_of(old)
+    stager(layout.archives(tar_of([("model.gguf", weights)])), **options)
+    assert [tree_of(folder) for folder in cache.iterdir()] == [{"model.gguf": weights}]
 
 
 def test_no_room_is_told_before_anything_is_written(

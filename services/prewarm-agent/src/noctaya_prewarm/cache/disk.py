@@ -22,6 +22,17 @@ def free_bytes(path: Path) -> int:
     return status.f_bavail * status.f_frsize
 
 
+def used_bytes(folder: Path) -> int:
+    """Count the bytes that removing a directory would free. A file with a second name frees none."""
+    found = (path.lstat() for path in folder.rglob("*"))
+    return sum(512 * status.st_blocks for status in found if status.st_nlink == 1)
+
+
+def shortfall(path: Path, *, needed: int, margin: int) -> int:
+    """Count the bytes that the file system of `path` lacks to take `needed` more, and keep `margin` free."""
+    return max(0, needed + margin - free_bytes(path))
+
+
 def check_room(path: Path, *, needed: int, margin: int) -> None:
     """Refuse to begin what can't end.
 

@@ -113,6 +113,28 @@ def is_held(target: Path) -> bool:
     return bool(_numbers(target))
 
 
+def has_live_holder(run: Run, target: Path) -> bool:
+    """Tell whether an agent still works on `target`. It may take the length of a lease to find out.
+
+    Raises:
+        PrewarmError: the run was aborted.
+    """
+    since = run.clock()
+    first = _newest_content(target)
+    while (content := _newest_content(target)) is not None:
+        if content != first:
+            return True
+        if _is_dead(content) or run.clock() - since >= run.settings.lease:
+            break
+        run.pause(min(_POLL, run.settings.lease / 10))
+    return False
+
+
+def _newest_content(target: Path) -> str | None:
+    numbers = _numbers(target)
+    return _read(_lock_file(target, numbers[-1])) if numbers else None
+
+
 def _keep(run: Run, lease: Lease, ended: threading.Event) -> None:
     while not ended.wait(run.settings.lease / _BEATS):
         try:

@@ -62,6 +62,8 @@ class Marker(_Wire):
     files: tuple[MarkedFile, ...] = Field(strict=False)
     left_out: tuple[str, ...] = Field(default=(), strict=False)
     """Further copies of the weights that the agent chose not to download."""
+    missing: str = ""
+    """The part of the model that the file patterns left out although engines need it."""
     hub_cache: str = ""
     """Hugging Face's cache, if any file is a link into it."""
     stamps: dict[str, int] = {}

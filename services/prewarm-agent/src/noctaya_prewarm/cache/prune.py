@@ -1,5 +1,7 @@
 """Remove the other models of a cache, when a service's cache is deliberately replaced.
 
+They go when the new model is complete. They go earlier only if it is readable, and fits only without them.
+
 Only directories that agents make are ever touched: their names are fixed (`<scheme>-<16 hex>`,
 `sha256-<64 hex>`, also as `.partial` and `.old`), they lie below `models` or `oci` of the same cache, and
 nobody works on them.
@@ -8,12 +10,15 @@ nobody works on them.
 import logging
 import re
 import shutil
+from collections.abc import Collection, Iterator
 from pathlib import Path
 
-from noctaya_prewarm.cache.disk import explained
-from noctaya_prewarm.cache.lease import is_held
+from noctaya_prewarm.cache.disk import explained, human, shortfall, used_bytes
+from noctaya_prewarm.cache.lease import has_live_holder
 from noctaya_prewarm.cache.marker import default_marker, remove_marker
-from noctaya_prewarm.errors import BadSettings
+from noctaya_prewarm.errors import BadSettings, NoSpace
+from noctaya_prewarm.process.run import Run
+from noctaya_prewarm.selection.completeness import missing_part
 
 _PARENTS = ("models", "oci")
 _MODEL = re.compile(
@@ -23,20 +28,90 @@ _MODEL = re.compile(
 logger = logging.getLogger(__name__)
 
 
-def prune(target: Path) -> None:
-    """Remove every model beside `target`, and of the other kind, but `target` itself and what is worked on.
+class OtherModels:
+    """The models that share a cache with `target`. Its methods raise PrewarmError and OSError.
 
     Raises:
-        BadSettings: the target lies in no cache of the known layout, or a directory can't be removed.
-        PrewarmError: removing failed otherwise.
+        BadSettings: the target lies in no cache of the known layout.
     """
-    if target.parent.name not in _PARENTS or _MODEL.fullmatch(target.name) is None:
-        raise BadSettings(f"--prune needs a target such as /cache/models/hf-0123456789abcdef, not {target}")
-    for parent in _PARENTS:
-        folder = target.parent.parent / parent
-        if folder.is_dir() and not folder.is_symlink():
-            for entry in sorted(folder.iterdir()):
-                _prune_one(entry, target)
+
+    def __init__(self, run: Run, target: Path) -> None:
+        if target.parent.name not in _PARENTS or _MODEL.fullmatch(target.name) is None:
+            raise BadSettings(
+                f"--prune needs a target such as /cache/models/hf-0123456789abcdef, not {target}"
+            )
+        self._run = run
+        self._target = target
+
+    def __bool__(self) -> bool:
+        """Tell whether there are any."""
+        return any(self._folders())
+
+    def make_room(self, needed: int, files: Collection[str], *, missing: str = "") -> None:
+        """Remove as few as let the new model fit. The caller has found the disk full and the model readable.
+
+        Args:
+            needed: bytes still to be written.
+            files: the paths of the new model.
+            missing: the part of the new model that the file selection leaves out, if any.
+
+        Raises:
+            NoSpace: nothing was removed, because the new model would not fit or not work.
+        """
+        sizes = {folder: used_bytes(folder) for folder in self._unused()}
+        if objection := _objection(sizes, files, missing):
+            raise NoSpace(f"the cache is full, and {objection}; check the source and the file patterns")
+        # A quota can be full while the file system reports room.
+        short = shortfall(self._target.parent, needed=needed, margin=self._run.settings.disk_margin) or needed
+        if (beyond := short - sum(sizes.values())) > 0:
+            raise NoSpace(
+                "the model would not fit even without the former weights, so they stay; make the cache "
+                f"larger by at least {human(beyond)}"
+            )
+        for folder, size in sizes.items():
+            if short <= 0:
+                break
+            self._remove(folder)
+            short -= size
+
+    def remove(self, *, missing: str = "") -> None:
+        """Remove all, now that the target is complete. See `make_room` for `missing`."""
+        folders = self._unused()
+        if folders and (objection := _objection(folders, _file_names(self._target), missing)):
+            logger.warning("%s", objection)
+            self._run.notes = (objection, *self._run.notes)
+            return
+        for folder in folders:
+            self._remove(folder)
+
+    def _folders(self) -> Iterator[tuple[Path, Path]]:
+        """Yield each directory, with the target that it belongs to."""
+        for name in _PARENTS:
+            parent = self._target.parent.parent / name
+            if parent.is_symlink() or not parent.is_dir():
+                continue
+            for entry in parent.iterdir():
+                found = _MODEL.fullmatch(entry.name)
+                if found is None or entry.is_symlink() or not entry.is_dir():
+                    continue
+                if (model := entry.with_name(found["model"])) != self._target:
+                    yield entry, model
+
+    def _unused(self) -> list[Path]:
+        """List the directories that no agent works on: unfinished downloads first, then the oldest models."""
+        folders = [folder for folder, model in self._folders() if not has_live_holder(self._run, model)]
+        return sorted(folders, key=_completed_at)
+
+    def _remove(self, folder: Path) -> None:
+        # A Job is stopped when its owner goes back to the former model.
+        self._run.check()
+        try:
+            # Without its marker first, a half-removed model is never taken for a whole one.
+            remove_marker(default_marker(folder))
+            shutil.rmtree(folder)
+        except OSError as error:
+            raise explained(error, folder) from error
+        logger.info("removed", extra={"directory": str(folder)})
 
 
 def is_model_name(name: str) -> bool:
@@ -45,20 +120,17 @@ def is_model_name(name: str) -> bool:
     return found is not None and found["model"] == name
 
 
-def _prune_one(entry: Path, target: Path) -> None:
-    found = _MODEL.fullmatch(entry.name)
-    if found is None or entry.is_symlink() or not entry.is_dir():
-        return
-    model = entry.with_name(found["model"])
-    if model == target:
-        return
-    if is_held(model):
-        logger.info("left alone, an agent works on it", extra={"directory": str(model)})
-        return
-    try:
-        # Without its marker first, a half-removed model is never taken for a whole one.
-        remove_marker(default_marker(entry))
-        shutil.rmtree(entry)
-    except OSError as error:
-        raise explained(error, entry) from error
-    logger.info("removed", extra={"directory": str(entry)})
+def _objection(folders: Collection[Path], files: Collection[str], missing: str) -> str:
+    """Say why a model with these files can't take the place of those in `folders`; empty if it can."""
+    former = [name for folder in folders for name in _file_names(folder)]
+    missing = missing or missing_part(files, former=former)
+    return f"the former weights stay, because the new model lacks {missing}" if missing else ""
+
+
+def _file_names(folder: Path) -> list[str]:
+    return [path.name for path in folder.rglob("*")]
+
+
+def _completed_at(folder: Path) -> float:
+    marker = default_marker(folder)
+    return marker.stat().st_mtime if marker.exists() else 0.0

@@ -12,7 +12,7 @@ from pathlib import Path, PurePosixPath
 from typing import Final
 
 from noctaya_prewarm.cache.digest import Digest, Kind
-from noctaya_prewarm.cache.disk import check_room, explained
+from noctaya_prewarm.cache.disk import check_room, explained, shortfall, used_bytes
 from noctaya_prewarm.cache.lease import Lease, hold, is_held
 from noctaya_prewarm.cache.listing import Listing, RemoteFile
 from noctaya_prewarm.cache.marker import (
@@ -25,17 +25,16 @@ from noctaya_prewarm.cache.marker import (
     timestamp,
     write_marker,
 )
-from noctaya_prewarm.cache.prune import prune as prune_others
-from noctaya_prewarm.cache.safe_path import PathSet
+from noctaya_prewarm.cache.prune import OtherModels
 from noctaya_prewarm.cache.tree import Tree
 from noctaya_prewarm.cache.verify import list_problems
 from noctaya_prewarm.cache.workspace import STATE, Workspace
-from noctaya_prewarm.errors import BadSettings, IntegrityFault, Refused
+from noctaya_prewarm.errors import BadSettings, IntegrityFault, NoSpace, Refused
 from noctaya_prewarm.oci.artifact import Content, plan_content
 from noctaya_prewarm.oci.layout import Layout
 from noctaya_prewarm.oci.members import MODELS
 from noctaya_prewarm.oci.source import parse_oci_source
-from noctaya_prewarm.oci.unpacking import Unpacker
+from noctaya_prewarm.oci.unpacking import DryRun, Unpacker
 from noctaya_prewarm.process.progress import State
 from noctaya_prewarm.process.run import Run
 
@@ -53,7 +52,7 @@ def stage(*, layout: Path, source: str, target: str, marker: str, prune: bool, r
         source: the oci:// URI, by digest or by tag.
         target: directory to make; for a tag it must contain the placeholder.
         marker: file to write last.
-        prune: remove the cache's other models first.
+        prune: remove the cache's other models; `cache.prune` says when.
         run: is told the digest, for the termination message.
 
     Raises:
@@ -79,9 +78,12 @@ def stage(*, layout: Path, source: str, target: str, marker: str, prune: bool, r
     )
     if not prune and staging.is_done() and not staging.is_untidy():
         return
+    others = OtherModels(run, staging.target) if prune else None
     with hold(run, staging.target) as lease:
         try:
-            staging.perform(lease, prune=prune)
+            staging.perform(lease, others)
+            if others:
+                others.remove()
         except OSError as error:
             raise explained(error, staging.target) from error
 
@@ -120,10 +122,8 @@ class _Staging:
         """Whether a run was killed after the marker and before it had put away its notes and its lease."""
         return (self.target / STATE).exists() or is_held(self.target)
 
-    def perform(self, lease: Lease, *, prune: bool) -> None:
+    def perform(self, lease: Lease, others: OtherModels | None) -> None:
         """Do what is still to be done, whatever an earlier run or another agent has left."""
-        if prune:
-            prune_others(self.target)
         workspace = Workspace(self._run, self.target)
         if self.is_done():
             workspace.tidy()
@@ -132,18 +132,28 @@ class _Staging:
         found = self._read_marker()
         if isinstance(found, AlphaMarker) and self._adopt(content):
             return
-        if isinstance(found, Marker) and self.target.is_dir():
-            workspace.open_again()
-        remove_marker(self._marker)
-        workspace.prepare()
+        is_marked = isinstance(found, Marker) and self.target.is_dir()
+        is_another = isinstance(found, Marker) and found.revision != self._run.revision
+        beside = is_marked and is_another and self._fits_beside(content, lease, workspace)
+        if beside:
+            workspace.prepare_beside(())
+        else:
+            if is_marked:
+                workspace.open_again()
+            remove_marker(self._marker)
+            workspace.prepare()
         try:
-            files = self._unpack(content, lease, workspace)
+            files = self._unpack_with_room(content, lease, workspace, others)
         except Refused:
             # The next attempt would refuse it again; until then it need not fill the cache.
             shutil.rmtree(workspace.partial.root)
             raise
         self._run.progress.enter(State.PROMOTING)
         lease.check()
+        if beside:
+            workspace.open_again()
+            remove_marker(self._marker)
+            workspace.retire()
         workspace.promote()
         self._write_marker(files)
         workspace.tidy()
@@ -159,6 +169,33 @@ class _Staging:
             return False  # a complete cache needs nothing from the pull
         return any(file.sha256 in packed for file in marker.files)
 
+    def _measure(self, content: Content, lease: Lease, workspace: Workspace) -> tuple[int, list[str]]:
+        """Verify the artifact without writing it. Returns the bytes still to be written, and its paths."""
+        files = DryRun(self._run, content, lease=lease, layout=self._layout, workspace=workspace).files()
+        size = max(content.total, sum(file.size for file in files))
+        return max(0, size - used_bytes(workspace.partial.root)), [file.path for file in files]
+
+    def _fits_beside(self, content: Content, lease: Lease, workspace: Workspace) -> bool:
+        """Tell whether the target's model can stay meanwhile. Raises NoSpace if its room would not help."""
+        needed, _ = self._measure(content, lease, workspace)
+        margin = self._run.settings.disk_margin
+        check_room(self.target.parent, needed=max(0, needed - used_bytes(self.target)), margin=margin)
+        return not shortfall(self.target.parent, needed=needed, margin=margin)
+
+    def _unpack_with_room(
+        self, content: Content, lease: Lease, workspace: Workspace, others: OtherModels | None
+    ) -> list[MarkedFile]:
+        """Unpack beside the cache's other models or, if they must and may go, in their place."""
+        try:
+            return self._unpack(content, lease, workspace)
+        except (NoSpace, OSError) as error:
+            cause = explained(error, self.target) if isinstance(error, OSError) else error
+            if not (others and isinstance(cause, NoSpace)):
+                raise
+        needed, paths = self._measure(content, lease, workspace)
+        others.make_room(needed, paths)
+        return self._unpack(content, lease, workspace)
+
     def _unpack(self, content: Content, lease: Lease, workspace: Workspace) -> list[MarkedFile]:
         wanted = {file.path: _remote(file.path, file.layer.size, file.layer.digest) for file in content.files}
         workspace.sweep(Listing(revision=self._run.revision, files=tuple(wanted.values())))
@@ -170,12 +207,7 @@ class _Staging:
         self._run.progress.enter(State.STAGING)
         unpacker = Unpacker(self._run, content, lease=lease, layout=self._layout, workspace=workspace)
         files = [present.get(file.path) or unpacker.copy(file) for file in content.files]
-        taken = PathSet()
-        for path in wanted:
-            taken.add_file(path)
-        files += unpacker.unpack(taken)
-        if not files:
-            raise Refused("the artifact's archives hold no file")
+        files += unpacker.unpack()
         complete = tuple(_remote(PurePosixPath(file.path), file.size, file.sha256) for file in files)
         workspace.sweep(Listing(revision=self._run.revision, files=complete))
         if unpacker.was_below_models:

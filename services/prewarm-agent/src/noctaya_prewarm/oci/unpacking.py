@@ -25,6 +25,7 @@ from noctaya_prewarm.oci.artifact import Archive, Content, PlainFile
 from noctaya_prewarm.oci.layout import Layout
 from noctaya_prewarm.oci.manifest import ANNOTATION_TITLE, check_digest
 from noctaya_prewarm.oci.members import MODELS, ROOT, ArtifactMembers, ImageMembers, WeightsAtRoot
+from noctaya_prewarm.process.progress import State
 from noctaya_prewarm.process.run import Run
 
 if TYPE_CHECKING:
@@ -72,16 +73,23 @@ class Unpacker:
         finally:
             os.close(source)
 
-    def unpack(self, taken: PathSet) -> list[MarkedFile]:
-        """Unpack all archives, beside the files whose paths are `taken`.
+    def unpack(self) -> list[MarkedFile]:
+        """Unpack all archives, beside the layers that are files.
 
         Raises:
             Refused: an archive holds something that is never written, or a file that another layer holds.
             IntegrityFault: it is not what the manifest says.
             OSError: it can't be written.
         """
+        taken = PathSet()
+        for file in self._content.files:
+            taken.add_file(file.path)
         files = self._unpack_all(self._content.archives, ArtifactMembers(taken))
-        return files + self._unpack_image(taken) if self._content.layers else files
+        if self._content.layers:
+            files += self._unpack_image(taken)
+        if not (files or self._content.files):
+            raise Refused("the artifact's archives hold no file")
+        return files
 
     def _unpack_image(self, taken: PathSet) -> list[MarkedFile]:
         """The files below /models or, if the model is not there, all files of the image."""
@@ -149,8 +157,8 @@ class Unpacker:
             os.close(handle)
         return self._workspace.accept(wanted, name, Digest(kind=Kind.SHA256, value=found), mtime_ns)
 
-    def _fill(self, handle: int, source: "_Blob | TarStream", size: int, what: str) -> str:
-        """Copy `size` bytes; gives their SHA-256."""
+    def _fill(self, handle: int | None, source: "_Blob | TarStream", size: int, what: str) -> str:
+        """Copy `size` bytes, or only read them without a `handle`; gives their SHA-256."""
         digest = hashlib.sha256()
         left = size
         while left:
@@ -160,9 +168,26 @@ class Unpacker:
             if not piece:
                 raise IntegrityFault(f"{what} became shorter while it was read")
             digest.update(piece)
-            write_all(handle, piece)
+            if handle is not None:
+                write_all(handle, piece)
             left -= len(piece)
         return digest.hexdigest()
+
+
+class DryRun(Unpacker):
+    """Verifies and refuses as an `Unpacker` does, but writes nothing."""
+
+    def files(self) -> list[MarkedFile]:
+        """List the model's files with their unpacked sizes. Raises Refused and IntegrityFault."""
+        self._run.progress.enter(State.VERIFYING)
+        self._run.progress.plan(total=self._content.total)
+        return [*map(self.copy, self._content.files), *self.unpack()]
+
+    def _write(self, wanted: RemoteFile, source: "_Blob | TarStream", expected: str, what: str) -> MarkedFile:
+        found = self._fill(None, source, wanted.size, what)
+        if expected:
+            check_digest(found, expected, what)
+        return MarkedFile(path=str(wanted.path), size=wanted.size, sha256=found)
 
 
 class _Blob(io.RawIOBase):

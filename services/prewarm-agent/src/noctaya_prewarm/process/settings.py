@@ -66,5 +66,7 @@ class AgentSettings(BaseSettings):
     """Longest pause between two tries; a longer Retry-After is honoured up to `retry_limit`."""
     disk_margin: ByteCount = Field(default=64 * 2**20, ge=0)
     """Bytes that must stay free beside the model."""
+    prune: bool = False
+    """Whether the model replaces the others of its cache, as with `--prune`."""
     lease: GoDuration = Field(default=30.0, ge=1)
     """An agent that gives no sign of life for that long loses the target to the next one."""

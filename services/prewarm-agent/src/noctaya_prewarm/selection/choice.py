@@ -11,6 +11,7 @@ from noctaya_api.model_source import ModelSource, Scheme
 from noctaya_prewarm.cache.listing import Listing, RemoteFile
 from noctaya_prewarm.errors import NotFound
 from noctaya_prewarm.selection import gguf
+from noctaya_prewarm.selection.completeness import missing_part
 from noctaya_prewarm.selection.copies import further_copies, is_weights
 from noctaya_prewarm.selection.patterns import enumeration, matching, nearest
 
@@ -49,6 +50,12 @@ class Choice:
     """Sentences for the user."""
     model_file: str
     """The first shard of the GGUF model that the URI names, else of the only one; else empty."""
+
+    @property
+    def missing(self) -> str:
+        """The part of the model that is left out although engines need it; empty for none."""
+        chosen = [str(file.path) for file in self.listing.files]
+        return missing_part(chosen, left_out=[str(file.path) for file in self.left_out])
 
 
 def choose(listing: Listing, source: ModelSource, wanted: Wanted, *, former: Collection[str] = ()) -> Choice:

@@ -54,6 +54,27 @@ def missing_essentials(present: Collection[str], listed: Collection[str]) -> set
     return missing | {path for path in absent if is_model_weights(path) and _weights_group(path) not in there}
 
 
+def missing_part(
+    chosen: Collection[str], *, left_out: Collection[str] = (), former: Collection[str] = ()
+) -> str:
+    """Name what the chosen files evidently lack to be a model; empty for nothing.
+
+    Some formats are unknown here, so a part counts only if it was `left_out`, or for weights, if the `former`
+    model had them.
+    """
+    if not any(map(is_model_weights, chosen)) and any(map(is_model_weights, (*left_out, *former))):
+        return "weights"
+    if shards := missing_shards(chosen).intersection(left_out):
+        return min(shards)
+    if not any("/" not in path and is_model_weights(path) for path in chosen):
+        return ""  # a model in a folder has its own configuration
+    if lacks_config(chosen) and not _CONFIGS.isdisjoint(left_out):
+        return "its configuration"
+    if not has_tokenizer(chosen) and any(map(_TOKENIZER.fullmatch, left_out)):
+        return "its tokenizer"
+    return ""
+
+
 def lacks_config(present: Collection[str]) -> bool:
     """Whether the files are weights that no engine can load without a configuration beside them."""
     return _CONFIGS.isdisjoint(present) and not any(map(is_model, present))

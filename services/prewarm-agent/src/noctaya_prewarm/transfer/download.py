@@ -25,12 +25,13 @@ from noctaya_prewarm.cache.marker import (
     timestamp,
     write_marker,
 )
-from noctaya_prewarm.cache.prune import prune as prune_others
+from noctaya_prewarm.cache.prune import OtherModels
 from noctaya_prewarm.cache.tree import Tree
 from noctaya_prewarm.cache.verify import Problem, list_problems
 from noctaya_prewarm.cache.workspace import Workspace, unchanged_files
-from noctaya_prewarm.errors import BadSettings, IntegrityFault, PrewarmError
+from noctaya_prewarm.errors import BadSettings, IntegrityFault, NoSpace, PrewarmError
 from noctaya_prewarm.http.answers import Changed
+from noctaya_prewarm.inspection import check_access
 from noctaya_prewarm.process.progress import State
 from noctaya_prewarm.process.run import Run
 from noctaya_prewarm.selection.choice import Wanted
@@ -74,7 +75,7 @@ def download(
         exclude: patterns of files to leave out.
         keep: see `Wanted`.
         keep_gguf: see `Wanted`.
-        prune: first remove the other models of the cache.
+        prune: remove the other models of the cache; `cache.prune` says when.
         update: replace a complete model if its source has changed. It stays whole until then.
         reuse: files in Hugging Face's cache are linked instead of downloaded.
         revision: what `resolve` has found; no other content is downloaded.
@@ -84,10 +85,9 @@ def download(
     """
     marker = default_marker(target) if marker is None else marker
     parsed = parse_source(source, run.settings)
+    others = OtherModels(run, target) if prune else None
     try:
         with hold(run, target) as lease:
-            if prune:
-                prune_others(target)
             wanted = Wanted(include=include, exclude=exclude, keep=keep, keep_gguf=keep_gguf)
             job = _Job(
                 run,
@@ -99,11 +99,14 @@ def download(
                 wanted=wanted,
                 reuse=reuse,
                 revision=revision,
+                others=others,
             )
             if not job.is_there():
                 job.fetch_or_keep()
             elif update:
                 job.update()
+            if others and isinstance(complete := read_marker(marker), Marker):
+                others.remove(missing=complete.missing)
     except OSError as error:
         raise explained(error, target) from error
 
@@ -123,6 +126,7 @@ class _Job:
         wanted: Wanted,
         reuse: Reuse,
         revision: str,
+        others: OtherModels | None,
     ) -> None:
         self._run = run
         self._parsed = parsed
@@ -132,6 +136,7 @@ class _Job:
         self._wanted = wanted
         self._reuse = reuse
         self._revision = revision
+        self._others = others
         self._workspace = Workspace(run, target)
         self._target = target
         self._former: frozenset[str] = frozenset()
@@ -141,7 +146,7 @@ class _Job:
         self._optional = False
         """Whether that model lacks nothing, and only its links to Hugging Face's cache are renewed."""
         self._replaced: Marker | None = None
-        """The marker of a complete model that stays in use while its newer version arrives."""
+        """The marker of a complete model that stays in use while its successor arrives."""
 
     def is_there(self) -> bool:
         """Whether the model is complete for this run. A marker that is wrong is taken away."""
@@ -170,6 +175,9 @@ class _Job:
                 logger.info("the model is there already", extra={"revision": found.revision})
                 return True
             logger.warning("the model is repaired: %s", problems[0], extra={"problems": len(problems)})
+        elif isinstance(found, Marker) and self._is_intact(found):
+            self._replaced = found
+            return False
         self._unmark()
         return False
 
@@ -230,7 +238,7 @@ class _Job:
 
     def _fetch_once(self, origin: Origin) -> None:
         self._run.progress.enter(State.LISTING)
-        if self._replaced is not None:
+        if self._replaced is not None and self._is_of_this(self._replaced):
             self._fetch_newer(origin, self._replaced)
             return
         supply = origin.supply()
@@ -250,8 +258,11 @@ class _Job:
         if listing.revision != current.revision and not len(unchanged) == len(current.files) == len(
             listing.files
         ):
-            self._workspace.prepare_beside(unchanged)
             self._fetch_listed(origin, supply)
+
+    def _is_intact(self, found: Marker) -> bool:
+        """Tell whether the target holds the whole model of a marker."""
+        return found.target == str(self._target) and not list_problems(self._run, found, deep=False)
 
     def _is_outdated(self, found: Marker) -> bool:
         """Whether Hugging Face's cache has changed since the links were made, or the hub may add files."""
@@ -284,13 +295,29 @@ class _Job:
         )
 
     def _fetch_listed(self, origin: Origin, supply: Supply) -> None:
-        run, workspace, choice, listing = self._run, self._workspace, supply.choice, supply.choice.listing
+        """Fetch the files beside the cache's other models or, if they must and may go, in their place."""
         self._report(supply)
+        try:
+            self._fetch_files(origin, supply)
+        except NoSpace:
+            if not self._others:
+                raise
+            listing = supply.choice.listing
+            check_access(self._run, origin.hub, listing.files)
+            needed = listing.total - self._run.progress.snapshot().bytesDone
+            paths = [str(file.path) for file in listing.files]
+            self._others.make_room(needed, paths, missing=supply.choice.missing)
+            self._fetch_files(origin, supply)
+
+    def _fetch_files(self, origin: Origin, supply: Supply) -> None:
+        run, workspace, choice, listing = self._run, self._workspace, supply.choice, supply.choice.listing
         run.progress.enter(State.VERIFYING)
         if self._extended is not None:
             self._unmark()
         if self._replaced is None:
             workspace.prepare()
+        else:
+            workspace.prepare_beside(unchanged_files(self._replaced, listing))
         there: list[MarkedFile] = []
         missing: list[RemoteFile] = []
         linked = [file for file in listing.files if str(file.path) in supply.cached]
@@ -351,6 +378,7 @@ class _Job:
             exclude=self._wanted.exclude,
             files=tuple(sorted(files, key=lambda file: file.path)),
             left_out=tuple(str(file.path) for file in choice.left_out) if choice.automatic else (),
+            missing=choice.missing,
             hub_cache=str(self._reuse.cache) if supply.cached else "",
             stamps=stamps if supply.cached else {},
             provisional=supply.provisional,
