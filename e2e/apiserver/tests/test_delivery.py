@@ -97,7 +97,10 @@ def test_a_claim_grows_and_what_can_not_follow_is_replaced_with_its_download(wor
     )
     world.await_condition("Degraded", "False", "Inactive")
     claim = world.await_object(CLAIMS, "chat-cache")["metadata"]["uid"]
-    world.change(cache={"storageClassName": "other", "replace": True})
+    world.change(cache={"storageClassName": "typo", "replace": True})
+    world.await_condition("Degraded", "True", "Cache")
+    assert world.await_object(CLAIMS, "chat-cache")["metadata"]["uid"] == claim
+    world.change(cache={"storageClassName": "other"})
 
     def anew() -> bool:
         found = world.get(CLAIMS, "chat-cache")

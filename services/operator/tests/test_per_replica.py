@@ -311,6 +311,16 @@ async def test_replace_deletes_the_former_claim_unless_it_is_retained(retain: bo
         assert bool(cluster.found(PVCS, "chat-cache")) == retain
 
 
+async def test_a_sleeping_service_keeps_its_former_claim_until_a_replica_serves() -> None:
+    async with Cluster() as cluster:
+        await cluster.idle_service()
+        await cluster.change(cache={"strategy": "PerReplica", "replace": True})
+        await job_reports(cluster, FIRST)
+        assert cluster.found(PVCS, "chat-cache")
+        await cluster.scale(1, ready=1)
+        assert not cluster.found(PVCS, "chat-cache")
+
+
 def test_a_turn_does_not_count_a_sound_download_as_a_slow_start() -> None:
     placed = {"conditions": [{"type": "PodScheduled", "lastTransitionTime": "1970-01-01T00:00:00Z"}]}
     waited = {"terminated": {"exitCode": 0, "finishedAt": "1970-01-01T00:10:00Z"}}

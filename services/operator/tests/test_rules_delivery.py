@@ -15,6 +15,7 @@ pytestmark = pytest.mark.looptime
 
 PREWARMED: Object = {"cache": {"prewarm": True}}
 PAUSED = {"autoscaling.keda.sh/paused-replicas": "0"}
+PRUNE = {"name": "NOCTAYA_PREWARM_PRUNE", "value": "true"}
 URL = "http://10.0.0.7:8080/progress"
 RUNNING = {**running(container="prewarm"), "phase": "Running", "podIP": "10.0.0.7"}
 
@@ -203,7 +204,7 @@ async def test_a_changed_model_is_replaced_at_zero_with_the_service_held() -> No
         await cluster.settle()
         args = pod_of(cluster.the(JOBS, "chat-prewarm"))["containers"][0]["args"]
         assert args[args.index("--source") + 1] == "hf://org/other"
-        assert "--prune" in args
+        assert PRUNE in pod_of(cluster.the(JOBS, "chat-prewarm"))["containers"][0]["env"]
         await cluster.job_is("Complete")
         assert pauses(cluster) == {}
         assert path_of(cluster) not in {former, "org/other"}
@@ -218,9 +219,8 @@ async def test_o6_a_model_that_serves_goes_on_until_the_next_ones_weights_are_th
         await cluster.change(model={"source": {"uri": "hf://org/other"}})
         collected(cluster, JOBS, "chat-prewarm")
         await cluster.settle()
-        args = pod_of(cluster.the(JOBS, "chat-prewarm"))["containers"][0]["args"]
         # What serves may still read the former weights.
-        assert "--prune" not in args
+        assert PRUNE not in pod_of(cluster.the(JOBS, "chat-prewarm"))["containers"][0]["env"]
         assert (cluster.status()["phase"], path_of(cluster)) == ("Ready", former)
         assert pauses(cluster) == {}
         await cluster.job_is("Failed")

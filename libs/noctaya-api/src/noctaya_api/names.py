@@ -282,6 +282,8 @@ ENV_PREWARM_SECRET_DIR: Final = "NOCTAYA_PREWARM_SECRET_DIR"  # noqa: S105  a va
 ENV_PREWARM_ENDPOINT: Final = "NOCTAYA_PREWARM_ENDPOINT"
 ENV_PREWARM_REGION: Final = "NOCTAYA_PREWARM_REGION"
 ENV_PREWARM_DEADLINE: Final = "NOCTAYA_PREWARM_DEADLINE"
+ENV_PREWARM_PRUNE: Final = "NOCTAYA_PREWARM_PRUNE"
+ENV_PREWARM_RETRY_LIMIT: Final = "NOCTAYA_PREWARM_RETRY_LIMIT"
 ENV_PREWARM_CA_FILE: Final = "NOCTAYA_PREWARM_CA_FILE"
 ENV_PREWARM_LISTEN_ADDR: Final = "NOCTAYA_PREWARM_LISTEN_ADDR"
 
@@ -326,6 +328,11 @@ def prewarm_job_name(service: str) -> str:
 def image_pull_job_name(service: str) -> str:
     """Name of the Job that pulls the engine's image during the download."""
     return f"{service}-image"
+
+
+def source_check_job_name(service: str) -> str:
+    """Name of the Job that checks the model's source before the cache's claim is replaced."""
+    return f"{service}-check"
 
 
 def demand_auth_secret_name(service: str) -> str:

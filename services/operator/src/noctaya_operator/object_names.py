@@ -71,6 +71,11 @@ class ObjectNames:
         return self._ref(JOBS, names.image_pull_job_name(self.service))
 
     @cached_property
+    def source_check_job(self) -> ObjectRef:
+        """Check of the source before the claim is replaced."""
+        return self._ref(JOBS, names.source_check_job_name(self.service))
+
+    @cached_property
     def backend(self) -> ObjectRef:
         """Deployment of the engine."""
         return self._ref(DEPLOYMENTS, self.service)
@@ -133,6 +138,7 @@ class ObjectNames:
             self.cache_claim,
             self.prewarm_job,
             self.image_pull_job,
+            self.source_check_job,
             self.backend,
             self.backend_service,
             self.backend_pods,

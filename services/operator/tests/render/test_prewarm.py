@@ -312,7 +312,9 @@ def test_former_weights_are_removed_when_asked(prune: bool) -> None:
     planned = plan(service(cache={"prewarm": True}))
     assert planned.prewarm is not None
     job = render_prewarm_job(planned, planned.prewarm, prune=prune)
-    assert ("--prune" in pod_of(job)["containers"][0]["args"]) is prune
+    (agent,) = pod_of(job)["containers"]
+    assert ({"name": "NOCTAYA_PREWARM_PRUNE", "value": "true"} in agent["env"]) is prune
+    assert "--prune" not in agent["args"]  # an older agent would delete first
 
 
 @pytest.mark.parametrize(("cache", "seconds"), [({}, 43800), ({"prewarmTimeout": "90s500ms"}, 691)])

@@ -123,6 +123,7 @@ def _environment(download: Download) -> dict[str, str]:
         "LISTEN_ADDR": "127.0.0.1:0",
         "TERMINATION_LOG": os.devnull,
         "LOG_LEVEL": "info",  # the port of its progress is in its log
+        "PRUNE": "false",  # all models of this machine share the cache
         "ENDPOINT": download.endpoint,
         "REGION": download.region,
         "SECRET_DIR": download.secret,

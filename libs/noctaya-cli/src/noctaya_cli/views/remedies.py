@@ -352,8 +352,8 @@ REMEDIES: Final[dict[str, Remedy]] = {
         "Correct `image.gateway` or `gateway.replicas` of the chart.",
     ),
     StepReason.CACHE: Remedy(
-        "`spec.cache` is invalid, or differs from the existing claim.",
-        "Restore the previous value, or set `spec.cache.replace: true` to delete and recreate the cache.",
+        "`spec.cache` is invalid, or it needs a new claim that could not be filled.",
+        "Correct the setting or the source that the message names, or restore the previous value.",
     ),
     StepReason.PREWARM: Remedy(
         "The download can't run with these settings.",

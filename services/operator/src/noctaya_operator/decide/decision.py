@@ -22,6 +22,7 @@ from noctaya_operator.decide.image_pull import image_pull
 from noctaya_operator.decide.kueue import kueue_labels, kueue_notes
 from noctaya_operator.decide.lost_node import evictions, next_eviction
 from noctaya_operator.decide.rollout import decide_rollout, unused_claim_templates
+from noctaya_operator.decide.source_check import check_source
 from noctaya_operator.decide.standby import (
     backend_waits,
     check_pod_security,
@@ -32,9 +33,9 @@ from noctaya_operator.decide.standby import (
 )
 from noctaya_operator.decide.usage import with_usage
 from noctaya_operator.decide.weights import (
-    Backend,
     WeightsDecision,
     WeightsFacts,
+    awaiting_check,
     decide_weights,
     unused_claim,
 )
@@ -118,8 +119,11 @@ def decide(snapshot: Snapshot) -> Decision:
     try:
         _check_names(snapshot)
         check_pod_security(snapshot)
-        weights = _weights(snapshot, backend)
-        supervised = plan.serving.standby is not None and weights.backend is not Backend.KEPT
+        facts = _weights_facts(snapshot, backend)
+        check = check_source(snapshot, facts)
+        writes += check.writes
+        weights = awaiting_check(plan, facts) if check.pending else decide_weights(plan, facts, now=now)
+        supervised = plan.serving.standby is not None and not weights.kept
         snapshot = with_supervision(snapshot, wanted=supervised)
         held = weights.held
         prune = held and plan.cache is not None and not plan.cache.shared and plan.service.spec.cache.replace
@@ -129,7 +133,7 @@ def decide(snapshot: Snapshot) -> Decision:
         )
         dry_runs = [new for new in objects if needs_dry_run(new, snapshot.objects.get(new.ref), plan)]
         for write in _writes(snapshot, objects, weights):
-            writes.append(write)  # noqa: PERF402  those before a refusal still count
+            writes.append(write)  # those before a refusal still count
     except PlanError as error:
         attached = snapshot.scaled_object is not None
         refusal = refuse(snapshot.service, error.reason, error.message, attached=attached, now=now)
@@ -193,9 +197,9 @@ def _check_names(snapshot: Snapshot) -> None:
         check_shared_claim(claim, ref=shared, service=plan.names.service, owner=snapshot.claim_owner)
 
 
-def _weights(snapshot: Snapshot, backend: BackendState) -> WeightsDecision:
+def _weights_facts(snapshot: Snapshot, backend: BackendState) -> WeightsFacts:
     job = snapshot.objects.get(snapshot.plan.names.prewarm_job)
-    facts = WeightsFacts(
+    return WeightsFacts(
         job=job,
         pods=pods_of(job, snapshot.pods),
         claim=backend.claim,
@@ -208,7 +212,6 @@ def _weights(snapshot: Snapshot, backend: BackendState) -> WeightsDecision:
         replicas=backend.pods,
         denied=bool(snapshot.job_denial),
     )
-    return decide_weights(snapshot.plan, facts, now=snapshot.now)
 
 
 def _render_pass(
@@ -247,7 +250,7 @@ def _writes(snapshot: Snapshot, objects: Sequence[Rendered], weights: WeightsDec
             yield from create_or_adopt(rendered, snapshot)
         elif rendered.awaits_scaler and live is None:
             last += apply_if_drifted(rendered, service, None) if snapshot.may_attach else ()
-        elif ref != plan.names.backend or not (weights.backend is Backend.KEPT or backend_waits(snapshot)):
+        elif ref != plan.names.backend or not (weights.kept or backend_waits(snapshot)):
             yield from apply_if_drifted(without_overlap(rendered, snapshot), service, live, plan)
     yield from _deletions(snapshot)
     yield from last
@@ -256,7 +259,9 @@ def _writes(snapshot: Snapshot, objects: Sequence[Rendered], weights: WeightsDec
     yield from evictions(snapshot)
     yield from failing_replacement(snapshot)
     yield from delete_if_ours(unused_claim_templates(snapshot), service, existing)
-    yield from delete_if_ours(unused_claim(snapshot, backend_state(snapshot)), service, existing)
+    yield from delete_if_ours(
+        unused_claim(snapshot, backend_state(snapshot), weights.state), service, existing
+    )
 
 
 def _deletions(snapshot: FrontendSnapshot) -> Iterator[Write]:

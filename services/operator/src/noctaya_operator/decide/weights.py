@@ -66,6 +66,8 @@ class Backend(StrEnum):
     """It stays at no replicas."""
     KEPT = "Kept"
     """It keeps its Deployment, whatever the plan says."""
+    PARKED = "Parked"
+    """It stays at no replicas, and keeps its Deployment."""
     FREE = "Free"
     """It starts on demand, and is as planned."""
 
@@ -135,7 +137,26 @@ class WeightsDecision:
     @property
     def held(self) -> bool:
         """Whether the backend is kept at no replicas."""
-        return self.backend is Backend.HELD
+        return self.backend in {Backend.HELD, Backend.PARKED}
+
+    @property
+    def kept(self) -> bool:
+        """Whether the backend keeps its Deployment."""
+        return self.backend in {Backend.KEPT, Backend.PARKED}
+
+
+def awaiting_check(plan: ServicePlan, facts: WeightsFacts) -> WeightsDecision:
+    """Leave claim, download and engine as they are, so that the model still wakes if the check fails."""
+    claim = plan.names.cache_claim
+    note = f"{claim} is replaced once {plan.names.source_check_job} has found the source readable"
+    return WeightsDecision(
+        state=State.MISSING,
+        backend=Backend.KEPT if facts.busy else Backend.PARKED,
+        replaced=(
+            Replacement(ref=plan.names.prewarm_job, waits=True),
+            Replacement(ref=claim, waits=True, note=note),
+        ),
+    )
 
 
 def decide_weights(plan: ServicePlan, facts: WeightsFacts, *, now: datetime) -> WeightsDecision:
@@ -214,8 +235,10 @@ def _report_is_lost(plan: ServicePlan, job: Object, facts: WeightsFacts) -> bool
     return only_resolves(job) and not facts.pods and _state(plan, job) is State.UNNAMED
 
 
-def unused_claim(snapshot: Snapshot, backend: BackendState) -> Iterator[Obsolete]:
+def unused_claim(snapshot: Snapshot, backend: BackendState, state: State) -> Iterator[Obsolete]:
     """Yield the claim that PerReplica has left behind, if `cache.replace` allows it and no Pod needs it."""
+    if state is not State.THERE or not backend.ready:
+        return  # only a replica that serves shows that the new weights can be had
     plan, cache = snapshot.plan, snapshot.plan.service.spec.cache
     if plan.replicas_download and cache.replace and not cache.retain and not backend.may_use_claim:
         yield Obsolete(plan.names.cache_claim, StepReason.APPLY_CACHE_PVC)
@@ -235,12 +258,18 @@ def _claim_replaced(plan: ServicePlan, facts: WeightsFacts) -> Iterator[Replacem
     if facts.stranded and cache.replace_stranded:
         yield Replacement(ref=ref, waits=False)
         return
-    if not cache.replace:
-        return
-    conflicts = list(claim_conflicts(render_claim(plan, plan.cache), facts.claim, growing=facts.growing))
-    if conflicts and not cache.retain:
+    if conflicts := conflicts_to_replace(plan, facts):
         note = f"{ref} is replaced once no replica runs: {', '.join(conflicts)}" if facts.busy else ""
         yield Replacement(ref=ref, waits=facts.busy, note=note)
+
+
+def conflicts_to_replace(plan: ServicePlan, facts: WeightsFacts) -> list[str]:
+    """List the changes that the claim can't follow, if its owner allows a new claim for them."""
+    if facts.claim is None or plan.cache is None or plan.cache.access_mode is None:
+        return []
+    if not plan.service.spec.cache.replace or plan.service.spec.cache.retain:
+        return []
+    return list(claim_conflicts(render_claim(plan, plan.cache), facts.claim, growing=facts.growing))
 
 
 def _outdated(plan: ServicePlan, prewarm: Prewarm, job: Object, facts: WeightsFacts) -> bool:
@@ -258,7 +287,9 @@ def _outdated(plan: ServicePlan, prewarm: Prewarm, job: Object, facts: WeightsFa
     if state is JobState.COMPLETE and not replace:
         return False
     wanted = with_pod_templates(render_prewarm_job(plan, prewarm), plan.pod_templates)
-    if (replace or state is JobState.FAILED) and job_conflict(plan, wanted, job):
+    # After an edit is undone, its download must not go on to delete the weights that are wanted again.
+    prunes = mentions(job.get("spec"), names.ENV_PREWARM_PRUNE)
+    if (replace or prunes or state is JobState.FAILED) and job_conflict(plan, wanted, job):
         return True
     if was_refused(job):
         return pulls_hash(job) != pulls_hash(wanted)  # another agent may accept the model

@@ -70,14 +70,16 @@ def agent(plan: ServicePlan, prewarm: Prewarm, *, prune: bool = False, scratch: 
         args = ["download", *place, *_selection(plan, prewarm)]
         if prewarm.secret:
             mounts.append(volume_mount(MODEL_SECRET, names.MODEL_SECRET_DIR))
+    env = _env(plan, prewarm)
     if prune:
-        args.append("--prune")
+        # Agents before 0.10 ignore the variable. With `--prune` they would delete before they ask the source.
+        env += env_list({names.ENV_PREWARM_PRUNE: "true"})
     return {
         "name": names.CONTAINER_PREWARM,
         "image": plan.defaults.images.prewarm,
         "command": [AGENT],
         "args": args,
-        "env": _env(plan, prewarm),
+        "env": env,
         "ports": [container_port(names.HTTP_PORT_NAME, names.PREWARM_PORT)],
         "resources": own_resources("transfer"),
         # A process that hangs is started anew, and resumes.

@@ -14,7 +14,7 @@ from noctaya_api.v1alpha1.vendor import Vendor
 
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.accelerators import device_tolerations
-from noctaya_operator.plan.hashes import data_hash
+from noctaya_operator.plan.hashes import data_hash, spec_hash
 from noctaya_operator.plan.prewarm import DownloadSite, Prewarm
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import security
@@ -37,12 +37,17 @@ from noctaya_operator.render.metadata import backend_selector, manifest, workloa
 from noctaya_operator.render.pod_parts import (
     AGENT,
     cache_volume,
+    env_list,
     non_empty,
 )
 
 BACKOFF_LIMIT: Final = 4
 DEADLINE_MARGIN: Final = 600
 """Seconds by which Kubernetes ends the Job later than the agent, which can report the cause."""
+CHECK_DEADLINE: Final = 600
+"""Seconds for the check of a source, with the wait for a node."""
+CHECK_AGAIN: Final = 3600
+"""Seconds after which Kubernetes deletes a finished check, so that the operator starts another."""
 ACCELERATOR_LABELS: Final = {
     Vendor.NVIDIA: (
         "nvidia.com/gpu.present",
@@ -73,16 +78,9 @@ def render_prewarm_job(plan: ServicePlan, prewarm: Prewarm, *, prune: bool = Fal
 
     `prune` has it remove what else is in the cache: weights of a former model that are no longer used.
     """
-    labels = workload_labels(plan.names.prewarm_job, names.LABEL_LLMSERVICE, plan.names.service)
     deadline = plan.download_seconds + DEADLINE_MARGIN
-    template: Object = {
-        # A mesh's proxy would start after the init containers that download, and keep the Job from ending.
-        "metadata": {
-            "labels": {**labels, "sidecar.istio.io/inject": "false"},
-            "annotations": {**queue_annotations(plan), "linkerd.io/inject": "disabled"},
-        },
-        "spec": _resolving_pod(plan, prewarm) if prewarm.per_replica else _pod(plan, prewarm, prune=prune),
-    }
+    pod = _resolving_pod(plan, prewarm) if prewarm.per_replica else _pod(plan, prewarm, prune=prune)
+    template = _template(plan, pod)
     site = plan.download_site
     return manifest(
         plan.names.prewarm_job,
@@ -95,6 +93,40 @@ def render_prewarm_job(plan: ServicePlan, prewarm: Prewarm, *, prune: bool = Fal
         spec={"backoffLimit": BACKOFF_LIMIT, "activeDeadlineSeconds": deadline, "template": template}
         | ({"podFailurePolicy": FAILURE_POLICY} if prewarm.staged else {}),
     )
+
+
+def render_check_job(plan: ServicePlan, prewarm: Prewarm) -> Object:
+    """Render the Job that fails if the download into a new claim would. It mounts no cache."""
+    pod = _resolving_pod(plan, prewarm) | {"restartPolicy": "Never"}  # a failed Pod stays, with its cause
+    settings = {names.ENV_PREWARM_PRUNE: "true", names.ENV_PREWARM_RETRY_LIMIT: "1m"}
+    pod["containers"][0]["env"] += env_list(settings)
+    # The cluster may have only the engine's nodes.
+    tolerations = [*placement(plan).get("tolerations", ()), *device_tolerations(plan.runtime)]
+    pod |= non_empty(tolerations=tolerations)
+    checked = {"pod": pod, "generation": plan.service.metadata.generation}
+    return manifest(
+        plan.names.source_check_job,
+        labels=backend_selector(plan),
+        annotations={names.ANNOTATION_CREATE_ONCE_HASH: spec_hash(checked)},
+        spec={
+            "backoffLimit": 1,
+            "activeDeadlineSeconds": CHECK_DEADLINE,
+            "ttlSecondsAfterFinished": CHECK_AGAIN,
+            "template": _template(plan, pod),
+        },
+    )
+
+
+def _template(plan: ServicePlan, pod: Object) -> Object:
+    labels = workload_labels(plan.names.prewarm_job, names.LABEL_LLMSERVICE, plan.names.service)
+    return {
+        # A mesh's proxy would start after the init containers that download, and keep the Job from ending.
+        "metadata": {
+            "labels": {**labels, "sidecar.istio.io/inject": "false"},
+            "annotations": {**queue_annotations(plan), "linkerd.io/inject": "disabled"},
+        },
+        "spec": pod,
+    }
 
 
 def _hash(plan: ServicePlan, prewarm: Prewarm) -> str:
