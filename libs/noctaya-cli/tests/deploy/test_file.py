@@ -167,6 +167,8 @@ def test_a_new_source_needs_prune_and_never_drops_a_services_keys(api: Store, ap
     assert "spec.endpoint.authentication" in apply(text, "--prune", code=1, HF_TOKEN=TOKEN).stderr
     assert api.writes == []
     del specs(api)["chat"]["endpoint"]
+    apply(text, "--prune", code=1, HF_TOKEN="wrong")
+    assert specs(api)["chat"]["model"]["source"]["uri"] == "hf://gated/a"
     apply(text, "--prune", HF_TOKEN=TOKEN)
     assert specs(api)["chat"]["model"]["source"]["uri"] == "hf://gated/new"
     assert api.objects[GATEWAY]["spec"]["aliases"] == {"gated/new": "chat", "any": "chat"}
