@@ -10,6 +10,7 @@ import urllib.request
 from pathlib import Path
 
 import pytest
+from noctaya_api import __version__
 
 ROOT = Path(__file__).resolve().parents[2]
 UV = (sys.executable, "-m", "uv")
@@ -71,7 +72,7 @@ def test_the_console_script_tells_its_version(installed: Installed) -> None:
     script = venv / "bin" / PACKAGES[name][0]
     done = subprocess.run([script, "--version"], capture_output=True, text=True, timeout=60, check=False)
     assert (done.returncode, done.stderr) == (0, "")
-    assert re.search(r"\b0\.9\.0\b", done.stdout)
+    assert re.search(rf"\b{re.escape(__version__)}\b", done.stdout)
 
 
 def test_nothing_undeclared_or_foreign_is_installed(installed: Installed) -> None:

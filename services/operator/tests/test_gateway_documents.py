@@ -100,7 +100,7 @@ async def test_a_replicas_room_waits_until_no_gateway_of_an_earlier_release_is_l
         assert room() == ([None, None] if pinned else ["3", "8"])
 
 
-@pytest.mark.parametrize(("release", "engine"), [("0.8.0", None), ("0.9.0", "vllm")])
+@pytest.mark.parametrize(("release", "engine"), [("0.8.0", None), ("0.9.0", "vllm"), ("0.10.0", "vllm")])
 async def test_only_a_gateway_that_knows_priorities_gets_them(release: str, engine: str | None) -> None:
     service, image = raw_service(), f"example.com/gateway:{release}"
     service["spec"]["runtime"]["argsOverride"] = ["--scheduling-policy=priority"]

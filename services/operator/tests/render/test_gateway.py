@@ -382,6 +382,7 @@ def test_the_only_gateway_and_the_only_scaler_leave_a_lost_node_within_seconds()
         ("llamacpp", "0.8.0", None, "1"),
         ("llamacpp", "0.8.0", 3, "3"),
         ("llamacpp", "0.9.0", None, None),
+        ("llamacpp", "0.10.0", None, None),
         ("vllm", "0.8.0", None, None),
     ],
 )
