@@ -23,6 +23,7 @@ STORED_GATEWAY = STORED.with_name("gateway.yaml")
 STORED_STANDBY = STORED.with_name("standby.yaml")
 STORED_FALLBACK = STORED.parent / "b89481d3/gateway.yaml"
 STORED_REPLICAS = STORED.parent / "3134a243/gateway.yaml"
+STORED_LABELS = STORED.parent / "7b2340cf/gateway.yaml"
 APPLIED = {"Service", "PodDisruptionBudget", "ScaledObject", "NetworkPolicy"}
 """What the operator keeps by server-side apply; the rest it creates."""
 SINCE = "2026-01-01T00:00:00Z"
@@ -210,10 +211,19 @@ def test_residents_are_taken_over_without_a_restart_and_their_usage_goes_on(
             assert new["spec"] == old["spec"]
 
 
+def _owner_annotation(obj: Object) -> str | None:
+    """Read the annotation that the stored `commonMetadata` asks for."""
+    return obj["metadata"].get("annotations", {}).get("example.com/owner")
+
+
 @pytest.mark.parametrize(
     ("file", "running"),
-    [(STORED_FALLBACK, ["chat"]), (STORED_REPLICAS, ["chat", "code", "plain-vllm", "plain-llama"])],
-    ids=["a remote model", "replicas"],
+    [
+        (STORED_FALLBACK, ["chat"]),
+        (STORED_REPLICAS, ["chat", "code", "plain-vllm", "plain-llama"]),
+        (STORED_LABELS, ["chat", "code"]),
+    ],
+    ids=["a remote model", "replicas", "commonMetadata"],
 )
 def test_a_deployed_file_is_taken_over_without_a_restart_or_a_download(
     bench: World, start_operator: Callable[..., OperatorProcess], file: Path, running: list[str]
@@ -244,6 +254,8 @@ def test_a_deployed_file_is_taken_over_without_a_restart_or_a_download(
     for old in before:
         new = bench.api.get(path_of(old))
         assert new["metadata"]["uid"] == old["metadata"]["uid"]
+        assert new["metadata"].get("labels", {}).items() >= old["metadata"].get("labels", {}).items()
+        assert _owner_annotation(new) == _owner_annotation(old)
         if old["kind"] == "Secret":
             assert new["data"] == old["data"]
         elif (

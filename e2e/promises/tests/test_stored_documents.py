@@ -17,6 +17,7 @@ from noctaya_promises.servers import serve, serve_provider, serve_stub
 STORED = Path(__file__).parents[1] / "stored/gateway.yaml"
 WITH_FALLBACK = STORED.parent / "b89481d3/gateway.yaml"
 WITH_REPLICAS = STORED.parent / "3134a243/gateway.yaml"
+WITH_LABELS = STORED.parent / "7b2340cf/gateway.yaml"
 SHARED_KEY = "sk-shared-0123456789abcdef0123456789"
 OWN_KEY = "sk-own-0123456789abcdef0123456789abc"
 
@@ -105,13 +106,27 @@ def test_a_remote_model_gets_its_key_and_answers_as_a_fallback(tmp_path: Path) -
     assert {each["id"] for each in listed} == {"chat", "code", "hosted", "gpt", "org/a", "org/b"}
 
 
-def test_each_model_answers_and_has_its_stored_concurrency(tmp_path: Path) -> None:
-    key = WITH_REPLICAS.with_name("keys.txt").read_text().split()[0]
+@pytest.mark.parametrize(
+    ("file", "models", "expected"),
+    [
+        (
+            WITH_REPLICAS,
+            ["chat", "code", "plain-vllm", "plain-llama"],
+            {"chat": 8, "code": 2, "plain-llama": 1},
+        ),
+        (WITH_LABELS, ["chat", "code"], {"code": 1}),
+    ],
+    ids=["replicas", "priorities and spare slots"],
+)
+def test_each_model_answers_and_has_its_stored_concurrency(
+    tmp_path: Path, file: Path, models: list[str], expected: dict[str, int]
+) -> None:
+    key = file.with_name("keys.txt").read_text().split()[0]
     with ExitStack() as stack:
-        mount(tmp_path, WITH_REPLICAS.read_text(), serve_stub(stack, tmp_path))
+        mount(tmp_path, file.read_text(), serve_stub(stack, tmp_path))
         gateway = serve_gateway(stack, tmp_path)
-        for model in ("chat", "code", "plain-vllm", "plain-llama"):
+        for model in models:
             assert ask(gateway, model, key, **{"x-noctaya-fallback": "off"}).status_code == 200
         listed = gateway.get("/noctaya/services", headers={"authorization": f"Bearer {key}"}).json()
     rooms = {each["name"]: each.get("room") for each in listed["services"]}
-    assert rooms.items() >= {"chat": 8, "code": 2, "plain-llama": 1}.items()
+    assert rooms.items() >= expected.items()
