@@ -10,6 +10,7 @@ from typing import Final
 
 from noctaya_api import names
 from noctaya_api._shared.cluster.deletion import BEING_RECREATED
+from noctaya_api._shared.cluster.quotas import is_quota_full
 from noctaya_api.conditions import ConditionStatus, ConditionType, ObservationReason, Phase, WaitCause
 from noctaya_api.duration import parse_duration
 from noctaya_api.keep import Keep, KeepError, awake, keep_of
@@ -29,7 +30,7 @@ from noctaya_cli.text.sizes import size_text
 from noctaya_cli.views.objects import Object
 from noctaya_cli.views.remedies import remedy
 from noctaya_cli.views.service_advice import advice_for
-from noctaya_cli.views.service_view import Problem, ServiceView, view_of
+from noctaya_cli.views.service_view import FORESEEN, Problem, ServiceView, view_of
 from noctaya_cli.views.waterfall import age
 
 POLL_SECONDS: Final = 1.0
@@ -42,8 +43,7 @@ NODE_GRACE: Final = 120.0
 DELETION_GRACE: Final = 900.0
 """Seconds for which a deleted object may stay in the way, as a claim does while its engine drains."""
 LOCAL_PORT: Final = 8080
-_FORESEEN: Final = "Pod would be refused"
-_REFUSAL: Final = re.compile(f"{_FORESEEN}|denied (the )?request")
+_REFUSAL: Final = re.compile(f"{FORESEEN}|denied (the )?request")
 _DENIALS: Final = frozenset({ObservationReason.POD_SECURITY_DENIED, ObservationReason.ADMISSION_DENIED})
 _PIN_MARGIN: Final = 60
 """Seconds by which the pin outlasts the wait. It has an end in case this process is killed."""
@@ -72,8 +72,8 @@ def follow(
     while True:
         view = view_of(service := read_patiently(read, clock, pause))
         if not (line := _move(view, gateway_of(service)) if is_ready(service) else _progress(service)):
-            if view.degraded:
-                yield f"warning: {view.degraded.message}"
+            if view.forecast:
+                yield f"warning: {view.forecast.message}"
             return
         downloads = line == _download_text(view.prewarm)
         if line != shown and not (downloads and clock() < quiet_until):
@@ -81,7 +81,7 @@ def follow(
             yield (shown := line)
         problem = view.problem
         awaits_deletion = problem and BEING_RECREATED in problem.message and clock() - begun < DELETION_GRACE
-        passes = view.awaits_node or awaits_deletion or _is_only_warned(view)
+        passes = view.awaits_node or awaits_deletion or view.forecast
         if problem is None or passes or not (view.degraded or problem.reason == "NotReconciled"):
             healthy_at = clock()
         elif clock() - healthy_at >= (REFUSAL_GRACE if _is_refused(view) else FAILURE_GRACE):
@@ -100,12 +100,9 @@ def follow(
 def _is_refused(view: ServiceView) -> bool:
     """Tell whether a rule refuses an object of the current spec. A quota that is only full may clear."""
     problem = None if view.stale else view.degraded
-    return problem is not None and (problem.reason in _DENIALS or bool(_REFUSAL.search(problem.message)))
-
-
-def _is_only_warned(view: ServiceView) -> bool:
-    """Tell whether a dry run was refused, although the service may well work."""
-    return view.degraded is not None and _FORESEEN in view.degraded.message and view.phase != Phase.DEGRADED
+    if problem is None or is_quota_full(problem.message):
+        return False
+    return problem.reason in _DENIALS or bool(_REFUSAL.search(problem.message))
 
 
 def _is_download_stuck(view: ServiceView) -> bool:
@@ -150,7 +147,7 @@ def is_ready(service: Object) -> bool:
     """Whether the current spec is in force, and a request would be answered or start the model."""
     view, true = view_of(service), _true_conditions(service)
     connected = ConditionType.AUTOSCALING_READY in true or view.paused
-    is_sound = ConditionType.DEGRADED not in true or _is_only_warned(view)
+    is_sound = ConditionType.DEGRADED not in true or view.forecast is not None
     return not view.stale and ConditionType.READY in true and connected and is_sound
 
 
@@ -331,7 +328,8 @@ def _await_start(
 def _has_started(service: Object) -> bool:
     view, true = view_of(service), _true_conditions(service)
     is_awake = not view.standby_period or view.standby.get("state") == StandbyState.AWAKE
-    return ConditionType.KEPT in true and ConditionType.DEGRADED not in true and is_awake and not view.stale
+    is_sound = ConditionType.DEGRADED not in true or view.forecast is not None
+    return ConditionType.KEPT in true and is_sound and is_awake and not view.stale
 
 
 def _is_rolled_out(cluster: Cluster, before: Object, say: Callable[[str], None]) -> bool:

@@ -56,6 +56,8 @@ QUIET = frozenset(
     | {ObservationReason.WAITING_FOR_NODE, ObservationReason.WAITING_FOR_ADMISSION}
 )
 """Reasons of Ready=False that are no problem by themselves."""
+FORESEEN: Final = "Pod would be refused"
+"""The operator's words for a refusal that only its dry run has met."""
 ENGINE_FAILED: Final = "EngineFailed"
 """The reason of the problem that `status.lastFailure` tells."""
 _HOLD_UP_A_START: Final = frozenset({ObservationReason.SCHEDULING_DELAYED, CommandReason.KEDA_NOT_LISTENING})
@@ -244,7 +246,17 @@ class ServiceView:
 
     @property
     def degraded(self) -> Problem | None:
-        """The problem of its condition Degraded."""
+        """The problem of its condition Degraded, unless that is only a forecast."""
+        return None if self.forecast else self._degraded
+
+    @property
+    def forecast(self) -> Problem | None:
+        """The refusal of a dry run, in spite of which the service may well work."""
+        problem = self._degraded
+        return problem if problem and FORESEEN in problem.message and self.phase != Phase.DEGRADED else None
+
+    @property
+    def _degraded(self) -> Problem | None:
         return next((each for each in self.problems if each.condition == ConditionType.DEGRADED), None)
 
     def notes(self, now: datetime) -> list[str]:

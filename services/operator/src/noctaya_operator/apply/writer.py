@@ -14,6 +14,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from noctaya_api import names
+from noctaya_api._shared.cluster.quotas import exceeded_quota
 from noctaya_api.conditions import StepReason
 
 from noctaya_operator.decide.drift import (
@@ -232,7 +233,7 @@ class DryRun:
             if (
                 isinstance(error, Forbidden)
                 and _is_supervised(rendered)
-                and "exceeded quota" not in error.message
+                and not exceeded_quota(error.message)
             ):
                 raise _standby_refusal(error.message) from error
             # A valid object that exists gives AlreadyExists. The real write reports rights and quotas.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 
+from noctaya_api._shared.cluster.quotas import exceeded_quota
 from noctaya_api.v1alpha1._common_metadata import RECORD
 
 from noctaya_operator.decide.adoption import keep_running_template, runs
@@ -36,7 +37,7 @@ def _needs_new_metadata(live: Object, desired: Object) -> bool:
     """
     failure = condition_of(live, "ReplicaFailure")
     _, denied, cause = str(failure.get("message")).lower().partition("denied")
-    if failure.get("status") != "True" or not denied:
+    if failure.get("status") != "True" or not denied or exceeded_quota(failure["message"]):
         return False
     old, new = recorded_metadata(template_of(live)), recorded_metadata(desired)
     changed = (old.labels.items() ^ new.labels.items()) | (old.annotations.items() ^ new.annotations.items())

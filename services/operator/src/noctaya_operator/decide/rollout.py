@@ -13,6 +13,7 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from noctaya_api import names
+from noctaya_api._shared.cluster.quotas import is_quota_full
 from noctaya_api.conditions import StepReason
 
 from noctaya_operator.kube.objects import Object, condition_of, deleting, labels_of, metadata_of
@@ -73,7 +74,7 @@ def unused_claim_templates(snapshot: Snapshot) -> Iterator[Obsolete]:
 def _blocked_since(snapshot: Snapshot, deployment: Object, pods: list[Object]) -> Iterator[datetime]:
     """Since when each obstacle exists: a full quota, a Pod without a node, or a volume on another node."""
     failure = condition_of(deployment, "ReplicaFailure")
-    if failure.get("status") == "True" and "exceeded quota" in str(failure.get("message")):
+    if failure.get("status") == "True" and is_quota_full(str(failure.get("message"))):
         yield datetime.fromisoformat(failure.get("lastTransitionTime") or snapshot.now.isoformat())
     for pod in pods:
         # A Pod gets its address only after its volumes are mounted.

@@ -5,12 +5,12 @@ All Pods here are pruned, as the watch cache keeps them.
 
 from __future__ import annotations
 
-import re
 from collections import Counter, defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
 from noctaya_api import names
+from noctaya_api._shared.cluster.quotas import exceeded_quota
 from noctaya_api.turns import Option, Place
 
 from noctaya_operator.decide.room_claims import Accounts, awaits_claim, device_class_of
@@ -38,7 +38,6 @@ from noctaya_operator.render.backend import on_node
 
 MAX_MESSAGE: Final = 300
 """Characters of a scheduler's message that go into a status."""
-_EXCEEDED: Final = re.compile(r"exceeded quota: (?P<quota>[^\s,]+), requested: (?P<requested>\S+), used: ")
 
 
 class ClusterRoom:
@@ -46,7 +45,7 @@ class ClusterRoom:
 
     Args:
         nodes: the pools of nodes; None if none is known.
-        quotas: by namespace, for those namespaces where a quota refuses a Pod and could be read.
+        quotas: by namespace, for those namespaces where a quota may hold a Pod back and could be read.
         requests: of the waiting Pods.
         accounts: of resource claims.
     """
@@ -88,19 +87,23 @@ class ClusterRoom:
     def _fit(self, pod: Object) -> Fit:
         key = key_of(pod)
         quotas = self.quotas.get(key.namespace)
-        if REFUSED_BY in pod["spec"]:
-            if quotas is None:
-                return Fit((), f"the ResourceQuota {pod['spec'][REFUSED_BY]} refuses it, and can't be read")
-            for quota in quotas:
-                for resource, amount in quota.charge(pod).items():
-                    if amount > quota.available[resource]:
-                        return Fit(
-                            (),
-                            f"it needs {describe(resource, amount, round_up=True)} of {resource}, and the "
-                            f"ResourceQuota {quota.name} has {describe(resource, quota.available[resource])} "
-                            "for models",
-                        )
+        if REFUSED_BY in pod["spec"] and quotas is None:
+            return Fit((), f"{_refusing_quota(pod)} refuses it, and can't be read")
+        for quota in quotas or ():
+            for resource, amount in quota.needed(pod).items():
+                if amount > quota.available[resource]:
+                    return Fit(
+                        (),
+                        f"it needs {describe(resource, amount, round_up=True)} of {resource}, and the "
+                        f"ResourceQuota {quota.name} has {describe(resource, quota.available[resource])} "
+                        "for models",
+                    )
         return self.nodes.fit(self.requests.get(key) or request_of(pod, quotas=quotas or ()))
+
+
+def _refusing_quota(stand_in: Object) -> str:
+    name = stand_in["spec"][REFUSED_BY]
+    return f"the ResourceQuota {name}" if name else "a ResourceQuota"
 
 
 def lacks_room(pod: Object) -> bool:
@@ -116,7 +119,7 @@ def why_unplaced(pod: Object) -> str:
     """What holds a Pod back although nodes and quotas have room for it."""
     spec, gates = pod["spec"], gates_of(pod)
     if REFUSED_BY in spec:
-        return f"the ResourceQuota {spec[REFUSED_BY]} refused its Pod, and Kubernetes has not tried again yet"
+        return f"{_refusing_quota(pod)} refused its Pod, and Kubernetes has not tried again yet"
     if KUEUE_GATE in gates:
         queue = labels_of(pod).get(KUEUE_QUEUE)
         where = f" from the queue {queue}" if queue else ""
@@ -141,7 +144,7 @@ def pod_of_template(deployment: Object) -> Object | None:
     It has the Deployment's name, and is unschedulable since the first refusal. None if there is no such Pod.
     """
     failure, spec = condition_of(deployment, "ReplicaFailure"), deployment.get("spec") or {}
-    exceeded = _EXCEEDED.search(str(failure.get("message"))) if failure.get("status") == "True" else None
+    exceeded = exceeded_quota(str(failure.get("message"))) if failure.get("status") == "True" else None
     if exceeded is None or not spec.get("replicas") or deleting(deployment):
         return None
     template = spec.get("template") or {}
@@ -149,7 +152,7 @@ def pod_of_template(deployment: Object) -> Object | None:
     if not placement:
         return None
     # The refusal has the amounts after admission, with the defaults of LimitRanges and what webhooks add.
-    for limited, _, quantity in (entry.partition("=") for entry in exceeded["requested"].split(",")):
+    for limited, quantity in exceeded.requested.items():
         if limited.startswith(("requests.", "limits.", "hugepages-")) or limited in COMPUTE:
             amounts = placement.setdefault("limits" if limited.startswith("limits.") else "requests", {})
             amounts[resource_of(limited)] = amount_of(resource_of(limited), quantity)
@@ -166,7 +169,7 @@ def pod_of_template(deployment: Object) -> Object | None:
         "apiVersion": "v1",
         "kind": "Pod",
         "metadata": metadata,
-        "spec": {"nodeName": None, "containers": [], **placement, REFUSED_BY: exceeded["quota"]},
+        "spec": {"nodeName": None, "containers": [], **placement, REFUSED_BY: exceeded.name},
         "status": {
             "phase": "Pending",
             "conditions": [{"type": "PodScheduled", "status": "False", "lastTransitionTime": since}],

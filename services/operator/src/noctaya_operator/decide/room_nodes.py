@@ -22,7 +22,16 @@ from noctaya_operator.decide.room_pods import (
     requests_of,
 )
 from noctaya_operator.decide.room_requests import Request, amounts_on_node
-from noctaya_operator.decide.room_shares import PLUGINS, Gpu, Share, choices, gpus_of, shares_of, taken_by
+from noctaya_operator.decide.room_shares import (
+    HAMI,
+    PLUGINS,
+    Gpu,
+    Share,
+    choices,
+    gpus_of,
+    shares_of,
+    taken_by,
+)
 from noctaya_operator.kube.objects import Key, Object, annotations_of, condition_of, key_of
 
 MAX_CACHED_REQUESTS: Final = 4096
@@ -231,7 +240,10 @@ class NodePools:
             wanted = (gpu.needed(amounts) for gpu in self._usable(request, node))
             fitting = [each for each in wanted if all(self.capacity[place] >= each[place] for place in each)]
             for chosen in choices(fitting, amounts[accelerator]):
-                yield Option(node=node, needs=needs | chosen, short_of=short_of)
+                memory = sum(amount for (resource, _), amount in chosen.items() if resource == HAMI.memory)
+                if all(memory <= size for _, size in request.gpu_memory_quotas):
+                    charged = {place: memory for place, _ in request.gpu_memory_quotas if memory}
+                    yield Option(node=node, needs=needs | chosen | charged, short_of=short_of)
 
     def _usable(self, request: Request, node: str) -> list[Gpu]:
         filters = dict(request.gpu_filters)
@@ -244,6 +256,10 @@ class NodePools:
             return "the shared GPUs of all suitable nodes are unhealthy, excluded, or in MIG mode"
         share = " and ".join(f"{amounts[name]} of {name}" for name in plugin.per_gpu if name in amounts)
         count = amounts[request.accelerator]
+        least = count * min(gpu.needed(amounts)[plugin.memory, f"{gpu.node}/{gpu.id}"] for gpu in gpus)
+        for (resource, quota), size in request.gpu_memory_quotas:
+            if plugin is HAMI and least > size:
+                return f"it needs {least} of {resource}, and the {quota} has {size} for models"
         most = max(self.capacity[plugin.memory, f"{gpu.node}/{gpu.id}"] for gpu in gpus)
         return (
             f"it needs {count} GPU{'s' if count > 1 else ''} with {share or 'all memory'} on one node, and "

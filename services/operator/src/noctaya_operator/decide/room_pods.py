@@ -28,11 +28,12 @@ POD_COUNT: Final = "pods"
 COMPUTE: Final = (CPU, MEMORY, STORAGE)
 REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
 DEFAULT_SCHEDULER: Final = "default-scheduler"
+HAMI_SCHEDULER: Final = "hami-scheduler"
 FOREIGN: Final = "foreign"
 """The field that marks the pruned spec of another workload's waiting Pod."""
 MAX_CLAIMS: Final = 16
 """Volume and resource claims of such a Pod. Each takes a read, and all turns share one rate of reads."""
-_PLAIN_SCHEDULERS: Final = frozenset({DEFAULT_SCHEDULER, "hami-scheduler"})
+_PLAIN_SCHEDULERS: Final = frozenset({DEFAULT_SCHEDULER, HAMI_SCHEDULER})
 """Schedulers without queues or gangs: they place any Pod that has room."""
 
 _ACCELERATOR: Final = re.compile(r"gpu|npu|tpu|/mig-|ascend|gaudi|neuron|accelerator", re.IGNORECASE)

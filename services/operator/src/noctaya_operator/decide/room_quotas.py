@@ -1,6 +1,7 @@
 """ResourceQuotas as pools that only the replicas of one namespace draw from.
 
 `status.used` is not read: it lags behind the Pods, so our own replicas could not be told from the others.
+Kubernetes charges a Pod when it is created. HAMi charges its share of GPUs when it is placed, in any scope.
 """
 
 from __future__ import annotations
@@ -12,12 +13,15 @@ from typing import Any, Final
 
 from noctaya_api.turns import Place
 
-from noctaya_operator.decide.room_pods import COMPUTE, POD_COUNT, Amounts, amount_of
-from noctaya_operator.kube.objects import Object, key_of
+from noctaya_operator.decide.room_pods import COMPUTE, FOREIGN, HAMI_SCHEDULER, POD_COUNT, Amounts, amount_of
+from noctaya_operator.decide.room_shares import HAMI, WHOLE, shares_of
+from noctaya_operator.kube.objects import Object, annotations_of, key_of
 from noctaya_operator.kube.pods import finished
 
 REFUSED_BY: Final = "refusedBy"
-"""The field in the spec of a stand-in Pod that names the quota which refused it."""
+"""The field in the spec of a stand-in Pod that names the quota which refused it; empty for HAMi's."""
+GPU_MEMORY: Final = f"limits.{HAMI.memory}"
+_GPU_CORES: Final = f"limits.{HAMI.cores}"
 _OBJECT_COUNT: Final = "count/pods"
 
 
@@ -38,6 +42,18 @@ class Quota:
 
     def charge(self, pod: Object) -> dict[str, int]:
         """What a pruned Pod of its namespace counts for."""
+        is_placed = pod["spec"].get("nodeName") and not finished(pod)
+        return self._at_creation(pod) | (self._at_placement(pod) if is_placed else {})
+
+    def needed(self, pod: Object) -> dict[str, int]:
+        """What a waiting Pod, or the stand-in for a refused one, has yet to be charged."""
+        is_stand_in = REFUSED_BY in pod["spec"]
+        return self._at_placement(pod) | (self._at_creation(pod) if is_stand_in else {})
+
+    def _at_placement(self, pod: Object) -> dict[str, int]:
+        return {name: amount for name, amount in _gpu_share(pod).items() if amount and name in self.available}
+
+    def _at_creation(self, pod: Object) -> dict[str, int]:
         spec = pod["spec"]
         # Admission may give a Pod a default priority class, which the stand-in lacks.
         if spec.get(REFUSED_BY) != self.name and not all(_in_scope(spec, scope) for scope in self.scopes):
@@ -70,6 +86,30 @@ def quota_of(obj: Object) -> Quota:
 def resource_of(limited: str) -> str:
     """The resource behind a name in a quota: `cpu` for `requests.cpu` and `limits.cpu`."""
     return limited.removeprefix("requests.").removeprefix("limits.")
+
+
+def may_await_quota(pod: Object) -> bool:
+    """Tell whether a quota may be what holds a waiting replica back."""
+    spec = pod["spec"]
+    return REFUSED_BY in spec or (spec.get("schedulerName") == HAMI_SCHEDULER and FOREIGN not in spec)
+
+
+def _gpu_share(pod: Object) -> dict[str, int]:
+    """Add up what HAMi has given a Pod on all its GPUs, or else what the Pod asks for in fixed amounts."""
+    requests = pod["spec"].get("requests", {})
+    count = requests.get(HAMI.count, 0)
+    if count and (shares := shares_of(annotations_of(pod))):
+        return {
+            GPU_MEMORY: sum(share.memory for share in shares),
+            _GPU_CORES: sum(share.cores for share in shares),
+        }
+    memory = requests.get(HAMI.memory, 0)
+    # HAMi's webhook adds all cores to a whole GPU, and a stand-in has not passed that webhook.
+    gets_all_cores = (
+        REFUSED_BY in pod["spec"] and not memory and requests.get(HAMI.percentage, WHOLE) == WHOLE
+    )
+    cores = requests.get(HAMI.cores, WHOLE if gets_all_cores else 0)
+    return {GPU_MEMORY: count * memory, _GPU_CORES: count * cores}
 
 
 def _charge(spec: Mapping[str, Any], limited: str) -> int:

@@ -20,7 +20,7 @@ from noctaya_operator.decide.room_pods import (
     amount_of,
     likeliest_accelerator,
 )
-from noctaya_operator.decide.room_quotas import REFUSED_BY, Quota
+from noctaya_operator.decide.room_quotas import GPU_MEMORY, REFUSED_BY, Quota
 from noctaya_operator.decide.room_shares import FILTERS
 from noctaya_operator.kube.objects import Object, annotations_of, condition_of, labels_of, metadata_of
 from noctaya_operator.kube.pods import finished
@@ -46,7 +46,9 @@ class Request:
     """The nodes that anti-affinity to them rules out."""
     gpu_filters: tuple[tuple[str, str], ...]
     quota: tuple[tuple[Place, int], ...]
-    """What it needs of quotas. A Pod that exists is already charged, and needs nothing."""
+    """What it needs of quotas, beyond what it is already charged."""
+    gpu_memory_quotas: tuple[tuple[Place, int], ...]
+    """HAMi's quotas on memory, with their sizes. What a whole GPU takes of them depends on the GPU."""
     exists: bool
     reported: bool
     """Whether the scheduler says that nodes lack its accelerator. Used only where facts are missing."""
@@ -113,7 +115,7 @@ def request_of(
     unusable_claim: str = "",
     siblings: Iterable[Object] = (),
     admitted: Iterable[Object] = (),
-    quotas: Iterable[Quota] = (),
+    quotas: Sequence[Quota] = (),
     wanted: Wanted | None = None,
 ) -> Request:
     """The request of a pruned Pod.
@@ -151,7 +153,8 @@ def request_of(
     unchecked = spec.get("unchecked") or ("an affinity to other Pods" if other_terms else "")
     if unusable_claim:
         unchecked = f"the unbound claim {unusable_claim}"
-    needs = () if exists else (quota.pools(quota.charge(pod)) for quota in quotas)
+    needs = (quota.pools(quota.needed(pod)) for quota in quotas)
+    sizes = (pool for quota in quotas for pool in quota.pools(quota.available).items())
     return Request(
         accelerator=main_resource(pod)[0],
         amounts=tuple(amounts_on_node(pod).items()),
@@ -160,6 +163,7 @@ def request_of(
         never=never,
         gpu_filters=tuple((name, annotations[name]) for name in FILTERS if name in annotations),
         quota=tuple(need for pools in needs for need in pools.items()) + wanted.fixed,
+        gpu_memory_quotas=tuple((place, size) for place, size in sizes if place[0] == GPU_MEMORY),
         exists=exists,
         reported=not foreign and reported_short(pod),
         unchecked=unchecked,

@@ -11,7 +11,6 @@ import logging
 import re
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final
 
@@ -19,6 +18,20 @@ from noctaya_api import names
 from noctaya_api.v1alpha1._common_metadata import RECORD
 from pydantic_core import to_json
 
+from noctaya_operator.decide.admission import (
+    Answer,
+    Forecast,
+    Question,
+    Verdict,
+    Workload,
+    disproved,
+    gravest,
+    is_current,
+    next_forecast,
+    pod_refusal,
+    policy_named,
+    read_denial,
+)
 from noctaya_operator.kube import resources
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.errors import ApiError, BadRequest, Forbidden, Invalid
@@ -29,7 +42,6 @@ from noctaya_operator.observe.caches import Caches
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.plan.download import JobState, job_state
 from noctaya_operator.report import admission
-from noctaya_operator.report.diagnose import refusal
 from noctaya_operator.report.pod_wait import created_at
 from noctaya_operator.snapshot import PodRefusal, Snapshot, soonest
 
@@ -47,18 +59,11 @@ RULE_DELAY: Final = 2.0
 """Seconds for a changed rule to reach the API server's admission plugins."""
 TIMEOUT: Final = 3.0
 """Seconds for which a slow webhook may hold up a dry run."""
-FIRST_RECHECK: Final = timedelta(seconds=10)
 LONG_PAUSE: Final = timedelta(minutes=15)
 """The pause without the right to ask, and between two checks of a webhook's refusal in a small cluster."""
 
-_POLICY: Final = re.compile(r"ValidatingAdmissionPolicy '([^']+)'")
 _OF_THE_CREATOR: Final = re.compile(b"userInfo|authorizer|ownerReferences|generateName|pod-template-hash")
 """What differs between the Pod of a dry run and a controller's."""
-_NO_RIGHT: Final = 'cannot create resource "pods"'
-_NO_VERDICT: Final = re.compile(
-    'status unknown for quota|serviceaccount "default" not found|not yet ready to handle request'
-    "|is being terminated|does not support dry run"
-)
 
 Outcome = tuple[PodRefusal | None, float | None]
 """The gravest refusal, and the seconds until a dry run is due."""
@@ -77,18 +82,6 @@ def keep_rule(obj: Object) -> Object:
     }
 
 
-@dataclass(frozen=True, kw_only=True)
-class _Answer:
-    question: tuple[int, int, bool]
-    """The hash of the template, the revision of the rules, and whether a real Pod was refused."""
-    former_failure: str
-    """The refusal of an earlier template, which a Deployment still reports for a while."""
-    since: datetime
-    cause: str
-    """Empty if the Pod is admitted."""
-    due: datetime | None
-
-
 class Admission:
     """The answers of admission, by workload."""
 
@@ -96,13 +89,13 @@ class Admission:
         self._client = client
         self._caches = caches
         self._live = live
-        self._answers: dict[str, _Answer] = {}
+        self._forecasts: dict[str, Forecast] = {}
         self._revisions: Counter[str] = Counter()
         """Counts changes of rules by namespace; the empty name stands for the cluster."""
         self._changing: dict[str, asyncio.TimerHandle] = {}
         self._paused_until: dict[str, datetime] = {}
-        self._disproved: dict[str, str] = {}
-        """By namespace: a webhook's refusal in spite of which a real Pod was created."""
+        self._disproved: set[tuple[str, str]] = set()
+        """The namespace and the wording of each doubtful refusal that a real Pod has passed."""
         self._of_gateways: dict[Key, PodRefusal] = {}
         self._queue: Callable[[str], None] = lambda _namespace: None
         self._started = False
@@ -127,7 +120,7 @@ class Admission:
         }
         met = {uid_of(snapshot.job): snapshot.job_denial} if snapshot.job else {}
         own, due = await self._check(parts, snapshot.pods, snapshot.now, met)
-        return admission.gravest([own, self._of_gateways.get(Key(refs.namespace, shared or ""))]), due
+        return gravest([own, self._of_gateways.get(Key(refs.namespace, shared or ""))]), due
 
     async def of_gateway(
         self, key: Key, refs: GatewayNames, pods: Sequence[Object], now: datetime
@@ -149,7 +142,8 @@ class Admission:
     async def _check(
         self, parts: Mapping[str, ObjectRef], pods: Sequence[Object], now: datetime, of_job: Mapping[str, str]
     ) -> Outcome:
-        refusals, due = [], None
+        refusals = []
+        due = None
         for part, ref in parts.items():
             workload = self._live.cached(ref)
             if workload is None or deleting(workload):
@@ -157,76 +151,67 @@ class Admission:
             own = admission.active_pods_of(workload, pods)
             if part == admission.DOWNLOAD and (own or job_state(workload) is not JobState.RUNNING):
                 continue
-            met = of_job.get(uid_of(workload)) or admission.replica_failure(workload)
-            answer = await self._answer(workload, own, now, met=met)
-            met = "" if met == answer.former_failure else met
-            is_confirmed = met and not admission.is_only_full(met)
-            is_void = not is_confirmed and self._is_about_the_operator(answer.cause, ref.key.namespace)
-            cause, certain = "" if is_void else answer.cause, self._is_certain(answer.cause)
-            refusals.append(
-                admission.pod_refusal(part, foreseen=cause, met=met, certain=certain, has_pods=bool(own))
+            failure = of_job.get(uid_of(workload)) or admission.replica_failure(workload)
+            facts = Workload(
+                question=self._question(workload, failure),
+                created=created_at(workload, now),
+                newest_pod=max((created_at(pod, now) for pod in own), default=None),
+                failure=failure,
             )
-            if answer.due is not None and not is_void:
-                due = soonest(due, (answer.due - now).total_seconds())
-        return admission.gravest(refusals), due
+            forecast = await self._forecast(workload, facts, now)
+            refusals.append(pod_refusal(part, forecast, facts))
+            if forecast.due is not None:
+                due = soonest(due, (forecast.due - now).total_seconds())
+        return gravest(refusals), due
 
-    async def _answer(self, workload: Object, pods: Sequence[Object], now: datetime, *, met: str) -> _Answer:
-        """Return the known answer, or ask again if it may be out of date."""
-        namespace, known = key_of(workload).namespace, self._answers.get(uid_of(workload))
-        rules = self._revisions[""] + self._revisions[namespace]
-        common = annotations_of(workload).get(RECORD)
-        question = (hash(to_json([template_of(workload), common])), rules, bool(met))
-        since, has_new_pod = now.replace(microsecond=0), False
-        if known is not None and known.question == question:
-            has_new_pod = bool(known.cause) and any(created_at(pod, now) >= known.since for pod in pods)
-            if not has_new_pod and (known.due is None or now < known.due):
-                return known
-            since = now if has_new_pod else known.since
-        verdict = await self._ask(workload, now)
-        cause = known.cause if verdict is None and known is not None else verdict or ""
-        pause = max(FIRST_RECHECK, now - since)
-        if not self._is_certain(cause):
-            pause = min(pause, max(LONG_PAUSE, timedelta(minutes=len(self._answers))))
-            if has_new_pod and verdict and self._disproved.get(namespace) != refusal(cause)[1]:
-                self._disproved[namespace] = refusal(cause)[1]
-                self._queue(namespace)
-        due = None if verdict == "" else now + pause
-        former = ""
-        if known is not None:
-            former = known.former_failure if known.question[0] == question[0] else met
-        answer = _Answer(question=question, former_failure=former, since=since, cause=cause, due=due)
-        self._answers[uid_of(workload)] = answer
-        return answer
+    def _question(self, workload: Object, failure: str) -> Question:
+        common_metadata = annotations_of(workload).get(RECORD)
+        return Question(
+            template=hash(to_json([template_of(workload), common_metadata])),
+            rules=self._revisions[""] + self._revisions[key_of(workload).namespace],
+            is_failing=bool(failure),
+        )
 
-    async def _ask(self, workload: Object, now: datetime) -> str | None:
-        """Make one dry run. Return why the Pod is refused: empty if it isn't, None without a verdict."""
-        key, pod = key_of(workload), admission.trial_pod(workload)
+    async def _forecast(self, workload: Object, facts: Workload, now: datetime) -> Forecast:
+        """Return the known forecast, or ask again if it may be out of date."""
+        forecast = self._forecasts.get(uid_of(workload))
+        if forecast is None or not is_current(forecast, facts, now):
+            answer = await self._ask(workload, now)
+            longest_pause = max(LONG_PAUSE, timedelta(minutes=len(self._forecasts)))
+            forecast = next_forecast(forecast, answer, facts, now=now, longest_pause=longest_pause)
+            if answer.verdict is Verdict.DOUBTFUL and forecast.answer.verdict is Verdict.DRY_RUN_ONLY:
+                self._share_disproof(workload, answer)
+        if _wording(workload, forecast.answer) in self._disproved:
+            forecast = disproved(forecast)
+        self._forecasts[uid_of(workload)] = forecast
+        return forecast
+
+    def _share_disproof(self, workload: Object, answer: Answer) -> None:
+        """Clear the same refusal from the namespace's sleeping models, which have no Pod to disprove it."""
+        wording = _wording(workload, answer)
+        if wording not in self._disproved:
+            self._disproved.add(wording)
+            self._queue(key_of(workload).namespace)
+
+    async def _ask(self, workload: Object, now: datetime) -> Answer:
+        """Make one dry run."""
+        key = key_of(workload)
         if now < self._paused_until.get(key.namespace, now):
-            return ""
+            return Answer(Verdict.NOT_ASKED)
+        pod = admission.trial_pod(workload)
         try:
             async with asyncio.timeout(TIMEOUT):
                 await self._client.create(pod, field_manager=names.FIELD_MANAGER, dry_run=True)
         except (BadRequest, Forbidden, Invalid) as error:
-            if _NO_RIGHT in error.message:
+            policy = self._caches.get(resources.ADMISSION_POLICIES, Key("", policy_named(error.message)))
+            answer = read_denial(error.message, policy_judges_user=policy["judgesUser"] if policy else None)
+            if answer.verdict is Verdict.NOT_ASKED:
                 self._paused_until[key.namespace] = now + LONG_PAUSE
-            elif not admission.is_only_full(error.message):
-                return None if _NO_VERDICT.search(error.message) else error.message
+            return answer
         except (ApiError, TimeoutError) as error:
             log.info("the dry run of a Pod of %s has failed: %r", key, error)
-            return None
-        return ""
-
-    def _policy(self, cause: str) -> Object | None:
-        named = _POLICY.search(cause)
-        return self._caches.get(resources.ADMISSION_POLICIES, Key("", named[1])) if named else None
-
-    def _is_certain(self, cause: str) -> bool:
-        """Tell whether we know how the refusing rule judges. A webhook may look at the user."""
-        return self._policy(cause) is not None if _POLICY.search(cause) else "admission webhook" not in cause
-
-    def _is_about_the_operator(self, cause: str, namespace: str) -> bool:
-        policy = self._policy(cause) or {}
-        return bool(policy.get("judgesUser")) or self._disproved.get(namespace) == refusal(cause)[1]
+            return Answer(Verdict.UNKNOWN)
+        return Answer(Verdict.ADMITTED)
 
     def _rule_changed(self, old: Object | None, new: Object | None) -> None:
         if not self._started:
@@ -246,4 +231,9 @@ class Admission:
 
     def _workload_changed(self, old: Object | None, new: Object | None) -> None:
         if old is not None and new is None:
-            self._answers.pop(uid_of(old), None)
+            self._forecasts.pop(uid_of(old), None)
+
+
+def _wording(workload: Object, answer: Answer) -> tuple[str, str]:
+    """Give a refusal's namespace, and its message without the Pod's name, which Kyverno includes."""
+    return key_of(workload).namespace, answer.cause.replace(admission.trial_name(workload), "")

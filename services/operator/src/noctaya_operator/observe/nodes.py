@@ -19,7 +19,7 @@ from noctaya_operator.decide.room import ClusterRoom
 from noctaya_operator.decide.room_claims import Wanted, device_class_of
 from noctaya_operator.decide.room_nodes import Candidates, Load, NodePools, load_of
 from noctaya_operator.decide.room_pods import FOREIGN, MEMORY, is_replica
-from noctaya_operator.decide.room_quotas import REFUSED_BY, Quota, quota_of
+from noctaya_operator.decide.room_quotas import Quota, may_await_quota, quota_of
 from noctaya_operator.decide.room_requests import Request, accelerators_of, kueue_queue, request_of
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.objects import Key, Object, key_of
@@ -176,8 +176,8 @@ class RoomReader:
         return load, count
 
     async def _quotas(self, waiting: Sequence[Object], max_age: float) -> dict[str, list[Quota]]:
-        """The quotas of the namespaces in which one refuses a Pod, where they can be read."""
-        namespaces = {pod["metadata"]["namespace"] for pod in waiting if REFUSED_BY in pod["spec"]}
+        """The quotas of the namespaces in which one may hold a Pod back, where they can be read."""
+        namespaces = {pod["metadata"]["namespace"] for pod in waiting if may_await_quota(pod)}
         reads = {f"quotas of {namespace}": partial(self._quotas_of, namespace) for namespace in namespaces}
         await self._reads.refresh(reads, max_age=max_age)
         found = {}
@@ -192,6 +192,8 @@ class RoomReader:
 
     async def _quotas_of(self, namespace: str) -> tuple[list[Quota], int]:
         quotas = (await self._client.list_all(RESOURCE_QUOTAS, namespace)).items
+        if not quotas:
+            return [], 0
         others, count = await self._list(PODS, pruning.keep_charges, namespace)
         return [quota_of(quota).without(others) for quota in quotas], count
 

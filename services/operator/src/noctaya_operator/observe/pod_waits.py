@@ -40,7 +40,7 @@ from noctaya_operator.observe.read_cache import Entry, ReadCache
 from noctaya_operator.plan.download import JobState, job_state
 from noctaya_operator.render.prewarm import ACCELERATOR_LABELS
 from noctaya_operator.report.activation_record import timestamp
-from noctaya_operator.report.diagnose import diagnose_backend
+from noctaya_operator.report.diagnose import diagnose_backend, refusal
 from noctaya_operator.report.pod_wait import (
     SENTENCES,
     created_at,
@@ -211,7 +211,7 @@ def _quota_wait(snapshot: Snapshot) -> PodWait | None:
     found = diagnose_backend(backend_state(snapshot))
     if found.reason is ObservationReason.QUOTA_EXCEEDED:
         return PodWait(cause=WaitCause.RESOURCE_QUOTA, message=found.message)
-    if snapshot.job_refusal and "quota" in snapshot.job_refusal:
+    if snapshot.job_refusal and refusal(snapshot.job_denial)[0] is ObservationReason.QUOTA_EXCEEDED:
         return PodWait(cause=WaitCause.RESOURCE_QUOTA, message=snapshot.job_refusal, download=True)
     return None
 

@@ -129,7 +129,12 @@ def keep_charges(obj: Object) -> Object | None:
     """A Pod of another workload: what ResourceQuotas count of it. None for a replica of ours."""
     if is_replica(obj):
         return None
-    return {"spec": charges_of(obj.get("spec") or {}), "status": _picked(obj.get("status"), ("phase",))}
+    spec = obj.get("spec") or {}
+    return {
+        "metadata": {"annotations": _picked(annotations_of(obj), POD_ANNOTATIONS)},
+        "spec": {"nodeName": spec.get("nodeName"), **charges_of(spec)},
+        "status": _picked(obj.get("status"), ("phase",)),
+    }
 
 
 def keep_node(obj: Object) -> Object | None:

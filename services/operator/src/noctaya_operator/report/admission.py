@@ -1,23 +1,18 @@
-"""What admission says about our Pods, from dry runs and from the controllers that create the Pods. Pure.
-
-A dry run is made as the operator, and a policy may treat Kubernetes' controllers differently. So a dry run
-alone changes only the status. Requests fail for a refusal only once a real Pod has met it.
-"""
+"""The Pod of a dry run, the real Pods beside it, and the words for a refusal of either. Pure."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 from noctaya_api.conditions import ObservationReason
-from noctaya_api.quantity import parse_quantity
 
 from noctaya_operator.kube.objects import Object, condition_of, key_of, labels_of, owner_reference
 from noctaya_operator.kube.pods import active, template_of
 from noctaya_operator.render.common_metadata import recorded_metadata
 from noctaya_operator.report.diagnose import refusal
-from noctaya_operator.snapshot import PodRefusal, pods_of
+from noctaya_operator.snapshot import pods_of
 
 ENGINE: Final = "engine"
 DOWNLOAD: Final = "download"
@@ -25,8 +20,12 @@ GATEWAY: Final = "gateway"
 SCALER: Final = "scaler"
 
 _MESSAGE: Final = re.compile(r"the \w+'s Pod (is|would be) refused: ")
-_EXCEEDED: Final = re.compile(r"requested: (?P<requested>\S+), used: \S+, limited: (?P<limited>\S+)")
 _USED: Final = re.compile(r" used: \S+,(?= limited: )")
+
+
+def trial_name(workload: Object) -> str:
+    """Name the Pod of a workload's dry runs."""
+    return f"{key_of(workload).name}-trial"
 
 
 def trial_pod(workload: Object) -> Object:
@@ -34,7 +33,7 @@ def trial_pod(workload: Object) -> Object:
     key, template = key_of(workload), template_of(workload)
     metadata = {
         **(template.get("metadata") or {}),
-        "name": f"{key.name}-trial",
+        "name": trial_name(workload),
         "namespace": key.namespace,
         # Blocking would take a right to the owner's finalizers.
         "ownerReferences": [owner_reference(workload) | {"blockOwnerDeletion": False}],
@@ -64,43 +63,14 @@ def replica_failure(deployment: Object) -> str:
     return str(failure.get("message") or "") if fails else ""
 
 
-def is_only_full(cause: str) -> bool:
-    """Tell whether a quota refuses a Pod that would fit once other Pods have gone."""
-    if (found := _EXCEEDED.search(cause)) is None:
-        return "exceeded quota" in cause
-    requested, limited = (dict(re.findall(r"([^,=]+)=([^,]+)", part)) for part in found.groups())
-    try:
-        return all(parse_quantity(requested[name]) <= parse_quantity(limited[name]) for name in limited)
-    except (KeyError, ValueError):
-        return True
-
-
-def pod_refusal(part: str, *, foreseen: str, met: str, certain: bool, has_pods: bool) -> PodRefusal | None:
-    """Judge one workload by the refusal that a dry run has `foreseen`, and the one that a real Pod has `met`.
-
-    `certain` says that the dry run's answer is the same for every user.
-    """
-    if is_only_full(met) and (has_pods or part in {ENGINE, DOWNLOAD}):
-        met = ""
-    # `diagnose_backend` reports what only the engine's real Pods meet.
-    if not foreseen and (not met or part == ENGINE):
-        return None
-    reason, cause = refusal(_USED.sub("", foreseen or met))
+def describe_refusal(part: str, denial: str, *, is_real: bool) -> tuple[ObservationReason, str]:
+    """Give a condition's reason and message for the API server's denial of a real Pod, or of a dry run."""
+    reason, cause = refusal(_USED.sub("", denial))
     if part != ENGINE and reason is not ObservationReason.ADMISSION_DENIED and "hostPath" not in cause:
         cause = cause.partition("; set ")[0]  # these settings reach only the engine
-    return PodRefusal(
-        reason=reason,
-        message=f"the {part}'s Pod {'is' if met else 'would be'} refused: {cause}",
-        blocks=not has_pods and (certain or bool(met)),
-        fails_requests=not has_pods and bool(met) and part in {ENGINE, DOWNLOAD},
-    )
-
-
-def gravest(refusals: Iterable[PodRefusal | None]) -> PodRefusal | None:
-    """Pick the refusal to report; of equal refusals, the first."""
-    return max(filter(None, refusals), key=lambda each: (each.fails_requests, each.blocks), default=None)
+    return reason, f"the {part}'s Pod {'is' if is_real else 'would be'} refused: {cause}"
 
 
 def is_pod_refusal(message: str) -> bool:
-    """Tell whether a condition's message comes from `pod_refusal`."""
+    """Tell whether a condition's message comes from `describe_refusal`."""
     return _MESSAGE.match(message) is not None

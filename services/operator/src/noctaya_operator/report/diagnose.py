@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
 from noctaya_api import names
+from noctaya_api._shared.cluster.quotas import exceeded_quota
 from noctaya_api._shared.standby.problems import LOCKS_VOLUME
 from noctaya_api.conditions import ObservationReason
 from noctaya_api.pull_failure import (
@@ -299,7 +300,7 @@ def _runs(status: Mapping[str, Any]) -> bool:
 def refusal(message: str) -> tuple[ObservationReason, str]:
     """Reason and words for what the API server says when it does not create a Pod."""
     cause = _POD.sub("", message)  # each attempt has another Pod name
-    if "exceeded quota" in cause:
+    if exceeded_quota(cause):
         return ObservationReason.QUOTA_EXCEEDED, cause
     if (wanting := _QUOTA.search(cause)) is not None:
         return (

@@ -80,7 +80,10 @@ def succeeded(snapshot: Snapshot, state: ServiceState) -> LLMServiceStatus:
     if (failure := in_force(failed)) is not None and not verdicts[ConditionType.DEGRADED].holds:
         phase = Phase.DEGRADED if phase is Phase.SCALED_TO_ZERO else phase
         verdicts |= _after_failed_start(failure, phase, verdicts[ConditionType.READY])
-    if (refusal := state.refusal) is not None:
+    refusal = state.refusal
+    if failure is not None and refusal is not None and not refusal.blocks:
+        refusal = None  # a warning must not hide why a start has really failed
+    if refusal is not None:
         verdicts[ConditionType.DEGRADED] = Verdict(True, refusal.reason, refusal.message)
         if refusal.blocks and not state.backend.ready:
             phase = Phase.DEGRADED
