@@ -3,28 +3,24 @@
 from __future__ import annotations
 
 import json
-import ssl
-from base64 import b64encode
 from collections.abc import Callable, Iterator
 
 import pytest
-import trustme
 import yaml
 from noctaya_api import names
 from noctaya_apiserver import ControlPlane
 from noctaya_apiserver.keda_stand_in import scale
 from noctaya_apiserver.noctaya import OPERATOR
 from noctaya_apiserver.operator_process import OperatorProcess
+from noctaya_apiserver.webhooks import patched, webhook
 from noctaya_apiserver.world import API, World, runtime
 from noctaya_kit import Object, until
-from noctaya_kit.local_server import Handler, LocalServer
 
 pytestmark = pytest.mark.slow
 
 Start = Callable[..., OperatorProcess]
 ALLOW_ALL = "--allow-pod-templates=all"
 DEPLOYMENTS = "apps/v1/deployments"
-ADMISSION = "admissionregistration.k8s.io/v1"
 PREWARMED = {"strategy": "SharedPVC", "prewarm": True}
 # The API server respells or drops several of these values, and adds defaults to most items.
 EVERYTHING: Object = yaml.safe_load("""
@@ -184,36 +180,28 @@ def test_the_templates_of_the_chart_reach_gateways_scalers_and_jobs(
     assert "resourceClaims" not in job
 
 
-class Mutator(Handler):
-    """A webhook that overwrites a Deployment's image and tolerations, and its resources as Autopilot does."""
-
-    def do_POST(self) -> None:
-        review = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        amounts = {"cpu": "500m", "memory": "2Gi", "ephemeral-storage": "1Gi"}
-        resources = {"requests": amounts, "limits": amounts}
-        patch = [
-            {"op": "add", "path": "/spec/template/spec/containers/0/resources", "value": resources},
-            {
-                "op": "add",
-                "path": "/spec/template/spec/containers/0/image",
-                "value": "example.com/mirrored:1",
-            },
-            {"op": "add", "path": "/spec/template/spec/tolerations", "value": [{"operator": "Exists"}]},
+def mutate(_request: Object) -> Object:
+    """Overwrite a Deployment's image and tolerations, and its resources as Autopilot does."""
+    amounts = {"cpu": "500m", "memory": "2Gi", "ephemeral-storage": "1Gi"}
+    resources = {"requests": amounts, "limits": amounts}
+    pod = "/spec/template/spec"
+    return patched(
+        [
+            {"op": "add", "path": f"{pod}/containers/0/resources", "value": resources},
+            {"op": "add", "path": f"{pod}/containers/0/image", "value": "example.com/mirrored:1"},
+            {"op": "add", "path": f"{pod}/tolerations", "value": [{"operator": "Exists"}]},
         ]
-        review["response"] = {
-            "uid": review.pop("request")["uid"],
-            "allowed": True,
-            "patchType": "JSONPatch",
-            "patch": b64encode(json.dumps(patch).encode()).decode(),
-        }
-        self.reply(200, json.dumps(review).encode())
+    )
 
 
 @pytest.fixture
 def mutating_webhook(bench: World) -> Iterator[None]:
-    authority, tls = trustme.CA(), ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
-    authority.issue_cert("127.0.0.1").configure_cert(tls)
-    rule = {"apiGroups": ["apps"], "apiVersions": ["v1"], "resources": ["deployments"]}
+    rule = {
+        "apiGroups": ["apps"],
+        "apiVersions": ["v1"],
+        "resources": ["deployments"],
+        "operations": ["CREATE", "UPDATE"],
+    }
     labels = {"app": "probe"}
     template = {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "probe", "image": "probe"}]}}
     probe = {
@@ -222,24 +210,9 @@ def mutating_webhook(bench: World) -> Iterator[None]:
         "metadata": {"name": "probe", "namespace": bench.namespace},
         "spec": {"replicas": 0, "selector": {"matchLabels": labels}, "template": template},
     }
-    with LocalServer(Mutator, tls=tls) as server:
-        webhook = {
-            "name": "mutator.example.com",
-            "clientConfig": {"url": server.url, "caBundle": b64encode(authority.cert_pem.bytes()).decode()},
-            "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": bench.namespace}},
-            "rules": [{**rule, "operations": ["CREATE", "UPDATE"]}],
-            "admissionReviewVersions": ["v1"],
-            "sideEffects": "None",
-            "timeoutSeconds": 30,
-        }
-        kind = {"apiVersion": ADMISSION, "kind": "MutatingWebhookConfiguration"}
-        path = f"/apis/{ADMISSION}/mutatingwebhookconfigurations"
-        bench.api.request(
-            "POST", path, {**kind, "metadata": {"name": bench.namespace}, "webhooks": [webhook]}
-        )
+    with webhook(bench, mutate, kind="Mutating", name="mutator.example.com", rule=rule):
         until(lambda: "mirrored" in str(bench.api.apply(probe)), what="the webhook takes effect")
         yield
-        bench.api.delete(f"{path}/{bench.namespace}")
 
 
 @pytest.mark.usefixtures("mutating_webhook")

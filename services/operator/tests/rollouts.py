@@ -48,6 +48,7 @@ class Backend:
     pending: Object | None = field(default_factory=lambda: NO_ACCELERATOR)
     """The PodScheduled condition of a Pod without a slot; None for a scheduler that writes none."""
     quota: int | None = None
+    quota_message: str = "exceeded quota: accelerators"
     refusal: str = ""
     """Why admission refuses every Pod."""
     one_node: bool = False
@@ -79,7 +80,7 @@ class Backend:
         old = [pod for pod in active if pod not in new]
         asked = min(desired - len(new), desired + limits["maxSurge"] - len(active))
         full = self.quota is not None and len(self.pods) >= self.quota
-        refusal = self.refusal or ("exceeded quota: accelerators" if full else "")
+        refusal = self.refusal or (self.quota_message if full else "")
         if asked > 0 and refusal:
             condition = {"type": "ReplicaFailure", "status": "True", "lastTransitionTime": now.isoformat()}
             self._failure = self._failure or condition | {"message": f'pods "chat-x" is forbidden: {refusal}'}

@@ -22,6 +22,7 @@ from noctaya_operator.watches import WATCHES
 GPU = "nvidia.com/gpu"
 GI = 2**30
 LACKING = f"0/1 nodes are available: 1 Insufficient {GPU}."
+HAMI_FULL = 'admission webhook "vgpu.hami.io" denied the request: exceeding resource quota'
 
 
 def container(limits: Object | None = None, requests: Object | None = None, **more: Any) -> Object:
@@ -71,12 +72,16 @@ def engine(name: str, limits: Object | None = None, *, labels: Object | None = N
 
 
 def refused_deployment(template: Object, requested: str, *, quota: str = "gpus") -> Object:
-    """A Deployment that a ResourceQuota keeps from creating the Pod `template`."""
+    """A Deployment that a ResourceQuota keeps from creating the Pod `template`.
+
+    Without `requested`, the refusal is HAMi's, which has no amounts.
+    """
     metadata = template["metadata"]
     message = (
         f'pods "{metadata["name"]}-7d9c-x2x5k" is forbidden: exceeded quota: {quota}, '
         f"requested: {requested}, used: {requested}, limited: {requested}"
     )
+    message = message if requested else HAMI_FULL
     failure = {"type": "ReplicaFailure", "status": "True", "reason": "FailedCreate", "message": message}
     parts = {"labels": metadata["labels"], "annotations": metadata["annotations"]}
     return {

@@ -20,6 +20,7 @@ from noctaya_operator.kube.resources import (
     RESOURCE_QUOTAS,
     Resource,
 )
+from rooms import HAMI_FULL
 from samples import IMAGES
 from shared import raw_gateway
 
@@ -27,6 +28,7 @@ pytestmark = pytest.mark.looptime
 
 POLICY = "ValidatingAdmissionPolicy 'team' with binding 'team' denied request: unknown registry"
 WEBHOOK = 'admission webhook "policy" denied the request: only controllers may create Pods'
+KYVERNO = 'admission webhook "validate.kyverno.svc-fail" denied the request: resource Pod/team/{} was blocked'
 LIMIT = "maximum memory usage per Container is 1Gi, but limit is 2Gi"
 QUOTA = "exceeded quota: team, requested: cpu=2,pods=1, used: cpu=1,pods=3, limited: cpu={},pods=3"
 DENIED = ("True", "AdmissionDenied")
@@ -109,7 +111,16 @@ async def test_a_refused_llmgateway_shows_on_itself_and_its_services() -> None:
         assert cluster.condition("Degraded") == DENIED
 
 
-@pytest.mark.parametrize("cause", [QUOTA.format(2), 'User "operator" cannot create resource "pods"', POLICY])
+@pytest.mark.parametrize(
+    "cause",
+    [
+        QUOTA.format(2),
+        HAMI_FULL,
+        f"{HAMI_FULL} for device NVIDIA",
+        'User "operator" cannot create resource "pods"',
+        POLICY,
+    ],
+)
 async def test_a_full_quota_a_missing_right_and_a_policy_about_users_are_no_refusals(cause: str) -> None:
     async with Cluster() as cluster:
         await put_rule(cluster, spec={"validations": [{"expression": "request.userInfo.username == 'x'"}]})
@@ -136,6 +147,59 @@ async def test_a_webhooks_refusal_leaves_the_service_ready_and_a_real_pod_dispro
         cluster.server.remove(PODS, NAMESPACE, "chat-abc")
         await cluster.settle(60)
         assert cluster.condition("Degraded") == ("False", "Inactive")
+
+
+async def test_real_pods_disprove_a_webhook_that_names_each_pod() -> None:
+    async with Cluster() as cluster:
+        for name in ("chat", "second", "sleeper"):
+            refuse(cluster, KYVERNO.format(f"{name}-trial"), name)
+            await cluster.idle_service(name=name)
+        await cluster.settle(20)
+        for name in ("chat", "second"):
+            await cluster.pod(running(ready=True), name=f"{name}-abc", service=name)
+        await cluster.settle(20)
+        for name in ("chat", "second", "sleeper"):
+            assert cluster.condition("Degraded", name=name)[0] == "False"
+        await cluster.restart()
+        for name in ("chat", "second"):
+            assert cluster.condition("Degraded", name=name)[0] == "False"
+
+
+async def test_a_rule_warns_beside_an_older_pod_until_a_new_pod_passes_it() -> None:
+    async with Cluster() as cluster:
+        await cluster.idle_service()
+        await cluster.scale(1, ready=1)
+        await cluster.pod(running(ready=True))
+        refuse(cluster, POLICY)
+        await put_rule(cluster)
+        assert cluster.condition("Degraded") == DENIED
+        assert cluster.condition("Ready") == ("True", "Available")
+        await cluster.pod(running(ready=True), name="chat-new")
+        assert cluster.condition("Degraded") == ("False", "Healthy")
+
+
+@pytest.mark.parametrize("real", ['Internal error occurred: failed calling webhook "mesh"', HAMI_FULL])
+async def test_a_forecast_fails_no_request_when_the_real_pod_meets_something_else(real: str) -> None:
+    async with Cluster() as cluster:
+        refuse(cluster, WEBHOOK)
+        await cluster.idle_service()
+        await cluster.gateway_pod()
+        await cluster.settle(70)
+        await cluster.scale(1, conditions=failed_create(real))
+        assert not failure_notice(cluster)
+        assert real in cluster.message("Degraded")
+
+
+async def test_a_forecast_does_not_hide_a_failed_start() -> None:
+    async with Cluster() as cluster:
+        await cluster.idle_service()
+        await cluster.scale(1)
+        await cluster.pod(waiting("ImagePullBackOff"))
+        await cluster.scale(0)
+        cluster.server.remove(PODS, NAMESPACE, "chat-abc")
+        refuse(cluster, WEBHOOK)
+        await put_rule(cluster)
+        assert cluster.condition("Degraded") == ("True", "ImagePullFailed")
 
 
 async def test_a_policy_about_owners_is_no_refusal_even_while_a_quota_is_full() -> None:

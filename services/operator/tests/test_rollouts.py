@@ -7,6 +7,7 @@ from cluster import NAMESPACE, Cluster
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.resources import DEPLOYMENTS, PVCS
 from rollouts import BAD, NEW, OLD, Backend, serving
+from rooms import HAMI_FULL
 
 pytestmark = pytest.mark.looptime
 
@@ -56,9 +57,10 @@ async def test_a_bad_image_leaves_the_old_replica_serving_and_so_does_its_repair
         {"pending": {"reason": "SchedulingGated"}},
         {"pending": None},
         {"slots": "aa", "quota": 1},
+        {"slots": "aa", "quota": 1, "quota_message": HAMI_FULL},
         {"slots": "ab", "one_node": True},
     ],
-    ids=["accelerator", "gang", "gate", "silent-scheduler", "quota", "volume"],
+    ids=["accelerator", "gang", "gate", "silent-scheduler", "quota", "hami-quota", "volume"],
 )
 async def test_without_room_the_old_replica_goes_first(options: Object) -> None:
     async with serving(**{"slots": "a", **options}) as (cluster, backend):
@@ -133,13 +135,22 @@ async def test_a_claim_of_the_user_is_judged_by_its_access_mode(mode: str, fewes
         assert backend.fewest_ready == fewest
 
 
-async def test_a_pod_that_admission_refuses_is_reported_while_the_old_one_serves() -> None:
+@pytest.mark.parametrize(
+    ("refusal", "reason"),
+    [
+        ("the image is not signed", "AdmissionDenied"),
+        ("exceeded quota: team, requested: cpu=8, used: cpu=1, limited: cpu=4", "QuotaExceeded"),
+    ],
+)
+async def test_a_pod_that_admission_refuses_is_reported_while_the_old_one_serves(
+    refusal: str, reason: str
+) -> None:
     async with serving("a") as (cluster, backend):
-        backend.refusal = "the image is not signed"
+        backend.refusal = refusal
         await image(cluster, NEW)
         await cluster.settle(60)
         assert backend.ready() == [OLD]
-        assert cluster.condition("Degraded") == ("True", "AdmissionDenied")
+        assert cluster.condition("Degraded") == ("True", reason)
 
 
 async def test_an_upgrade_changes_the_strategy_and_no_pod() -> None:

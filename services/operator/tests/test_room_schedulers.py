@@ -223,3 +223,31 @@ async def test_kueue_a_gated_pod_that_fits_a_free_node_waits_for_its_queue() -> 
     assert why_unplaced(waiting) == (
         "Kueue has not admitted its Pod from the queue a, and turns don't see Kueue's quotas"
     )
+
+
+@pytest.mark.parametrize(
+    ("wanted", "is_refused"),
+    [
+        ({GPU: "2", MEMORY: "12k"}, True),
+        # The webhook passes a Pod that comes before the other is placed, and any whole GPU.
+        ({GPU: "2", MEMORY: "12k"}, False),
+        ({CORES: "100"}, False),
+    ],
+)
+async def test_hami_models_take_turns_within_a_quota_on_memory(wanted: Object, is_refused: bool) -> None:
+    world = World()
+    hami_node(world, 4)
+    world.quota({f"limits.{MEMORY}": "35k"}, scopes=["Terminating"])  # HAMi ignores scopes
+    holder = hami_replica(world, "holder", 0, 8000)
+    world.add(pod("notebook", {GPU: "1"}, node="one", annotations={ALLOCATED: "GPU-0,NVIDIA,7000,0:;"}))
+    world.add(pod("unplaced", {GPU: "1", MEMORY: "20k"}))
+    waiting = world.refuse(engine("waiting", wanted), "") if is_refused else hami_waiting(world, wanted)
+    room = await world.read()
+    assert world.fits(room, waiting) == set()
+    assert world.fits(room, waiting, holder) == {"one"}
+
+    world.quota({f"limits.{MEMORY}": "30k"})
+    room = await world.read_later()
+    assert not room.options(waiting)
+    assert room.shortage(waiting).startswith(f"it needs 24000 of limits.{MEMORY}, and the ")
+    assert room.shortage(waiting).endswith("gpus has 23000 for models")

@@ -17,10 +17,14 @@ pytestmark = pytest.mark.looptime
 class UnderQuota(Accelerators):
     """A quota admits one engine. A refused ReplicaSet waits twice as long each time, unless it is scaled."""
 
+    limit = (f"requests.{GPU}", "1")
+    requested = f"requests.{GPU}=1"
+
     def __init__(self, *arguments, **options) -> None:
         super().__init__(*arguments, **options)
         self._retries: dict[Model, tuple[float, float]] = {}
-        metadata, limits = {"name": "gpus", "namespace": NAMESPACE}, {"hard": {f"requests.{GPU}": "1"}}
+        metadata = {"name": "gpus", "namespace": NAMESPACE}
+        limits = {"hard": dict([self.limit])}
         self.cluster.server.put(
             {
                 "apiVersion": "v1",
@@ -38,12 +42,26 @@ class UnderQuota(Accelerators):
             return
         if wanted and any(other.engines for other in self.models.values()):
             self._retries[model] = now + delay, 2 * delay
-            status = refused_deployment(engine(model.key.name), f"requests.{GPU}=1")["status"]
+            status = refused_deployment(engine(model.key.name), self.requested)["status"]
             self.cluster.server.set_status(DEPLOYMENTS, *model.key, status)
             return
         super()._replica_set(model)
         if self._retries.pop(model, None):
             self.cluster.server.set_status(DEPLOYMENTS, *model.key, {"conditions": []})
+
+
+class UnderHamiQuota(UnderQuota):
+    """HAMi's webhook admits the cores of one GPU, and its scheduler notes each Pod's share."""
+
+    limit = ("limits.nvidia.com/gpucores", "100")
+    requested = ""
+
+    def _scheduler(self) -> None:
+        share = {"hami.io/vgpu-devices-allocated": "GPU-0,NVIDIA,24000,100:;"}
+        for model, each in self._queue:
+            if not each.node and each.gone_at is None:
+                self._change(model, each, metadata={"annotations": share})
+        super()._scheduler()
 
 
 class BehindGates(Accelerators):
@@ -65,7 +83,9 @@ class BehindGates(Accelerators):
     ("played", "size", "answer_seconds"),
     [
         (UnderQuota, 2, 70),
+        (UnderHamiQuota, 2, 1),
         (BehindGates, 1, 1),
+        pytest.param(UnderHamiQuota, 2, 70, marks=pytest.mark.release),
         pytest.param(UnderQuota, 2, 1, marks=pytest.mark.release),
         pytest.param(BehindGates, 1, 70, marks=pytest.mark.release),
     ],

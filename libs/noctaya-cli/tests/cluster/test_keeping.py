@@ -112,6 +112,15 @@ def test_a_service_that_stays_degraded_ends_the_wait_with_the_remedy() -> None:
     assert 69 <= world.elapsed <= 71
 
 
+def test_a_refused_dry_run_does_not_end_the_wait() -> None:
+    world = World(awake(2))
+    world.says("Ready", "False", "Waking", "1 of at least 2", state="Awake", replicas=2)()
+    forecast = objects.condition("Degraded", "True", "AdmissionDenied", "the scaler's Pod would be refused")
+    world.service["status"]["conditions"].append(forecast)
+    world.script[130] = world.says("Ready", "True", "Awake", "kept", state="Awake", replicas=2)
+    assert world.follow()[-1] == "awake: kept"
+
+
 def test_a_start_after_a_failed_one_is_waited_for_while_it_loads() -> None:
     world, seen = World(awake(1)), {"state": "Awake", "replicas": 1}
     world.says("Loading", "False", "Waking", "0 of at least 1", **seen)()

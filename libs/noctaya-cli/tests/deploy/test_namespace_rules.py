@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 import yaml
-from noctaya_cli.deploy.following import follow
+from noctaya_cli.deploy.following import WaitTimeout, follow
 from noctaya_cli.errors import OptionError
 
 from .conftest import Deploy
@@ -159,3 +159,6 @@ def test_only_a_sure_refusal_ends_the_wait() -> None:
     for denial in ("a policy denied request", "a webhook denied the request"):
         with pytest.raises(OptionError, match=denial):
             lines("Degraded", degraded | {"reason": "ApplyPrewarmJob", "message": denial})
+    full = 'admission webhook "vgpu.hami.io" denied the request: exceeding resource quota'
+    with pytest.raises(WaitTimeout):
+        lines("Degraded", degraded | {"reason": "QuotaExceeded", "message": full})
