@@ -71,6 +71,17 @@ def test_only_an_unchanged_model_reuses_its_cache_after_a_restart(tmp_path: Path
 
 
 @pytest.mark.release
+def test_a_conversation_survives_another_run_with_the_same_name(tmp_path: Path, weights: Path) -> None:
+    write_model(tmp_path / "chat.gguf")
+    with running(tmp_path, {"chat": saving(weights)}) as desk:
+        desk.ask("chat", FIRST)
+    with running(tmp_path, {}, "chat.gguf") as desk:
+        desk.command("wake", "chat")
+    with running(tmp_path, {"chat": saving(weights)}) as desk:
+        assert desk.ask("chat", SECOND).reused > LONG
+
+
+@pytest.mark.release
 @pytest.mark.parametrize("moment", ["asleep", "awake"])
 def test_weights_that_are_replaced_during_a_run_get_no_old_cache(
     tmp_path: Path, weights: Path, moment: str

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 import httpx
 import psutil
 import pytest
+import yaml
 from noctaya_kit import eventually
 from noctaya_model_stub import Device
 
@@ -147,3 +148,19 @@ async def test_a_model_without_standby_names_the_resident_whose_answer_it_waits_
     await reply.aclose()
     await held
     assert (residents(device), run.events("replica_exited")) == (["busy", "plain"], [])
+
+
+@pytest.mark.release
+async def test_models_that_name_the_same_card_take_turns_on_it(
+    machine: Machine, run: Run, client: httpx.AsyncClient
+) -> None:
+    runtime = yaml.safe_load(RUNTIME)
+    runtime["spec"]["container"].setdefault("env", []).append({"name": "CUDA_VISIBLE_DEVICES", "value": "0"})
+    run.manifests = yaml.safe_dump(runtime)
+    machine.add("a", 15)
+    machine.add("b", 15)
+    address = await machine.start(cards=2)
+    await answers(client, address, "a")
+    await answers(client, address, "b")
+    assert [event["replica"] for event in run.events("replica_gone")] == ["a-1"]
+    assert len(run.events("process_started")) == 2

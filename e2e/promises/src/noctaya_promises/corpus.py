@@ -24,6 +24,8 @@ _HEADERS: Final[Mapping[str, tuple[Mapping[str, str | int], int]]] = {
     "mmproj": ({"general.architecture": "clip", "general.type": "mmproj"}, _MIB),
     "adapter": ({"general.architecture": "llama", "general.type": "adapter"}, _MIB),
     "ggml-vocab": ({"general.architecture": "llama"}, _MIB),
+    "8gib": (_LLAMA_8B, 8192 * _MIB),
+    "15gib": (_LLAMA_8B, 15360 * _MIB),
     "": (_LLAMA_8B, 4900 * _MIB),
 }
 """The header and the size of a GGUF file whose name contains this word. The files are sparse."""
@@ -38,8 +40,8 @@ _CONFIG: Final = {
 _NVIDIA_SMI: Final = """#!/bin/sh
 case "$*" in
   *--query-gpu=index,memory.total,memory.free,uuid,driver_version,mig.mode.current,compute_cap,name*)
-    echo "0, {mib}, {mib}, GPU-0, 580.95, [N/A], 8.9, NVIDIA L4" ;;
-  -L) echo "GPU 0: NVIDIA L4 (UUID: GPU-0)" ;;
+    for n in {numbers}; do echo "$n, {mib}, {mib}, GPU-$n, 580.95, [N/A], 8.9, NVIDIA L4"; done ;;
+  -L) for n in {numbers}; do echo "GPU $n: NVIDIA L4 (UUID: GPU-$n)"; done ;;
   *) exit 1 ;;
 esac
 """
@@ -60,7 +62,10 @@ class Case:
     """Paths from the models file's folder. `LINK -> TARGET` is a link."""
     ram: str = "64Gi"
     card: int = 0
-    """GiB of the one NVIDIA card, if there is one."""
+    """GiB of each NVIDIA card, if there are any."""
+    cards: int = 1
+    names_one_card: bool = False
+    """Whether the file binds all models to the same card."""
     build: int = 9222
     """Of llama-server."""
 
@@ -99,7 +104,8 @@ def write_programs(case: Case, folder: Path) -> None:
     programs = {"llama-server": _LLAMA_SERVER.format(build=case.build)}
     programs |= dict.fromkeys(("ollama", "vllm"), "#!/bin/sh\n")
     if case.card:
-        programs["nvidia-smi"] = _NVIDIA_SMI.format(mib=case.card << 10)
+        numbers = " ".join(map(str, range(case.cards)))
+        programs["nvidia-smi"] = _NVIDIA_SMI.format(mib=case.card << 10, numbers=numbers)
     folder.mkdir(parents=True)
     for name, text in programs.items():
         (folder / name).write_text(text)

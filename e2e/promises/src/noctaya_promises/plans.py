@@ -56,6 +56,8 @@ def record(case: Case, home: Path) -> Record:
         for each in objects
         if each["kind"] == "LLMService"
     }
+    if case.names_one_card and _exceed_one_card(summary, case):
+        names = {name: meaning | {"fits": False} for name, meaning in names.items()}
     return names | {
         alias: names[targets[0]] | {"weights": " or ".join(names[each]["weights"] for each in targets)}
         for alias, targets in _aliases(summary)
@@ -95,6 +97,12 @@ def _meaning(
         "context": int(context[1].replace(",", "")) if context else 0,
         "fits": not _TOO_LARGE.search(notes),
     }
+
+
+def _exceed_one_card(summary: str, case: Case) -> bool:
+    """Tell whether the models are to run together in more memory than one card has."""
+    together = re.search(r"fit together, in about ([\d.]+) GiB", summary)
+    return together is not None and float(together[1]) > case.card
 
 
 def _own_arguments(words: Sequence[str], text: str) -> Iterator[str]:

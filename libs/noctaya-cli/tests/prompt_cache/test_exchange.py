@@ -22,7 +22,7 @@ from .test_folders import left, save
 from .test_support import planned
 
 pytestmark = pytest.mark.looptime
-CACHE = DiskCache(budget=1000, is_used=True)
+CACHE = DiskCache(owner="mine", budget=1000, is_used=True)
 RECORD, UNSAVED, SAVING = (Path(f"a.prompt-cache/20001.{each}") for each in ("json", "unsaved", "saving"))
 
 
@@ -150,6 +150,21 @@ async def test_the_save_comes_between_drain_and_signal(engine: Engine, end: str)
     assert not list(RECORD.parent.iterdir())
 
 
+@pytest.mark.parametrize("first", ["first.yaml", "a.gguf"])
+@pytest.mark.parametrize("second", ["models.yaml", "a.gguf"])
+async def test_a_run_leaves_the_files_of_another_runs_model(host: Host, first: str, second: str) -> None:
+    planned(host, "")
+    host.write("first.yaml", b"models: {a: a.gguf}")
+    (saving,) = host.plans(first, prompt_cache_disk="1Gi")
+    (folders.create("a", "engine", saving.prompt_cache.owner) / "chat.slot").touch()
+    save("a", "expired", hours=25)
+    plans = host.plans(second)
+    sweeping = asyncio.create_task(sweep_regularly(lambda: plans))
+    await asyncio.sleep(2)
+    sweeping.cancel()
+    assert left() == {"chat"}
+
+
 async def test_a_dropped_setting_deletes_the_files(host: Host, engine: Engine) -> None:
     await engine.load()
     plans = [planned(host, "promptCacheDisk: 1Gi")]
@@ -157,7 +172,7 @@ async def test_a_dropped_setting_deletes_the_files(host: Host, engine: Engine) -
     sweeping = asyncio.create_task(sweep_regularly(lambda: plans))
     await asyncio.sleep(2)
     assert left()
-    plans = [replace(plans[0], prompt_cache=DiskCache())]
+    plans = [planned(host, "")]
     engine.exchange.update(DiskCache())
     await asyncio.sleep(2)
     assert not left()

@@ -12,8 +12,10 @@ from typer.testing import CliRunner
 from ..given.conftest import Host
 
 
-def save(service: str, name: str, *, hours: float = 0, is_whole: bool = True) -> Path:
-    slot = folders.create(service, f"engine-{name}") / f"{name}.slot"
+def save(
+    service: str, name: str, *, hours: float = 0, is_whole: bool = True, file: str = "models.yaml"
+) -> Path:
+    slot = folders.create(service, f"engine-{name}", folders.owner_of(Path(file))) / f"{name}.slot"
     slot.write_bytes(bytes(1000))
     os.utime(slot, (0, time.time() - hours * 3600))
     if is_whole:
@@ -22,7 +24,7 @@ def save(service: str, name: str, *, hours: float = 0, is_whole: bool = True) ->
 
 
 def left() -> set[str]:
-    return {each.stem for each in folders.root_folder().rglob("*.*")}
+    return {each.stem for each in folders.root_folder().glob("*/*/*")}
 
 
 def noctaya(line: str) -> str:
@@ -41,8 +43,21 @@ def test_a_sweep(budgets: dict[str, int], kept: set[str]) -> None:
     save("a", "saving", is_whole=False)
     save("a", "cut", hours=1, is_whole=False)
     save("b", "other")
-    folders.sweep(budgets)
-    assert left() == {"other", *kept}
+    save("a", "foreign", hours=2, file="other.yaml")
+    owner = folders.owner_of(Path("models.yaml"))
+    folders.sweep({(name, owner): budget for name, budget in budgets.items()})
+    assert left() == {"other", "foreign", *kept}
+
+
+def test_a_folder_without_an_owner_goes_to_the_engine_that_can_read_it() -> None:
+    saved = save("a", "chat")
+    unowned = saved.rename(saved.with_suffix(""))
+    folders.sweep({("a", "mine"): 0})
+    assert not any(folders.create("a", "other-engine", "mine").iterdir())
+    lock = folders.lock(unowned)
+    assert not any(folders.create("a", unowned.name, "mine").iterdir())
+    os.close(lock)
+    assert (folders.create("a", unowned.name, "mine") / "chat.slot").exists()
 
 
 def test_the_commands_list_and_delete(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -57,5 +72,6 @@ def test_the_commands_list_and_delete(host: Host, monkeypatch: pytest.MonkeyPatc
     assert left() == {"named"}
     assert awake.is_dir()
     os.close(lock)
+    save("named", "foreign", file="other.yaml")
     assert "the prompt cache of named was deleted" in noctaya("remove named --file models.yaml")
-    assert not left()
+    assert left() == {"foreign"}

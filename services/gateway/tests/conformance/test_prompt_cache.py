@@ -26,7 +26,7 @@ class Llama:
     """A llama-server without a host cache, and the run's part. A character is a token, and a byte on disk."""
 
     def __init__(self, two: Pair, root: Path) -> None:
-        self.two, self.folder = two, root / "model" / "fingerprint"
+        self.two, self.folder = two, root / "model" / "fingerprint.owner"
         self.record = root / f"{two.engine.endpoint.rpartition(':')[2]}.json"
         self.actions: list[str] = []
         self.tasks, self.token_ms = 0, 1.0
@@ -136,11 +136,19 @@ async def test_titles_cause_a_save_only_when_a_fifth_is_new(llama: Llama) -> Non
 
 
 async def test_the_budget_keeps_the_latest_conversation(llama: Llama) -> None:
+    earlier = llama.folder.with_name("earlier.owner") / "chat.slot"
+    foreign = llama.folder.with_name("fingerprint.other") / "chat.slot"
+    for file in (earlier, foreign):
+        file.parent.mkdir(parents=True)
+        file.write_bytes(bytes(7000))
+        file.with_suffix(".json").write_text("{}")
     llama.start(slots=2, budget=7000)
     for text in (ALICE, BOB):
         await llama.reads(text)
     await llama.restart()
     assert [file.read_text() for file in llama.files()] == [BOB]
+    assert not earlier.exists()
+    assert foreign.exists()
 
 
 @pytest.mark.parametrize(

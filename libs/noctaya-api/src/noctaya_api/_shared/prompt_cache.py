@@ -34,9 +34,9 @@ class EngineRecord(BaseModel, frozen=True):
     process: str
     """Differs for each start, since a restart keeps the port."""
     folder: Path
-    """The engine's `--slot-save-path`. Its parent is the model's folder."""
+    """The engine's `--slot-save-path`. Its parent is the model's folder, and its suffix names its owner."""
     budget: int
-    """Bytes for all files in the model's folder."""
+    """Bytes for all files of this owner in the model's folder."""
     token_bytes: int
     """An estimate of the bytes that a token takes in a file."""
     host_cache: int

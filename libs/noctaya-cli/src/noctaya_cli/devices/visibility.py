@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from itertools import takewhile
 from types import MappingProxyType
 from typing import Final
@@ -21,6 +21,8 @@ VARIABLES: Final[Mapping[Vendor, str]] = MappingProxyType(
 """By which variable engines learn which accelerators are theirs."""
 NO_DEVICE: Final = "-1"
 ROCR_VARIABLE: Final = "ROCR_VISIBLE_DEVICES"
+PROJECTOR_VARIABLE: Final = "MTMD_BACKEND_DEVICE"
+"""Without it, llama.cpp's projector of images takes the first device, wherever the model is."""
 ORDER_VARIABLE: Final = "CUDA_DEVICE_ORDER"
 BUS_ORDER: Final = "PCI_BUS_ID"
 """With this order CUDA numbers the cards as nvidia-smi does, and not the fastest first."""
@@ -28,6 +30,16 @@ _SAME_MEMORY: Final = 0.15
 """By this part an engine and a vendor's tool may differ on the memory of one card."""
 _NEARLY: Final = 0.9
 """A card with this part of another's free memory is as good: a desktop takes less than the rest."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Binding:
+    """The cards that a model's own variables or arguments name."""
+
+    cards: tuple[str, ...] | None
+    """Their ids, in the engine's order. Empty for the CPU, and None if any is not among the run's cards."""
+    variables: Mapping[str, str] = field(default_factory=dict)
+    """What the engine needs besides to stay on them."""
 
 
 def visible_names(value: str) -> list[str]:

@@ -43,6 +43,8 @@ class Constraints:
     context: int = 0
     """Wins over the arguments."""
     accelerators: int = 0
+    is_bound: bool = False
+    """Whether the engine sees all the devices, in their order, however few it needs."""
     share: float = 0
     """The part of each device that is this model's, unless the arguments state one."""
     memory: int = 0
@@ -131,9 +133,10 @@ def fit(
             usual_input=USUAL_INPUT if constraints.is_installed and not stated_context else 0,
         )
 
+    groups = _bound_groups if constraints.is_bound and usable else _groups
     layouts = [
         layout_on(group)
-        for group in _groups(model, traits, usable, settings.devices or constraints.accelerators)
+        for group in groups(model, traits, usable, settings.devices or constraints.accelerators)
     ]
     fits = [_fit_slots(each, traits, constraints) for each in layouts if each.holds_weights]
     if not fits:
@@ -189,6 +192,18 @@ def _groups(
     # A model that needs no room to grow leaves the largest card to others.
     smaller = [(each,) for each in cards[::-1] if each.memory < largest] if has_no_cache(model) else []
     return [*smaller, *(tuple(cards[:each]) for each in counts)]
+
+
+def _bound_groups(
+    model: Model, traits: EngineTraits, devices: Sequence[Device], count: int
+) -> list[tuple[Device, ...]]:
+    """List the sets to try of named devices. Layers spread over all of them, and ranks take the first."""
+    if count > len(devices):
+        return _groups(model, traits, devices, count)
+    if traits.splits_layers:
+        return [tuple(devices)]
+    counts = [count] if count else device_counts(model, traits, len(devices))
+    return [tuple(devices[:each]) for each in counts]
 
 
 def _fit_slots(layout: Layout, traits: EngineTraits, constraints: Constraints) -> Fit:

@@ -76,7 +76,11 @@ class Packing:
 
 def pack(demands: Sequence[Demand], capacity: Capacity) -> Packing | None:
     """The demands spread over the devices, or else packed tightly; None if neither way holds them."""
-    return _pack(demands, capacity, spread=True) or _pack(demands, capacity, spread=False)
+    packing = _pack(demands, capacity, spread=True) or _pack(demands, capacity, spread=False)
+    if packing is None and any(0 < len(each.cards) < len(capacity.devices) for each in demands):
+        # A large demand may have taken the only device that suits a smaller one.
+        return _pack(demands, capacity, spread=True, bound_first=True)
+    return packing
 
 
 def fill(first: str, candidates: Sequence[str], fits: Callable[[Sequence[str]], bool]) -> list[str]:
@@ -92,15 +96,18 @@ def fill(first: str, candidates: Sequence[str], fits: Callable[[Sequence[str]], 
     return group
 
 
-def _pack(demands: Sequence[Demand], capacity: Capacity, *, spread: bool) -> Packing | None:
+def _pack(
+    demands: Sequence[Demand], capacity: Capacity, *, spread: bool, bound_first: bool = False
+) -> Packing | None:
     # A device of unknown memory holds one model.
     whole = [each.usable if each.total else 1 for each in capacity.devices]
     spare, host = list(whole), capacity.host.usable
     places: dict[int, tuple[int, ...]] = {}
 
-    def order(number: int) -> tuple[bool, int, int]:
+    def order(number: int) -> tuple[bool, bool, int, int]:
         each = demands[number]
-        return each.size is not None, -each.count, -(each.size.device if each.size else 0)
+        can_wait = bound_first and len(each.cards) != each.count
+        return can_wait, each.size is not None, -each.count, -(each.size.device if each.size else 0)
 
     for number in sorted(range(len(demands)), key=order):
         demand = demands[number]

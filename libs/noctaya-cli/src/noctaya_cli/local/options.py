@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
     from noctaya_cli.fit.size import Capacity
     from noctaya_cli.local.snapshot import Snapshot
+    from noctaya_cli.machine.binding import CardFinder
     from noctaya_cli.models.file.reading import ModelsFile
     from noctaya_cli.models.file.remote import RemoteEntry
     from noctaya_cli.planner.planning import PlannedModel
@@ -96,6 +97,8 @@ class RunOptions:
     """How many this machine has, on which services take turns; None: they are not counted."""
     asked_accelerators: int | None = None
     """The value of `--accelerators`, which may be more."""
+    card_finder: CardFinder | None = field(default=None, repr=False, compare=False)
+    """None if accelerators are not counted."""
     devices: Mapping[Vendor, tuple[str, ...]] = field(default_factory=dict)
     """The visible accelerators of each vendor whose tool found any."""
     hardware_notes: tuple[str, ...] = ()

@@ -27,6 +27,7 @@ from noctaya_cli.local.plan.remote import FALLBACK
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.runs import read_runs
 from noctaya_cli.local.snapshot import take_snapshot
+from noctaya_cli.machine.binding import CardFinder
 from noctaya_cli.machine.hardware import Hardware, detect_hardware
 from noctaya_cli.models.engines import GGUF_FAMILIES
 from noctaya_cli.models.file.reading import Entry, ModelsFile, default_path, is_models_file, read_models_file
@@ -245,6 +246,7 @@ def _on_machine(options: RunOptions, lineup: Lineup) -> RunOptions:
         hardware = replace(hardware, memory=min(memories))
     counted = _with_hardware(options, hardware, count)
     counted = replace(counted, capacity=lineup.machine.capacity, shell=frozenset(lineup.machine.environment))
+    counted = replace(counted, card_finder=lineup.machine.card_finder)
     return lineup.applied_to(replace(counted, engine_key=options.engine_key or new_engine_key(options)))
 
 
@@ -262,6 +264,8 @@ def _counted_for_manifests(options: RunOptions, environment: Mapping[str, str]) 
     # Also for CPUs alone, since an edit may add a model on an accelerator.
     found = detect_hardware(environment, standby=standby, asks_engine=False)
     hardware = Hardware(devices=found.devices) if only_cpus else found
+    finder = CardFinder(hardware, environment, most=options.accelerators, standby=standby)
+    options = replace(options, card_finder=finder)
     if options.accelerators is None:
         options = replace(options, capacity=capacity_of(hardware, host_memory(environment)))
     return _with_hardware(options, hardware, _usable(options, hardware, shares=not standby))

@@ -22,6 +22,7 @@ from noctaya_cli.nodes.offers import Pool, vendor_of
 from noctaya_cli.planner.arguments import check_arguments, divide_arguments
 from noctaya_cli.planner.engines import (
     find_engines,
+    installed_engine,
     nodes_left,
     reserving_taints,
     suits_options,
@@ -74,13 +75,18 @@ def _first_that_fits(spec: ModelSpec, models: Mapping[Family, Model], target: Ta
     check_arguments(spec, FAMILIES[next(iter(models))])
     engines, refused = {each.family: each for each in target.engines}, dict[str, Refusal]()
     for family, model in models.items():
-        each = place(spec, model, engines[family], target.pools[0], target)
+        each = _on_machine(spec, model, engines[family], target)
         if isinstance(each.result, Refusal):
             refused[target.name_of(each.family)] = each.result
             continue
         if each.count > (present := len(each.pool.cards)):
             raise OptionError(
                 f"{spec.uri}: the engine takes {each.count} accelerators, and this run has {present}"
+            )
+        if each.binding and (named := each.binding.cards) and each.count > len(named):
+            raise OptionError(
+                f"{spec.uri}: the engine takes {each.count} accelerators, and its `env` and `args` "
+                f"leave it {len(named)}"
             )
         if each.model.is_imported:
             parse_lines(spec.uri, each.arguments)  # refuses bad lines before a start
@@ -93,6 +99,16 @@ def _first_that_fits(spec: ModelSpec, models: Mapping[Family, Model], target: Ta
     if (layout := first.layout) and layout.use.uses_ggml and (layout.spills or not layout.devices):
         remedies += ("slowly, with weights read from disk as needed: --host-memory set above their size",)
     raise OptionError(refusal_text(spec.uri, replace(first, remedies=remedies)))
+
+
+def _on_machine(spec: ModelSpec, model: Model, engine: Engine, target: Target) -> Placement:
+    """Place a model on the cards that its owner has named, or else on the best ones."""
+    pool = target.pools[0]
+    own = CommandLine((*(spec.config_args or ()), *spec.engine_args), spec.env)
+    binding = target.find_binding(engine.family, engine.build, own)
+    if binding and binding.cards == ():
+        engine = installed_engine(engine.family, engine.build, replace(pool, cards=()), target.environment)
+    return place(spec, model, engine, pool, target, binding=binding)
 
 
 def _best_on_cluster(

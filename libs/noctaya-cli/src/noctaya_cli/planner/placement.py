@@ -12,6 +12,7 @@ from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
 
 from noctaya_cli.devices.host import stated_host_memory
+from noctaya_cli.devices.visibility import Binding
 from noctaya_cli.errors import OptionError
 from noctaya_cli.fit.estimate import HOST_SHARE
 from noctaya_cli.fit.fitting import Constraints, Fit, device_counts, fit
@@ -66,6 +67,8 @@ class Placement:
     """Its part of the devices and of the host's memory; None for whole devices."""
     cards: frozenset[str] = frozenset()
     """The ids of the machine's cards that are planned for it; empty for any like those of the fit."""
+    binding: Binding | None = None
+    """The machine's cards that its owner has named; None if the run chooses."""
     lean: "Placement | None" = None
     """The same before it got its part of the spare memory; None if it has got none."""
 
@@ -89,6 +92,11 @@ class Placement:
         """The result of a placement that was chosen."""
         assert isinstance(self.result, Fit)
         return self.result
+
+    @property
+    def is_bound(self) -> bool:
+        """Whether its owner has chosen its `cards`, so that it can't move to others."""
+        return bool(self.binding and self.binding.cards)
 
     @property
     def is_helper(self) -> bool:
@@ -183,6 +191,7 @@ def place(
     count: int = 0,
     unshared: bool = False,
     first: Sequence[str] = (),
+    binding: Binding | None = None,
 ) -> Placement:
     """Fit a model to `count` accelerators of a node, or else to a machine's cards or the CPUs.
 
@@ -206,7 +215,12 @@ def place(
         devices, constraints = (device,) * count, replace(constraints, accelerators=count, share=share)
     elif spec.memory and not target.is_machine:
         host, constraints = spec.memory, replace(constraints, host_budget="`memory`")
+    if binding and binding.cards is not None:
+        devices = tuple(card for name in binding.cards for card in devices if card.id == name)
+        line = replace(constraints.line, env={**constraints.line.env, **binding.variables})
+        constraints = replace(constraints, line=line, is_bound=True)
     result = fit(model, engine.family, devices, host, constraints)
+    bound_to = result.choice.devices if constraints.is_bound and isinstance(result, Fit) else ()
     return Placement(
         spec=spec,
         model=model,
@@ -219,6 +233,8 @@ def place(
         notes=tuple(notes),
         device_memory=memory,
         sleepers=sleepers,
+        cards=frozenset(card.id for card in bound_to),
+        binding=binding,
     )
 
 
@@ -247,7 +263,13 @@ def beside_sleepers(placement: Placement, target: Target, others: int) -> tuple[
         share = min(share, before.choice.memory_fraction or share)
         own = replace(placement.pool, cards=before.choice.devices)
         limited = place(
-            placement.spec, placement.model, placement.engine, own, target, first=(flag, str(share))
+            placement.spec,
+            placement.model,
+            placement.engine,
+            own,
+            target,
+            first=(flag, str(share)),
+            binding=placement.binding,
         )
         if limited.is_usable:
             assumed = "" if memory else f", if it has {standby.ASSUMED_BYTES // GIB} GiB or more"

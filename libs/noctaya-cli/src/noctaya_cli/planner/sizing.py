@@ -193,7 +193,7 @@ class _Group:
                 result[name] = replace(each, notes=(*each.notes, *said))
             else:
                 fit = (each.unshared or each).fit
-                if any(key.endswith("VISIBLE_DEVICES") for key in each.spec.env):  # in an unknown order
+                if each.binding:  # a split is in the pool's order, and the owner's may differ
                     use = replace(fit.layout.use, takes_uneven_split=False)
                     fit = replace(fit, layout=replace(fit.layout, use=use))
                 most = most_sleepers(target, each.accelerator, min(fit.layout.memories, default=0))
@@ -303,6 +303,8 @@ def _with_size(placement: Placement, fit: Fit, size: Size, indices: Sequence[int
         size = replace(size, device=int(counted.get("memory", size.device)))
     if placement.engine.is_virtual:
         fit = on_virtual_device(fit, size.device)
+    if placement.is_bound:
+        return replace(placement, result=fit, size=size)
     cards = [card for index, card in enumerate(placement.pool.cards) if index in indices]
     if cards and not set(fit.choice.devices) <= set(cards):
         devices = tuple(cards[: len(fit.choice.devices)])
@@ -339,6 +341,8 @@ def _suitable(placement: Placement, capacity: Capacity) -> tuple[int, ...]:
     traits, fit, line, cards = placement.traits, placement.fit, placement.line, placement.pool.cards
     if not cards:  # those of a node are alike
         return tuple(range(len(capacity.devices)))
+    if placement.is_bound:
+        return tuple(demand_of(placement, capacity).cards)
     first, largest = fit.choice.devices[0], max(card.memory for card in cards)
     if len(fit.choice.devices) > 1 or fit.layout.stated_share or fit.estimate.spilled:
         alike = {card.id for card in fit.choice.devices}

@@ -45,6 +45,7 @@ class _Replica(NamedTuple):
     added: Size
     """The spare memory that it has besides."""
     grows: bool
+    is_bound: bool
 
 
 def with_spare_memory(
@@ -208,7 +209,9 @@ def _replica(demand: Demand, capacity: Capacity, placement: Placement | None) ->
     total = size.device * demand.count
     if size.is_uneven:
         total = sum(min(size.device, capacity.devices[card].usable) for card in cards)
-    return _Replica(cards, total, size.device, size.host, added, bool(placement and _grows(placement)))
+    grows = bool(placement and _grows(placement))
+    is_bound = bool(placement and placement.is_bound)
+    return _Replica(cards, total, size.device, size.host, added, grows, is_bound)
 
 
 def _room(own: _Replica, others: Sequence[_Replica], capacity: Capacity, asleep: Size, busy: int) -> Size:
@@ -217,6 +220,9 @@ def _room(own: _Replica, others: Sequence[_Replica], capacity: Capacity, asleep:
     # Models that nearly fit together may do so once they are measured.
     on_cards = int(sum(each.usable for each in capacity.devices) * (1 + _HEADROOM)) - own.on_all_cards
     beside = [each for each in others if each.host <= on_host and each.on_all_cards <= on_cards]
+    if own.is_bound:  # room on other cards is no help to models that must share these
+        on_own = sum(capacity.devices[card].usable for card in own.cards) * (1 + _HEADROOM) - own.on_all_cards
+        beside = [each for each in beside if each.cards - own.cards or each.on_all_cards <= on_own]
     most = min(
         _most_within([each.host for each in beside], on_host),
         _most_within([each.on_all_cards for each in beside], on_cards),

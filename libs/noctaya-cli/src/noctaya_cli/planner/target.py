@@ -7,12 +7,14 @@ from functools import cached_property
 from typing import Any, Final, TypeVar
 
 from noctaya_api._shared.engine.description import Build
+from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api._shared.standby.plan import SLEEPER_BYTES
 from noctaya_api.engine.families import FAMILIES, EngineTraits
 from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.inference_runtime import Family, SharingMethod
 from noctaya_api.v1alpha1.vendor import Vendor
 
+from noctaya_cli.devices.visibility import Binding
 from noctaya_cli.fit.size import Capacity, Demand
 from noctaya_cli.manifests.runtimes import runtime_manifest
 from noctaya_cli.models.engines import PROGRAMS
@@ -161,6 +163,8 @@ class Target:
     # What only a machine has.
     environment: Mapping[str, str] = field(default_factory=dict)
     """The variables that its engines inherit."""
+    find_binding: Callable[[Family, Build, CommandLine], Binding | None] = lambda *_: None
+    """Finds the cards that a model's own arguments and variables name."""
     capacity: Capacity | None = None
     """The memory that models share by their sizes; None if they take whole accelerators."""
     busy_memory: int = 0

@@ -83,7 +83,8 @@ class Files:
     def trim(self, record: EngineRecord, allowed: int, first: Sequence[Path] = ()) -> None:
         """Delete the rests of cut saves, then `first` and the oldest files until `allowed` bytes are left."""
         kept = []
-        for path in record.folder.parent.glob(f"*/*{SLOT_SUFFIX}"):
+        # A folder's suffix names its owner. Other runs may have a model of the same name.
+        for path in record.folder.parent.glob(f"*{record.folder.suffix}/*{SLOT_SUFFIX}"):
             try:
                 status = path.stat()
                 outline = 0 if path in self.unfinished else path.with_suffix(OUTLINE_SUFFIX).stat().st_size

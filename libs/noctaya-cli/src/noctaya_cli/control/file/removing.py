@@ -72,7 +72,7 @@ def remove_entries(
     # A model that shared its label with a removed model moves to that label's service.
     gone = (services | {each.service for each in file.models}) - {each.service for each in after.models}
     runs = wait_for_runs(file.path, lambda run: not any(map(run.service, gone)))
-    _delete_prompt_caches(services, say=say)  # after the wait, since a run saves until it sees the edit
+    _delete_prompt_caches(file, services, say=say)  # after the wait, since a run saves until it sees the edit
     for run in runs:
         if not (serving := ", ".join(sorted(filter(run.service, gone)))):
             say(f"the run no longer serves {', '.join(names)}")
@@ -82,15 +82,16 @@ def remove_entries(
             say(f"the run stops serving {serving} once the current answers are finished")
 
 
-def _delete_prompt_caches(services: Collection[str], *, say: Callable[[str], None]) -> None:
-    removed = set(map(folders.model_folder, services))
-    for saved in (each for each in folders.list_saved() if each.directory in removed):
+def _delete_prompt_caches(file: ModelsFile, services: Collection[str], *, say: Callable[[str], None]) -> None:
+    for service in sorted(services):
+        label = f"the prompt cache of {service}"
         try:
-            folders.delete(saved.directory)
+            freed = folders.delete_owned(service, folders.owner_of(file.path))
         except OSError as error:
-            say(f"{saved.label} could not be deleted: {error.filename}: {error.strerror}")
+            say(f"{label} could not be deleted: {error.filename}: {error.strerror}")
         else:
-            say(f"{saved.label} was deleted, which freed {decimal(saved.size)}")
+            if freed:
+                say(f"{label} was deleted, which freed {decimal(freed)}")
 
 
 def _meanings(file: ModelsFile) -> dict[str, list[str]]:

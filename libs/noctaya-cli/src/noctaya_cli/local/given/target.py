@@ -14,9 +14,12 @@ from noctaya_cli.devices.host import HostMemory, host_memory
 from noctaya_cli.errors import OptionError
 from noctaya_cli.fit.estimate import SHARED_SHARE
 from noctaya_cli.fit.size import Capacity, Demand, Memory, Size
+from noctaya_cli.local.manifest_cards import manifest_binding
 from noctaya_cli.local.options import RunOptions
-from noctaya_cli.machine.builds import installed_build, installed_families
+from noctaya_cli.machine.binding import CardFinder
+from noctaya_cli.machine.builds import installed_families
 from noctaya_cli.machine.hardware import Hardware
+from noctaya_cli.manifests.rendering import PlanError, resolve_runtime
 from noctaya_cli.nodes.offers import Accelerator, Pool
 from noctaya_cli.planner.engines import installed_engine
 from noctaya_cli.planner.families import choose_families
@@ -48,13 +51,14 @@ class MachineReader:
         self.hardware, self.environment, self._options = hardware, environment, options
         self.capacity = None if options.accelerators else capacity_of(hardware, host_memory(environment))
         """The memory that models share by their sizes; None if they take whole accelerators."""
+        self.card_finder = CardFinder(hardware, environment, most=options.accelerators, standby=standby)
         self._builds: dict[Family, Build] = {}
 
     def ask(self, families: Iterable[Family]) -> bool:
         """Ask these engines what they can do; returns whether any had not been asked before."""
         new = [family for family in dict.fromkeys(families) if family not in self._builds]
         for family in new:
-            self._builds[family] = installed_build(family, self.environment, self.hardware.cards)
+            self._builds[family] = self.card_finder.build_of(family)
         return bool(new)
 
     def plan(self, specs: Sequence[ModelSpec], written: Manifests, previous: Plan) -> Plan:
@@ -90,6 +94,7 @@ class MachineReader:
             pools=(pool,),
             engines=tuple(installed_engine(*each, pool, self.environment) for each in builds.items()),
             environment=self.environment,
+            find_binding=self.card_finder.find,
             capacity=steady,
             busy_memory=steady.host.usable - self.capacity.host.usable if steady and self.capacity else 0,
             accelerators=options.accelerators or 0,
@@ -100,8 +105,20 @@ class MachineReader:
             other_residents=sum(
                 bool(options.standby or each.spec.scaling.standby) for each in written.services
             ),
-            other_demands=tuple(_written_demands(written, hardware)),
+            other_demands=tuple(_written_demands(written, hardware, self._named_cards(written))),
         )
+
+    def _named_cards(self, written: Manifests) -> dict[str, list[int]]:
+        """Find the indices of the cards of each service whose manifests name them."""
+        ids = [card.id for card in self.hardware.cards]
+        named = {}
+        for service in written.services:
+            with suppress(PlanError):  # the service's own plan reports it
+                runtime = resolve_runtime(service, written.runtimes)
+                binding = manifest_binding(service, runtime, self.card_finder, self._options.secrets)
+                if binding and binding.cards is not None:
+                    named[service.name] = list(map(ids.index, binding.cards))
+        return named
 
 
 def capacity_of(hardware: Hardware, host: HostMemory) -> Capacity:
@@ -131,7 +148,9 @@ def _steady(capacity: Capacity, hardware: Hardware) -> Capacity:
     return replace(capacity, host=replace(capacity.host, foreign=reserve))
 
 
-def _written_demands(written: Manifests, hardware: Hardware) -> Iterator[Demand]:
+def _written_demands(
+    written: Manifests, hardware: Hardware, named_cards: Mapping[str, list[int]]
+) -> Iterator[Demand]:
     """What the services of manifests take. On CPUs, those without a size are not counted."""
     vendors = {runtime.name: runtime.spec.vendor for runtime in written.runtimes}
     for service in written.services:
@@ -140,8 +159,9 @@ def _written_demands(written: Manifests, hardware: Hardware) -> Iterator[Demand]
         part = (
             int(resources.fraction.memory.amount) if resources.fraction and resources.fraction.memory else 0
         )
-        if Vendor.CPU in {vendors.get(service.spec.runtime.name or ""), hardware.vendor}:
+        cards = named_cards.get(service.name)
+        if cards == [] or Vendor.CPU in {vendors.get(service.spec.runtime.name or ""), hardware.vendor}:
             if part:
                 yield Demand(size=Size(host=max(part, host)))
-        elif resources.accelerators:
-            yield Demand(size=Size(device=part, host=host) if part else None, count=resources.accelerators)
+        elif count := len(cards) if cards else resources.accelerators:
+            yield Demand(size=Size(device=part, host=host) if part else None, count=count, cards=cards or ())

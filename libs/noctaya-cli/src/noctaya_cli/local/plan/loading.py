@@ -15,8 +15,10 @@ from noctaya_api.v1alpha1.vendor import Vendor
 
 from noctaya_cli.devices.visibility import VARIABLES, interchangeable
 from noctaya_cli.errors import OptionError
+from noctaya_cli.local.manifest_cards import manifest_binding
 from noctaya_cli.local.open_files import check_open_files
 from noctaya_cli.local.options import RunOptions
+from noctaya_cli.local.plan.cards import counted_on, with_binding
 from noctaya_cli.local.plan.engine_environment import (
     has_own_key,
     inherits_key,
@@ -179,7 +181,7 @@ def _plan_all(written: Manifests, options: RunOptions, *, path: str) -> list[Ser
     said_of_engines: set[Note] = set()
     for model in options.models:
         (service,) = behind_gateways([model.service], written.gateways)
-        plan = with_disk_cache(_plan_given(model, service, here, options), model)
+        plan = with_disk_cache(_plan_given(model, service, here, options), model, options.models_file)
         # What is wrong with an engine's build is said once, with its first model.
         plan = replace(plan, notes=tuple(each for each in plan.notes if each not in said_of_engines))
         said_of_engines.update(model.placement.engine.notes)
@@ -211,6 +213,7 @@ def _plan_given(
     has_key = has_key or inherits_key(plan, traits, shell=options.shell)
     if options.engine_key and not has_key and traits.allows_any_origin:
         plan = with_engine_key(plan, options.engine_key)
+    plan = with_binding(plan, placement.binding)
     cards = placement.cards or interchangeable(fit.choice.devices, placement.pool.cards)
     names = device_names(placement.family, placement.engine.build, placement.pool.cards, placement.line)
     turns = replace(plan.turns, memory=fit.estimate.host.total, has_given_size=bool(model.spec.memory))
@@ -254,6 +257,8 @@ def _plan_written(
     plan = plan_service(service, runtime, here, only_cpus=only_cpus)
     plan = naming_inherited(plan, FAMILIES[runtime.spec.family], options, shell=os.environ)
     plan = with_thread_limit(plan, runtime.spec.family, shell=os.environ)
+    binding = manifest_binding(service, runtime, options.card_finder, options.secrets)
+    plan = with_binding(replace(plan, turns=counted_on(plan.turns, binding)), binding)
     size = plan.turns.size and replace(plan.turns.size, is_stated=True)
     return replace(
         plan, turns=replace(plan.turns, size=size), preload=options.preload, notes=(*plan.notes, *warnings)

@@ -77,6 +77,8 @@ class ContainerPlan:
     hold: Hold | None = None
     withheld: frozenset[str] = frozenset()
     """Variables of the run's environment that the process does not inherit."""
+    names_cards: bool = False
+    """Whether it chooses its own cards, which the run's variables would hide or renumber."""
     saves_slots: bool = False
     """Whether each start adds a folder for llama-server's prompt cache to the arguments."""
 
@@ -209,6 +211,8 @@ class StandbyPlan:
 class DiskCache:
     """A model's prompt cache on disk. The sizes are those of `EngineRecord`."""
 
+    owner: str = ""
+    """Marks the folders that this run may trim or delete; empty if it has none."""
     budget: int = 0
     is_used: bool = False
     """Whether the model has a budget, and its engine can save conversations."""

@@ -62,12 +62,13 @@ class Exchange:
     async def prepare(self, port: int, plan: ContainerPlan, base: Mapping[str, str]) -> Sequence[str]:
         """See SlotSaver."""
         words, environment = plan.command_line(port=port), plan.process_environment(port=port, base=base)
+        owner = self.cache.owner
         try:
             async with asyncio.timeout(LOOK_SECONDS):
                 found = await in_daemon_thread(
                     lambda: take_fingerprint(words, environment, dict(plan.environment))
                 )
-                folder = await in_daemon_thread(lambda: folders.create(self.service, found.digest))
+                folder = await in_daemon_thread(lambda: folders.create(self.service, found.digest, owner))
                 lock = await in_daemon_thread(lambda: folders.lock(folder))
             self.forget(port)
             if not self.cache.is_used:
@@ -134,12 +135,13 @@ class Exchange:
 
 async def sweep_regularly(plans: Callable[[], Sequence[ServicePlan]]) -> None:
     """Sweep the cache now, after each edit and from time to time, until cancelled."""
-    clock, before = asyncio.get_running_loop().time, dict[str, int]()
+    clock, before = asyncio.get_running_loop().time, dict[tuple[str, str], int]()
     while True:
         swept, due = plans(), clock() + SWEEP_INTERVAL
-        budgets = {plan.name: plan.prompt_cache.budget for plan in swept}
+        caches = {plan.name: plan.prompt_cache for plan in swept}
+        budgets = {(name, cache.owner): cache.budget for name, cache in caches.items() if cache.owner}
         # A model without the setting loses its files only once, since later files are another run's.
-        applied = {name: budget for name, budget in budgets.items() if budget or before.get(name) != 0}
+        applied = {key: budget for key, budget in budgets.items() if budget or before.get(key) != 0}
         await in_daemon_thread(partial(folders.sweep, applied))
         before = budgets
         while plans() is swept and clock() < due:  # noqa: ASYNC110 - an edit has no event

@@ -1,12 +1,15 @@
-"""The saved conversations on this machine: $XDG_CACHE_HOME/noctaya/prompt-cache/prompts-MODEL/FINGERPRINT.
+"""The saved conversations on this machine, in $XDG_CACHE_HOME/noctaya/prompt-cache.
 
+An engine's folder is prompts-MODEL/FINGERPRINT.OWNER. Several runs may have a model of the same name, so a
+run deletes only its owner's files, and those that have expired. The folders of 0.9.0 have no owner.
 A run holds a shared lock on the folder of each engine that runs, so that the folder is never deleted.
 """
 
 import fcntl
+import hashlib
 import os
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -30,9 +33,19 @@ def model_folder(service: str) -> Path:
     return root_folder() / f"{_PREFIX}{service}"
 
 
-def create(service: str, fingerprint: str) -> Path:
-    """Make an engine's private folder. Raises OSError."""
-    folder = model_folder(service) / fingerprint
+def owner_of(origin: Path | str) -> str:
+    """Name the owner of a model's conversations: its models file, or its source on a command line."""
+    name = os.path.realpath(origin) if isinstance(origin, Path) else origin
+    return hashlib.sha256(os.fsencode(name)).hexdigest()[:16]
+
+
+def create(service: str, fingerprint: str, owner: str) -> Path:
+    """Make an engine's private folder, or take over the one that has no owner. Raises OSError."""
+    folder = model_folder(service) / f"{fingerprint}.{owner}"
+    unowned = folder.with_name(fingerprint)
+    if unowned.is_dir() and not _is_held(unowned):
+        with suppress(OSError):  # the owner has files already, or another run was faster
+            unowned.rename(folder)
     for each in (root_folder(), folder.parent, folder):
         each.mkdir(mode=0o700, parents=True, exist_ok=True)
         each.chmod(0o700)
@@ -72,29 +85,45 @@ def delete(model: Path, *, also_in_use: bool = True) -> None:
     """Delete all files in a model's folder. An engine that runs can go on saving. Raises InUse or OSError."""
     if not also_in_use and _is_in_use(model):
         raise InUse
-    for folder in _subfolders(model):
-        for path, _ in _files(folder):
-            path.unlink(missing_ok=True)
-    _delete_empty(model, before=float("inf"))
+    _delete_files(model, _subfolders(model))
 
 
-def sweep(budgets: Mapping[str, int]) -> None:
-    """Delete what has expired, and the oldest conversations beyond the budgets of these services."""
+def delete_owned(service: str, owner: str) -> int:
+    """Delete a model's files, except those of other owners, and return their bytes. Raises OSError."""
+    model = model_folder(service)
+    return _delete_files(model, [each for each in _subfolders(model) if each.suffix in {"", f".{owner}"}])
+
+
+def sweep(budgets: Mapping[tuple[str, str], int]) -> None:
+    """Delete what has expired, and the oldest conversations beyond the budget of each service and owner."""
     expired = time.time() - KEEP_SECONDS
     for model in _subfolders(root_folder(), f"{_PREFIX}*"):
-        budget = budgets.get(model.name.removeprefix(_PREFIX))
         with suppress(OSError):
-            # The engine of another run may have the same name.
-            if budget == 0 and not _is_in_use(model):
-                delete(model)
-            else:
-                _trim(model, budget or float("inf"), expired=expired)
-                _delete_empty(model, before=expired)
+            _trim(_subfolders(model), float("inf"), expired=expired)
+            _delete_empty([*_subfolders(model), model], before=expired)
+    for (service, owner), budget in budgets.items():
+        model = model_folder(service)
+        own = _subfolders(model, f"*.{owner}")
+        with suppress(OSError):
+            if budget:
+                _trim(own, budget, expired=expired)
+            elif own and not any(map(_is_held, own)):  # another run of the same file may still save
+                _delete_files(model, own)
 
 
-def _trim(model: Path, room: float, *, expired: float) -> None:
+def _delete_files(model: Path, folders: Sequence[Path]) -> int:
+    freed = 0
+    for folder in folders:
+        for path, status in _files(folder):
+            path.unlink(missing_ok=True)
+            freed += status.st_size
+    _delete_empty([*folders, model], before=float("inf"))
+    return freed
+
+
+def _trim(folders: Sequence[Path], room: float, *, expired: float) -> None:
     conversations = []
-    for folder in _subfolders(model):
+    for folder in folders:
         files = dict(_files(folder))
         for slot in [path for path in files if path.suffix == SLOT_SUFFIX]:
             if (outline := slot.with_suffix(OUTLINE_SUFFIX)) in files:
@@ -111,8 +140,8 @@ def _trim(model: Path, room: float, *, expired: float) -> None:
             room -= size
 
 
-def _delete_empty(model: Path, *, before: float) -> None:
-    for folder in (*_subfolders(model), model):
+def _delete_empty(folders: Sequence[Path], *, before: float) -> None:
+    for folder in folders:
         with suppress(OSError):
             if folder.stat().st_mtime < before and not _is_held(folder):
                 folder.rmdir()

@@ -2,6 +2,7 @@
 
 import os
 from dataclasses import replace
+from pathlib import Path
 from typing import Final
 
 from noctaya_api._shared.engine.description import Build, CacheKind
@@ -12,6 +13,7 @@ from noctaya_api.v1alpha1.task import Task
 
 from noctaya_cli.local.plan.service_plan import DiskCache, ServicePlan
 from noctaya_cli.local.prompt_cache.fingerprint import version_line
+from noctaya_cli.local.prompt_cache.folders import owner_of
 from noctaya_cli.machine.answers import Questions
 from noctaya_cli.planner.placement import Placement
 from noctaya_cli.planner.planning import PlannedModel
@@ -30,20 +32,26 @@ _DOWNLOADS: Final = (
 )
 
 
-def with_disk_cache(plan: ServicePlan, model: PlannedModel) -> ServicePlan:
+def with_disk_cache(plan: ServicePlan, model: PlannedModel, models_file: Path | None) -> ServicePlan:
     """Give a plan the prompt cache that its model asks for, or a note on why it has none."""
     container, placement = plan.container, model.placement
     line = CommandLine(container.command_line(port=0), container.process_environment(port=0, base=os.environ))
     reason = _obstacle(placement, line) or _argument_obstacle(line)
+    file = models_file if model.spec.from_file else None
+    owner = owner_of(file or model.spec.uri)
     if not (budget := model.spec.prompt_cache_disk):
-        return replace(plan, prompt_cache=DiskCache(is_possible=not reason))
+        # A file can lose the setting. A command line without it is just another run, and owns nothing.
+        return replace(plan, prompt_cache=DiskCache(owner=owner if file else "", is_possible=not reason))
     if reason:
         said = note("prompt-cache", f"{model.spec.option('promptCacheDisk')} does not apply: {reason}")
         return replace(
-            plan, prompt_cache=DiskCache(budget=budget, obstacle=reason), notes=(*plan.notes, said)
+            plan,
+            prompt_cache=DiskCache(owner=owner, budget=budget, obstacle=reason),
+            notes=(*plan.notes, said),
         )
     has_limit = line.value(_HOST_CACHE).isdecimal()
     cache = DiskCache(
+        owner=owner,
         budget=budget,
         is_used=True,
         token_bytes=placement.fit.layout.token_size,

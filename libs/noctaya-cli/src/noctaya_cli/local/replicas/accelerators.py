@@ -18,6 +18,7 @@ from noctaya_cli.devices.visibility import (
     BUS_ORDER,
     NO_DEVICE,
     ORDER_VARIABLE,
+    PROJECTOR_VARIABLE,
     VARIABLES,
     is_engines_name,
     visible_names,
@@ -155,8 +156,7 @@ class Share:
         variables = self.accelerators.environment(taken, self.vendor, by_uuid=by_uuid)
         cards = dict.fromkeys(self.accelerators.name(index, self.vendor) for index in sorted(taken))
         if names := [self.device_names[card] for card in cards if card in self.device_names]:
-            # The projector of images has a variable of its own, and would take the first device.
-            return taken, {_LLAMACPP_DEVICES: ",".join(names), "MTMD_BACKEND_DEVICE": names[0]}
+            return taken, {_LLAMACPP_DEVICES: ",".join(names), PROJECTOR_VARIABLE: names[0]}
         if any(map(is_engines_name, cards)):  # such a name would hide every card from the vendor's driver
             return taken, {}
         if not variables.keys().isdisjoint(own):  # a manifest's numbers keep their meaning

@@ -205,16 +205,19 @@ class ReplicaSet:
         self._born = (self._born or self._born_before()) + 1
         host, taken = self._host, frozenset[int]()
         port = self._ports.take()
+        environment = host.environment
         if self._share is not None:
             words = (*self._plan.command, *self._plan.arguments)
             taken, variables = self._share.take(devices, own=dict(self._plan.environment), words=words)
-            host = replace(host, environment={**host.environment, **variables})
+            environment = {**environment, **variables}
+        if not self._plan.names_cards:
+            host = replace(host, environment=environment)
         plan, predecessors, name = self._plan, [], f"{self._service}-{self._born}"
         if self._supervise is not None:
-            plan = self._supervise(plan, port=port, devices=taken, environment=host.environment)
+            plan = self._supervise(plan, port=port, devices=taken, environment=environment)
             predecessors = [*self._running.values()]
         elif self._hold is not None:
-            plan = self._hold(plan, replica=name, devices=taken, environment=host.environment)
+            plan = self._hold(plan, replica=name, devices=taken, environment=environment)
         replica = Replica(
             plan,
             name=name,

@@ -117,6 +117,7 @@ class MachineRoom:
     ) -> None:
         self._limits, needs, holdings = limits, list(needs), list(holdings)
         self._has_sizes = any(need.size for need in needs)
+        self._only_homes = {card for need in needs if len(need.among) == need.amount for card in need.among}
         self.is_one_pool = not (self._has_sizes or any(need.resident or need.among for need in needs))
         self._holdings: defaultdict[int, list[Holding]] = defaultdict(list)
         self._residents: defaultdict[int, dict[str, Need]] = defaultdict(dict)
@@ -304,11 +305,11 @@ class MachineRoom:
         least = max(need.size.device, largest * 9 // 10 if need.size.runs_alone else 0)
         return [device for device in devices if self._limits.usable(device) >= min(least, largest)]
 
-    def _preference(self, need: Need, device: int) -> tuple[bool, bool, int, int]:
+    def _preference(self, need: Need, device: int) -> tuple[bool, bool, bool, int, int]:
         """Best is where nothing has to sleep, then beside the fewest busy models, then the tightest fit.
 
         Two replicas of a model gain little on one accelerator. The tightest fit leaves other accelerators to
-        large models.
+        large models. A model that takes whole accelerators avoids those to which another is bound.
         """
         others, usable = self._holdings[device], self._limits.usable(device)
         spare = usable - sum(
@@ -317,7 +318,8 @@ class MachineRoom:
         )
         has_own = any(each.need.service == need.service for each in others)
         fit = len(others) if spare < 0 or need.whole else spare
-        return spare < 0, has_own, sum(each.busy for each in others), fit
+        displaces = need.whole and device in self._only_homes
+        return spare < 0, has_own, displaces, sum(each.busy for each in others), fit
 
 
 def device_name(index: int) -> str:
