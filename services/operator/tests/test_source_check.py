@@ -118,6 +118,20 @@ async def test_the_check_of_one_source_does_not_count_for_the_next() -> None:
         assert has_weights(cluster)
 
 
+@pytest.mark.parametrize("prewarm", [True, False])
+async def test_a_serving_model_does_not_depend_on_its_source_until_it_sleeps(prewarm: bool) -> None:
+    async with filled(prewarm=prewarm) as cluster:
+        await cluster.scale(1, ready=1)
+        await cluster.change(cache=SMALLER, runtime={"argsOverride": ["--new-flag"]})
+        assert "--new-flag" in pod_of(cluster.the_deployment())["containers"][0]["args"]
+        assert not cluster.found(JOBS, CHECK)
+
+        await cluster.scale(0)
+        assert has_weights(cluster)
+        await check_ends(cluster)
+        assert not has_weights(cluster)
+
+
 async def test_a_foreign_job_with_the_name_of_the_check_proves_nothing() -> None:
     async with filled() as cluster:
         metadata = {"name": CHECK, "namespace": NAMESPACE}

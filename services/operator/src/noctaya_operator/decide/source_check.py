@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from noctaya_api import names
 from noctaya_api.conditions import StepReason
 
-from noctaya_operator.decide.weights import WeightsFacts, conflicts_to_replace
+from noctaya_operator.decide.weights import WeightsFacts, conflicts_to_replace, reads_planned_weights
 from noctaya_operator.decide.writes import Verb, Write, delete_if_ours, owned
 from noctaya_operator.kube.objects import Object, annotations_of, controlled_by, deleting
 from noctaya_operator.ownership import check_ownership
@@ -50,6 +50,9 @@ def check_source(snapshot: Snapshot, facts: WeightsFacts) -> SourceCheck:
     wanted = owned(with_common_metadata(wanted, plan.service.spec.common_metadata), snapshot.service)
     job = snapshot.objects.get(ref)
     if job is None:
+        if facts.busy and facts.serving and reads_planned_weights(plan, facts.backend):
+            # The claim stays while a replica runs. Until then, an outage of the source must not matter.
+            return SourceCheck(pending=False)
         return SourceCheck(pending=True, writes=(Write(Verb.CREATE, ref, _STEP, wanted),))
     if deleting(job):
         return SourceCheck(pending=True)

@@ -188,7 +188,7 @@ def decide_weights(plan: ServicePlan, facts: WeightsFacts, *, now: datetime) -> 
         replaced = (Replacement(ref=plan.names.prewarm_job, waits=deleting(job)), *claim)
     state = State.MISSING if replaced else _state(plan, facts.job)
     backend = _BACKEND_BY_STATE[state][facts.serving > 0]
-    if backend is Backend.KEPT and _reads_planned_weights(plan, facts.backend):
+    if backend is Backend.KEPT and reads_planned_weights(plan, facts.backend):
         backend = Backend.FREE
     return WeightsDecision(
         state=state, backend=backend, replaced=replaced, retry_after=None if replaced else retry
@@ -209,7 +209,7 @@ def _state(plan: ServicePlan, job: Object | None) -> State:
             return State.FAILED if plan.prewarm.required else State.FORGONE
 
 
-def _reads_planned_weights(plan: ServicePlan, backend: Object | None) -> bool:
+def reads_planned_weights(plan: ServicePlan, backend: Object | None) -> bool:
     """Whether the running Pods already use the weights that new Pods would, whatever the state of the Job."""
     if plan.prewarm is None:
         return True
