@@ -3,6 +3,7 @@
 import os
 from collections import defaultdict
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
@@ -10,7 +11,7 @@ from typing import Final
 
 from noctaya_api.model_source import ModelSourceError, parse_model_source
 
-from noctaya_cli.cluster.access import Cluster
+from noctaya_cli.cluster.access import Cluster, core_path
 from noctaya_cli.cluster.objects import condition
 from noctaya_cli.deploy.applying import (
     check_plan,
@@ -21,10 +22,10 @@ from noctaya_cli.deploy.applying import (
 )
 from noctaya_cli.deploy.last_run import LastRun, dropped, keeping, last_run
 from noctaya_cli.deploy.local_copy import copy_problem
-from noctaya_cli.deploy.lookup import look_up, stored_model
+from noctaya_cli.deploy.lookup import find, look_up, stored_model
 from noctaya_cli.deploy.ownership import PRELOADED, annotations_of, record_of
 from noctaya_cli.deploy.target import may_create_runtimes, with_rules
-from noctaya_cli.errors import OptionError
+from noctaya_cli.errors import NotAllowed, OptionError
 from noctaya_cli.manifests.templates import literal
 from noctaya_cli.models.file.key_file import read_key_file
 from noctaya_cli.models.file.reading import Entry, ModelsFile
@@ -159,6 +160,8 @@ class FilePlan:
     """Those of `changes` with a new source. They are made anew, since a cache is sized for its model."""
     waiting: dict[str, str] = field(default_factory=dict)
     """The services that are not replaced yet, each with the new name under which its model is not ready."""
+    untried: dict[str, PlannedModel] = field(default_factory=dict)
+    """The services that are not replaced until the cluster has read their new source."""
     ready: frozenset[str] = frozenset()
     """The services that are ready with the source that the file gives them."""
     leftovers: list[str]
@@ -179,11 +182,14 @@ def plan_file(
     keep: bool,
     prune: bool = False,
     dry_run: bool = False,
+    trials: Mapping[str, str] | None = None,
 ) -> FilePlan:
     """Plan the file, and have the server check the outcome. A dry run plans unchanged models too.
 
-    `services` are those of the namespace. Raises OptionError and ClusterError for what concerns all models.
+    `services` are those of the namespace, and `trials` has the results of `try_source` by service.
+    Raises OptionError and ClusterError for what concerns all models.
     """
+    trials = trials or {}
     _check_options(asked.options, target, dry_run=dry_run)
     check_labels(asked.labels, target)
     if (asked.remotes or any(each.fallback for each in asked.models)) and not target.has_remote_models:
@@ -207,6 +213,7 @@ def plan_file(
                 stored[name] = stored_model(spec, live, is_current=is_current)
             elif live and server:
                 _check_replacement(live, namespace, prune=prune)
+                _check_new_source(spec, server, namespace, trials.get(name, ""))
             specs.append(spec)
         except OptionError as error:
             result.failed[name] = str(error)
@@ -246,6 +253,7 @@ def plan_file(
         old = {name: value_at(services[name], "spec.model.source.uri", "") for name in result.replaced}
         _spare_sources(result, uris, old)
         _await_successors(result, uris, old)
+        _await_trials(result, old, trials)
     return result
 
 
@@ -316,6 +324,15 @@ def _await_successors(result: FilePlan, uris: Mapping[str, str], old: Mapping[st
             result.waiting[name] = successor
 
 
+def _await_trials(result: FilePlan, old: Mapping[str, str], trials: Mapping[str, str]) -> None:
+    """Replace no service for a new artifact that nobody has read. Other sources are checked from here."""
+    for name in list(result.replaced):
+        uri = result.changes[name].spec.uri
+        if uri.startswith("oci://") and uri not in old.values() and name not in trials:
+            result.replaced.remove(name)
+            result.untried[name] = result.changes.pop(name)
+
+
 def _is_in_circle(name: str, successors: Mapping[str, str]) -> bool:
     """Tell whether a service trades its model with others, which would then wait for each other."""
     current, seen = name, set[str]()
@@ -357,6 +374,17 @@ def _check_replacement(live: Object, namespace: str, *, prune: bool) -> None:
             )
     if not prune:
         raise OptionError(f"it serves {uri}; --prune replaces it, and {weights_on_deletion(live)}")
+
+
+def _check_new_source(spec: ModelSpec, cluster: Cluster, namespace: str, trial_failure: str) -> None:
+    """Raise OptionError if a source that can't be listed from here is known to be wrong."""
+    if trial_failure:
+        raise OptionError(f"it keeps its model, because the check of {spec.uri} failed: {trial_failure}")
+    if spec.uri.startswith("pvc://"):
+        claim = parse_model_source(spec.uri).claim
+        with suppress(NotAllowed):
+            if find(cluster, f"{core_path('persistentvolumeclaims', namespace)}/{claim}") is None:
+                raise OptionError(f"it keeps its model, because there is no PVC {claim} in {namespace}")
 
 
 def _leftovers(asked: FileRequest, services: Mapping[str, Object]) -> list[str]:
