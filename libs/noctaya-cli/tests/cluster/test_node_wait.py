@@ -119,3 +119,25 @@ def test_wake_waits_for_the_node_although_an_earlier_start_failed() -> None:
     ]
     with pytest.raises(WaitTimeout, match=f"last seen: waiting: {WORDS}$"):
         world.follow(timeout=120)
+
+
+@pytest.mark.parametrize(
+    ("lacking", "is_download", "advised"),
+    [
+        ("1 Insufficient cpu", False, ["resources.cpu"]),
+        ("1 Insufficient memory, 1 node(s) had untolerated taint", False, ["resources.memory"]),
+        ("1 Insufficient cpu, 1 Insufficient memory", False, ["resources.cpu", "resources.memory"]),
+        ("1 Insufficient cpu", True, []),
+        ("1 Insufficient cpu, 2 Insufficient nvidia.com/gpu", False, ["nodeSelector"]),
+        ("2 node(s) didn't match Pod's node affinity/selector", False, ["nodeSelector"]),
+    ],
+)
+def test_the_advice_names_the_field_for_what_the_nodes_lack(
+    api: FakeApi, told: Command, lacking: str, is_download: bool, advised: list[str]
+) -> None:
+    message = f"0/2 nodes are available: {lacking}. no new claims to deallocate"
+    wait = {"cause": "Unschedulable", "message": message, "download": is_download}
+    put(api, waiting("Unschedulable", podWait=wait))
+    advice = json.loads(told("explain", "chat", "-o", "json"))["problems"][0]["remedy"]
+    fields = ("resources.cpu", "resources.memory", "nodeSelector")
+    assert [field for field in fields if field in advice] == advised

@@ -113,7 +113,8 @@ def _is_download_stuck(view: ServiceView) -> bool:
 
 def failure(view: ServiceView, problem: Problem) -> OptionError:
     """The error for a service's problem, with the engine's own error line and the remedy."""
-    advice, engine = remedy(problem.reason), view.failure
+    advice = remedy(problem.reason, problem.message)
+    engine = view.failure
     action = advice_for(advice.action, namespace=view.namespace, name=view.name) if advice else ""
     lines = (
         f"{problem.reason}: {problem.message}",

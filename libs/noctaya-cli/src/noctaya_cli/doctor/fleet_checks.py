@@ -57,7 +57,7 @@ def check_services(services: list[Object]) -> Iterator[Finding]:
         # check_protection reports pending keys, as a warning.
         problems = [found for found in view.problems if found.condition != ConditionType.PROTECTED]
         for found in problems:
-            advice = remedy(found.reason)
+            advice = remedy(found.reason, found.message)
             yield problem(
                 "services",
                 f"{where}: {found.text}",

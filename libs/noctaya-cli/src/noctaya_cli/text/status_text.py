@@ -23,6 +23,9 @@ _STATES: Final[Mapping[str, str]] = {
     StandbyState.UNKNOWN: "its engine has not reported its state yet",
 }
 
+DOWNLOAD_WAITS = "the download waits: "
+"""Begins the message of a wait whose Pod is not the engine's."""
+
 
 def window_in_force(schedule: Mapping[str, Any]) -> Mapping[str, Any]:
     """The window that holds and is not overridden; empty if there is none."""

@@ -5,6 +5,7 @@ One table serves `noctaya explain`, `noctaya status` and the generated page on t
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
@@ -18,6 +19,8 @@ from noctaya_api.conditions import (
     StepReason,
     WaitCause,
 )
+
+from noctaya_cli.text import status_text
 
 
 class CommandReason(StrEnum):
@@ -294,8 +297,8 @@ REMEDIES: Final[dict[str, Remedy]] = {
     ),
     WaitCause.UNSCHEDULABLE: Remedy(
         "No node suits the Pod, and no autoscaler has announced a node.",
-        "Follow the scheduler's message: add a node, or correct the runtime's `accelerator.nodeSelector` and "
-        "`tolerations`. An autoscaler may take a minute to react.",
+        "Follow the scheduler's message: add a node, lower `spec.resources`, or correct the runtime's "
+        "`accelerator.nodeSelector` and `tolerations`. An autoscaler may take a minute to react.",
     ),
     StepReason.INVALID_SPEC: Remedy(
         "The stored object fails validation.",
@@ -444,12 +447,30 @@ REMEDIES: Final[dict[str, Remedy]] = {
 }
 
 
-def remedy(reason: str) -> Remedy | None:
-    """Advice on a reason; None when nothing has to be done."""
+def remedy(reason: str, message: str = "") -> Remedy | None:
+    """Advice on a reason, which its message may narrow down; None when nothing has to be done."""
+    if reason == WaitCause.UNSCHEDULABLE and (shortage := _shortage(message)):
+        return shortage
     found = REMEDIES.get(reason)
     if found is None and reason in _WRITING:
         return _WRITE
     return found
+
+
+def _shortage(message: str) -> Remedy | None:
+    """Advise on a scheduler's message by which nodes suit the Pod, and only lack CPU or memory."""
+    lacking = sorted(set(re.findall(r"Insufficient ([\w./-]*\w)", message)))
+    if not lacking or not set(lacking) <= {"cpu", "memory"}:
+        return None
+    resources = " and ".join(lacking).replace("cpu", "CPU")
+    action = "Stop other Pods, or add a node."
+    if not message.startswith(status_text.DOWNLOAD_WAITS):
+        fields = " and ".join(f"`spec.resources.{name}`" for name in lacking)
+        action = f"Lower {fields} if the model can do with less, stop other Pods, or add a node."
+    return Remedy(
+        f"No suitable node has enough {resources} left for the Pod.",
+        f"{action} `kubectl describe nodes` shows what each Pod requests.",
+    )
 
 
 _WRITING: Final = frozenset(

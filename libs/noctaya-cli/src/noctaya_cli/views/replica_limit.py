@@ -14,7 +14,7 @@ from noctaya_cli.text.words import counted
 from noctaya_cli.views.demand import GatewayNumbers
 from noctaya_cli.views.objects import field, integer_of
 from noctaya_cli.views.origin import Origin
-from noctaya_cli.views.remedies import REMEDIES
+from noctaya_cli.views.remedies import REMEDIES, remedy
 from noctaya_cli.views.service_view import ServiceView
 from noctaya_cli.views.state import State
 
@@ -137,7 +137,7 @@ def _without_node(service: ServiceView) -> ReplicaLimit:
             "its cache ties all replicas to one node, which has no room for a further replica",
             "Set `spec.cache.strategy` to `PerReplica`, or to `SharedPVC` with a ReadWriteMany StorageClass.",
         )
-    advice = REMEDIES.get(cause, REMEDIES[WaitCause.UNSCHEDULABLE])
+    advice = remedy(cause, str(service.pod_wait.get("message"))) or REMEDIES[WaitCause.UNSCHEDULABLE]
     return ReplicaLimit(Cause.POOL, f"a further replica gets no node ({cause})", advice.action)
 
 

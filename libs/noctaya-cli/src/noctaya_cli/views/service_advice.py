@@ -29,7 +29,8 @@ def local_findings(service: ServiceView) -> tuple[Problem, ...]:
 
 def advice_on(problem: Problem, service: ServiceView, target: Target) -> Remedy | None:
     """The remedy of a service's problem, with commands that lead to `target`; None if there is none."""
-    found = (LOCAL_REMEDIES.get(problem.reason) if target.local else None) or remedy(problem.reason)
+    local = LOCAL_REMEDIES.get(problem.reason) if target.local else None
+    found = local or remedy(problem.reason, problem.message)
     known = ""
     if problem.reason == ENGINE_FAILED:
         known = f"{problem.remedy[:1].upper()}{problem.remedy[1:]}. " if problem.remedy else ""

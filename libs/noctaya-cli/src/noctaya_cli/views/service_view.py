@@ -34,6 +34,7 @@ from pydantic import ValidationError
 
 from noctaya_cli.fit.size import Size
 from noctaya_cli.text.status_text import (
+    DOWNLOAD_WAITS,
     is_at_rest,
     keep_text,
     standby_text,
@@ -459,7 +460,7 @@ def _all_problems(status: Mapping[str, Any]) -> tuple[Problem, ...]:
 
 def _wait_text(wait: Mapping[str, Any]) -> str:
     message = " ".join(str(wait.get("message") or "").split())
-    return f"the download waits: {message}" if wait.get("download") else message
+    return DOWNLOAD_WAITS + message if wait.get("download") else message
 
 
 def _is_explained(turn: Mapping[str, Any], problems: Sequence[Problem]) -> bool:
