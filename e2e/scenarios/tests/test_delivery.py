@@ -100,7 +100,7 @@ def test_m2_a_download_survives_kill_9_and_a_full_disk(scene: Scene, hub: Hub) -
         cache = {"strategy": "NodeLocalPVC", "storageClassName": storage_class}
         make(scene, {"uri": "hf://org/model", "endpoint": hub.endpoint}, cache=cache)
         await_bytes(scene)
-        faults.kill_containers(*(pod["metadata"]["name"] for pod in scene.pods("download")))
+        faults.kill_containers(scene.reach, *(pod["metadata"]["name"] for pod in scene.pods("download")))
         with disk_full(scene):
             await_failure(scene, "NoSpace")
             assert nothing_runs(scene)

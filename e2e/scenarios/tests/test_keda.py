@@ -50,7 +50,7 @@ def test_models_on_standby_swap_without_keda_the_operator_and_a_kubelet(
             starts = device.count("start")
             faults.await_keda(lab.api)  # a Pod that is still being created has no process to stop
             keda = [pod["metadata"]["name"] for pod in lab.api.items(faults.KEDA_PODS)]
-            with faults.stopped(*lab.operators(), *keda):
+            with faults.stopped(scene.reach, *lab.operators(), *keda):
                 swap(residents, *RESIDENTS * 2)
             faults.kill_keda(lab.api)
             swap(residents, *RESIDENTS)
@@ -63,7 +63,7 @@ def test_models_on_standby_swap_without_keda_the_operator_and_a_kubelet(
 def restart_kubelet_during_a_wake(lab: Lab, device: SharedDevice) -> None:
     """A new kubelet takes its Pods for unready at first, so the client goes around the Service."""
     scene, (red, green) = device.scene, RESIDENTS
-    client = Client(scene.pods("gateway", GATEWAY_PODS)[0]["status"]["podIP"], names.GATEWAY_PORT)
+    client = Client(*scene.reach.pod(scene.pods("gateway", GATEWAY_PODS)[0], names.GATEWAY_PORT))
     with device.held(red, "wake"):
         waiting = client.stream(model=red)
         device.await_state(client, red, "waking")

@@ -40,8 +40,8 @@ def start_on(scene: Scene, node: str, name: str) -> str:
     return scene.replica(name)
 
 
-def stream_at(gateway: Object, name: str) -> Stream:
-    return Client(gateway["status"]["podIP"], names.GATEWAY_PORT, service=name).stream(tokens=5)
+def stream_at(scene: Scene, gateway: Object, name: str) -> Stream:
+    return Client(*scene.reach.pod(gateway, names.GATEWAY_PORT), service=name).stream(tokens=5)
 
 
 def await_failure(scene: Scene, reason: str, name: str) -> str:
@@ -105,13 +105,16 @@ def test_when_a_node_dies_a_cold_model_wakes_without_its_scaler_and_a_warm_one_m
         engine = start_on(scene, node, "warm")
         callers = scene.pods("gateway", "warm")
         caller = next(pod for pod in callers if pod["spec"]["nodeName"] != node)
-        with ExitStack() as dead, faults.parted(engine, [pod["status"]["podIP"] for pod in callers]):
-            streams = {"warm": stream_at(caller, "warm")}
+        with (
+            ExitStack() as dead,
+            faults.parted(scene.reach, engine, [pod["status"]["podIP"] for pod in callers]),
+        ):
+            streams = {"warm": stream_at(scene, caller, "warm")}
             # The kubelet comes after the engine: once the node is lost, the operator reports only that.
             dead.enter_context(lab.cluster.pause_component(f"{node}/kubelet"))
             # What is stopped keeps its connections open in silence, as a dead node does.
-            dead.enter_context(faults.stopped(*dying))
-            streams["chat"] = stream_at(living, "chat")
+            dead.enter_context(faults.stopped(scene.reach, *dying))
+            streams["chat"] = stream_at(scene, living, "chat")
             for reason in ("EngineUnreachable", "NodeLost"):
                 assert node in await_failure(scene, reason, "warm")
             for name, stream in streams.items():

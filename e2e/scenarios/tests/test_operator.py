@@ -50,7 +50,7 @@ def test_e3_an_operator_killed_at_every_step_of_an_activation_costs_the_client_n
         for step, has_come in steps(scene).items():
             streams[step] = scene.client(step).stream(tokens=5)
             scene.until(lambda has=has_come, name=step: has(name), within=120, what=f"{step}")  # type: ignore[misc]
-        faults.kill_containers(killed)
+        faults.kill_containers(scene.reach, killed)
         for step, stream in streams.items():
             seen = stream.result(WAKE_SECONDS)
             assert seen.whole, f"killed when {step}: {seen}"

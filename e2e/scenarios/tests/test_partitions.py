@@ -25,7 +25,7 @@ def test_s1_a_busy_service_outlives_a_scaler_that_nobody_reaches(lab: Lab, scene
     gateways = [pod["status"]["podIP"] for pod in scene.pods("gateway", "unheard")]
     (unheard,), (unasked,) = (scene.ready_pods("scaler", name) for name in names)
     with Traffic(clients[0], clients=1) as first, Traffic(clients[1], clients=1) as second:
-        with faults.parted(unheard, gateways), faults.parted(unasked, keda):
+        with faults.parted(scene.reach, unheard, gateways), faults.parted(scene.reach, unasked, keda):
             during(
                 lambda: [scene.replicas(name) for name in names] == [1, 1],
                 seconds=PARTED_SECONDS,

@@ -138,7 +138,7 @@ def usage_counts_all(lab: Lab, scene: Scene) -> None:
 
 def kill_operator(lab: Lab, operator: str) -> None:
     """Its Pod is replaced too, because the kubelet doubles its delay with each restart."""
-    faults.kill_containers(operator)
+    faults.kill_containers(lab.reach, operator)
     lab.api.delete(f"/api/v1/namespaces/{NAMESPACE}/pods/{operator}")
 
 

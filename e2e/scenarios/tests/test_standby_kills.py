@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+import signal
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from itertools import cycle, pairwise
 
-import psutil
 import pytest
 from noctaya_scenarios import faults
 from noctaya_scenarios.chat import Client, Stream
+from noctaya_scenarios.processes import processes_of
 from noctaya_scenarios.scene import WAKE_SECONDS, Scene
 from noctaya_scenarios.standby import GATEWAY_PODS, SharedDevice, shared_device, swap
 
@@ -97,12 +98,12 @@ def kill(scene: Scene, victim: str, model: str) -> None:
     """SIGKILL for the LLMGateway's gateway or scaler, or for one process of the model's container."""
     if victim in {"gateway", "scaler"}:
         faults.kill_containers(
-            *scene.until(lambda: scene.ready_pods(victim, GATEWAY_PODS), within=120, what=victim)
+            scene.reach, *scene.until(lambda: scene.ready_pods(victim, GATEWAY_PODS), within=120, what=victim)
         )
         return
     (pod,) = scene.pods("backend", model)
     # The engine's command line is also the end of the supervisor's.
-    supervisor, *engines = faults.processes_of(pod["metadata"]["name"], argument="--middleware")
+    supervisor, *engines = processes_of(scene.reach, pod["metadata"]["name"], argument="--middleware")
     target = engines[0] if victim == "engine" else supervisor
-    target.kill()
-    assert not psutil.wait_procs([target], timeout=60)[1]
+    target.send(signal.SIGKILL)
+    scene.until(target.has_ended, within=60, what=f"the {victim} ends")

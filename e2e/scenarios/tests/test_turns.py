@@ -132,7 +132,7 @@ def test_a_turn_ends_though_the_scaler_is_killed_in_its_middle(scene: Scene) -> 
         scalers = scene.api.items(
             f"/api/v1/namespaces/{scene.namespace}/pods", labelSelector=names.LABEL_SCALER
         )
-        faults.kill_containers(*(pod["metadata"]["name"] for pod in scalers))
+        faults.kill_containers(scene.reach, *(pod["metadata"]["name"] for pod in scalers))
         answers = [stream.result(ANSWER_SECONDS) for stream in (running, waiting)]
     assert all(answer.whole for answer in answers), answers
 

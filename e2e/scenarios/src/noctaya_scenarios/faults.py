@@ -1,53 +1,41 @@
 """Faults to inject. Those that are context managers last until the end of the block."""
 
 import signal
-import subprocess
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
+from contextlib import AbstractContextManager, ExitStack, contextmanager
+from functools import partial
 from typing import Final
 
-import psutil
 from noctaya_kit import ApiClient, path_of, until
 from noctaya_kit.repetition import repeating
 
 from noctaya_scenarios.lab import Lab
+from noctaya_scenarios.processes import processes_of
+from noctaya_scenarios.reach import Reach
 from noctaya_scenarios.scene import BARE_POD_LABEL, Scene, holds
 
 KEDA_PODS: Final = "/api/v1/namespaces/keda/pods"
 
 
-def processes_of(pod: str, *, argument: str = "") -> list[psutil.Process]:
-    """A Pod's processes, or those with this argument, oldest first. Its node must run on this machine."""
-    started = {}
-    for pid in psutil.pids():
-        with suppress(psutil.Error, OSError):
-            process = psutil.Process(pid)
-            if process.environ().get("HOSTNAME") == pod and (not argument or argument in process.cmdline()):
-                started[process] = process.create_time()
-    assert started, f"found no process of Pod {pod}: this needs root, and its node on this machine"
-    return sorted(started, key=started.__getitem__)
-
-
-def kill_containers(*pods: str, number: signal.Signals = signal.SIGKILL) -> None:
-    for process in [process for pod in pods for process in processes_of(pod)]:
-        with suppress(psutil.NoSuchProcess):
-            process.send_signal(number)
+def kill_containers(reach: Reach, *pods: str) -> None:
+    for process in [process for pod in pods for process in processes_of(reach, pod)]:
+        process.send(signal.SIGKILL)
 
 
 @contextmanager
-def stopped(*pods: str) -> Iterator[None]:
+def stopped(reach: Reach, *pods: str) -> Iterator[None]:
     """The Pods keep their connections open but don't answer."""
-    try:
-        kill_containers(*pods, number=signal.SIGSTOP)
+    with ExitStack() as undo:
+        for process in [process for pod in pods for process in processes_of(reach, pod)]:
+            undo.callback(process.send, signal.SIGCONT)
+            process.send(signal.SIGSTOP)
         yield
-    finally:
-        kill_containers(*pods, number=signal.SIGCONT)
 
 
 def silent_dns(lab: Lab) -> AbstractContextManager[None]:
     if pods := lab.api.items("/api/v1/namespaces/kube-system/pods", labelSelector="k8s-app=kube-dns"):
-        return stopped(*(pod["metadata"]["name"] for pod in pods))
+        return stopped(lab.reach, *(pod["metadata"]["name"] for pod in pods))
     return lab.cluster.pause_component("coredns")
 
 
@@ -60,14 +48,14 @@ def slow_dns(lab: Lab) -> AbstractContextManager[object]:
 
 
 @contextmanager
-def parted(pod: str, addresses: Sequence[str]) -> Iterator[None]:
+def parted(reach: Reach, pod: str, addresses: Sequence[str]) -> Iterator[None]:
     """Drop all packets between a Pod and these addresses, on open connections too."""
-    iptables = ["nsenter", f"--net=/proc/{processes_of(pod)[0].pid}/ns/net", "iptables", "-w"]
+    iptables = partial(processes_of(reach, pod)[0].run_in_network, "iptables", "-w")
     with ExitStack() as undo:
         for address in addresses:
             for rule in (["INPUT", "-s", address], ["OUTPUT", "-d", address]):
-                subprocess.check_call([*iptables, "-I", *rule, "-j", "DROP"], timeout=30)
-                undo.callback(subprocess.check_call, [*iptables, "-D", *rule, "-j", "DROP"], timeout=30)
+                iptables("-I", *rule, "-j", "DROP")
+                undo.callback(iptables, "-D", *rule, "-j", "DROP")
         yield
 
 

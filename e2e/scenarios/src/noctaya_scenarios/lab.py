@@ -30,7 +30,7 @@ class Lab:
         self.cluster, self.api, self.gateways = cluster, api, gateways
         self.kubectl = cluster.kubectl.run
         self.release = Release(cluster, api)
-        self.reach = Reach(api)
+        self.reach = Reach(cluster, api)
 
     def noctaya(self, *arguments: str) -> tuple[int, Any]:
         """The exit code and JSON output of a `noctaya` command."""

@@ -9,12 +9,12 @@ from collections.abc import Callable, Mapping, Sequence
 from statistics import median
 from typing import Final
 
-import psutil
 from noctaya_cluster import ClusterError, choose_provider
 
 from noctaya_scenarios.chat import Client
-from noctaya_scenarios.faults import kill_containers, kill_keda, processes_of
+from noctaya_scenarios.faults import kill_containers, kill_keda
 from noctaya_scenarios.lab import Lab, is_up, open_lab
+from noctaya_scenarios.processes import processes_of
 from noctaya_scenarios.scene import WAKE_SECONDS, Scene
 from noctaya_scenarios.traffic import CUT, UNREACHED, Traffic
 
@@ -48,8 +48,8 @@ def main() -> int:
 def soak(lab: Lab, scene: Scene, seconds: float) -> int:
     client, cold = scene.deploy("warm"), scene.deploy("cold")
     assert client.ask().status == 200
-    backend = Client(scene.pods("backend", "warm")[0]["status"]["podIP"], 8000)
-    running = {name: processes_of(pod) for name, pod in components(lab, scene).items()}
+    backend = Client(*lab.reach.pod(scene.pods("backend", "warm")[0], 8000))
+    running = {name: processes_of(lab.reach, pod) for name, pod in components(lab, scene).items()}
     series: defaultdict[tuple[str, str], list[float]] = defaultdict(list)
     problems: list[str] = []
     start = time.monotonic()
@@ -57,8 +57,8 @@ def soak(lab: Lab, scene: Scene, seconds: float) -> int:
         try:
             while time.monotonic() < start + seconds:
                 for name, processes in running.items():
-                    series[name, MEMORY].append(sum(one.memory_info().rss for one in processes) / 2**20)
-                    series[name, FILES].append(sum(one.num_fds() for one in processes))
+                    series[name, MEMORY].append(sum(one.resident_bytes() for one in processes) / 2**20)
+                    series[name, FILES].append(sum(one.open_files() for one in processes))
                 added = client.ask(tokens=2).seconds - backend.ask(tokens=2).seconds
                 series["added to an answer by the gateway", LATENCY].append(added * 1000)
                 if scene.replicas("cold") == 0 and not cold.stream(tokens=2).result(WAKE_SECONDS).whole:
@@ -66,7 +66,7 @@ def soak(lab: Lab, scene: Scene, seconds: float) -> int:
                 time.sleep(5)
         except KeyboardInterrupt:
             problems.append("interrupted")
-        except psutil.NoSuchProcess as error:
+        except ClusterError as error:
             problems.append(f"a component restarted: {error}")
     machine = f"{os.cpu_count()} processors, load {os.getloadavg()[2]:.1f}"
     print(f"{(time.monotonic() - start) / 60:.0f} minutes: {dict(traffic.outcomes)}; {machine}\n")
@@ -102,10 +102,10 @@ def soak_with_kills(lab: Lab, scene: Scene, seconds: float) -> int:
     warm, cold = scene.deploy("warm", scaling={"scaleDownStabilization": "30s"}), scene.deploy("cold")
     assert warm.ask().status == 200
     kills: dict[str, Callable[[], None]] = {
-        "aggregate scaler": lambda: kill_containers(scene.ready_pods("scaler", "warm")[0]),
-        "operator": lambda: kill_containers(lab.await_operators()),
+        "aggregate scaler": lambda: kill_containers(lab.reach, scene.ready_pods("scaler", "warm")[0]),
+        "operator": lambda: kill_containers(lab.reach, lab.await_operators()),
         "KEDA": lambda: kill_keda(lab.api),
-        "gateway": lambda: kill_containers(scene.ready_pods("gateway", "warm")[0]),
+        "gateway": lambda: kill_containers(lab.reach, scene.ready_pods("gateway", "warm")[0]),
     }
     busy = Traffic(warm, clients=3, streams=3, mixed=True)
     rare = Traffic(cold, clients=1, streams=1, mixed=True, pause=60)  # the model sleeps in each pause
