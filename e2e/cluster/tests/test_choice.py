@@ -13,9 +13,8 @@ from noctaya_parts import ToolError
 
 @pytest.fixture
 def commands(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """A PATH with nothing but a kind and a docker that answer; another user than root."""
-    for name in ("kind", "docker"):
-        say(tmp_path / name, "echo 28.0")
+    """A PATH with nothing but a docker that answers; another user than root."""
+    say(tmp_path / "docker", "echo 28.0")
     monkeypatch.setenv("PATH", str(tmp_path))
     monkeypatch.delenv("NOCTAYA_E2E_CLUSTER", raising=False)
     monkeypatch.setattr("os.geteuid", lambda: 1000)
@@ -27,7 +26,7 @@ def say(program: Path, script: str) -> None:
     program.chmod(0o755)
 
 
-def test_kind_where_kind_and_docker_answer(commands: Path) -> None:
+def test_kind_where_docker_answers(commands: Path) -> None:
     assert choose_provider().name == "kind"
 
 

@@ -1,25 +1,18 @@
 """Base images out of Debian's packages, for machines that reach no image registry."""
 
 import hashlib
-import os
 from pathlib import Path
 from typing import Final
 
 from noctaya_parts.cache import locked
 from noctaya_parts.commands import Report, run
-from noctaya_parts.debian import ensure_packages
+from noctaya_parts.debian import SUITE, bootstrap_command, root_options
 
 from .engine import SCRATCH, Engine, cache_folder, private_namespaces
 
-SUITE: Final = "bookworm"
 PACKAGES: Final = "apt,ca-certificates,netbase,python3-venv"
 """What `python:3.11-slim-bookworm` has too. A further library here would hide that users' builds lack it."""
 PATH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-OPTIONS: Final = (
-    "--hook-dir=/usr/share/mmdebstrap/hooks/merged-usr",  # else usrmerge brings Perl's libraries
-    "--dpkgopt=force-unsafe-io",
-    *(f"--dpkgopt=path-exclude=/usr/share/{folder}/*" for folder in ("man", "locale", "info")),
-)
 
 
 def ensure_python_image(engine: Engine, *, fresh: bool, report: Report) -> str:
@@ -29,8 +22,7 @@ def ensure_python_image(engine: Engine, *, fresh: bool, report: Report) -> str:
 
 def ensure_debian_image(engine: Engine, name: str, packages: str, *, fresh: bool, report: Report) -> str:
     """Put an image with these packages into Docker or podman, and return its name. Making it needs root."""
-    options = ("--variant=essential", f"--include={packages}", *OPTIONS)
-    key = hashlib.sha256(" ".join(options).encode()).hexdigest()[:12]
+    key = hashlib.sha256(" ".join(root_options(packages)).encode()).hexdigest()[:12]
     reference = f"localhost/noctaya-{name}:{SUITE}-{key}"
     if engine.identity(reference) and not fresh:
         return reference
@@ -38,22 +30,15 @@ def ensure_debian_image(engine: Engine, name: str, packages: str, *, fresh: bool
     archive = cache_folder() / "bases" / f"{name}-{key}.tar"
     with locked(archive.with_suffix(".lock"), waiting=lambda: report("base image: waiting for its build")):
         if fresh or not archive.exists():
-            _bootstrap(archive, options, report)
+            _bootstrap(archive, packages, report)
         engine("import", f"--change=ENV PATH={PATH}", archive, reference)
     return reference
 
 
-def _bootstrap(archive: Path, options: tuple[str, ...], report: Report) -> None:
+def _bootstrap(archive: Path, packages: str, report: Report) -> None:
     report("base image: installing Debian's packages")
-    ensure_packages("mmdebstrap", "debian-archive-keyring", report=report)  # Ubuntu lacks Debian's keys
-    mirror = os.environ.get("NOCTAYA_DEBIAN_MIRROR", "").rstrip("/")
-    sources = [
-        f"deb {mirror}/debian {SUITE} main",
-        f"deb {mirror}/debian {SUITE}-updates main",
-        f"deb {mirror}/debian-security {SUITE}-security main",
-    ]
     unfinished = archive.with_suffix(".partial.tar")
-    command = ["mmdebstrap", *options, SUITE, str(unfinished), *(sources if mirror else [])]
+    command = bootstrap_command(packages, unfinished, report=report)
     # mmdebstrap mounts file systems, which a killed run must not leave behind.
     with private_namespaces(archive.with_suffix(".log")) as enter:
         run(*enter, *command, env={"TMPDIR": str(SCRATCH)}, label="mmdebstrap")

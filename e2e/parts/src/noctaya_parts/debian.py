@@ -16,7 +16,7 @@ MARK = "# by noctaya_parts:"
 OPTIONS = ("--yes", "--quiet", "--no-remove", "--no-install-recommends", "--option=DPkg::Lock::Timeout=300")
 SUITE = "bookworm"
 ROOT_OPTIONS = (
-    "--variant=essential",
+    "--hook-dir=/usr/share/mmdebstrap/hooks/merged-usr",  # else usrmerge brings Perl's libraries
     "--dpkgopt=force-unsafe-io",
     *(f"--dpkgopt=path-exclude=/usr/share/{folder}/*" for folder in ("man", "locale", "info")),
 )
@@ -68,10 +68,14 @@ def no_service_starts() -> Iterator[None]:
         POLICY.unlink(missing_ok=True)
 
 
+def root_options(packages: str) -> list[str]:
+    return ["--variant=essential", f"--include={packages}", *ROOT_OPTIONS]
+
+
 def bootstrap_command(packages: str, tar: Path, *, report: Report) -> list[str]:
     """Return the command that writes a Debian root with these packages. It mounts file systems."""
     ensure_packages("mmdebstrap", "debian-archive-keyring", report=report)  # Ubuntu lacks Debian's keys
-    command = ["mmdebstrap", *ROOT_OPTIONS, f"--include={packages}", SUITE, str(tar)]
+    command = ["mmdebstrap", *root_options(packages), SUITE, str(tar)]
     if mirror := os.environ.get("NOCTAYA_DEBIAN_MIRROR", "").rstrip("/"):
         command += [
             f"deb {mirror}/debian {SUITE} main",

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Final
 
 from .commands import Report, run
-from .debian import bootstrap_command
+from .debian import bootstrap_command, root_options
 from .gomodule import go_program
 from .keda import share_libraries
 from .program import Program, Source
@@ -18,6 +18,7 @@ NODE_PACKAGES: Final = (
     "ca-certificates,conntrack,containerd,containernetworking-plugins,"
     "iproute2,ipset,iptables,jq,mount,procps,runc,systemd,systemd-sysv"
 )
+NODE_KEY: Final = zlib.crc32(" ".join(root_options(NODE_PACKAGES)).encode())
 PROVISIONER_LIBRARIES: Final = (
     "github.com/sirupsen/logrus",
     "github.com/urfave/cli/v3",
@@ -51,7 +52,7 @@ PROGRAMS: Final = (
     ),
     Program(
         "node-debian",
-        Source(f"node-debian-{zlib.crc32(NODE_PACKAGES.encode()):08x}", _install_debian),
+        Source(f"node-debian-{NODE_KEY:08x}", _install_debian),
         "root.tar",
         use_path=False,
     ),
