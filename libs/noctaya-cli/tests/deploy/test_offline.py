@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 from noctaya_api.v1alpha1 import LLMService
-from noctaya_cli.deploy import following, lookup
+from noctaya_cli.deploy import lookup
 
 from ..gguf_files import gguf_bytes
 from .conftest import Deploy
 from .samples import QWEN3_GGUF, Object
-from .store import GATEWAYS, OWN_SERVICES, RUNTIMES, SECRETS, SERVICE, Store, specs
+from .store import OWN_SERVICES, RUNTIMES, SERVICE, Store
 
 CHAT = f"{OWN_SERVICES}/chat"
 MIRROR = "mirror.example.com:5000"
@@ -80,42 +80,6 @@ def test_an_unchanged_model_needs_no_copy(api: Store, offline: Deploy, tmp_path:
 def test_a_wrong_copy_is_named(api: Store, offline: Deploy, uri: str, copy: str, message: str) -> None:
     assert message in offline(models(uri, copy), code=1).output
     assert CHAT not in api.objects
-
-
-@pytest.mark.parametrize("wait", ["--wait", "--no-wait"])
-def test_a_mistyped_artifact_replaces_nothing(
-    api: Store, offline: Deploy, monkeypatch: pytest.MonkeyPatch, wait: str
-) -> None:
-    def fail_downloads(*_request: str) -> None:
-        failed = {"type": "Degraded", "status": "True", "reason": "PrewarmFailed", "message": "status 404"}
-        for service in api.collections[OWN_SERVICES]:
-            if "typo" in service["spec"]["model"]["source"]["uri"]:
-                service["status"] = {"phase": "Degraded", "conditions": [failed]}
-
-    monkeypatch.setattr(following, "FAILURE_GRACE", 0.0)
-    aliases = "aliases: {any: chat}"
-    offline(models(TAGGED) + aliases)
-    before = deepcopy(api.objects)
-    api.before = fail_downloads
-    result = offline(models(f"{TAGGED}-typo") + aliases, "--prune", wait, code=1)
-    assert api.objects == before
-    assert "status 404" in result.stderr
-
-
-def test_a_new_artifact_is_tried_behind_the_keys_and_without_a_download(api: Store, offline: Deploy) -> None:
-    seen: dict[str, Object] = {}
-    offline(models(TAGGED))
-    api.writes.clear()
-    api.before = lambda *_: seen.update(specs(api))
-    always_on = models(PINNED).replace("maxReplicas: 2", "minReplicas: 1")
-    offline(always_on + "keys: keys.txt", "--prune")
-    assert specs(api).keys() == {"chat"}
-    assert specs(api)["chat"]["model"]["source"]["uri"] == PINNED
-    assert [path for _, path in api.writes[:2]] == [SECRETS, f"{GATEWAYS}/models"]
-    (trial,) = (spec for name, spec in seen.items() if name != "chat")
-    assert trial["model"] == specs(api)["chat"]["model"]
-    assert trial["cache"]["strategy"] == "PerReplica"
-    assert trial["scaling"]["min"] == 0
 
 
 def test_a_claim_replaces_a_model_only_if_it_exists(api: Store, offline: Deploy) -> None:

@@ -21,7 +21,6 @@ from noctaya_cli.deploy.describing import add_description
 from noctaya_cli.deploy.fallbacks import dropped_fallback, withdraw_fallback
 from noctaya_cli.deploy.file import gateway, remote
 from noctaya_cli.deploy.file.planning import FilePlan, FileRequest, plan_file
-from noctaya_cli.deploy.file.trial import try_source
 from noctaya_cli.deploy.following import WaitTimeout, open_warning
 from noctaya_cli.deploy.isolation import isolation_notes
 from noctaya_cli.deploy.labels import old_operator_warnings
@@ -181,13 +180,8 @@ def _apply_in_steps(
     holds_aliases = prune or timeout is not None
     attempt = partial(_plan_and_apply, asked, cluster, keep=keep, prune=prune, holds_aliases=holds_aliases)
     followed, errors = set[str](), dict[str, Exception]()
-    trials: dict[str, str] = {}
     while True:
-        plan, unmoved = command.with_retries(partial(attempt, trials=trials), cluster, approve)
-        if plan.untried:
-            for name, model in plan.untried.items():
-                trials[name] = try_source(cluster, namespace, model, timeout=timeout)
-            continue
+        plan, unmoved = command.with_retries(attempt, cluster, approve)
         skipped = {*plan.failed, *plan.waiting, *followed}
         served = [each.name for each in asked.models if each.name not in skipped]
         if served:
@@ -209,7 +203,6 @@ def _plan_and_apply(
     keep: bool,
     prune: bool,
     holds_aliases: bool,
-    trials: Mapping[str, str],
 ) -> tuple[FilePlan, Targets]:
     """Return the plan and the aliases that wait for a model. Raises Outdated if another writer was faster."""
     namespace, say = asked.options.namespace or cluster.namespace, partial(command.tell, cluster)
@@ -219,14 +212,14 @@ def _plan_and_apply(
     if asked.gateway in services:
         raise OptionError(f"an LLMService has the name {asked.gateway}; give another --gateway")
     target = replace(read_target(cluster), labels=gateway.member_labels(asked, live))
-    plan = plan_file(asked, target, cluster, namespace, services, keep=keep, prune=prune, trials=trials)
+    plan = plan_file(asked, target, cluster, namespace, services, keep=keep, prune=prune)
     taken = services.keys() - (plan.leftovers if prune else ())
     remote.check(asked, live, taken, has_keys=gateway.has_keys(asked, live))
     if not (asked.file.models or plan.leftovers or remote.leftovers(asked, live)):
         raise OptionError(f"{asked.file.path} has no models; `noctaya add` adds one")
     for name, model in plan.changes.items():
         say(f"{name}:", *command.explanation(model), "")
-    if not (live or plan.changes or plan.untried or plan.unchanged or asked.remotes):
+    if not (live or plan.changes or plan.unchanged or asked.remotes):
         return plan, {}
     say(*(f"{name} is left out: {reason.splitlines()[0]}" for name, reason in plan.failed.items()))
     say(*plan.sharing)

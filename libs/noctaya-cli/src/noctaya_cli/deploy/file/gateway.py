@@ -64,10 +64,10 @@ def wanted_aliases(
     asked: FileRequest, plan: FilePlan, live: Object | None, services: Mapping[str, Object]
 ) -> Targets:
     """The file's aliases and the hubs' names. Services that stay as they are keep their names."""
-    staying = {*plan.leftovers, *plan.waiting, *plan.untried, *(plan.failed.keys() & services.keys())}
+    staying = {*plan.leftovers, *plan.waiting, *(plan.failed.keys() & services.keys())}
     staying.update(remote.leftovers(asked, live))
     taken = {each.name for each in asked.models}.union(asked.remotes)
-    unwritten = {*plan.failed, *plan.waiting, *plan.untried}
+    unwritten = {*plan.failed, *plan.waiting}
     # The file still has these models, so an alias that it lacks has been deleted, unless a hub gave it.
     on_hubs = {
         name: hub_names(value_at(services[name], "spec.model.source.uri", ""))

@@ -160,8 +160,6 @@ class FilePlan:
     """Those of `changes` with a new source. They are made anew, since a cache is sized for its model."""
     waiting: dict[str, str] = field(default_factory=dict)
     """The services that are not replaced yet, each with the new name under which its model is not ready."""
-    untried: dict[str, PlannedModel] = field(default_factory=dict)
-    """The services that are not replaced until the cluster has read their new source."""
     ready: frozenset[str] = frozenset()
     """The services that are ready with the source that the file gives them."""
     leftovers: list[str]
@@ -182,14 +180,11 @@ def plan_file(
     keep: bool,
     prune: bool = False,
     dry_run: bool = False,
-    trials: Mapping[str, str] | None = None,
 ) -> FilePlan:
     """Plan the file, and have the server check the outcome. A dry run plans unchanged models too.
 
-    `services` are those of the namespace, and `trials` has the results of `try_source` by service.
-    Raises OptionError and ClusterError for what concerns all models.
+    `services` are those of the namespace. Raises OptionError and ClusterError for what concerns all models.
     """
-    trials = trials or {}
     _check_options(asked.options, target, dry_run=dry_run)
     check_labels(asked.labels, target)
     if (asked.remotes or any(each.fallback for each in asked.models)) and not target.has_remote_models:
@@ -213,7 +208,7 @@ def plan_file(
                 stored[name] = stored_model(spec, live, is_current=is_current)
             elif live and server:
                 _check_replacement(live, namespace, prune=prune)
-                _check_new_source(spec, server, namespace, trials.get(name, ""))
+                _check_new_claim(spec, server, namespace)
             specs.append(spec)
         except OptionError as error:
             result.failed[name] = str(error)
@@ -253,7 +248,6 @@ def plan_file(
         old = {name: value_at(services[name], "spec.model.source.uri", "") for name in result.replaced}
         _spare_sources(result, uris, old)
         _await_successors(result, uris, old)
-        _await_trials(result, old, trials)
     return result
 
 
@@ -324,15 +318,6 @@ def _await_successors(result: FilePlan, uris: Mapping[str, str], old: Mapping[st
             result.waiting[name] = successor
 
 
-def _await_trials(result: FilePlan, old: Mapping[str, str], trials: Mapping[str, str]) -> None:
-    """Replace no service for a new artifact that nobody has read. Other sources are checked from here."""
-    for name in list(result.replaced):
-        uri = result.changes[name].spec.uri
-        if uri.startswith("oci://") and uri not in old.values() and name not in trials:
-            result.replaced.remove(name)
-            result.untried[name] = result.changes.pop(name)
-
-
 def _is_in_circle(name: str, successors: Mapping[str, str]) -> bool:
     """Tell whether a service trades its model with others, which would then wait for each other."""
     current, seen = name, set[str]()
@@ -376,15 +361,14 @@ def _check_replacement(live: Object, namespace: str, *, prune: bool) -> None:
         raise OptionError(f"it serves {uri}; --prune replaces it, and {weights_on_deletion(live)}")
 
 
-def _check_new_source(spec: ModelSpec, cluster: Cluster, namespace: str, trial_failure: str) -> None:
-    """Raise OptionError if a source that can't be listed from here is known to be wrong."""
-    if trial_failure:
-        raise OptionError(f"it keeps its model, because the check of {spec.uri} failed: {trial_failure}")
-    if spec.uri.startswith("pvc://"):
-        claim = parse_model_source(spec.uri).claim
-        with suppress(NotAllowed):
-            if find(cluster, f"{core_path('persistentvolumeclaims', namespace)}/{claim}") is None:
-                raise OptionError(f"it keeps its model, because there is no PVC {claim} in {namespace}")
+def _check_new_claim(spec: ModelSpec, cluster: Cluster, namespace: str) -> None:
+    """Raise OptionError if the source is a PVC that doesn't exist."""
+    if not spec.uri.startswith("pvc://"):
+        return
+    claim = parse_model_source(spec.uri).claim
+    with suppress(NotAllowed):
+        if find(cluster, f"{core_path('persistentvolumeclaims', namespace)}/{claim}") is None:
+            raise OptionError(f"it keeps its model, because there is no PVC {claim} in {namespace}")
 
 
 def _leftovers(asked: FileRequest, services: Mapping[str, Object]) -> list[str]:
