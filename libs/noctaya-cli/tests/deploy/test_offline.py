@@ -11,7 +11,7 @@ from noctaya_cli.deploy import lookup
 from ..gguf_files import gguf_bytes
 from .conftest import Deploy
 from .samples import QWEN3_GGUF, Object
-from .store import OWN_SERVICES, RUNTIMES, SERVICE, Store
+from .store import OWN_SERVICES, RUNTIMES, SERVICE, Store, specs
 
 CHAT = f"{OWN_SERVICES}/chat"
 MIRROR = "mirror.example.com:5000"
