@@ -8,12 +8,11 @@ from typing import Any
 import pytest
 from cyclonedx.schema import SchemaVersion
 from cyclonedx.validation.json import JsonStrictValidator
-from noctaya_engine import Built, Engine
+from noctaya_engine import Built
 from noctaya_engine.catalogue import IMAGES, ROOT, VERSION
 
 from . import contents
-from .container import PYTHON, RESTRICTED
-from .trials import Trial
+from .trials import Settings, Start, Trial
 
 INSTALLED = """
 import importlib.metadata, json, pathlib, re
@@ -51,10 +50,12 @@ def test_a_bill_is_valid_and_is_about_its_image(name: str, built: dict[str, Buil
 
 
 def test_it_lists_what_is_installed_and_nothing_else(
-    trial: Trial, engine: Engine, built: dict[str, Built]
+    trial: Trial, start: Start, built: dict[str, Built]
 ) -> None:
-    bill, image = read(built[trial.image]), built[trial.image].reference
-    said = engine("run", "--rm", *RESTRICTED, f"--entrypoint={PYTHON}", image, "-I", "-c", INSTALLED)
+    bill = read(built[trial.image])
+    container = start(trial.image, Settings(("-I", "-c", INSTALLED)), entrypoint=["python3"])
+    assert container.wait() == 0, container.get_logs()
+    said, _ = container.get_logs()
     installed = json.loads(said)
     assert {kind: listed(bill, kind) for kind in installed} == installed
     assert [trial.distribution, VERSION] in installed["pypi"]

@@ -23,7 +23,7 @@ from noctaya_engine_contract.weights import GGUF, MAIN, MODELS, ensure_model
 from noctaya_kit import Unavailable, until
 from noctaya_parts import ensure
 
-from .container import START_SECONDS
+from .trials import START_SECONDS
 
 BASE: Final = "localhost/noctaya-test-engine"
 IMAGE: Final = "localhost/noctaya-test-run"

@@ -3,20 +3,25 @@
 from __future__ import annotations
 
 import base64
+import gzip
 import io
 import secrets
+import tarfile
 import threading
 import zipfile
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
+from typing import Literal
 
 import pytest
 from noctaya_engine import Built, Engine
+from noctaya_engine.archive import member, read_image
 from noctaya_engine.catalogue import IMAGES
 from noctaya_engine.images import base_options
 from noctaya_engine.package_index import machine_settings
 
+GZIP = b"\x1f\x8b"
 WHEEL = "trialpackage-1.0-py3-none-any.whl"
 REFERENCE = "localhost/noctaya-trial-package-index:1"
 DOCKERFILE = """\
@@ -88,8 +93,35 @@ def index(password: str) -> Iterator[Index]:
 
 def held(image: Path, texts: list[bytes]) -> set[bytes]:
     """Those of the texts that are in a layer or in the configuration with its history and labels."""
-    content = image.read_bytes()
-    return {text for text in texts if text in content}
+    return {text for content in unpacked(image) for text in texts if text in content}
+
+
+def unpacked(image: Path) -> Iterator[bytes]:
+    """Yield each file of an image's archive. Docker's containerd store saves the layers compressed."""
+    with tarfile.open(image) as archive:
+        _, layers = read_image(archive)
+        for name in (each.name for each in archive if each.isfile()):
+            content = member(archive, name).read()
+            if content.startswith(GZIP):
+                content = gzip.decompress(content)
+            if name in layers:
+                # This raises for another compression, in which a search would find nothing.
+                tarfile.open(fileobj=io.BytesIO(content), mode="r:").close()
+            yield content
+
+
+@pytest.mark.parametrize("mode", ["w", "w:gz"])
+def test_the_search_sees_into_layers_and_history(mode: Literal["w", "w:gz"], tmp_path: Path) -> None:
+    (tmp_path / "pip.conf").write_text("in a layer")
+    with tarfile.open(tmp_path / "layer", mode) as layer:
+        layer.add(tmp_path / "pip.conf")
+    (tmp_path / "config").write_text('{"history": [{"created_by": "in the history"}]}')
+    (tmp_path / "manifest.json").write_text('[{"Config": "config", "Layers": ["layer"]}]')
+    with tarfile.open(tmp_path / "image.tar", "w") as archive:
+        for name in ("layer", "config", "manifest.json"):
+            archive.add(tmp_path / name, name)
+    texts = [b"in a layer", b"in the history"]
+    assert held(tmp_path / "image.tar", [*texts, b"nowhere"]) == set(texts)
 
 
 def test_credentials_get_a_build_its_packages_and_are_in_no_layer_and_no_history(
@@ -116,4 +148,5 @@ def test_no_image_holds_a_setting_of_this_machine(name: str, built: dict[str, Bu
     settings = machine_settings()
     texts = [line.encode() for line in settings.pip.splitlines() if "://" in line]
     texts += [value.encode() for value in settings.proxies.values()]
-    assert held(built[name].tar, texts) == set()
+    in_every_bill = b"bomFormat"
+    assert held(built[name].tar, [*texts, in_every_bill]) == {in_every_bill}

@@ -2,12 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
+from testcontainers.core.container import DockerContainer
+
+Start = Callable[..., DockerContainer]
+"""The fixture `start`, which takes an image's name, its settings, and options of Docker's client."""
+
 FILES: Final = "/trial"
 """Where the files of a trial are mounted, read-only."""
+MODEL: Final = "model.gguf"
+"""A tiny model, which is among those files if an argument names it."""
+START_SECONDS: Final = 240
+"""A busy machine takes ten times as long as an idle one."""
 
 _NO_CLUSTER: Final = """\
 apiVersion: v1
@@ -38,7 +47,7 @@ class Trial:
         refused: settings that it must not start with.
         names: what its message about them must name.
         code: its exit code then.
-        served: settings that it serves with; None where that takes a model.
+        served: settings that it serves with.
         port: where it answers on loopback.
         health: path that answers 200 once it serves.
         exit_code: after SIGTERM.
@@ -49,7 +58,7 @@ class Trial:
     refused: Settings
     names: str
     code: int = 1
-    served: Settings | None = Settings()
+    served: Settings = Settings()
     port: int = 8080
     health: str = "/healthz"
     exit_code: int = 0
@@ -113,7 +122,9 @@ TRIALS: Final = (
     Trial(
         image="llamacpp-server",
         distribution="noctaya-llamacpp",
-        served=None,
+        served=Settings(("--model", f"{FILES}/{MODEL}", "--threads", "1")),
+        port=8000,
+        health="/health",
         refused=Settings(("--model", "/nowhere")),
         names="--model",
         code=2,

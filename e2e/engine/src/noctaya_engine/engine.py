@@ -117,8 +117,12 @@ def private_namespaces(log: Path) -> Iterator[tuple[str, ...]]:
         init.kill()
 
 
-def limits() -> list[str]:
-    """Our own limits as options: podman's defaults are higher than some machines allow."""
+def own_limits() -> dict[str, tuple[int, int]]:
+    """This process's soft and hard limits: podman's defaults are higher than some machines allow."""
     kinds = {"nofile": resource.RLIMIT_NOFILE, "nproc": resource.RLIMIT_NPROC}
-    current = {name: resource.getrlimit(kind) for name, kind in kinds.items()}
-    return [f"--ulimit={name}={soft}:{hard}" for name, (soft, hard) in current.items()]
+    return {name: resource.getrlimit(kind) for name, kind in kinds.items()}
+
+
+def limits() -> list[str]:
+    """This process's limits as options of a build or a container."""
+    return [f"--ulimit={name}={soft}:{hard}" for name, (soft, hard) in own_limits().items()]
