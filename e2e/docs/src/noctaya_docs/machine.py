@@ -55,7 +55,7 @@ SKIPPED: Final = {
     "./dev ": "`./dev test --all` has these as steps",
     "noctaya ui": "needs a browser; `./dev ui` tests the page",
     "seq 600 ": "the batch takes minutes; the gateway's conformance tests have its turns",
-    "docker compose ": "needs Docker and a registry; e2e/images runs the container",
+    "docker compose ": "needs Docker; e2e/kind runs it",
     "systemctl ": "needs a user's systemd",
     "journalctl ": "needs a user's systemd",
     "loginctl ": "needs a user's systemd",

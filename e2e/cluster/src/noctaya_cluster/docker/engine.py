@@ -26,6 +26,7 @@ from ..host.requirements import missing_for_host
 
 KEEP: Final = Path(__file__).with_name("keep.sh")
 INSIDE: Final = Path(__file__).with_name("inside.sh")
+JOIN: Final = Path(__file__).with_name("join.sh")
 PARENT: Final = Path("/var/tmp")
 """It is on a disk, every user can enter it, and its path is short enough for a socket."""
 PREFIX: Final = "noctaya-docker-"
@@ -63,7 +64,8 @@ class Docker:
     @property
     def enter(self) -> list[str]:
         """The prefix for a command that reaches published ports, and that ends with the engine."""
-        return ["nsenter", f"--target={self._pid}", "--mount", "--pid", f"--net={self.network}", "--"]
+        namespaces = ["--mount", "--pid", f"--net={self.network}"]
+        return ["nsenter", f"--target={self._pid}", *namespaces, "--", "sh", str(JOIN)]
 
     @property
     def _pid(self) -> int:

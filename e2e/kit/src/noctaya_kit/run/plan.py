@@ -52,7 +52,12 @@ ALL = (
     Step("ui", beside=True),
     Step("demo", beside=True),
 )
-RELEASE = (*ALL, Step("autoscalers", after=CLUSTER, beside=True))
+RELEASE = (
+    *ALL,
+    Step("autoscalers", after=CLUSTER, beside=True),
+    # It waits for no build: with Docker and its registries, KEDA comes from its chart.
+    Step("kind", beside=True, exclusive=True),
+)
 PARTS = {step.name: step for step in RELEASE}
 PARTS["cluster"] = PARTS["e2e"]
 
