@@ -14,6 +14,8 @@ from noctaya_prewarm.errors import BadSettings, NoSpace, PrewarmError
 
 from .kit import MIB, assert_whole, fetch
 
+needs_root = pytest.mark.slow  # the quick tests run as any user
+
 
 @pytest.fixture
 def small_disk(open_folder: Path) -> Iterator[Path]:
@@ -29,6 +31,7 @@ def small_disk(open_folder: Path) -> Iterator[Path]:
         subprocess.run(["umount", str(folder)], check=True)
 
 
+@needs_root
 def test_a_model_that_does_not_fit_is_not_begun(served: Served, hub: Hub, small_disk: Path) -> None:
     hub.create("org/big", {"w.safetensors": Pattern(size=9 * MIB)})
     hub.requests.clear()
@@ -37,11 +40,13 @@ def test_a_model_that_does_not_fit_is_not_begun(served: Served, hub: Hub, small_
     assert hub.requests.of("resolve") == []
 
 
+@needs_root
 def test_the_margin_stays_free(served: Served, small_disk: Path) -> None:
     with pytest.raises(NoSpace, match="must stay free"):
         fetch(served, small_disk / "model", disk_margin=4 * MIB)
 
 
+@needs_root
 def test_a_disk_that_fills_up_meanwhile_is_told_and_the_next_run_goes_on(
     served: Served, hub: Hub, small_disk: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -62,12 +67,14 @@ def test_a_disk_that_fills_up_meanwhile_is_told_and_the_next_run_goes_on(
     assert sum(seen.sent for seen in hub.requests.of("cdn")) < 5 * MIB
 
 
+@needs_root
 def test_a_read_only_target_is_told_with_the_remedy(served: Served, small_disk: Path) -> None:
     subprocess.run(["mount", "-o", "remount,ro", str(small_disk)], check=True)
     with pytest.raises(BadSettings, match="mounted read-write"):
         fetch(served, small_disk / "model")
 
 
+@needs_root
 def test_a_volume_itself_is_no_target(served: Served, small_disk: Path) -> None:
     with pytest.raises(BadSettings, match="below a volume"):
         fetch(served, small_disk)
