@@ -148,7 +148,7 @@ class KindCluster(Cluster):
         if objects := probe(*self.on_node(self._control_plane), "cat", f"/{KEDA_MANIFESTS}"):
             self._apply_keda(objects, reason="the node image is made for machines without registries")
             return
-        helm = [ensure("helm", report=self._report)["helm"], f"--kubeconfig={self.kubeconfig}"]
+        helm = [str(ensure("helm", report=self._report)["helm"]), f"--kubeconfig={self.kubeconfig}"]
         chart = ["keda", f"--repo={CHARTS}", f"--version={KEDA}"]
         if not probe(*helm, "show", "chart", *chart):
             objects = keda.objects(Path(self.kubectl.prefix[0]))
