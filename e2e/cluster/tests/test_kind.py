@@ -27,23 +27,15 @@ spec:
 KUBELET_SETTINGS = ("kernel/panic", "kernel/panic_on_oops", "kernel/pid_max", "vm/overcommit_memory")
 
 
-@pytest.mark.parametrize(
-    ("unreachable", "image", "source"),
-    [
-        ("nothing", KIND_NODE, "from its chart"),
-        ("show chart", KIND_NODE, "from its manifests, not its chart"),
-        ("pull", "made-here", "from its manifests, not its chart"),
-    ],
-)
-def test_it_takes_the_official_parts_that_it_can_get(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, unreachable: str, image: str, source: str
-) -> None:
+def fake_programs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, failing: str) -> Path:
+    """Let every command succeed unless it has the words `failing`. Returns the file that lists them."""
     calls = tmp_path / "calls"
     program = tmp_path / "docker"  # also serves as kind, kubectl and helm
     program.write_text(f"""#!/bin/sh
         echo "$*" >>{calls}
         case " $* " in
-        *" {unreachable} "* | *" image inspect "* | *" --raw /apis/"*) exit 1 ;;
+        *" {failing} "* | *" image inspect "* | *" --raw /apis/"*) exit 1 ;;
+        " get clusters ") sed -n 's/^create cluster.*--name=\\([^ ]*\\).*/\\1/p' {calls} ;;
         *keda.json*) grep -q made-here {calls} && echo [] ;;
         *) echo '{{"items": []}}' ;;
         esac
@@ -56,6 +48,21 @@ def test_it_takes_the_official_parts_that_it_can_get(
     monkeypatch.setattr(kind, "ensure_node_image", lambda report: "made-here")
     monkeypatch.setattr(kind.keda, "objects", lambda kubectl: "[]")
     monkeypatch.setattr(kind.KindCluster, "faults", lambda cluster: [])
+    return calls
+
+
+@pytest.mark.parametrize(
+    ("unreachable", "image", "source"),
+    [
+        ("nothing", KIND_NODE, "from its chart"),
+        ("show chart", KIND_NODE, "from its manifests, not its chart"),
+        ("pull", "made-here", "from its manifests, not its chart"),
+    ],
+)
+def test_it_takes_the_official_parts_that_it_can_get(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, unreachable: str, image: str, source: str
+) -> None:
+    calls = fake_programs(tmp_path, monkeypatch, unreachable)
     said: list[str] = []
 
     kind.KindCluster(tmp_path / "state", report=said.append).start()
@@ -63,6 +70,30 @@ def test_it_takes_the_official_parts_that_it_can_get(
     assert f"create cluster --image={image} " in calls.read_text()
     assert source in said[-1]
     assert ("upgrade --install keda" in calls.read_text()) == (source == "from its chart")
+
+
+def test_a_failed_start_removes_the_new_cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    calls = fake_programs(tmp_path, monkeypatch, "upgrade")
+
+    with pytest.raises(ToolError, match="upgrade --install keda"):
+        kind.KindCluster(tmp_path / "state").start()
+
+    assert "delete cluster" in calls.read_text()
+    assert "volume rm" in calls.read_text()
+
+
+@pytest.mark.parametrize("failing", ["export kubeconfig", "/readyz"])
+def test_a_cluster_that_does_not_answer_is_kept(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, failing: str
+) -> None:
+    calls = fake_programs(tmp_path, monkeypatch, failing)
+    cluster = kind.KindCluster(tmp_path / "state")
+    cluster.start()
+
+    with pytest.raises(ToolError, match="does not answer: start its containers"):
+        cluster.start()
+
+    assert "delete cluster" not in calls.read_text()
 
 
 @pytest.mark.release

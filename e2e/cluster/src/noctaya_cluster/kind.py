@@ -36,20 +36,21 @@ class KindCluster(Cluster):
     name = "kind"
 
     def start(self) -> None:
-        if self._exists() and not self._answers():
-            self._report("kind: replacing the cluster, which does not answer")
-            self.stop()
-        if not self._exists():
+        """Keeps a cluster that was there, and removes one that it could not finish."""
+        if self._exists():
+            if not self._answers():
+                raise ToolError(
+                    f"the kind cluster {self.key} does not answer: start its containers, "
+                    "or remove it with `./dev cluster down --cluster kind`"
+                )
+            self._equip()
+            return
+        try:
             self._create()
-        self._add_shared_class()
-        if not self.kubectl.answers(KEDA_API):
-            self._install_keda()
-        self.kubectl.run("wait", "--for=condition=Ready", "nodes", "--all", "--timeout=280s")
-        self.kubectl.run("rollout", "status", *PROVISIONER, "--timeout=280s")
-        until(lambda: not self.faults(), within=300, every=3, what="a healthy cluster", seen=self.faults)
-        for node in self.nodes:
-            patch = ["--subresource=status", "--type=merge", "--patch", json.dumps(FAKE_GPUS)]
-            self.kubectl.run("patch", "node", node, *patch)
+            self._equip()
+        except BaseException:
+            self.stop()
+            raise
 
     def stop(self) -> None:
         if self._exists():
@@ -111,15 +112,23 @@ class KindCluster(Cluster):
         self._report(f"kind: creating the cluster from {image}")
         # Pods write as any user. Docker can remove such files from a volume, and a user without root can't.
         run("docker", "volume", "create", self.key)
-        try:
-            shared = run("docker", "volume", "inspect", "--format={{.Mountpoint}}", self.key).strip()
-            mounts = [{"hostPath": shared, "containerPath": SHARED_FOLDER}]
-            config = yaml.safe_load((FILES / "cluster.yaml").read_text())
-            config["nodes"] = [{"role": role, "extraMounts": mounts} for role in roles]
-            self._kind("create", "cluster", f"--image={image}", "--config=-", stdin=json.dumps(config))
-        except BaseException:
-            self.stop()
-            raise
+        shared = run("docker", "volume", "inspect", "--format={{.Mountpoint}}", self.key).strip()
+        mounts = [{"hostPath": shared, "containerPath": SHARED_FOLDER}]
+        config = yaml.safe_load((FILES / "cluster.yaml").read_text())
+        config["nodes"] = [{"role": role, "extraMounts": mounts} for role in roles]
+        self._kind("create", "cluster", f"--image={image}", "--config=-", stdin=json.dumps(config))
+
+    def _equip(self) -> None:
+        """Add what a cluster lacks, and wait until it is healthy."""
+        self._add_shared_class()
+        if not self.kubectl.answers(KEDA_API):
+            self._install_keda()
+        self.kubectl.run("wait", "--for=condition=Ready", "nodes", "--all", "--timeout=280s")
+        self.kubectl.run("rollout", "status", *PROVISIONER, "--timeout=280s")
+        until(lambda: not self.faults(), within=300, every=3, what="a healthy cluster", seen=self.faults)
+        for node in self.nodes:
+            patch = ["--subresource=status", "--type=merge", "--patch", json.dumps(FAKE_GPUS)]
+            self.kubectl.run("patch", "node", node, *patch)
 
     def _node_image(self) -> str:
         named = os.environ.get(NODE_IMAGE)
