@@ -71,6 +71,10 @@ async def test_m6_what_the_agent_answers_shows_within_seconds(ready: bool) -> No
         await cluster.settle(6)
         assert cluster.status()["prewarm"]["bytesDone"] == 8053063680
 
+        cluster.progress[URL] = progress(0, bytesTotal=0)  # a restarted agent has not listed the files yet
+        await cluster.settle(6)
+        assert cluster.message("Ready") == "replicas can start once the weights are downloaded"
+
 
 async def test_m6_an_artifact_that_is_pulled_shows_too() -> None:
     async with Cluster() as cluster:

@@ -95,7 +95,9 @@ class ReadCache:
                 for name in sorted(due, key=lambda name: entries[name].answered_at):
                     group.create_task(ask(name))
         except TimeoutError:
-            log.warning("the API server did not answer %d reads, such as %s", len(unanswered), min(due))
+            if unanswered:  # the last read may have ended at the time limit
+                example = min(unanswered)
+                log.warning("the API server did not answer %d reads, such as %s", len(unanswered), example)
             for name in unanswered:
                 entries[name].not_before = now + RETRY_AFTER
 

@@ -400,7 +400,7 @@ def _degraded(phase: Phase, state: ServiceState, before: LLMServiceStatus) -> Ve
 def _progress(message: str, prewarm: PrewarmStatus | None) -> str:
     if prewarm is None:
         return message
-    if prewarm.bytes_done is not None:
+    if prewarm.bytes_done is not None and (prewarm.bytes_done or prewarm.bytes_total):
         of = f" of {size_text(prewarm.bytes_total)}" if prewarm.bytes_total is not None else ""
         message += f": {size_text(prewarm.bytes_done)}{of} downloaded"
     if prewarm.eta_seconds is not None:
