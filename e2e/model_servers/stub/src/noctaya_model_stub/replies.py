@@ -29,6 +29,11 @@ class Replies:
         return f"{line}\r\ncontent-type: {content_type}\r\n{framing}\r\n{self._identity}\r\n".encode()
 
 
+def last_on_connection(reply: bytes) -> bytes:
+    """The reply with a header that tells the client to close the connection."""
+    return reply.replace(b"\r\n", b"\r\nconnection: close\r\n", 1)
+
+
 def chunk(data: bytes) -> bytes:
     """One chunk of a stream. No data make no chunk, since an empty one ends the stream."""
     return b"%x\r\n%b\r\n" % (len(data), data) if data else b""

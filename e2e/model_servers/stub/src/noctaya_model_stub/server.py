@@ -11,6 +11,7 @@ from .families import family_of
 from .families.management import management_of
 from .families.plain import CHAT, json_object
 from .generator import Generator
+from .replies import last_on_connection
 from .settings import BadInput, Settings
 
 __all__ = ["CHAT", "Stub"]
@@ -74,7 +75,9 @@ class Stub(Generator):
                 case "GET", "/metrics":
                     return self.replies.text(200, self._metrics(), "text/plain; version=0.0.4")
                 case "POST", "/control":
-                    return self.replies.json(200, self._control(json_object(request) if request.body else {}))
+                    state = self._control(json_object(request) if request.body else {})
+                    # The API server's proxy would stay connected, and the preStop hook waits for all clients.
+                    return last_on_connection(self.replies.json(200, state))
         except BadInput as error:
             return self._family.refuse(request, error)
         return self._management.respond(request)
