@@ -12,7 +12,7 @@ from noctaya_apiserver.operator_process import OperatorProcess
 from noctaya_apiserver.world import World, condition_of, runtime, stand_ins
 from noctaya_kit import until
 
-pytestmark = [pytest.mark.slow, pytest.mark.release]
+pytestmark = pytest.mark.slow
 
 CRD = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/scaledobjects.keda.sh"
 A_MINUTE = 70.0

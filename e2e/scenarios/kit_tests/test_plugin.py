@@ -63,7 +63,7 @@ def test_each_fault_has_a_scenario_in_the_chaos_run() -> None:
 def test_a_scenario_for_releases_runs_only_when_it_is_asked_for(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("NOCTAYA_TEST_RELEASE", raising=False)
     (scenario,) = collected("-k", "at_random", files=("test_turns.py",))
-    assert scenario not in collected(files=("test_turns.py", "test_activation.py"))
+    assert scenario not in collected(files=("test_turns.py", "test_architecture_walk.py"))
 
 
 def test_faults_and_phases_select_scenarios() -> None:

@@ -13,6 +13,7 @@ from noctaya_scenarios.delivery import (
     SHARED,
     STAYS,
     assert_engine_has,
+    assert_read_only,
     await_bytes,
     await_download,
     await_failure,
@@ -82,10 +83,9 @@ def test_o6_a_model_comes_ahead_of_its_accelerator_and_is_then_served_read_only(
     assert scene.status()["prewarm"]["state"] == "Complete"
     scene.await_status(lambda status: status["model"]["revision"] == sha)
     assert_served(scene)
+    assert_read_only(scene)
     (pod,) = scene.pods("backend", leaving=False)
     (serving,) = pod["spec"]["containers"]
-    (mount,) = [each for each in serving["volumeMounts"] if model_path(scene).startswith(each["mountPath"])]
-    assert mount["readOnly"] is True
     assert {each["name"]: each.get("value") for each in serving["env"]}["HF_HUB_OFFLINE"] == "1"
     large = [one for one in hub.requests("cdn") if one["method"] == "GET"]
     assert sum(one["sent"] for one in large) == SIZE, "every byte once"

@@ -1,4 +1,4 @@
-"""E3: the operator that leads dies at every step of an activation; requests don't depend on it."""
+"""The operator that leads fails. Another takes over, and requests depend on neither."""
 
 from __future__ import annotations
 
@@ -8,10 +8,25 @@ import pytest
 from noctaya_scenarios import faults
 from noctaya_scenarios.lab import Lab
 from noctaya_scenarios.manifests import service_spec
-from noctaya_scenarios.scene import WAKE_SECONDS, Scene, holds
+from noctaya_scenarios.release import NAMESPACE
+from noctaya_scenarios.scene import READY_SECONDS, WAKE_SECONDS, Scene, holds
 from noctaya_scenarios.turns import Turns
 
-pytestmark = [pytest.mark.alone, pytest.mark.fault, pytest.mark.release]
+pytestmark = [pytest.mark.alone, pytest.mark.fault]
+
+
+def test_the_second_operator_takes_over_when_the_lease_expires(lab: Lab, scene: Scene, turns: Turns) -> None:
+    with turns.alone():
+        leader = lab.await_operators()
+        # A frozen leader can't release its lease. A killed one would restart and compete for it.
+        with faults.stopped(scene.reach, leader):
+            scene.create(**service_spec("no-such-runtime"))  # it needs an operator, but costs no Pod
+            scene.until(lambda: lab.leader() not in {"", leader}, within=READY_SECONDS, what="another leader")
+            scene.await_condition("Degraded", "True", "RuntimeResolution")
+            # The former leader would otherwise restart during the next scenario.
+            path = f"/api/v1/namespaces/{NAMESPACE}/pods/{leader}"
+            lab.api.request("DELETE", path, {"gracePeriodSeconds": 0})
+        lab.await_operators()
 
 
 def steps(scene: Scene) -> dict[str, Callable[[str], object]]:
@@ -33,6 +48,7 @@ def steps(scene: Scene) -> dict[str, Callable[[str], object]]:
     }
 
 
+@pytest.mark.release
 def test_e3_an_operator_killed_at_every_step_of_an_activation_costs_the_client_nothing(
     lab: Lab, scene: Scene, turns: Turns
 ) -> None:

@@ -8,6 +8,8 @@ import pytest
 from noctaya_scenarios.manifests import LONG, SLOW
 from noctaya_scenarios.scene import WAKE_SECONDS, ZERO_SECONDS, Scene
 
+pytestmark = pytest.mark.release
+
 GONE_SECONDS = 100.0
 """A third of `drainTimeout`. 5 s are promised; the rest is for a kubelet on a machine that is overloaded."""
 DRAIN = {"drainTimeout": "300s", "scaleDownStabilization": "10s"}
@@ -60,7 +62,6 @@ def test_an_idle_replica_is_gone_at_once_and_a_busy_one_with_its_last_answer(sce
     assert ended < GONE_SECONDS
 
 
-@pytest.mark.release
 @pytest.mark.parametrize("engine", ["", "sglang"])
 def test_an_engine_that_can_not_be_told_to_finish_is_stopped_when_it_is_idle(
     scene: Scene, engine: str

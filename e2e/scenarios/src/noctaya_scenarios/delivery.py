@@ -40,11 +40,20 @@ def prewarmed(scene: Scene, runtime: str = "", **changes: Any) -> Object:
     return merged(service_spec(runtime or scene.runtime(), model=source, cache=CACHE, scaling=STAYS), changes)
 
 
-def assert_engine_has(scene: Scene, files: Mapping[str, str]) -> None:
-    actual = json.loads(scene.python(scene.replica(), HASH_FILES, model_path(scene)))
+def assert_engine_has(scene: Scene, files: Mapping[str, str], replica: str = "") -> None:
+    actual = json.loads(scene.python(replica or scene.replica(), HASH_FILES, model_path(scene)))
     assert actual.pop(names.READY_MARKER, None), "the ready marker is missing"
     expected = {path: hashlib.sha256(content.encode()).hexdigest() for path, content in files.items()}
     assert actual == expected, f"the engine has {actual}, not {expected}"
+
+
+def assert_read_only(scene: Scene) -> None:
+    """Assert that the only replica mounts its weights read-only."""
+    (pod,) = scene.pods("backend", leaving=False)
+    (serving,) = pod["spec"]["containers"]
+    path = model_path(scene)
+    (mount,) = [each for each in serving["volumeMounts"] if path.startswith(each["mountPath"])]
+    assert mount.get("readOnly"), mount
 
 
 def model_path(scene: Scene) -> str:

@@ -1,6 +1,6 @@
 """Noctaya's images and Helm release in a cluster."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -47,6 +47,11 @@ class Release:
             *more_values,
         ]
         return self.helm("upgrade", "--install", RELEASE, str(CHART), "--create-namespace", *OPTIONS, *values)
+
+    def install_part(self, chart: str, name: str, namespace: str, values: Mapping[str, object]) -> None:
+        """Install the chart of one part, which needs no operator. It doesn't wait for the Pods."""
+        settings = [f"--set={key}={value}" for key, value in values.items()]
+        self.helm("install", name, str(CHART.with_name(chart)), f"--namespace={namespace}", *settings)
 
     def rollback(self) -> None:
         self.helm("rollback", RELEASE, *OPTIONS)

@@ -64,6 +64,23 @@ class Scene(World):
         self.api.apply(manifests.merged(manifests.stub_runtime(name, **options), {"spec": spec or {}}))
         return name
 
+    def loading_runtime(self, *, spec: Object | None = None, **options: Any) -> str:
+        """Apply a runtime whose engines load until `finish_loading`."""
+        patient = {"health": {"startup": {"failureThreshold": 900}}}
+        return self.runtime(spec=manifests.merged(patient, spec or {}), STUB_STARTUP_DELAY="1h", **options)
+
+    def finish_loading(self, replicas: int = 1) -> list[str]:
+        """Let the engines of a `loading_runtime` load, until so many are ready. Returns their Pods."""
+
+        def loaded() -> list[str]:
+            for pod in self.pods("backend", leaving=False):
+                if pod["status"]["phase"] == "Running" and not holds(pod["status"], "Ready"):
+                    self.stub(pod["metadata"]["name"], healthy=True)
+            ready = self.ready_pods("backend")
+            return ready if len(ready) == replicas else []
+
+        return self.until(loaded, within=READY_SECONDS, what=f"{replicas} ready replicas")
+
     def deploy(self, name: str = "chat", *, runtime: str = "", **changes: Any) -> Client:
         self.create(name, **manifests.service_spec(runtime or self.runtime(), **changes))
         self.await_idle(name)
@@ -168,6 +185,17 @@ class Scene(World):
 
         self.until(at_zero, within=ZERO_SECONDS, what=f"{name} back at zero")
         self.await_phase("ScaledToZero", name, within=ZERO_SECONDS)
+
+    def await_cold(self, client: Client) -> None:
+        """Wait until every gateway lists the model as cold. Each learns by itself that a download is over."""
+
+        def is_cold() -> bool:
+            return {each["noctaya"]["state"] for each in client.get("/v1/models").json()["data"]} == {"cold"}
+
+        self.until(lambda: at_every_gateway(is_cold), within=READY_SECONDS, what="a cold model")
+
+    def await_demand(self, demand: int) -> None:
+        self.until(lambda: self.demand() == demand, within=WAKE_SECONDS, what=f"a demand of {demand}")
 
     def await_event(self, reason: str) -> None:
         what = f"an Event {reason}"
