@@ -33,4 +33,6 @@ jobs:
       - uses: actions/setup-python@v5
         with:
           python-version: "3.11"
+      # The images and the weights may take more than the 14 GB that a runner promises.
+      - run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
       - run: ./dev test kind

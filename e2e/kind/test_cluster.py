@@ -37,7 +37,10 @@ def user(user: User, docker: Docker | None) -> Iterator[User]:
 def installed(user: User, hub: str | None) -> User:
     """Has a cluster with Noctaya."""
     assert KEDA.command.startswith("helm install keda ")
-    user.run("./dev cluster up --cluster kind")  # it installs KEDA too
+    printed = user.run("./dev cluster up --cluster kind")  # it installs KEDA too
+    if hub is None:  # the registries can be reached
+        assert "from its chart" in printed
+        assert "manifests" not in printed
     user.follow([IMAGES, OPERATOR, DOCTOR])
     if hub:
         name = user.run("kubectl config current-context").strip().removeprefix("kind-")

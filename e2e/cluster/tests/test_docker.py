@@ -27,7 +27,8 @@ def start_container(docker: Docker, scratch: Path) -> None:
     program = ensure("catatonit")["catatonit"]
     run("tar", "-cf", scratch / "root.tar", "-C", program.parent, program.name)
     docker("import", scratch / "root.tar", "pause")
-    docker("run", "--detach", "--pull=never", "--publish=127.0.0.1::80", "pause", "/catatonit", "-P")
+    like_kind = ["--publish=127.0.0.1::80", "--volume=/lib/modules:/lib/modules:ro"]
+    docker("run", "--detach", "--pull=never", *like_kind, "pause", "/catatonit", "-P")
 
 
 def remains_of(docker: Docker) -> list[Path]:
@@ -44,12 +45,14 @@ def settings() -> list[str]:
 
 def test_it_serves_only_its_group_and_changes_nothing_of_the_machine(tmp_path: Path) -> None:
     before = settings()
+    had_modules = Path("/lib/modules").exists()
     with own_docker() as docker:
         start_container(docker, tmp_path)
         port = docker("port", docker("ps", "--quiet")).rpartition(":")[2]
         assert f"--dport {port} " in run(*docker.enter, "iptables-save")
         assert f"--dport {port} " not in run("iptables-save")
         assert settings() == before
+        assert Path("/lib/modules").exists() == had_modules
 
         user = ["setpriv", f"--reuid={GROUP}", "--clear-groups"]
         assert "pause" in run(*user, f"--regid={GROUP}", "docker", "ps", env=docker.env)

@@ -119,6 +119,7 @@ def install(cluster: Cluster, undo: ExitStack) -> None:
         return
     list_crds = ("get", "customresourcedefinitions", "--output=name")
     before = cluster.kubectl.run(*list_crds).split()
+    had_namespace = bool(cluster.kubectl.run("get", "namespace", SYSTEM, "--ignore-not-found").strip())
 
     @undo.callback
     def delete_new_crds() -> None:  # helm leaves them
@@ -129,7 +130,8 @@ def install(cluster: Cluster, undo: ExitStack) -> None:
     @undo.callback
     def uninstall() -> None:
         subprocess.check_output([*helm, "uninstall", *release, "--wait"])
-        cluster.kubectl.run("delete", "namespace", SYSTEM)
+        if not had_namespace:
+            cluster.kubectl.run("delete", "namespace", SYSTEM)
 
     subprocess.check_output([*helm, "install", *release, "charts/operator", "--create-namespace", "--wait"])
 

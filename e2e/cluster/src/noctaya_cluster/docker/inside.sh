@@ -8,6 +8,12 @@ for settings in /proc/sys/kernel /proc/sys/vm /proc/sys/fs; do
     mount -o remount,bind,ro "$settings"
 done
 
+# kind mounts /lib/modules into its nodes, and Docker would create that folder on a machine that lacks it.
+if [ ! -d /lib/modules ]; then
+    mkdir -p /run/lib/modules
+    mount -t overlay -o lowerdir=/run/lib:/lib/ overlay /lib/
+fi
+
 # Builds need the package indexes. slirp4netns connects them without a route or a rule on the machine.
 ip netns add docker
 inside="nsenter --net=/run/netns/docker"
