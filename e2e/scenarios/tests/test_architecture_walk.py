@@ -247,14 +247,17 @@ def scale_out(scene: Scene, client: Client, busy: str) -> Stream:
     (free,) = set(scene.finish_loading(2)) - {busy}
     scene.await_known(2)
     scene.hurry(free)
+    statuses = set()
 
     def is_answered_warm() -> bool:
         answer = client.ask(messages=NO_CONVERSATION)
+        statuses.add(answer.status)
         return answer.pod == free and "x-noctaya-cold-start" not in answer.headers
 
     scene.until(
         lambda: at_every_gateway(is_answered_warm), within=WAKE_SECONDS, what="the free replica answers"
     )
+    assert statuses == {200}
     scene.stub(free, tokenDelay=SLOW["STUB_TOKEN_DELAY"])
 
     def stream_there() -> Stream | None:
