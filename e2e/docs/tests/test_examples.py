@@ -73,6 +73,15 @@ def test_noctaya_takes_a_service_that_a_page_writes_out(place: str, tmp_path: Pa
     assert found.services or found.runtimes or found.gateways
 
 
+def test_the_manifest_of_the_readme_is_complete(tmp_path: Path) -> None:
+    [manifest] = [fence.content for fence in fences("README.md") if fence.info == "yaml"]
+    written = tmp_path / "written.yaml"
+    written.write_text(manifest, encoding="utf-8")
+    result = CliRunner().invoke(app, ["validate", str(written)], env={"HOME": str(tmp_path)})
+    assert result.exit_code == 0, result.output
+    assert "LLMService/qwen: the engine serves qwen" in result.output
+
+
 def test_there_is_an_example_of_each_kind() -> None:
     kinds = {Path(each).parts[1] for each in (*KUSTOMIZED, *PLAIN)}
     assert {"nvidia", "ascend", "quickstart", "security", "observability"} <= kinds
