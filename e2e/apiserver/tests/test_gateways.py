@@ -1,4 +1,4 @@
-"""L4: one gateway, several, and back: the aggregate scaler comes and goes, and KEDA's address stays."""
+"""One gateway, several, and back: the aggregate scaler comes and goes, and KEDA's address stays."""
 
 from __future__ import annotations
 

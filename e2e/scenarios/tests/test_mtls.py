@@ -1,4 +1,4 @@
-"""E15: the certificates of KEDA and the scaler, and their authority, rotate under load."""
+"""The certificates of KEDA and the scaler, and their authority, rotate under load."""
 
 from __future__ import annotations
 

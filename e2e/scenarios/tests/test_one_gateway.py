@@ -1,4 +1,4 @@
-"""L4: two gateways become one and two again under load; one alone is KEDA's scaler too, and may die."""
+"""Two gateways become one and two again under load; one alone is KEDA's scaler too, and may die."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""E5: with the network policies of the examples everything works, and nobody else gets in."""
+"""With the network policies of the examples everything works, and nobody else gets in."""
 
 from __future__ import annotations
 

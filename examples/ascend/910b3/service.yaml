@@ -18,7 +18,7 @@ spec:
     max: 1
     target: 10
     activationTimeout: 20m         # the first start on a node also pulls the engine's image and downloads the model
-    drainTimeout: 60s              # 15s was seen to cut a stream
+    drainTimeout: 60s              # must be longer than your longest answer
   cache:
     strategy: NodeLocalPVC
     size: 10Gi

@@ -1,4 +1,4 @@
-"""Weights in a directory of a node tie a service to it, but not to one that is gone (fault 10)."""
+"""Weights in a directory of a node tie a service to it, but not to one that is gone."""
 
 from __future__ import annotations
 

@@ -22,7 +22,7 @@ READY_SECONDS: Final = 180.0
 """A new service needs 15 s on an idle machine."""
 WAKE_SECONDS: Final = 150.0
 ZERO_SECONDS: Final = 120.0
-"""E8: back to zero within two minutes."""
+"""Back to zero within two minutes."""
 POLL_SECONDS: Final = 0.5
 """Several scenarios poll at once, on the cores that the cluster needs."""
 NOT_YET: Final = (Refused, httpx.TransportError, KeyError, ConnectionRefusedError)

@@ -107,7 +107,7 @@ async def test_g7_a_request_that_met_a_dead_connection_is_sent_once_more(warm: R
 async def test_g7_a_request_that_arrived_ends_one_replica_at_most(
     warm: Rig, reset: bool, body: bytes
 ) -> None:
-    """Row 7 of the known faults: the engine died of the request, after it had worked on it."""
+    """The engine died of the request, after it had worked on it."""
     await closing_when_reused(warm.backend, reset=reset)
     await fill_pool(warm)
     reply = await warm.gateway.ask(body=body)

@@ -1,4 +1,4 @@
-"""Rows 5, 6 and 13 of the known faults: a backend that reads nothing does not fill the gateway's memory.
+"""A backend that reads nothing does not fill the gateway's memory.
 
 On loopback the kernel's buffers take megabytes at once, so that nothing seems to be held up. Here they are as
 small as real networks have them at first.

@@ -1,4 +1,4 @@
-"""Row 8 of the known faults: what a request asks for is read without building its body."""
+"""What a request asks for is read without building its body."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Row 13 of the known faults: the budget for request bodies follows the container's memory limit."""
+"""The budget for request bodies follows the container's memory limit."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Who lets a stopped replica finish: the engine, or the clock (faults 15, 16, 22)."""
+"""Who lets a stopped replica finish: the engine, or the clock."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""R25: the shipped examples, read from their files: valid, resolved among each other, rendered whole."""
+"""The shipped examples, read from their files: valid, resolved among each other, rendered whole."""
 
 from __future__ import annotations
 

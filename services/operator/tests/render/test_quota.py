@@ -1,4 +1,4 @@
-"""A namespace with a quota takes every Pod (fault 19)."""
+"""A namespace with a quota takes every Pod."""
 
 from __future__ import annotations
 
