@@ -12,6 +12,28 @@ permissions:
 jobs:
   tests:
     needs: images # which refuses a tag of another version within minutes
+    strategy:
+      fail-fast: false # so that only a failed group has to run again
+      matrix:
+        group:
+          - command
+          - services
+          - manifests
+          - keda
+          - clients
+          - tools
+          - images
+          - kind
+          - engines-1
+          - engines-2
+          - engines-3
+          - autoscalers-1
+          - autoscalers-2
+          - cluster-1
+          - cluster-2
+          - cluster-3
+          - cluster-4
+          - upgrades
     runs-on: ubuntu-24.04
     steps:
       - uses: actions/checkout@v4
@@ -27,7 +49,7 @@ jobs:
       # Ubuntu may have promtool in a package of its own, on which this one depends.
       - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends prometheus
       # The runner has kind, which would be the default, but can't add nodes. The provider `host` needs root.
-      - run: sudo env "PATH=$PATH" CI=true NOCTAYA_E2E_CLUSTER=host python3 dev test --release
+      - run: sudo env "PATH=$PATH" CI=true NOCTAYA_E2E_CLUSTER=host python3 dev test --release --group ${{ matrix.group }}
   images:
     strategy:
       matrix:

@@ -11,8 +11,14 @@ from noctaya_cluster.docker.engine import GROUP
 from noctaya_kit import Child, until
 from noctaya_parts import ToolError, ensure
 from noctaya_parts.commands import run
+from noctaya_parts.debian import is_debian
 
-pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.xdist_group("docker")]
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.release,
+    pytest.mark.xdist_group("docker"),
+    pytest.mark.skipif(not is_debian(), reason="needs Debian, whose packages make the Docker engine"),
+]
 
 HOLD = """
 import signal

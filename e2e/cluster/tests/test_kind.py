@@ -13,6 +13,7 @@ from noctaya_cluster.kind_node import ROUTES_IMAGE, node_root
 from noctaya_kit import until
 from noctaya_parts import ToolError, ensure, go_source
 from noctaya_parts.commands import run
+from noctaya_parts.debian import is_debian
 from noctaya_parts.versions import KIND, KIND_MODULE, KIND_NODE
 
 CLAIM = """
@@ -135,6 +136,7 @@ def settings() -> list[str]:
 @pytest.mark.release
 @pytest.mark.timeout(2400)
 @pytest.mark.xdist_group("docker")
+@pytest.mark.skipif(not is_debian(), reason="needs Debian, whose packages make the Docker engine")
 def test_nodes_share_volumes_and_down_removes_only_what_up_has_made(tmp_path: Path) -> None:
     node_root()
     ensure("kind")

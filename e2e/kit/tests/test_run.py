@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import configparser
 import signal
+import subprocess
 import sys
 from pathlib import Path
 
@@ -12,7 +13,7 @@ import pytest
 from noctaya_kit import Child, until
 from noctaya_kit.run.__main__ import chosen
 from noctaya_kit.run.outcome import Outcome, closing_line, slowest_tests, table
-from noctaya_kit.run.plan import ALL, VERDICT, Step, builds_for
+from noctaya_kit.run.plan import ALL, GROUPS, RELEASE, VERDICT, Step, builds_for
 
 ROOT = Path(__file__).parents[3]
 
@@ -43,6 +44,33 @@ def test_only_a_release_runs_the_autoscalers_and_kind(monkeypatch: pytest.Monkey
     assert {step.name for step in further} == {"autoscalers", "kind"}
 
 
+def collected(folder: Path, arguments: tuple[str, ...]) -> list[str]:
+    plugins = ["--disable-plugin-autoload", "-p", "noctaya_kit.plugin"]
+    command = [sys.executable, "-m", "pytest", *plugins, "--collect-only", "-q", *arguments]
+    lines = subprocess.check_output(command, cwd=folder, text=True).splitlines()
+    return [line for line in lines if "::" in line]
+
+
+@pytest.mark.parametrize("part", [step.name for step in RELEASE])
+def test_the_groups_hold_each_test_of_a_release_once(part: str, tmp_path: Path) -> None:
+    tests = []
+    for name in (*"abcdefg", "upgrade"):
+        (tmp_path / f"test_{name}.py").write_text("def test_request(): pass\ndef test_upgrade(): pass\n")
+        tests += [f"test_{name}.py::test_request", f"test_{name}.py::test_upgrade"]
+    steps = [step for group in GROUPS.values() for step in group if step.name == part]
+    held = []
+    for step in steps:
+        held += collected(tmp_path, step.arguments) if step.arguments else tests
+    assert sorted(held) == tests
+
+
+@pytest.mark.parametrize("further", ["api", "--all"])
+def test_a_group_takes_no_further_parts(further: str, capsys: pytest.CaptureFixture[str]) -> None:
+    with pytest.raises(SystemExit):
+        chosen(["--group", "keda", further])
+    assert "--group chooses the parts itself" in capsys.readouterr().err
+
+
 def test_a_part_is_chosen_by_its_name(capsys: pytest.CaptureFixture[str]) -> None:
     assert [step.name for step in chosen(["cluster", "api", "e2e"])] == ["e2e", "api"]
     with pytest.raises(SystemExit):
@@ -52,8 +80,10 @@ def test_a_part_is_chosen_by_its_name(capsys: pytest.CaptureFixture[str]) -> Non
 
 def test_only_what_the_steps_need_is_built() -> None:
     assert builds_for(chosen(["api"])) == []
-    assert builds_for(chosen([])) == ["KEDA"]
-    assert builds_for(chosen(["cluster"])) == ["KEDA", "the cluster's programs", "images"]
+    assert builds_for(chosen([])) == []
+    assert builds_for(chosen(["wake"])) == ["KEDA"]
+    assert builds_for(chosen(["images"])) == ["KEDA", "the cluster's programs", "images"]
+    assert builds_for(chosen(["cluster"]))[-1] == "images of earlier releases"
 
 
 def runner(folder: Path, *, build: str, steps: list[Step]) -> Child:
@@ -97,7 +127,7 @@ def test_steps_wait_for_their_build_and_go_on_after_a_failure(tmp_path: Path) ->
     assert timed == {"test_built", "test_bad", "test_go"}
 
 
-@pytest.mark.parametrize(("options", "passed"), [([], 1), (["--release"], 2)])
+@pytest.mark.parametrize(("options", "passed"), [([], 1), (["--release"], 2), (["--group=keda"], 2)])
 def test_only_a_release_runs_the_tests_marked_for_it(tmp_path: Path, options: list[str], passed: int) -> None:
     (tmp_path / "test_sample.py").write_text(
         "import pytest\ndef test_usual(): pass\n@pytest.mark.release\ndef test_further(): pass\n"

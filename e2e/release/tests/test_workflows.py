@@ -8,6 +8,7 @@ import noctaya_parts
 import yaml
 from noctaya_engine.catalogue import ROOT
 from noctaya_kit.run.__main__ import chosen
+from noctaya_kit.run.plan import GROUPS
 from noctaya_release.__main__ import parse
 
 WORKFLOWS = ROOT / ".github/workflows"
@@ -45,7 +46,8 @@ def test_the_workflow_asks_for_what_the_command_does() -> None:
 def test_nothing_is_published_before_all_tests_have_passed() -> None:
     jobs = yaml.safe_load(RELEASE.read_text())["jobs"]
     assert "tests" in jobs["publish"]["needs"]
-    assert jobs["tests"]["steps"][-1]["run"].endswith(" dev test --release")
+    assert jobs["tests"]["steps"][-1]["run"].endswith(" dev test --release --group ${{ matrix.group }}")
+    assert jobs["tests"]["strategy"]["matrix"] == {"group": list(GROUPS)}
 
 
 def test_a_run_by_hand_builds_everything_and_publishes_nothing() -> None:

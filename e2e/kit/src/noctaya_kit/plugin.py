@@ -1,5 +1,6 @@
 """The pytest plugin of every suite; pyproject.toml loads it."""
 
+import argparse
 import asyncio
 import faulthandler
 import fcntl
@@ -8,7 +9,7 @@ import json
 import os
 import re
 from collections import defaultdict
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from itertools import chain
 from pathlib import Path
 from typing import Any
@@ -32,6 +33,17 @@ def share_cores() -> None:
     """Let `./dev test` run other parts beside this exclusive one. It does nothing in xdist's workers."""
     if RECORD and Path(RECORD).parent.exists():
         Path(RECORD).with_suffix(".shared").touch()
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--shard", type=_shard, metavar="I/N", help="run every Nth test file, from the Ith on")
+
+
+def _shard(text: str) -> tuple[int, int]:
+    found = re.fullmatch(r"(\d+)/(\d+)", text)
+    if not found or not 1 <= int(found[1]) <= int(found[2]):
+        raise argparse.ArgumentTypeError(f"{text!r} is no shard; the second of three is 2/3")
+    return int(found[1]), int(found[2])
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -94,10 +106,19 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Leave out the tests marked `release`, unless `./dev test --release` runs them."""
+    """Leave out the tests marked `release`, unless a release runs them, and those of other shards."""
+    if config.option.shard:
+        number, count = config.option.shard
+        files = sorted({item.path for item in items})  # the tests of a file share costly fixtures
+        ours = files[number - 1 :: count]
+        _keep(config, items, lambda item: item.path in ours)
     if not os.environ.get("NOCTAYA_TEST_RELEASE"):
-        config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("release")])
-        items[:] = [item for item in items if not item.get_closest_marker("release")]
+        _keep(config, items, lambda item: not item.get_closest_marker("release"))
+
+
+def _keep(config: pytest.Config, items: list[pytest.Item], wanted: Callable[[pytest.Item], bool]) -> None:
+    config.hook.pytest_deselected(items=[item for item in items if not wanted(item)])
+    items[:] = filter(wanted, items)
 
 
 @pytest.hookimpl(wrapper=True)

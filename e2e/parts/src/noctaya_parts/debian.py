@@ -1,6 +1,7 @@
 """Installs the Debian packages that don't work when only unpacked, such as podman and iptables."""
 
 import os
+import platform
 import tempfile
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -20,6 +21,14 @@ ROOT_OPTIONS = (
     "--dpkgopt=force-unsafe-io",
     *(f"--dpkgopt=path-exclude=/usr/share/{folder}/*" for folder in ("man", "locale", "info")),
 )
+
+
+def is_debian() -> bool:
+    """Whether this machine runs Debian itself. On Ubuntu, apt knows no mirror of Debian."""
+    try:
+        return platform.freedesktop_os_release()["ID"] == "debian"
+    except OSError:
+        return False
 
 
 def ensure_packages(*names: str, report: Report = print) -> None:

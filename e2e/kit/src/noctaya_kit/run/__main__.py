@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import IO, NamedTuple
 
 from .outcome import Outcome, closing_line, slowest_tests, table
-from .plan import ALL, BUILDS, PARTS, RELEASE, VERDICT, Step, builds_for
+from .plan import ALL, BUILDS, GROUPS, PARTS, RELEASE, VERDICT, Step, builds_for
 
 KEEPER = (sys.executable, "-m", "noctaya_kit.run.keeper")
 PROGRESS_SECONDS = 30
@@ -130,12 +130,17 @@ def chosen(argv: Sequence[str]) -> Sequence[Step]:
     parser = argparse.ArgumentParser(prog="./dev test", description=__doc__)
     parser.add_argument("--all", action="store_true", help="all parts, as CI runs them")
     parser.add_argument("--release", action="store_true", help="also the tests that only a release needs")
+    parser.add_argument("--group", choices=GROUPS, help="one of the groups that make up --release")
     parser.add_argument("parts", nargs="*", metavar="PART", help=f"one of {', '.join(PARTS)}")
     options = parser.parse_args(argv)
     if unknown := [name for name in options.parts if name not in PARTS]:
         parser.error(f"there is no part {', '.join(unknown)}; there are {', '.join(PARTS)}")
-    if options.release:
+    if options.group and (options.parts or options.all):
+        parser.error("--group chooses the parts itself; give it without --all and PART")
+    if options.release or options.group:
         os.environ["NOCTAYA_TEST_RELEASE"] = "1"
+    if options.group:
+        return GROUPS[options.group]
     if options.all or (options.release and not options.parts):
         return RELEASE if options.release else ALL
     return list(dict.fromkeys(PARTS[name] for name in options.parts)) or VERDICT

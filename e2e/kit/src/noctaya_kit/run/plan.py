@@ -2,7 +2,7 @@
 
 import shlex
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 
 @dataclass(frozen=True)
@@ -25,15 +25,20 @@ class Step:
         return ("-m", "tox", "run", "-q", "-e", self.name, "--", *self.arguments)
 
 
-KEDA, CLUSTER, IMAGES = "KEDA", "the cluster's programs", "images"
+KEDA = "KEDA"
+CLUSTER = "the cluster's programs"
+IMAGES = "images"
+OLD_IMAGES = "images of earlier releases"
 BUILDS = {
     KEDA: ("-m", "noctaya_parts", "build", "keda-operator"),
     CLUSTER: ("-m", "noctaya_parts", "build", "keda-adapter", "keda-webhooks", "kube-router"),
-    IMAGES: ("-m", "noctaya_engine", "build", "--released"),
+    IMAGES: ("-m", "noctaya_engine", "build"),
+    OLD_IMAGES: ("-m", "noctaya_engine", "build", "--released"),
 }
 QUICK = ("-m", "not slow")
-SUITES = ("promises", "api", "aggregate-scaler", "operator", "cli", "prewarm", "gateway", "apiserver")
-VERDICT = (Step("check"), *(Step(name, QUICK) for name in SUITES), Step("wake", QUICK, after=KEDA))
+SUITES = ("promises", "api", "aggregate-scaler", "operator", "cli", "prewarm", "gateway")
+VERDICT = (Step("check"), *(Step(name, QUICK) for name in SUITES))
+"""What a plain `./dev test` runs. It needs no compiler and no root."""
 ALL = (
     *map(Step, ("check", "promises", "api", "aggregate-scaler", "types", "prewarm")),
     # These have few short timers, so they run beside the last scenarios and the engines.
@@ -43,7 +48,7 @@ ALL = (
     # These fill both cores by themselves, so they come last.
     *map(Step, ("gateway", "cli")),
     # A busy cluster has ten times the CPU weight of all tests together: a suite beside it would starve.
-    Step("e2e", after=IMAGES, beside=True, exclusive=True),
+    Step("e2e", after=OLD_IMAGES, beside=True, exclusive=True),
     # These use one core or less. They fill the background, and run two at a time once the other steps end.
     Step("engines", beside=True),
     Step("wake", after=KEDA, beside=True),
@@ -60,6 +65,36 @@ RELEASE = (
 )
 PARTS = {step.name: step for step in RELEASE}
 PARTS["cluster"] = PARTS["e2e"]
+
+
+def _whole(*names: str) -> tuple[Step, ...]:
+    return tuple(PARTS[name] for name in names)
+
+
+def _shards(name: str, step: Step, count: int) -> dict[str, tuple[Step, ...]]:
+    """Divide a long step into the groups `name-1`, `name-2` and so on."""
+    return {
+        f"{name}-{number}": (replace(step, arguments=(*step.arguments, f"--shard={number}/{count}")),)
+        for number in range(1, count + 1)
+    }
+
+
+GROUPS = {
+    "command": _whole("check", "types", "promises", "api", "cli", "packages"),
+    "services": _whole("operator", "gateway", "aggregate-scaler", "prewarm"),
+    "manifests": _whole("apiserver", "charts", "security", "docs"),
+    "keda": _whole("wake", "monitoring"),
+    "clients": _whole("agents", "ui", "demo"),
+    "tools": _whole("kit"),
+    "images": _whole("images"),
+    "kind": _whole("kind"),
+    **_shards("engines", PARTS["engines"], 3),
+    "autoscalers-1": (Step("autoscalers", ("-k", "request"), after=CLUSTER),),
+    "autoscalers-2": (Step("autoscalers", ("-k", "not request"), after=CLUSTER),),
+    **_shards("cluster", Step("e2e", ("-k", "not test_upgrade.py"), after=IMAGES), 4),
+    "upgrades": (Step("e2e", ("-k", "test_upgrade.py"), after=OLD_IMAGES),),
+}
+"""RELEASE, divided for machines that run side by side. A group should take 40 minutes at most."""
 
 
 def builds_for(steps: Sequence[Step]) -> list[str]:
