@@ -1,1 +1,0 @@
-"""What the operator and a run both need to let models take turns."""
