@@ -8,7 +8,7 @@ from pathlib import Path
 
 from kubernetes import client
 
-FILE = Path(__file__).parents[2] / "libs/noctaya-api/src/noctaya_api/pod_template/fields.json"
+FILE = Path(__file__).parents[2] / "libs/noctaya-api/src/noctaya_core/pod_template/fields.json"
 
 
 def render() -> str:

@@ -72,7 +72,7 @@ def test_wheels_have_their_files_and_no_tests(wheels: Path) -> None:
         assert any(file.endswith(".dist-info/licenses/LICENSE") for file in listed), name
         assert not [file for file in listed if "tests/" in file or "test_" in file], name
     for name in ("noctaya", "noctaya_api"):
-        assert "noctaya_api/_shared/standby/program/noctaya_supervisor.py" in files[name]
+        assert "noctaya_core/standby/program/noctaya_supervisor.py" in files[name]
     for name in ("noctaya", "noctaya_cli"):
         page = (ROOT / "libs/noctaya-cli/src/noctaya_cli/ui/page").iterdir()
         assert {f"noctaya_cli/ui/page/{file.name}" for file in page} <= set(files[name])

@@ -8,7 +8,14 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from noctaya_api._shared.cluster.operator_rights import (
+from noctaya_apiserver import ControlPlane, Request
+from noctaya_apiserver.alpha import leave_alpha
+from noctaya_apiserver.keda_stand_in import scale
+from noctaya_apiserver.noctaya import OPERATOR, new_namespace, noctaya_plane, operator_rights
+from noctaya_apiserver.operator_process import LONG_LEASE, OperatorProcess
+from noctaya_apiserver.users import User
+from noctaya_apiserver.world import World, runtime, stand_ins
+from noctaya_core.cluster.operator_rights import (
     CLUSTER_SCOPED,
     KEPT_IMAGES,
     LEADER_ELECTION,
@@ -17,13 +24,6 @@ from noctaya_api._shared.cluster.operator_rights import (
     Right,
     Rule,
 )
-from noctaya_apiserver import ControlPlane, Request
-from noctaya_apiserver.alpha import leave_alpha
-from noctaya_apiserver.keda_stand_in import scale
-from noctaya_apiserver.noctaya import OPERATOR, new_namespace, noctaya_plane, operator_rights
-from noctaya_apiserver.operator_process import LONG_LEASE, OperatorProcess
-from noctaya_apiserver.users import User
-from noctaya_apiserver.world import World, runtime, stand_ins
 from noctaya_kit import Object, Refused, until
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]

@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 import yaml
-from noctaya_api._shared.standby import SUPERVISOR_FILE
 from noctaya_apiserver import ControlPlane
 from noctaya_apiserver.follower import Follower
 from noctaya_apiserver.keda_stand_in import scale
 from noctaya_apiserver.operator_process import OperatorProcess
 from noctaya_apiserver.world import World, condition_of
+from noctaya_core.standby import SUPERVISOR_FILE
 from noctaya_kit import Object, path_of, until
 
 pytestmark = pytest.mark.slow

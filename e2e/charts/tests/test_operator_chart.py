@@ -9,17 +9,17 @@ from typing import Any
 
 import pytest
 import yaml
-from noctaya_api._shared.cluster.operator_rights import (
+from noctaya_api.quantity import parse_quantity
+from noctaya_charts.generated import CHARTS, NAMES
+from noctaya_charts.helm import Helm, Object
+from noctaya_charts.shapes import SHAPES
+from noctaya_core.cluster.operator_rights import (
     CLUSTER_SCOPED,
     DEMAND_SECRETS,
     KEPT_IMAGES,
     LEADER_ELECTION,
     NAMESPACED,
 )
-from noctaya_api.quantity import parse_quantity
-from noctaya_charts.generated import CHARTS, NAMES
-from noctaya_charts.helm import Helm, Object
-from noctaya_charts.shapes import SHAPES
 from noctaya_kit import load_objects
 from noctaya_operator.defaults import Images
 from noctaya_operator.render.frontend import ACCELERATOR_NODE_LABELS

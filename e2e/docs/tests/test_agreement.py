@@ -6,7 +6,7 @@ import posixpath
 import re
 
 import pytest
-from noctaya_api.activation_timeline import PHASES, TOTAL
+from noctaya_core.activation_timeline import PHASES, TOTAL
 from noctaya_docs.commands import PAGES, REPOSITORY
 from noctaya_gateway.services.inference import APIS
 

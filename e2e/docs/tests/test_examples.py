@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 import yaml
-from noctaya_api.manifests import load_manifests
 from noctaya_cli.main import app
+from noctaya_core.manifests.loading import load_manifests
 from noctaya_docs.commands import PAGES, REPOSITORY, fences
 from noctaya_docs.stage import Stage
 from typer.testing import CliRunner

@@ -18,7 +18,7 @@ import httpx
 import openai
 import psutil
 import pytest
-from noctaya_api.engine.families import FAMILIES, AtSigterm
+from noctaya_core.engine.families import FAMILIES, AtSigterm
 from noctaya_engine_contract.batch import Batch
 from noctaya_engine_contract.clients import ERRORS, QUESTION, WHO, Answer, Call, openai_client
 from noctaya_engine_contract.families import ADAPTER, CONTEXT_LENGTH, LLAMACPP, OLLAMA, TOOL, VLLM, Family

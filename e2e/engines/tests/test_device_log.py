@@ -3,9 +3,9 @@
 from pathlib import Path
 
 import pytest
-from noctaya_api._shared.engine.cpu_only import cpu_only_line
-from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_core.engine.cpu_only import cpu_only_line
+from noctaya_core.engine.families import FAMILIES
 from noctaya_engine_contract.conversations import ask_fresh_engine, write_model
 
 pytestmark = [pytest.mark.xdist_group("others"), pytest.mark.timeout(1800)]

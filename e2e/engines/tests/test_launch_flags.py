@@ -13,12 +13,12 @@ from typing import IO, cast
 import gguf
 import httpx
 import pytest
-from noctaya_api._shared.engine.description import Build, CacheKind, Choice, Device, Format, Layers, Model
-from noctaya_api._shared.engine.settings import CommandLine
-from noctaya_api.engine.families import FAMILIES, EngineTraits
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine.description import Build, CacheKind, Choice, Device, Format, Layers, Model
+from noctaya_core.engine.families import FAMILIES, EngineTraits
+from noctaya_core.engine.settings import CommandLine
 from noctaya_engine_contract.weights import EMBEDDER, GGUF, MAIN, MODELS, ensure_model
 from noctaya_parts import ensure
 

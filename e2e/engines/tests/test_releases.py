@@ -6,15 +6,15 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from noctaya_api._shared.engine.description import Build, Choice, Device, Format, Model
-from noctaya_api._shared.engine.settings import CommandLine
-from noctaya_api.engine.families import FAMILIES, _chat_formats
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
 from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_cli.machine import answers
 from noctaya_cli.machine.builds import installed_build, version_text
 from noctaya_cli.manifests.runtimes import installed_runtime, runtime_manifest
+from noctaya_core.engine.description import Build, Choice, Device, Format, Model
+from noctaya_core.engine.families import FAMILIES, _chat_formats
+from noctaya_core.engine.settings import CommandLine
 from noctaya_engine_contract.expectations import check_vectors
 from noctaya_engine_contract.one_command import ask, serving
 from noctaya_engine_contract.releases import read_names

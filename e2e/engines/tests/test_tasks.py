@@ -12,11 +12,11 @@ from pathlib import Path
 import httpx
 import psutil
 import pytest
-from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_cli.fit.fitting import Constraints, Fit, fit
 from noctaya_cli.models.describe import describe
 from noctaya_cli.models.on_disk.local_listing import list_path
+from noctaya_core.engine.settings import CommandLine
 from noctaya_demo.bert_conversion import write_bert_gguf
 from noctaya_engine_contract.expectations import (
     DOCUMENTS,

@@ -7,13 +7,13 @@ from importlib.resources import files
 from typing import Any
 
 import pytest
-from noctaya_api._shared.engine.description import Choice, Device, Format, Model
-from noctaya_api._shared.engine.settings import CommandLine
-from noctaya_api.engine.families import FAMILIES
-from noctaya_api.engine.families._chat_formats import FORMATS, UNKNOWN
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine.description import Choice, Device, Format, Model
+from noctaya_core.engine.families import FAMILIES
+from noctaya_core.engine.families._chat_formats import FORMATS, UNKNOWN
+from noctaya_core.engine.settings import CommandLine
 from noctaya_engine_contract.weights import MAIN, MODELS, ensure_model
 from noctaya_parts import ensure
 

@@ -9,14 +9,14 @@ from datetime import UTC, datetime
 
 import httpx
 import pytest
-from noctaya_api._shared.usage.gateway_usage import parse_gateway_usage
-from noctaya_api._shared.usage.ledger import totals
+from noctaya_api.messages.gateway_usage import parse_gateway_usage
 from noctaya_api.v1alpha1.llmservice_usage import UsageStatus
 from noctaya_apiserver.world import runtime
 from noctaya_kit import until
 from noctaya_monitoring.clients import clients
 from noctaya_monitoring.prometheus import Prometheus
 from noctaya_monitoring.queries import dashboard, filled, query
+from noctaya_service.usage.ledger import totals
 from noctaya_wake import MODELS, Fleet
 from noctaya_wake.fleet import DRAINS, HEALTH, IMAGE
 

@@ -14,8 +14,6 @@ from typing import Any
 
 import httpx
 import pytest
-from noctaya_api._shared.usage.database import BUSY_WAITS, RowKey
-from noctaya_api._shared.usage.writer import Batch, write_batch
 from noctaya_api.duration import parse_duration
 from noctaya_cli.main import app
 from noctaya_cli.models.file.reading import read_models_file
@@ -24,6 +22,8 @@ from noctaya_cli.models.settings.selector import labels_of
 from noctaya_kit import Child, free_ports, until
 from noctaya_kit.child import start_server
 from noctaya_promises.servers import serve_provider
+from noctaya_service.usage.database import BUSY_WAITS, RowKey
+from noctaya_service.usage.writer import Batch, write_batch
 from typer.testing import CliRunner
 
 STORED = Path(__file__).parents[1] / "stored/a277aef9"

@@ -11,7 +11,6 @@ from pathlib import Path
 import grpc
 import pytest
 from noctaya_api import names
-from noctaya_api.externalscaler.client import ClientTls
 from noctaya_kit import Object, Refused
 from noctaya_scenarios import faults, mtls
 from noctaya_scenarios.chat import Client, Stream
@@ -21,6 +20,7 @@ from noctaya_scenarios.lab import Lab
 from noctaya_scenarios.manifests import LONG, SLOW, service_spec
 from noctaya_scenarios.scene import READY_SECONDS, WAKE_SECONDS, ZERO_SECONDS, Scene, at_every_gateway
 from noctaya_scenarios.traffic import Traffic
+from noctaya_service.externalscaler.client import ClientTls
 
 pytestmark = [pytest.mark.long, pytest.mark.fault]
 

@@ -10,7 +10,7 @@ from http.client import HTTPConnection
 from typing import Any
 
 import pytest
-from noctaya_api._shared.standby import SUPERVISOR_PORT
+from noctaya_core.standby import SUPERVISOR_PORT
 from noctaya_kit import during
 from noctaya_kit.repetition import repeating
 from noctaya_scenarios.chat import Client

@@ -10,8 +10,8 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 from typing import Any
 
-from noctaya_api.activation_timeline import spans as phases_of
 from noctaya_api.v1alpha1.llmservice_status import ActivationRecord
+from noctaya_core.activation_timeline import spans as phases_of
 from noctaya_scenarios.chat import CHAT, Answer, Client
 from noctaya_scenarios.lab import Lab
 from noctaya_scenarios.release import NAMESPACE

@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from itertools import product
 
 import pytest
-from noctaya_api._shared.standby.messages import POLL_SECONDS
+from noctaya_api.messages.standby import POLL_SECONDS
 from noctaya_kit import until
 from noctaya_wake.shared_device import ENGINE_KEY, MAX_WAIT, Gateway, Machine, Model
 from noctaya_wake.standby_clients import TEXT, Clients, Sent

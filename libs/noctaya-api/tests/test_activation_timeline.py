@@ -3,13 +3,13 @@
 from datetime import UTC, datetime
 from typing import Any
 
-from noctaya_api.activation_timeline import PHASES, TOTAL, phases, spans, swap_fields, wake_record
 from noctaya_api.gateway_activations import ListedActivation
 from noctaya_api.v1alpha1.llmservice_status import (
     ActivationDurations,
     ActivationOutcome,
     ActivationRecord,
 )
+from noctaya_core.activation_timeline import PHASES, TOTAL, phases, spans, swap_fields, wake_record
 
 
 def record(**times: str) -> ActivationRecord:

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import pytest
-from noctaya_api._shared.gateway.aliases import alias_fields, parse_aliases
+from noctaya_api.aliases import alias_fields, parse_aliases
 from noctaya_api.v1alpha1.llmgateway import LLMGatewaySpec
-from noctaya_api.yaml_documents import YamlError, read_documents
+from noctaya_service.text.yaml_documents import YamlError, read_documents
 
 
 def test_the_field_keeps_names_and_lists_as_they_are_written() -> None:

@@ -36,7 +36,7 @@ def test_the_base_modules_need_pydantic_only() -> None:
 
 
 def test_reading_manifests_without_yaml_names_the_extra() -> None:
-    done = run("import noctaya_api.manifests\n")
+    done = run("import noctaya_core.manifests.loading\n")
     assert done.returncode == 1
     assert "ImportError: reading YAML needs PyYAML: install pyyaml" in done.stderr
 

@@ -1,8 +1,8 @@
 """The lines by which llama.cpp and Ollama show that they serve from the CPU."""
 
 import pytest
-from noctaya_api._shared.engine.cpu_only import cpu_only_line
-from noctaya_api._shared.engine.errors import MAX_LOG
+from noctaya_core.engine.cpu_only import cpu_only_line
+from noctaya_core.engine.errors import MAX_LOG
 
 NO_CUDA = "ggml_cuda_init: failed to initialize CUDA: unknown error"
 NO_ROCM = "ggml_cuda_init: failed to initialize ROCm: no ROCm-capable device is detected"

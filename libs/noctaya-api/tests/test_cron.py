@@ -4,7 +4,7 @@ from datetime import datetime
 from zoneinfo import ZoneInfo
 
 import pytest
-from noctaya_api.cron import CronError, parse_cron
+from noctaya_core.scaling.cron import CronError, parse_cron
 
 BERLIN = "Europe/Berlin"
 # 2027-01-01 is a Friday. The expected times agree with robfig/cron 3.0.1, which KEDA uses.

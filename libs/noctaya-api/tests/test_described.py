@@ -4,11 +4,11 @@ import json
 
 import pytest
 from noctaya_api import names
-from noctaya_api._shared.engine.described import description_environment
-from noctaya_api._shared.engine.settings import CommandLine
-from noctaya_api._shared.gateway.model_description import NO_DESCRIPTION, ModelDescription, parse_description
+from noctaya_api.messages.model_description import NO_DESCRIPTION, ModelDescription, parse_description
 from noctaya_api.v1alpha1 import LLMService
 from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_core.engine.described import description_environment
+from noctaya_core.engine.settings import CommandLine
 
 
 def described(annotation: object, *words: str) -> ModelDescription:

@@ -1,7 +1,7 @@
 """Devices from ResourceSlices: selectors, request policies and generations of pools."""
 
 import pytest
-from noctaya_api._shared.cluster.dra import SelectorError, devices_of
+from noctaya_core.cluster.dra import SelectorError, devices_of
 
 OWN = "device.attributes['gpu.nvidia.com']"
 

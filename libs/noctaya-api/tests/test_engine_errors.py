@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from noctaya_api._shared.engine.errors import (
+from noctaya_core.engine.errors import (
     MAX_ERROR,
     MAX_EXCERPT,
     MAX_LOG,
@@ -15,7 +15,7 @@ from noctaya_api._shared.engine.errors import (
     known_cause,
     log_excerpt,
 )
-from noctaya_api._shared.text.log_text import MAX_LINE
+from noctaya_service.text.log_text import MAX_LINE
 
 LOGS = Path(__file__).with_name("engine_logs")
 ANSI = re.compile(r"\x1b\[[\d;]*m")

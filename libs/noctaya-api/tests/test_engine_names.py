@@ -12,12 +12,12 @@ from typing import Any
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from noctaya_api.engine._command_line import container_commands
-from noctaya_api.engine.plan import EnginePlan, plan_engine
-from noctaya_api.engine.storage import Storage
-from noctaya_api.manifests import load_manifests
 from noctaya_api.model_source import parse_model_source
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
+from noctaya_core.engine._command_line import container_commands
+from noctaya_core.engine.plan import EnginePlan, plan_engine
+from noctaya_core.engine.storage import Storage
+from noctaya_core.manifests.loading import load_manifests
 
 SECRET = {"name": "SECRET", "valueFrom": {"secretKeyRef": {"name": "s", "key": "k"}}}
 ENV = [{"name": "NAME", "value": "qwen"}, {"name": "LONG", "value": "$(NAME)-7b"}, SECRET]

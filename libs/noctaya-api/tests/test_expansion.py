@@ -1,7 +1,7 @@
 """`$(NAME)` references, as Kubernetes expands them."""
 
 import pytest
-from noctaya_api._shared.engine.expansion import expand, expand_environment
+from noctaya_core.engine.expansion import expand, expand_environment
 
 
 @pytest.mark.parametrize(

@@ -5,12 +5,12 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from noctaya_api._shared.engine.description import Build, Choice, Device, Format, Launch, Model
-from noctaya_api._shared.engine.settings import CommandLine
-from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine.description import Build, Choice, Device, Format, Launch, Model
+from noctaya_core.engine.families import FAMILIES
+from noctaya_core.engine.settings import CommandLine
 
 LLAMACPP, OLLAMA, TGI = FAMILIES[Family.LLAMACPP], FAMILIES[Family.OLLAMA], FAMILIES[Family.TGI]
 GPU = Device(vendor=Vendor.NVIDIA, memory=24 << 30)

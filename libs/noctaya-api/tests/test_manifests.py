@@ -5,10 +5,10 @@ from textwrap import dedent
 
 import pytest
 import yaml
-from noctaya_api._shared.manifests import field_hints
-from noctaya_api.manifests import ManifestError, Manifests, format_path, load_manifests
 from noctaya_api.structural import structural_schema
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMGateway, LLMService
+from noctaya_core.manifests import field_hints
+from noctaya_core.manifests.loading import ManifestError, Manifests, format_path, load_manifests
 
 SERVICE = """
 apiVersion: serving.noctaya.io/v1alpha1

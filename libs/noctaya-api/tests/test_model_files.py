@@ -3,10 +3,10 @@
 from typing import Any
 
 import pytest
-from noctaya_api.engine.plan import EnginePlan, plan_engine
-from noctaya_api.engine.storage import Storage
 from noctaya_api.model_source import ModelSourceError, cache_dir, parse_model_source
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
+from noctaya_core.engine.plan import EnginePlan, plan_engine
+from noctaya_core.engine.storage import Storage
 
 QUANT, FILE = "hf://org/m:Q4_K_M", "hf://org/m/sub/a.gguf"
 LINK = "/w/.noctaya-gguf/model.gguf"

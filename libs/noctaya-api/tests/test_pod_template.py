@@ -4,10 +4,10 @@ from copy import deepcopy
 from typing import Any
 
 import pytest
-from noctaya_api.pod_template.engine import Allow, PodTemplateError, engine_layers
-from noctaya_api.pod_template.merge import merge_templates
-from noctaya_api.pod_template.shape import REQUIRED
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
+from noctaya_core.pod_template.engine import Allow, PodTemplateError, engine_layers
+from noctaya_core.pod_template.merge import merge_templates
+from noctaya_core.pod_template.shape import REQUIRED
 from yaml import safe_load
 
 

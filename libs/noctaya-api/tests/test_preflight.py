@@ -1,8 +1,8 @@
 from typing import Any
 
 import pytest
-from noctaya_api.preflight import preflight_keys, preflight_runtime, preflight_service
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMGateway, LLMService
+from noctaya_core.manifests.preflight import preflight_keys, preflight_runtime, preflight_service
 
 
 def service(**spec: Any) -> LLMService:

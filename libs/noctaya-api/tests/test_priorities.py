@@ -2,12 +2,12 @@
 
 import pytest
 from noctaya_api import names
-from noctaya_api._shared.engine.description import Build, Choice, Format, Model
-from noctaya_api._shared.engine.priorities import priority_environment
-from noctaya_api._shared.engine.settings import CommandLine
-from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
+from noctaya_core.engine.description import Build, Choice, Format, Model
+from noctaya_core.engine.families import FAMILIES
+from noctaya_core.engine.priorities import priority_environment
+from noctaya_core.engine.settings import CommandLine
 
 VLLM, SGLANG = (Family.VLLM, (0, 35)), (Family.SGLANG, (1, 0, 1))
 SGLANG_FLAGS = "--enable-priority-scheduling --default-priority-value 0"

@@ -1,7 +1,7 @@
 """A provider's key, in the files that people save it in."""
 
 import pytest
-from noctaya_api._shared.process.secret_file import outgoing_secrets, provider_key
+from noctaya_service.process.secret_file import outgoing_secrets, provider_key
 
 KEY = "sk-proj-Zq7_secret-9"
 

@@ -1,8 +1,8 @@
 from typing import Any
 
 import pytest
-from noctaya_api.runtime_selection import RuntimeAmbiguous, RuntimeNotFound, may_select, select_runtime
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
+from noctaya_core.runtime_selection import RuntimeAmbiguous, RuntimeNotFound, may_select, select_runtime
 
 
 def runtime(name: str, vendor: str, priority: int = 0) -> InferenceRuntime:

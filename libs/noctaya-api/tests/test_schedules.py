@@ -6,8 +6,8 @@ import sys
 from datetime import datetime
 
 import pytest
-from noctaya_api.schedules import ScheduleError, Window, agenda_at, parse_schedule
 from noctaya_api.v1alpha1.llmservice_schedule import Schedule
+from noctaya_core.scaling.schedules import ScheduleError, Window, agenda_at, parse_schedule
 
 
 def window(name: str, start: str, end: str, replicas: int = 0, zone: str = "Europe/Berlin") -> Window:
@@ -103,7 +103,7 @@ def test_an_end_that_equals_the_start_is_refused_in_any_spelling() -> None:
 
 def test_zones_are_known_without_the_zone_files_of_the_system() -> None:
     code = (
-        "from noctaya_api.schedules import Schedule, parse_schedule\n"
+        "from noctaya_core.scaling.schedules import Schedule, parse_schedule\n"
         "schedule = Schedule(name='a', start='0 8 * * *', end='0 9 * * *', min=1, time_zone='Asia/Kolkata')\n"
         "window = parse_schedule(schedule, 0)\n"
         "print(window.start.next(0, window.zone) / 3600)"

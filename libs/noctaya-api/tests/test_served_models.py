@@ -1,7 +1,7 @@
 from __future__ import annotations
 
 import pytest
-from noctaya_api.served_models import served_models
+from noctaya_core.engine.served_models import served_models
 
 
 @pytest.mark.parametrize(

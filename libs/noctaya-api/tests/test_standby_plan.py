@@ -7,15 +7,15 @@ from datetime import UTC, datetime
 from typing import Any
 
 import pytest
-from noctaya_api._shared.scaling.override import override_at
-from noctaya_api._shared.standby.engines import DEVICES
-from noctaya_api._shared.standby.plan import memory_note, pod_security_problem, policy, standby_problems
-from noctaya_api.engine.plan import EnginePlan, plan_engine
-from noctaya_api.engine.storage import cluster_storage
 from noctaya_api.keep import parse_keep
-from noctaya_api.schedules import parse_schedules
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine.plan import EnginePlan, plan_engine
+from noctaya_core.engine.storage import cluster_storage
+from noctaya_core.scaling.override import override_at
+from noctaya_core.scaling.schedules import parse_schedules
+from noctaya_core.standby.engines import DEVICES
+from noctaya_core.standby.plan import memory_note, pod_security_problem, policy, standby_problems
 
 Spec = dict[str, Any]
 SHARE = "--gpu-memory-utilization"

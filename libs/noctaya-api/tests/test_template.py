@@ -1,7 +1,7 @@
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from noctaya_api.template import TemplateContext, TemplateError, render, render_args
+from noctaya_core.engine.template import TemplateContext, TemplateError, render, render_args
 
 CONTEXT = TemplateContext(model_path="/models/qwen", service_name="chat", service_namespace="team")
 

@@ -7,10 +7,10 @@ from dataclasses import replace
 from itertools import combinations
 
 import pytest
-from noctaya_api._shared.turns.gateways import TurnNotice
-from noctaya_api._shared.turns.history import History
-from noctaya_api._shared.turns.messages import describe_wait, waiting_notice, yielding_notice
-from noctaya_api.turns import Contender, Decision, Obstacle, Option, Replica, _victims, decide
+from noctaya_api.messages.turns import TurnNotice
+from noctaya_core.turns import Contender, Decision, Obstacle, Option, Replica, _victims, decide
+from noctaya_core.turns.history import History
+from noctaya_core.turns.messages import describe_wait, waiting_notice, yielding_notice
 
 GPU = "nvidia.com/gpu"
 NOW = 10_000.0

@@ -12,9 +12,9 @@ from dataclasses import dataclass, field
 from itertools import combinations
 
 import pytest
-from noctaya_api._shared.turns.history import History
-from noctaya_api._shared.turns.messages import describe_wait
-from noctaya_api.turns import Contender, Obstacle, Option, Replica, Turn
+from noctaya_core.turns import Contender, Obstacle, Option, Replica, Turn
+from noctaya_core.turns.history import History
+from noctaya_core.turns.messages import describe_wait
 from noctaya_kit.examples import seed_cases
 
 GPU, MEMORY = "gpu", "memory"

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 import pytest
-from noctaya_api.turns import Contender, Decision, Obstacle, Turn, decide
+from noctaya_core.turns import Contender, Decision, Obstacle, Turn, decide
 
 GPU = "nvidia.com/gpu"
 NOW = 10_000.0

@@ -2,8 +2,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from noctaya_api._shared.usage.database import FALLBACKS, RowKey, transaction
-from noctaya_api._shared.usage.writer import Batch, write_batch
+from noctaya_service.usage.database import FALLBACKS, RowKey, transaction
+from noctaya_service.usage.writer import Batch, write_batch
 
 
 def test_a_file_from_before_fallbacks_gets_their_table_at_the_first_write(tmp_path: Path) -> None:

@@ -7,8 +7,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from noctaya_api._shared.usage.ledger import STATES, AlwaysOn, Holding, moved, record, totals
 from noctaya_api.v1alpha1.llmservice_usage import HISTORY_SPANS, SpanState, UsageStatus
+from noctaya_service.usage.ledger import STATES, AlwaysOn, Holding, moved, record, totals
 
 START = datetime(2026, 11, 30, 8, tzinfo=UTC)
 ONE = AlwaysOn(accelerators=1)

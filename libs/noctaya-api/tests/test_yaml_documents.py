@@ -1,6 +1,6 @@
 import pytest
-from noctaya_api import yaml_documents
-from noctaya_api.yaml_documents import YamlError, read_documents
+from noctaya_service.text import yaml_documents
+from noctaya_service.text.yaml_documents import YamlError, read_documents
 
 
 @pytest.fixture(autouse=True, params=["with libyaml", "without"])

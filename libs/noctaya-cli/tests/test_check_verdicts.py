@@ -10,7 +10,7 @@ from unittest.mock import Mock
 
 import psutil
 import pytest
-from noctaya_api._shared.gateway.model_description import ModelDescription
+from noctaya_api.messages.model_description import ModelDescription
 from noctaya_cli.check import machine
 from noctaya_cli.check.report import Verdict
 from noctaya_cli.check.steps import Check

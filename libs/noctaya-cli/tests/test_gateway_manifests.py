@@ -3,9 +3,9 @@
 from pathlib import Path
 
 import pytest
-from noctaya_api.manifests import load_manifests
 from noctaya_cli.main import app
 from noctaya_cli.manifests.shared_gateway import aliases_of, behind_gateways, ignored_aliases
+from noctaya_core.manifests.loading import load_manifests
 from typer.testing import CliRunner, Result
 
 SERVICE = """

@@ -10,7 +10,6 @@ from typing import Any
 
 import httpx
 import pytest
-from noctaya_api.manifests import load_manifests
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_cli.local.plan import planning
 from noctaya_cli.local.plan.planning import Provisions, plan_service
@@ -18,6 +17,7 @@ from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.replicas import listeners
 from noctaya_cli.local.replicas.replica import ReplicaPhase
 from noctaya_cli.shipped import shipped
+from noctaya_core.manifests.loading import load_manifests
 
 from .running import Run, ask
 

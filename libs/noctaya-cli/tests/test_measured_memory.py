@@ -7,7 +7,6 @@ import sys
 from pathlib import Path
 
 import pytest
-from noctaya_api._shared.process.cgroup import memory_left
 from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_cli.fit.size import Capacity, Memory, Size
 from noctaya_cli.local.memory import experience
@@ -24,6 +23,7 @@ from noctaya_cli.local.plan.scaling_policy import ScalingPolicy
 from noctaya_cli.local.plan.service_plan import ContainerPlan, EndpointPlan, ServicePlan
 from noctaya_cli.local.trouble import Lack, find_lack
 from noctaya_model_stub.device import Allocation, Device, Listing
+from noctaya_service.process.cgroup import memory_left
 
 GB, NOW = 10**9, 1e9
 ESTIMATE = Size(device=10 * GB, host=2 * GB, remains=2 * GB)

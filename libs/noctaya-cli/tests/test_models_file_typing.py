@@ -7,7 +7,6 @@ from textwrap import indent
 import jsonschema_rs
 import pytest
 import yaml
-from noctaya_api._shared.gateway.labels import distinct_label
 from noctaya_cli.errors import OptionError
 from noctaya_cli.models.file.editing import with_model, without_model
 from noctaya_cli.models.file.reading import is_models_file, parse_models_file, settings_here
@@ -15,6 +14,7 @@ from noctaya_cli.models.file.schema import SCHEMA_FILE
 from noctaya_cli.models.file.sources import resolve_source
 from noctaya_cli.models.naming import service_name, services_of
 from noctaya_cli.models.settings.declared import Settings
+from noctaya_service.text.labels import distinct_label
 
 SCHEMA = jsonschema_rs.validator_for(json.loads(SCHEMA_FILE.read_text()))
 LONG = "Mistral-Small-3.2-24B-Instruct-2506-abliterated-imatrix"

@@ -6,7 +6,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from noctaya_api._shared.scaling.need import ScaleOut
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_cli.fit.size import Capacity, Memory, Size
 from noctaya_cli.local.plan.planning import UNUSED_SIZE, Provisions
@@ -14,6 +13,7 @@ from noctaya_cli.local.plan.probes import Exec, GrpcHealth, HttpGet, Probe, TcpS
 from noctaya_cli.local.plan.scaling_policy import ScalingPolicy
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.manifests.rendering import PlanError
+from noctaya_service.demand.need import ScaleOut
 
 from .planned import plan_services
 

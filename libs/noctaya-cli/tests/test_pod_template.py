@@ -4,11 +4,11 @@ import sys
 from pathlib import Path
 
 import pytest
-from noctaya_api.manifests import load_manifests
 from noctaya_cli.local.plan.planning import Provisions
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.manifests.rendering import PlanError
 from noctaya_cli.validation import validate
+from noctaya_core.manifests.loading import load_manifests
 
 from .planned import plan_services
 

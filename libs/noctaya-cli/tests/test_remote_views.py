@@ -6,8 +6,6 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
-from noctaya_api._shared.usage.database import FALLBACKS, FILE_NAME, RowKey, day_of
-from noctaya_api._shared.usage.writer import Batch, write_batch
 from noctaya_cli.control.choice import Place, local_controls
 from noctaya_cli.local.runs import FILE
 from noctaya_cli.local.status import Phase
@@ -17,6 +15,8 @@ from noctaya_cli.views.demand import GatewayNumbers
 from noctaya_cli.views.explain import Explanation, draw_explanation
 from noctaya_cli.views.hint import Target
 from noctaya_cli.views.service_view import view_of, with_numbers
+from noctaya_service.usage.database import FALLBACKS, FILE_NAME, RowKey, day_of
+from noctaya_service.usage.writer import Batch, write_batch
 
 from .test_local_status import IDLE, URL, home, service
 from .test_targets import noctaya, run_with

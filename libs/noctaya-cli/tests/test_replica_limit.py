@@ -5,7 +5,6 @@ from datetime import UTC, datetime
 from typing import Any
 
 import pytest
-from noctaya_api._shared.scaling.need import DEFAULT_SCALE_UP_SECONDS
 from noctaya_api.v1alpha1.llmservice_delivery import Cache
 from noctaya_api.v1alpha1.llmservice_scaling import Scaling
 from noctaya_cli.cluster.status import numbers_of
@@ -15,6 +14,7 @@ from noctaya_cli.views.explain import Explanation, draw_explanation, json_of
 from noctaya_cli.views.origin import DEPLOYED
 from noctaya_cli.views.replica_limit import DEFAULT_CACHE, DEFAULT_SCALE_UP, DEFAULT_TARGET
 from noctaya_cli.views.service_view import view_of, with_numbers
+from noctaya_service.demand.need import DEFAULT_SCALE_UP_SECONDS
 
 BY_LOAD = {"max": 3, "metric": "load"}
 OVERFLOW = {"fallback": "hosted", "overflowAfter": "0s"}

@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from noctaya_api.turns import Obstacle
 from noctaya_cli.local.plan.scaling_policy import Scaling, ScalingPolicy
+from noctaya_core.turns import Obstacle
 from noctaya_kit.simulation.clock import virtual_time
 from noctaya_kit.simulation.run import simulation
 

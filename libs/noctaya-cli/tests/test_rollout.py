@@ -7,13 +7,13 @@ from pathlib import Path
 
 import httpx
 import pytest
-from noctaya_api._shared.scaling.stop_order import LONG_ANSWER
 from noctaya_api.gateway_services import ListedService
 from noctaya_api.names import ENV_CONCURRENCY, ENV_ENGINE_PRIORITIES, ENV_ENGINE_ROOM
 from noctaya_cli.fit.size import Capacity, Memory, Size
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.reload.reloader import with_engine_of
 from noctaya_cli.local.reload.rollout import can_serve_together, during_rollout
+from noctaya_core.scaling.stop_order import LONG_ANSWER
 from noctaya_kit import eventually
 from noctaya_kit.simulation.clock import virtual_time
 from noctaya_kit.simulation.run import simulation

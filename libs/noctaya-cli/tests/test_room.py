@@ -5,13 +5,13 @@ import random
 from dataclasses import replace
 
 import pytest
-from noctaya_api.turns import Obstacle
-from noctaya_api.turns._victims import smallest_cover
 from noctaya_cli.control.crowding import crowding
 from noctaya_cli.fit.size import Capacity, Memory, Size
 from noctaya_cli.local.replicas.child import Exit
 from noctaya_cli.local.scaling.room import Holding, Limits, MachineRoom, Need
 from noctaya_cli.views.memory import DeviceMemory, Holder
+from noctaya_core.turns import Obstacle
+from noctaya_core.turns._victims import smallest_cover
 from noctaya_kit.simulation.clock import now, virtual_time
 from noctaya_kit.simulation.run import Model, Simulation, simulation
 

@@ -6,7 +6,7 @@ from collections import Counter
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from noctaya_api._shared.turns.limits import RETRY_GAP
+from noctaya_api.turn_limits import RETRY_GAP
 from noctaya_cli.local.events import EventKind
 from noctaya_cli.local.replicas.accelerators import Accelerators, TooFewVisible
 from noctaya_cli.local.sentences import describe

@@ -8,13 +8,13 @@ from pathlib import Path
 
 import httpx
 import pytest
-from noctaya_api._shared.scaling.override import Override
-from noctaya_api.manifests import load_manifests
-from noctaya_api.schedules import parse_schedules
 from noctaya_cli.local.gateway_files import asleep_notice
 from noctaya_cli.local.plan.scaling_policy import Scaling, ScalingPolicy
 from noctaya_cli.local.scaling.overrides import OverrideClock
 from noctaya_cli.main import app
+from noctaya_core.manifests.loading import load_manifests
+from noctaya_core.scaling.override import Override
+from noctaya_core.scaling.schedules import parse_schedules
 from noctaya_kit import eventually
 from typer.testing import CliRunner
 

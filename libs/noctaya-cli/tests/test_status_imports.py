@@ -18,7 +18,7 @@ main()
 """
 UNNEEDED = {
     *("asyncio", "httpx", "kubernetes", "prompt_toolkit", "rich", "sqlite3", "yaml"),
-    "noctaya_api.engine.families",
+    "noctaya_core.engine.families",
     "noctaya_api.v1alpha1.inference_runtime",
     "noctaya_cli.control.cluster",
     "noctaya_cli.views.usage.counting",

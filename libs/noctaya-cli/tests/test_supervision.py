@@ -7,10 +7,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from noctaya_api._shared.standby.engines import DEVICES
-from noctaya_api._shared.standby.messages import ENV_DEVICE, Call, EngineSettings
-from noctaya_api.activation_timeline import phases
 from noctaya_api.gateway_activations import ListedActivation, ListedSwap
+from noctaya_api.messages.standby import ENV_DEVICE, Call, EngineSettings
 from noctaya_api.v1alpha1 import LLMService
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmservice_status import RECENT_ACTIVATIONS, ActivationRecord
@@ -23,6 +21,8 @@ from noctaya_cli.local.status import record_of
 from noctaya_cli.local.supervision import Supervision
 from noctaya_cli.local.timeline import TimelineRecorder
 from noctaya_cli.text.sizes import GIB
+from noctaya_core.activation_timeline import phases
+from noctaya_core.standby.engines import DEVICES
 from noctaya_kit.simulation.fakes import FakeMachine
 
 SERVICE = {

@@ -16,16 +16,16 @@ from typing import Any
 
 import httpx
 import pytest
-from noctaya_api._shared.usage import database
-from noctaya_api._shared.usage.database import RowKey
-from noctaya_api._shared.usage.ledger import AlwaysOn, Holding, record
-from noctaya_api._shared.usage.writer import Batch, UsageWriter, write_batch
 from noctaya_api.v1alpha1.llmservice_usage import SpanState
 from noctaya_cli.commands.usage import parse_since
 from noctaya_cli.control.local_usage import Query, read_saved
 from noctaya_cli.local.usage import UsageHistory
 from noctaya_cli.main import app
 from noctaya_kit import eventually
+from noctaya_service.usage import database
+from noctaya_service.usage.database import RowKey
+from noctaya_service.usage.ledger import AlwaysOn, Holding, record
+from noctaya_service.usage.writer import Batch, UsageWriter, write_batch
 from typer.testing import CliRunner
 
 from .running import Run, ask, manifests_of, stream

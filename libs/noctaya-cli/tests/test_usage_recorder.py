@@ -5,7 +5,6 @@ from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 
 import pytest
-from noctaya_api._shared.usage.ledger import Totals, totals
 from noctaya_api.gateway_services import ListedStandby
 from noctaya_api.v1alpha1.llmservice_usage import UsageAmounts, UsageStatus
 from noctaya_cli.local.plan.scaling_policy import ScalingPolicy
@@ -15,6 +14,7 @@ from noctaya_cli.local.replicas.replica_set import ReplicaSet
 from noctaya_cli.local.timeline import TimelineRecorder
 from noctaya_cli.local.usage import UsageRecorder
 from noctaya_kit.simulation.fakes import FakeMachine
+from noctaya_service.usage.ledger import Totals, totals
 
 from .test_replica_set import PLAN, CountingPorts
 

@@ -8,7 +8,7 @@ import httpx
 import pytest
 from noctaya_aggregate_scaler.app import AggregateScaler
 from noctaya_aggregate_scaler.settings import ScalerSettings
-from noctaya_api.externalscaler.client import ExternalScalerClient
+from noctaya_service.externalscaler.client import ExternalScalerClient
 
 TOKEN = "t" * 43
 

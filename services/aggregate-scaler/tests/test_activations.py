@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 from noctaya_aggregate_scaler.activations import REMEMBERED, Activations
-from noctaya_api.demand.signal import DemandState
+from noctaya_service.demand.signal import DemandState
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter

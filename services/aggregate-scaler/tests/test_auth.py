@@ -3,7 +3,7 @@ from pathlib import Path
 
 import pytest
 from noctaya_aggregate_scaler.auth import ROTATION_OVERLAP, ReportAuthenticator, TokenUnavailable
-from noctaya_api.process.token_file import TokenFile
+from noctaya_service.process.token_file import TokenFile
 
 OLD, NEW, NEXT = "o" * 43, "n" * 44, "x" * 45
 

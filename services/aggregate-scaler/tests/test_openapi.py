@@ -14,8 +14,8 @@ import schemathesis
 from hypothesis import assume, given
 from noctaya_aggregate_scaler.app import AggregateScaler
 from noctaya_aggregate_scaler.settings import ScalerSettings
-from noctaya_api.demand.report import MAX_MEMBER_ID_BYTES
-from noctaya_api.process.lifecycle import Stop
+from noctaya_service.demand.report import MAX_MEMBER_ID_BYTES
+from noctaya_service.process.lifecycle import Stop
 from schemathesis import GenerationMode
 
 TOKEN = "t" * 43

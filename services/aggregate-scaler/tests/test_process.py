@@ -9,8 +9,8 @@ from typing import Any
 
 import httpx
 import pytest
-from noctaya_api.externalscaler.client import ExternalScalerClient
 from noctaya_kit import WAIT_SECONDS
+from noctaya_service.externalscaler.client import ExternalScalerClient
 
 SCRIPT = Path(sys.executable).with_name("noctaya-aggregate-scaler")
 TOKEN = "t" * 43

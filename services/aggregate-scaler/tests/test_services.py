@@ -7,7 +7,7 @@ from typing import Any
 
 import grpc
 import pytest
-from noctaya_api.externalscaler.client import ExternalScalerClient
+from noctaya_service.externalscaler.client import ExternalScalerClient
 
 KNOWN: dict[str, Any] = {"expected_gateway_members": 1}
 known_after_one = pytest.mark.parametrize("overrides", [KNOWN])

@@ -2,8 +2,8 @@ from pathlib import Path
 
 import pytest
 from noctaya_aggregate_scaler.settings import ScalerSettings
-from noctaya_api.externalscaler.tls import TlsFiles
-from noctaya_api.process.settings import load_settings
+from noctaya_service.externalscaler.tls import TlsFiles
+from noctaya_service.process.settings import load_settings
 
 TLS = ("NOCTAYA_SCALER_TLS_CERT_FILE", "NOCTAYA_SCALER_TLS_KEY_FILE", "NOCTAYA_SCALER_TLS_CLIENT_CA_FILE")
 

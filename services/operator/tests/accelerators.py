@@ -17,8 +17,8 @@ from typing import Any
 
 from cluster import NAMESPACE, SECONDS, Cluster, running
 from noctaya_api import names
-from noctaya_api._shared.turns.gateways import Activity, ActivityReport, TurnNotice
-from noctaya_operator.decide.room_pods import requests_of
+from noctaya_api.messages.turns import Activity, ActivityReport, TurnNotice
+from noctaya_operator.decide.turns.room_pods import requests_of
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.objects import Key, Object, annotations_of
 from noctaya_operator.kube.resources import DEPLOYMENTS, PODS, Resource

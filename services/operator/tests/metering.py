@@ -10,13 +10,13 @@ from typing import Any
 
 from cluster import NAMESPACE, SECONDS, Cluster, running
 from noctaya_api import names
-from noctaya_api._shared.usage.gateway_usage import GatewayUsage, KeyUsage, ServiceUsage
-from noctaya_api._shared.usage.ledger import Totals, totals
 from noctaya_api.gateway_activations import ActivationList, ListedActivation
+from noctaya_api.messages.gateway_usage import GatewayUsage, KeyUsage, ServiceUsage
 from noctaya_api.v1alpha1.llmservice_usage import UsageStatus
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.resources import PODS
+from noctaya_service.usage.ledger import Totals, totals
 
 GPU = "nvidia.com/gpu"
 HELD = "noctaya_operator_accelerator_seconds_total"

@@ -8,9 +8,9 @@ from typing import Any
 
 from fake_apiserver import FakeApiServer
 from noctaya_api import names
-from noctaya_api.turns import Place
+from noctaya_core.turns import Place
 from noctaya_operator import kinds
-from noctaya_operator.decide.room import ClusterRoom, pod_of_template
+from noctaya_operator.decide.turns.room import ClusterRoom, pod_of_template
 from noctaya_operator.kube.objects import Key, Object, key_of
 from noctaya_operator.kube.pods import finished
 from noctaya_operator.kube.resources import PODS, Resource

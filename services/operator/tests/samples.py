@@ -7,8 +7,8 @@ from copy import deepcopy
 from dataclasses import replace
 from typing import Any
 
-from noctaya_api.pod_template.engine import Allow
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
+from noctaya_core.pod_template.engine import Allow
 from noctaya_operator.defaults import Defaults, Images, PodTemplates
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.autoscaling import usual_autoscaling

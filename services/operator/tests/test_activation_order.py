@@ -9,8 +9,8 @@ import pytest
 from cluster import pod
 from hypothesis import given
 from hypothesis import strategies as st
-from noctaya_api.activation_timeline import phases, spans
 from noctaya_api.v1alpha1.llmservice_status import ActivationRecord
+from noctaya_core.activation_timeline import phases, spans
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.report.activation_record import (
     BEFORE_THE_POD,

@@ -16,7 +16,6 @@ import aiohttp
 import pytest
 from cluster import raw_runtime
 from fake_apiserver import FakeApiServer
-from noctaya_api.process.lifecycle import Stop
 from noctaya_kit import Child, eventually
 from noctaya_operator.app import serve
 from noctaya_operator.kinds import LLM_SERVICES
@@ -25,6 +24,7 @@ from noctaya_operator.kube.leader import LeadershipLost
 from noctaya_operator.kube.resources import DEPLOYMENTS, LEASES
 from noctaya_operator.kube.server_clock import ServerClock
 from noctaya_operator.settings import OperatorSettings
+from noctaya_service.process.lifecycle import Stop
 from samples import raw_service
 
 LEASE = "6d7012cb.noctaya.io"

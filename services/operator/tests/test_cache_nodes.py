@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 from cluster import NAMESPACE, SECONDS, Cluster, pod, running
 from noctaya_api import names
-from noctaya_operator.decide.room_pods import placement_of
+from noctaya_operator.decide.turns.room_pods import placement_of
 from noctaya_operator.kinds import SCALED_OBJECTS
 from noctaya_operator.kube.objects import Object, deleting, uid_of
 from noctaya_operator.kube.pods import devices_of

@@ -7,7 +7,7 @@ import asyncio
 
 import pytest
 from cluster import NAMESPACE, Cluster, pod, running
-from noctaya_api.engine.drain import NOTICE
+from noctaya_core.engine.drain import NOTICE
 from noctaya_operator.kube.resources import PODS
 
 pytestmark = pytest.mark.looptime

@@ -10,7 +10,6 @@ from typing import Any
 import pytest
 from cluster import NAMESPACE, SECONDS, Cluster, pod, running, waiting
 from noctaya_api import names
-from noctaya_api._shared.usage.gateway_usage import GatewayUsage, ServiceUsage
 from noctaya_api.gateway_services import (
     FailingReplica,
     ListedReplica,
@@ -19,6 +18,7 @@ from noctaya_api.gateway_services import (
     ServiceState,
     UnresponsiveReplica,
 )
+from noctaya_api.messages.gateway_usage import GatewayUsage, ServiceUsage
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.resources import NODES, PODS, PVCS
 from noctaya_operator.plan.turns import FIRST_TO_STOP, deletion_cost

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 from cluster import Cluster, waiting
-from noctaya_api._shared.engine.errors import known_cause
-from noctaya_api.pull_failure import pull_failure
+from noctaya_core.cluster.pull_failure import pull_failure
+from noctaya_core.engine.errors import known_cause
 from noctaya_operator.decide.adoption import keep_running_template
 from noctaya_operator.defaults import GATEWAY_IMAGE
 from noctaya_operator.kube.objects import Object

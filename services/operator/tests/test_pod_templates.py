@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 from cluster import Cluster
 from fake_apiserver.protocol import Refused
-from noctaya_api.pod_template.refusals import template_problems
-from noctaya_operator.decide.room_requests import accelerators_of
+from noctaya_core.pod_template.refusals import template_problems
+from noctaya_operator.decide.turns.room_requests import accelerators_of
 from noctaya_operator.defaults import parse_chart_template
 from noctaya_operator.kube.objects import Object, deleting
 from noctaya_operator.kube.resources import JOBS

@@ -7,12 +7,12 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 import pytest
-from noctaya_api.process.supervisor import Supervisor
 from noctaya_kit import closed_port
 from noctaya_kit.listener import stream_server
 from noctaya_operator.kube.objects import Key
 from noctaya_operator.observe.poller import CONCURRENCY, Unanswered, fetch_from_pod
 from noctaya_operator.observe.progress_poller import ProgressPoller, progress_url
+from noctaya_service.process.supervisor import Supervisor
 
 OK = b"HTTP/1.1 200 OK\r\ncontent-length: %d\r\n\r\n%s"
 TIMEOUT = "noctaya_operator.observe.poller.TIMEOUT"

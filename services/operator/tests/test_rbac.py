@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 from cluster import NAMESPACE, PODS, Cluster, running, waiting
-from noctaya_api._shared.cluster.operator_rights import CLUSTER_SCOPED, NAMESPACED, SELDOM, Right, Rule
+from noctaya_core.cluster.operator_rights import CLUSTER_SCOPED, NAMESPACED, SELDOM, Right, Rule
 from samples import raw_service
 from shared import pods_are_ready, raw_gateway
 

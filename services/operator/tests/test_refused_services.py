@@ -10,9 +10,9 @@ import pytest
 from accelerators import sharing
 from cluster import NAMESPACE, Cluster, raw_runtime
 from noctaya_api import names
-from noctaya_api.gateway_environment import adapter_environment, optional_environment
 from noctaya_api.v1alpha1.inference_runtime import InferenceRuntimeSpec
 from noctaya_api.v1alpha1.llmservice_scaling import Endpoint
+from noctaya_core.gateway_environment import adapter_environment, optional_environment
 from noctaya_operator.kinds import LLM_GATEWAYS, LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.objects import annotations_of
 from noctaya_operator.kube.resources import DEPLOYMENTS, JOBS, PODS

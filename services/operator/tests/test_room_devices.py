@@ -9,9 +9,9 @@ import pytest
 from cluster import NAMESPACE
 from metering import metered
 from noctaya_api import names
-from noctaya_api.turns import Contender, Replica, decide
-from noctaya_operator.decide.room import lacks_room
-from noctaya_operator.decide.room_pods import REQUIRED
+from noctaya_core.turns import Contender, Replica, decide
+from noctaya_operator.decide.turns.room import lacks_room
+from noctaya_operator.decide.turns.room_pods import REQUIRED
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.resources import NODES, PODS, RESOURCE_CLAIMS, RESOURCE_SLICES, Resource
 from noctaya_operator.observe.nodes import FRESH

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 from noctaya_api import names
-from noctaya_operator.decide.room import lacks_room, pod_of_template, why_unplaced
-from noctaya_operator.decide.room_pods import limits_of, requests_of
-from noctaya_operator.decide.room_requests import accelerators_of
+from noctaya_operator.decide.turns.room import lacks_room, pod_of_template, why_unplaced
+from noctaya_operator.decide.turns.room_pods import limits_of, requests_of
+from noctaya_operator.decide.turns.room_requests import accelerators_of
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.observe.pruning import keep_pod
 from rooms import GI, GPU, container, engine, refused_deployment

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 from noctaya_api import names
-from noctaya_operator.decide.room import lacks_room, why_unplaced
+from noctaya_operator.decide.turns.room import lacks_room, why_unplaced
 from noctaya_operator.kube.objects import Object
 from rooms import GPU, World, engine, pod
 

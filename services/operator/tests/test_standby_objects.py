@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 from cluster import NAMESPACE, Cluster, pod, raw_runtime, running
 from noctaya_api import names
-from noctaya_api._shared.standby.engines import SLEEP_TRAITS
 from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_core.standby.engines import SLEEP_TRAITS
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.resources import CONFIGMAPS, DEPLOYMENTS, NAMESPACES, NETWORK_POLICIES, PODS

@@ -6,7 +6,7 @@ import pytest
 from accelerators import START, STOP, sharing
 from cluster import NAMESPACE, Cluster, running
 from noctaya_api import names
-from noctaya_api._shared.scaling.stop import StopRequest
+from noctaya_core.scaling.stop import StopRequest
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.objects import annotations_of
 from prometheus_client import generate_latest

@@ -10,7 +10,7 @@ from accelerators import START, STOP, sharing
 from cluster import NAMESPACE
 from noctaya_api import names
 from noctaya_api.duration import parse_duration
-from noctaya_api.turns import Turn
+from noctaya_core.turns import Turn
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.objects import annotations_of
 from noctaya_operator.kube.resources import NODES, PODS

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any, Final
 
-from noctaya_api._shared.cluster.operator_rights import (
+from noctaya_core.cluster.operator_rights import (
     CLUSTER_SCOPED,
     KEPT_IMAGES,
     LEADER_ELECTION,
@@ -22,7 +22,7 @@ from .users import User
 REPOSITORY: Final = Path(__file__).parents[4]
 CRD_FOLDER: Final = REPOSITORY / "charts" / "operator" / "files" / "crds"
 OPERATOR: Final = "operator"
-"""User with the rights of `noctaya_api._shared.cluster.operator_rights` and no other."""
+"""User with the rights of `noctaya_core.cluster.operator_rights` and no other."""
 SYSTEM: Final = "noctaya-system"
 """Namespace of the operator's own Lease."""
 

@@ -11,17 +11,17 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
-from noctaya_api._shared.scaling.keep_warm import warm_stay
-from noctaya_api._shared.scaling.need import scale_out_of
-from noctaya_api.demand.signal import DemandState
-from noctaya_api.externalscaler._need import Need
 from noctaya_api.v1alpha1 import llmservice_scaling
 from noctaya_cli.local.plan.scaling_policy import Scaling, ScalingPolicy
 from noctaya_cli.planner.manifests import idle_times, replica_fields
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Target
+from noctaya_core.scaling.keep_warm import warm_stay
 from noctaya_gateway.demand.load import LoadMeter, Requests
 from noctaya_operator.plan.autoscaling import MAX_POLLING_SECONDS
+from noctaya_service.demand.need import scale_out_of
+from noctaya_service.demand.signal import DemandState
+from noctaya_service.externalscaler._need import Need
 
 from .rates import Rates
 from .rented_week import EMPTY_SECONDS, ENGINE_SECONDS, IMAGE_SECONDS, MODEL, NODE_SECONDS

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Final
 
 import httpx
-from noctaya_api._shared.prompt_cache import SLOT_SUFFIX
+from noctaya_api.messages.prompt_cache import SLOT_SUFFIX
 
 from .lab import Lab, command
 from .measures.swaps import ENGINE, launch_run

@@ -18,7 +18,7 @@ from typing import Any
 
 import httpx
 import psutil
-from noctaya_api._shared.usage.gateway_usage import parse_gateway_usage
+from noctaya_api.messages.gateway_usage import parse_gateway_usage
 from noctaya_kit import Child, free_ports, until
 from noctaya_parts import ensure
 

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Final
 
 import yaml
-from noctaya_api._shared.cluster.operator_rights import (
+from noctaya_core.cluster.operator_rights import (
     CLUSTER_SCOPED,
     DEMAND_SECRETS,
     ENGINE_LOGS,

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import psutil
-from noctaya_api.manifests import load_manifests
+from noctaya_core.manifests.loading import load_manifests
 from noctaya_kit import Child, json_lines, until
 
 from noctaya_demo import weights

@@ -10,7 +10,7 @@ from itertools import islice
 from pathlib import Path
 
 import httpx
-from noctaya_api._shared.usage.gateway_usage import KeyUsage, parse_gateway_usage
+from noctaya_api.messages.gateway_usage import KeyUsage, parse_gateway_usage
 from noctaya_kit import Child, free_ports, until
 
 from .run import TIMEOUT, Run

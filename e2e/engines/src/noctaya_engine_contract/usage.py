@@ -5,7 +5,7 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
-from noctaya_api._shared.usage.gateway_usage import parse_gateway_usage
+from noctaya_api.messages.gateway_usage import parse_gateway_usage
 
 from .clients import MESSAGES, QUESTION, TOKENS
 from .run import Run

@@ -6,7 +6,7 @@ from importlib import import_module
 from .waiting import WAIT_SECONDS
 
 LIMITS = (
-    "noctaya_api._shared.usage.database.LOCK_TIMEOUT",
+    "noctaya_service.usage.database.LOCK_TIMEOUT",
     "noctaya_cli.doctor.machine_checks.SOURCE_WAIT",
     "noctaya_cli.cluster.pod_port.PROXY_TIMEOUT",
     "noctaya_cli.commands.completion.CLUSTER_TIMEOUT",

@@ -17,13 +17,13 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 import psutil
-from noctaya_api.manifests import _schema
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_cli import __main__ as noctaya
 from noctaya_cli.local import session
 from noctaya_cli.local.plan.gateway_plan import PROGRAM
 from noctaya_cli.local.replicas.child import ORPHAN_GRACE, GuardedChild, read_line, spawn_guarded
 from noctaya_cli.local.replicas.guard import Guard
+from noctaya_core.manifests.loading import _schema
 from noctaya_gateway import app as gateway
 
 from .cli_limits import lift_limits
@@ -31,7 +31,7 @@ from .cli_limits import lift_limits
 IMPORTED_LATER = (
     *("noctaya_cli.main", "noctaya_cli.local.preparation", "httpcore", "anyio._backends._asyncio"),
     *("noctaya_gateway.routing.router", "noctaya_gateway.documents.folder", "pydantic.v1", "uvloop"),
-    *("noctaya_gateway.lifecycle", "noctaya_api.externalscaler.server"),
+    *("noctaya_gateway.lifecycle", "noctaya_service.externalscaler.server"),
 )
 
 # The fork server does once what each run and each gateway would do at its start.

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from typing import Any
 
 import grpc
-from noctaya_api.externalscaler import externalscaler_pb2 as pb
-from noctaya_api.externalscaler.client import ExternalScalerClient
+from noctaya_service.externalscaler import externalscaler_pb2 as pb
+from noctaya_service.externalscaler.client import ExternalScalerClient
 
 from .waiting import WAIT_SECONDS, eventually
 

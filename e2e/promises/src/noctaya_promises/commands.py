@@ -10,11 +10,11 @@ from unittest.mock import patch
 
 import typer
 from noctaya_aggregate_scaler.settings import ScalerSettings
-from noctaya_api.process.settings import environment_name
 from noctaya_cli.main import app
 from noctaya_gateway.settings import GatewaySettings
 from noctaya_operator.settings import OperatorSettings
 from noctaya_prewarm.process.settings import AgentSettings
+from noctaya_service.process.settings import environment_name
 from pydantic import AliasChoices
 from pydantic_settings import BaseSettings
 

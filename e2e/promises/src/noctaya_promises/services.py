@@ -16,12 +16,7 @@ from noctaya_aggregate_scaler.aggregate import Aggregate
 from noctaya_aggregate_scaler.api import build_api
 from noctaya_aggregate_scaler.metrics import ScalerCollector, ScalerMetrics
 from noctaya_api import names
-from noctaya_api._shared.keys.key_file import UNLIMITED, ClientKey
-from noctaya_api._shared.standby.messages import Reply, SupervisorState
-from noctaya_api._shared.usage.ledger import AlwaysOn, record, totals
-from noctaya_api.demand.ledger import DemandLedger
-from noctaya_api.demand.report import ServicesReport
-from noctaya_api.process.supervisor import Supervisor
+from noctaya_api.messages.standby import Reply, SupervisorState
 from noctaya_gateway.operations import operations
 from noctaya_gateway.settings import GatewaySettings
 from noctaya_gateway.wiring import build_gateway
@@ -32,6 +27,11 @@ from noctaya_operator.kube.objects import Key
 from noctaya_operator.metrics import OperatorMetrics
 from noctaya_prewarm.process.progress import Progress
 from noctaya_prewarm.process.status_server import ProgressCollector, StatusApp
+from noctaya_service.demand.ledger import DemandLedger
+from noctaya_service.demand.report import ServicesReport
+from noctaya_service.keys.key_file import UNLIMITED, ClientKey
+from noctaya_service.process.supervisor import Supervisor
+from noctaya_service.usage.ledger import AlwaysOn, record, totals
 from prometheus_client import CollectorRegistry, Metric
 from prometheus_client.metrics import MetricWrapperBase
 from starlette.routing import Route

@@ -5,8 +5,8 @@ from pathlib import Path
 from typing import Final
 
 import trustme
-from noctaya_api.externalscaler.client import ClientTls, ExternalScalerClient
 from noctaya_kit import Object, load_objects
+from noctaya_service.externalscaler.client import ClientTls, ExternalScalerClient
 
 from noctaya_scenarios.release import REPOSITORY
 from noctaya_scenarios.scene import Scene

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import httpx
 from noctaya_api import names
-from noctaya_api._shared.gateway.operations_port import operations_port
+from noctaya_api.operations_port import operations_port
 from noctaya_apiserver.follower import PASSING
 from noctaya_apiserver.nodes import NODE, FakeNode, fate_of
 from noctaya_kit import ApiClient, NotYet, Object, Refused

@@ -17,7 +17,7 @@ preload(
     *(main.partition(":")[0] for main in FORKED.values()),
     "noctaya_gateway.routing.router",
     "noctaya_gateway.documents.folder",
-    "noctaya_api.externalscaler.server",
+    "noctaya_service.externalscaler.server",
 )
 
 

@@ -18,12 +18,13 @@ from typing import Any, Final, Self
 
 import httpx
 from noctaya_api import names
-from noctaya_api._shared.standby import SUPERVISOR_FILE, messages
-from noctaya_api._shared.standby.messages import Policy, Reply, Report
-from noctaya_api.engine.plan import EnginePlan, plan_engine
-from noctaya_api.engine.storage import Storage
+from noctaya_api.messages import standby as messages
+from noctaya_api.messages.standby import Policy, Reply, Report
 from noctaya_api.model_source import parse_model_source
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
+from noctaya_core.engine.plan import EnginePlan, plan_engine
+from noctaya_core.engine.storage import Storage
+from noctaya_core.standby import SUPERVISOR_FILE
 from noctaya_kit import Child, ChildFailed, free_ports, load_objects, until
 from noctaya_kit.preloaded import ForkedChild
 from noctaya_model_stub import Device

@@ -1,6 +1,6 @@
 """The model URI for an address that was copied from a hub's page."""
 
-from noctaya_api._shared.weights.hub_page import read_address
+from noctaya_api.hub_page import read_address
 
 
 def address_advice(address: str) -> str:

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Final
 from urllib.parse import parse_qsl, unquote
 
-from noctaya_api._shared.weights.gguf_names import QUANTIZATION, is_gguf
+from noctaya_api.gguf_names import QUANTIZATION, is_gguf
 
 _HUGGING_FACE: Final = r"huggingface\.co|hf\.co|hf-mirror\.com"
 _MODELSCOPE: Final = r"modelscope\.(?:cn|ai)"

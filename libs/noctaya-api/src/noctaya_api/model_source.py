@@ -17,7 +17,7 @@ from types import MappingProxyType
 from typing import Final
 from urllib.parse import urlsplit
 
-from noctaya_api._shared.weights.gguf_names import first_shard, is_gguf
+from noctaya_api.gguf_names import first_shard, is_gguf
 from noctaya_api.hub_address import address_advice
 from noctaya_api.names import ENV_USE_MODELSCOPE, MODELS_MOUNT, OCI_CACHE_DIR, PREWARMED_DIR, READY_MARKER
 

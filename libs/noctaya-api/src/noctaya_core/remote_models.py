@@ -8,12 +8,12 @@ from typing import Any, Final
 from urllib.parse import urlsplit
 
 from noctaya_api import names
-from noctaya_api._shared.gateway.aliases import Targets, alias_fields, is_model_name
-from noctaya_api._shared.gateway.model_description import ModelDescription
-from noctaya_api.gateway_environment import document_settings
-from noctaya_api.preflight import secret_reference_problem
+from noctaya_api.aliases import Targets, alias_fields, is_model_name
+from noctaya_api.messages.model_description import ModelDescription
 from noctaya_api.v1alpha1.llmgateway import LLMGatewaySpec, RemoteModel
 from noctaya_api.v1alpha1.task import Task
+from noctaya_core.gateway_environment import document_settings
+from noctaya_core.manifests.preflight import secret_reference_problem
 
 _NAME: Final = re.compile(r"[a-z]([-a-z0-9]{0,61}[a-z0-9])?")
 

@@ -1,6 +1,6 @@
 import pytest
-from noctaya_api.demand.ledger import MEMBER_TTL, DemandLedger, Outcome, Recorded
-from noctaya_api.demand.report import INT64_MAX, DemandReport
+from noctaya_service.demand.ledger import MEMBER_TTL, DemandLedger, Outcome, Recorded
+from noctaya_service.demand.report import INT64_MAX, DemandReport
 
 
 class Clock:

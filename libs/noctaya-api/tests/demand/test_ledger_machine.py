@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
-from noctaya_api.demand.ledger import ANY, DemandLedger, Outcome
-from noctaya_api.demand.report import INT64_MAX, DemandReport, ServicesReport
+from noctaya_service.demand.ledger import ANY, DemandLedger, Outcome
+from noctaya_service.demand.report import INT64_MAX, DemandReport, ServicesReport
 
 TTL = 10
 MEMBERS = st.sampled_from(["a", "b", "c", "d", "e"])

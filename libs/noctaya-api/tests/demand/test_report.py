@@ -4,7 +4,7 @@ from typing import Any
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from noctaya_api.demand.report import (
+from noctaya_service.demand.report import (
     INT64_MAX,
     MAX_BODY_BYTES,
     UINT64_MAX,

@@ -1,8 +1,8 @@
 """The ledger where gateways report many services."""
 
 import pytest
-from noctaya_api.demand.ledger import ANY, MEMBER_TTL, DemandLedger, Outcome, Recorded
-from noctaya_api.demand.report import INT64_MAX, DemandReport, ServicesReport
+from noctaya_service.demand.ledger import ANY, MEMBER_TTL, DemandLedger, Outcome, Recorded
+from noctaya_service.demand.report import INT64_MAX, DemandReport, ServicesReport
 
 
 class Clock:

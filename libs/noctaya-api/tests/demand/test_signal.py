@@ -2,7 +2,7 @@ import asyncio
 import random
 
 import pytest
-from noctaya_api.demand.signal import DemandSignal, DemandState
+from noctaya_service.demand.signal import DemandSignal, DemandState
 
 
 async def test_a13_changed_returns_at_once_when_the_version_is_newer() -> None:

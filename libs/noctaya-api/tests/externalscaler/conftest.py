@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 import trustme
-from noctaya_api.demand.signal import DemandSignal, DemandState
-from noctaya_api.externalscaler.client import ClientTls, ExternalScalerClient
-from noctaya_api.externalscaler.server import ScalerServer
-from noctaya_api.externalscaler.tls import TlsFiles
+from noctaya_service.demand.signal import DemandSignal, DemandState
+from noctaya_service.externalscaler.client import ClientTls, ExternalScalerClient
+from noctaya_service.externalscaler.server import ScalerServer
+from noctaya_service.externalscaler.tls import TlsFiles
 
 METADATA = {"metricName": "pending", "targetValue": "5"}
 

@@ -11,7 +11,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 from hypothesis import given
 from hypothesis import strategies as st
-from noctaya_api.externalscaler.certificate import MalformedCertificate, not_after
+from noctaya_service.externalscaler.certificate import MalformedCertificate, not_after
 
 KEY = ec.generate_private_key(ec.SECP256R1())
 

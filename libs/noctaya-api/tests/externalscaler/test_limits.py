@@ -6,13 +6,13 @@ from typing import Any
 
 import grpc
 import pytest
-from noctaya_api.demand.signal import DemandSignal
-from noctaya_api.externalscaler import _call_limit
-from noctaya_api.externalscaler import externalscaler_pb2 as pb
-from noctaya_api.externalscaler import server as server_module
-from noctaya_api.externalscaler.externalscaler_pb2_grpc import ExternalScalerStub
-from noctaya_api.externalscaler.server import SERVICE_NAME, ScalerServer
 from noctaya_kit import WAIT_SECONDS, eventually
+from noctaya_service.demand.signal import DemandSignal
+from noctaya_service.externalscaler import _call_limit
+from noctaya_service.externalscaler import externalscaler_pb2 as pb
+from noctaya_service.externalscaler import server as server_module
+from noctaya_service.externalscaler.externalscaler_pb2_grpc import ExternalScalerStub
+from noctaya_service.externalscaler.server import SERVICE_NAME, ScalerServer
 
 EXHAUSTED = grpc.StatusCode.RESOURCE_EXHAUSTED
 

@@ -5,15 +5,15 @@ import tracemalloc
 from contextlib import aclosing
 
 import pytest
-from noctaya_api._shared.scaling.need import ScaleOut, scale_out_of
-from noctaya_api.demand.ledger import DemandLedger
-from noctaya_api.demand.report import DemandReport, ServicesReport
-from noctaya_api.demand.signal import FULL_REPLICA, DemandSignal, DemandState
-from noctaya_api.externalscaler._need import Need
-from noctaya_api.externalscaler.client import ExternalScalerClient
-from noctaya_api.externalscaler.server import ScalerServer
-from noctaya_api.externalscaler.trigger import InvalidTrigger, parse_trigger
 from noctaya_api.v1alpha1.llmservice_scaling import Scaling
+from noctaya_service.demand.ledger import DemandLedger
+from noctaya_service.demand.need import ScaleOut, scale_out_of
+from noctaya_service.demand.report import DemandReport, ServicesReport
+from noctaya_service.demand.signal import FULL_REPLICA, DemandSignal, DemandState
+from noctaya_service.externalscaler._need import Need
+from noctaya_service.externalscaler.client import ExternalScalerClient
+from noctaya_service.externalscaler.server import ScalerServer
+from noctaya_service.externalscaler.trigger import InvalidTrigger, parse_trigger
 
 
 def replicas_for(demands, **scaling):

@@ -4,7 +4,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from noctaya_api.externalscaler import externalscaler_pb2 as pb
+from noctaya_service.externalscaler import externalscaler_pb2 as pb
 
 GENERATE = Path(__file__).parents[4] / "proto" / "generate.py"
 

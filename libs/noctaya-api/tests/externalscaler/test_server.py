@@ -11,10 +11,10 @@ from typing import Any
 import grpc
 import pytest
 from grpc_health.v1 import health_pb2, health_pb2_grpc
-from noctaya_api.demand.signal import DemandSignal
-from noctaya_api.externalscaler.client import ExternalScalerClient
-from noctaya_api.externalscaler.server import SERVICE_NAME, ScalerServer
 from noctaya_kit import Child, eventually
+from noctaya_service.demand.signal import DemandSignal
+from noctaya_service.externalscaler.client import ExternalScalerClient
+from noctaya_service.externalscaler.server import SERVICE_NAME, ScalerServer
 
 METADATA = {"targetValue": "5"}
 SERVING = health_pb2.HealthCheckResponse.SERVING
@@ -22,7 +22,7 @@ SERVING = health_pb2.HealthCheckResponse.SERVING
 CLIENT = textwrap.dedent(
     """
     import asyncio, contextlib, grpc, sys
-    from noctaya_api.externalscaler.client import ExternalScalerClient
+    from noctaya_service.externalscaler.client import ExternalScalerClient
 
     async def main():
         async with ExternalScalerClient(sys.argv[1], metadata={"targetValue": "5"}) as client:

@@ -5,11 +5,11 @@ from typing import Any
 
 import grpc
 import pytest
-from noctaya_api.demand.signal import DemandSignal, DemandState
-from noctaya_api.externalscaler import externalscaler_pb2 as pb
-from noctaya_api.externalscaler.client import ExternalScalerClient, MetricTarget
-from noctaya_api.externalscaler.externalscaler_pb2_grpc import ExternalScalerStub
-from noctaya_api.externalscaler.server import ScalerServer
+from noctaya_service.demand.signal import DemandSignal, DemandState
+from noctaya_service.externalscaler import externalscaler_pb2 as pb
+from noctaya_service.externalscaler.client import ExternalScalerClient, MetricTarget
+from noctaya_service.externalscaler.externalscaler_pb2_grpc import ExternalScalerStub
+from noctaya_service.externalscaler.server import ScalerServer
 
 GOOD = {"targetValue": "5"}
 

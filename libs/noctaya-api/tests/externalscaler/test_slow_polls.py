@@ -5,12 +5,12 @@ from collections.abc import AsyncIterator
 from contextlib import aclosing
 
 import pytest
-from noctaya_api.demand.signal import DemandSignal
-from noctaya_api.externalscaler.client import ExternalScalerClient
-from noctaya_api.externalscaler.server import ScalerServer
-from noctaya_api.externalscaler.sources import ServiceSource
-from noctaya_api.externalscaler.trigger import InvalidTrigger, parse_trigger
 from noctaya_kit import eventually
+from noctaya_service.demand.signal import DemandSignal
+from noctaya_service.externalscaler.client import ExternalScalerClient
+from noctaya_service.externalscaler.server import ScalerServer
+from noctaya_service.externalscaler.sources import ServiceSource
+from noctaya_service.externalscaler.trigger import InvalidTrigger, parse_trigger
 
 METADATA = {"targetValue": "5", "lingerSeconds": "30", "slowPollingSeconds": "180"}
 

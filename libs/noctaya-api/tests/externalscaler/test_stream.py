@@ -7,10 +7,10 @@ from typing import Any
 
 import grpc
 import pytest
-from noctaya_api.demand.signal import DemandSignal
-from noctaya_api.externalscaler.client import ExternalScalerClient
-from noctaya_api.externalscaler.server import ScalerServer
 from noctaya_kit import eventually
+from noctaya_service.demand.signal import DemandSignal
+from noctaya_service.externalscaler.client import ExternalScalerClient
+from noctaya_service.externalscaler.server import ScalerServer
 
 METADATA = {"targetValue": "5"}
 
@@ -213,8 +213,8 @@ async def test_s3_streams_are_bounded_and_unary_calls_go_on(
 async def test_a_stream_is_accepted_before_there_is_anything_to_say(
     source: Any, server: ScalerServer
 ) -> None:
-    from noctaya_api.externalscaler import externalscaler_pb2 as pb
-    from noctaya_api.externalscaler.externalscaler_pb2_grpc import ExternalScalerStub
+    from noctaya_service.externalscaler import externalscaler_pb2 as pb
+    from noctaya_service.externalscaler.externalscaler_pb2_grpc import ExternalScalerStub
 
     source.known = False
     async with grpc.aio.insecure_channel(f"127.0.0.1:{server.port}") as channel:

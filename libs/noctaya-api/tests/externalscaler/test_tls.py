@@ -13,12 +13,12 @@ from typing import Any
 
 import grpc
 import pytest
-from noctaya_api.demand.signal import DemandSignal
-from noctaya_api.externalscaler import externalscaler_pb2 as pb
-from noctaya_api.externalscaler.client import ClientTls, ExternalScalerClient
-from noctaya_api.externalscaler.externalscaler_pb2_grpc import ExternalScalerStub
-from noctaya_api.externalscaler.server import ScalerServer
-from noctaya_api.externalscaler.tls import TlsFiles, TlsReloader, TlsUnusable
+from noctaya_service.demand.signal import DemandSignal
+from noctaya_service.externalscaler import externalscaler_pb2 as pb
+from noctaya_service.externalscaler.client import ClientTls, ExternalScalerClient
+from noctaya_service.externalscaler.externalscaler_pb2_grpc import ExternalScalerStub
+from noctaya_service.externalscaler.server import ScalerServer
+from noctaya_service.externalscaler.tls import TlsFiles, TlsReloader, TlsUnusable
 
 METADATA = {"targetValue": "5"}
 

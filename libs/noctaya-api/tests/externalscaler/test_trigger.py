@@ -3,7 +3,7 @@ import math
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from noctaya_api.externalscaler.trigger import InvalidTrigger, Trigger, parse_trigger
+from noctaya_service.externalscaler.trigger import InvalidTrigger, Trigger, parse_trigger
 
 
 def test_an_empty_metric_name_means_pending() -> None:

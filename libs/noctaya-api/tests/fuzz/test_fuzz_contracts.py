@@ -7,15 +7,15 @@ from typing import Any
 
 from hypothesis import example, given
 from hypothesis import strategies as st
-from noctaya_api.demand.report import INT64_MAX, InvalidReport, parse_report
 from noctaya_api.duration import parse_duration
-from noctaya_api.externalscaler.trigger import InvalidTrigger, parse_trigger
 from noctaya_api.gateway_activations import NotAnActivationList, parse_activation_list
 from noctaya_api.keep import KeepError, parse_keep
 from noctaya_api.model_source import ModelSourceError, parse_model_source
-from noctaya_api.process.token_file import parse_tokens
 from noctaya_api.quantity import parse_quantity
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
+from noctaya_service.demand.report import INT64_MAX, InvalidReport, parse_report
+from noctaya_service.externalscaler.trigger import InvalidTrigger, parse_trigger
+from noctaya_service.process.token_file import parse_tokens
 from pydantic import ValidationError
 
 TEXT = st.text(st.characters(exclude_categories=()), max_size=20)

@@ -9,9 +9,9 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
-from noctaya_api.process.http_server import HttpServer
-from noctaya_api.process.lifecycle import run
 from noctaya_kit import WAIT_SECONDS, eventually
+from noctaya_service.process.http_server import HttpServer
+from noctaya_service.process.lifecycle import run
 
 MIB = 1 << 20
 START = b"GET / HTTP/1.1\r\nHost: test\r\n"

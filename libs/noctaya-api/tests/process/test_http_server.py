@@ -5,9 +5,9 @@ from contextlib import asynccontextmanager, suppress
 from typing import Any
 
 import pytest
-from noctaya_api.process.head_timeout import MAX_HEAD_BYTES
-from noctaya_api.process.http_server import HttpServer
-from noctaya_api.process.lifecycle import run
+from noctaya_service.process.head_timeout import MAX_HEAD_BYTES
+from noctaya_service.process.http_server import HttpServer
+from noctaya_service.process.lifecycle import run
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
 GET = b"GET / HTTP/1.1\r\nHost: test\r\n\r\n"

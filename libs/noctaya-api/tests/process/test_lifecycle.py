@@ -4,7 +4,7 @@ import signal
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from noctaya_api.process.lifecycle import Stop, run
+from noctaya_service.process.lifecycle import Stop, run
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])

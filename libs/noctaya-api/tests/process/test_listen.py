@@ -2,7 +2,7 @@ import asyncio
 import socket
 
 import pytest
-from noctaya_api.process.listen import bind_sockets, parse_listen
+from noctaya_service.process.listen import bind_sockets, parse_listen
 
 
 @pytest.mark.parametrize(

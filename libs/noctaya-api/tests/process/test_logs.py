@@ -6,7 +6,7 @@ from contextvars import copy_context
 from typing import Any
 
 import pytest
-from noctaya_api.process.logs import about, configure_logging, request_id
+from noctaya_service.process.logs import about, configure_logging, request_id
 
 
 @pytest.fixture(autouse=True)

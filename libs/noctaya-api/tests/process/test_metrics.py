@@ -1,5 +1,5 @@
 import pytest
-from noctaya_api.process.metrics import new_registry, render
+from noctaya_service.process.metrics import new_registry, render
 from prometheus_client import CollectorRegistry, Counter, Histogram
 from prometheus_client.openmetrics import parser as openmetrics_parser
 from prometheus_client.parser import text_string_to_metric_families

@@ -1,7 +1,7 @@
 from pathlib import Path
 
 import pytest
-from noctaya_api.process.settings import SETTINGS_CONFIG, GoDuration, ListenAddress, load_settings
+from noctaya_service.process.settings import SETTINGS_CONFIG, GoDuration, ListenAddress, load_settings
 from pydantic import Field, model_validator
 from pydantic_settings import BaseSettings
 

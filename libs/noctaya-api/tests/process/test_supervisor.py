@@ -1,8 +1,8 @@
 import asyncio
 
 import pytest
-from noctaya_api.process.supervisor import Supervisor
 from noctaya_kit import eventually
+from noctaya_service.process.supervisor import Supervisor
 
 
 async def end(task: asyncio.Task[None]) -> None:

@@ -8,15 +8,15 @@ from pathlib import Path
 
 import pytest
 import trustme
-from noctaya_api.process.telemetry import (
+from noctaya_kit import closed_port
+from noctaya_kit.collector import Collector
+from noctaya_service.process.telemetry import (
     TracingUnusable,
     check_tracing,
     configure_tracing,
     flush_tracing,
 )
-from noctaya_api.process.trace_exporter import SHORTEST, CollectorExporter
-from noctaya_kit import closed_port
-from noctaya_kit.collector import Collector
+from noctaya_service.process.trace_exporter import SHORTEST, CollectorExporter
 from opentelemetry.sdk.trace import ReadableSpan, SpanProcessor, TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor, SpanExportResult
 

@@ -2,7 +2,7 @@ import os
 from pathlib import Path
 
 import pytest
-from noctaya_api.process.token_file import TokenFile, TokenUnavailable, parse_tokens
+from noctaya_service.process.token_file import TokenFile, TokenUnavailable, parse_tokens
 
 OLD = b"o" * 32
 NEW = b"n" * 40

@@ -19,9 +19,7 @@ from typing import Any
 
 import psutil
 import pytest
-from noctaya_api._shared.standby import SUPERVISOR_FILE
-from noctaya_api._shared.standby.engines import KEY_FLAG, SLEEP_TRAITS
-from noctaya_api._shared.standby.messages import (
+from noctaya_api.messages.standby import (
     ENV_DEVICE,
     DeviceQuery,
     EngineSettings,
@@ -30,9 +28,11 @@ from noctaya_api._shared.standby.messages import (
     Report,
     parse_reply,
 )
-from noctaya_api._shared.standby.plan import hold_arguments, supervisor_arguments
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.standby import SUPERVISOR_FILE
+from noctaya_core.standby.engines import KEY_FLAG, SLEEP_TRAITS
+from noctaya_core.standby.plan import hold_arguments, supervisor_arguments
 from noctaya_kit import until
 from noctaya_kit.ports import free_ports
 from noctaya_model_stub import Device

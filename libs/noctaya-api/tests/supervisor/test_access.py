@@ -14,10 +14,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from noctaya_api._shared.standby import SUPERVISOR_FILE
-from noctaya_api._shared.standby.engines import DEVICES, SLEEP_TRAITS
-from noctaya_api._shared.standby.messages import ENV_DEVICE, ENV_TOKEN, DeviceQuery, Report
+from noctaya_api.messages.standby import ENV_DEVICE, ENV_TOKEN, DeviceQuery, Report
 from noctaya_api.v1alpha1.inference_runtime import Family, Vendor
+from noctaya_core.standby import SUPERVISOR_FILE
+from noctaya_core.standby.engines import DEVICES, SLEEP_TRAITS
 
 from .conftest import IDLE_ENGINE, Model, Node, fetch, program, wait
 

@@ -9,10 +9,10 @@ from contextlib import closing
 from typing import Any
 
 import pytest
-from noctaya_api._shared.standby.engines import DEVICES
-from noctaya_api._shared.standby.messages import DeviceQuery
+from noctaya_api.messages.standby import DeviceQuery
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.standby.engines import DEVICES
 from noctaya_kit.waiting import during
 
 from .conftest import IDLE_ENGINE, Model, Node, fetch, program, wait

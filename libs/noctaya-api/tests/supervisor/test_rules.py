@@ -9,11 +9,12 @@ from typing import Any
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from noctaya_api._shared.standby import SUPERVISOR_FILE, messages
-from noctaya_api._shared.turns import limits
-from noctaya_api.turns import _victims
-from noctaya_api.turns._victims import Holder
-from noctaya_api.turns.facts import Contender
+from noctaya_api import turn_limits as limits
+from noctaya_api.messages import standby as messages
+from noctaya_core.standby import SUPERVISOR_FILE
+from noctaya_core.turns import _victims
+from noctaya_core.turns._victims import Holder
+from noctaya_core.turns.facts import Contender
 
 from .conftest import program
 

@@ -8,11 +8,11 @@ import sys
 from typing import Any
 
 import pytest
-from noctaya_api._shared.standby import SUPERVISOR_FILE
-from noctaya_api._shared.standby.engines import DEVICES
-from noctaya_api._shared.standby.messages import ENV_DEVICE, DeviceQuery
-from noctaya_api._shared.standby.plan import hold_arguments, hold_wait
+from noctaya_api.messages.standby import ENV_DEVICE, DeviceQuery
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.standby import SUPERVISOR_FILE
+from noctaya_core.standby.engines import DEVICES
+from noctaya_core.standby.plan import hold_arguments, hold_wait
 from noctaya_kit import Unavailable
 from noctaya_kit.waiting import during
 

@@ -18,10 +18,10 @@ from typing import Any, Final, Generic, TypeVar
 from urllib.parse import urlencode, urlsplit
 
 from noctaya_api import names
-from noctaya_api._shared.turns.gateways import ActivityReport
-from noctaya_api._shared.usage.gateway_usage import GatewayUsage, NotAUsagePage, parse_gateway_usage
 from noctaya_api.gateway_activations import parse_activation_list
 from noctaya_api.gateway_services import parse_service_list
+from noctaya_api.messages.gateway_usage import GatewayUsage, NotAUsagePage, parse_gateway_usage
+from noctaya_api.messages.turns import ActivityReport
 
 from noctaya_cli.errors import ClusterError, NotThere
 from noctaya_cli.responses import JSON, LARGEST_TEXT, TIMEOUT, chunks_of

@@ -6,12 +6,12 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 
-from noctaya_api._shared.scaling.keep_warm import warm_stay
-from noctaya_api.engine.probes import startup_budget
-from noctaya_api.engine.storage import cluster_storage
-from noctaya_api.manifests import ManifestError, Manifests, load_manifests, printable
-from noctaya_api.schedules import agenda_at, parse_schedules
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
+from noctaya_core.engine.probes import startup_budget
+from noctaya_core.engine.storage import cluster_storage
+from noctaya_core.manifests.loading import ManifestError, Manifests, load_manifests, printable
+from noctaya_core.scaling.keep_warm import warm_stay
+from noctaya_core.scaling.schedules import agenda_at, parse_schedules
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.plan.planning import local_command, plan_probes

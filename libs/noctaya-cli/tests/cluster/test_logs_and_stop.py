@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 from noctaya_api import names
-from noctaya_api._shared.scaling.stop import StopRequest, parse_stop
 from noctaya_cli.cluster import logs
 from noctaya_cli.cluster.access import Cluster
 from noctaya_cli.control.cluster import ClusterControl
 from noctaya_cli.errors import ClusterError, NotAllowed
+from noctaya_core.scaling.stop import StopRequest, parse_stop
 
 from . import objects
 from .fake_api import FakeApi, Object

@@ -8,9 +8,7 @@ from typing import Any
 
 import pytest
 from noctaya_api import names
-from noctaya_api._shared.scaling.override import override_at
 from noctaya_api.keep import parse_keep
-from noctaya_api.schedules import parse_schedules
 from noctaya_api.v1alpha1.llmservice_schedule import Schedule
 from noctaya_cli.cluster.access import Cluster
 from noctaya_cli.cluster.status import read_fleet
@@ -20,6 +18,8 @@ from noctaya_cli.views.demand import LastRequest
 from noctaya_cli.views.next_sleep import NextSleep, next_sleep, sleep_json, sleep_sentence, sleep_text
 from noctaya_cli.views.service_view import view_of
 from noctaya_cli.views.status import json_of
+from noctaya_core.scaling.override import override_at
+from noctaya_core.scaling.schedules import parse_schedules
 from typer.testing import CliRunner
 
 from . import objects

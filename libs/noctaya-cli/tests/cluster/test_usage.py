@@ -10,14 +10,14 @@ from typing import Any
 
 import pytest
 from noctaya_api import names
-from noctaya_api._shared.usage.gateway_usage import parse_gateway_usage
-from noctaya_api._shared.usage.ledger import AlwaysOn, Holding, record
-from noctaya_api._shared.usage.traffic import reading_of, record_traffic
+from noctaya_api.messages.gateway_usage import parse_gateway_usage
 from noctaya_api.v1alpha1.llmservice_usage import SpanState
 from noctaya_cli.cluster.access import Cluster
 from noctaya_cli.control.cluster import ClusterControl
 from noctaya_cli.main import app
 from noctaya_cli.views.usage.table import draw_usage
+from noctaya_service.usage.ledger import AlwaysOn, Holding, record
+from noctaya_service.usage.traffic import reading_of, record_traffic
 from typer.testing import CliRunner, Result
 
 from . import objects

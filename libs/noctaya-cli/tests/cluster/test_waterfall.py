@@ -7,7 +7,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from noctaya_api.activation_timeline import PHASES
 from noctaya_api.v1alpha1.llmservice_status import ActivationRecord
 from noctaya_cli.views.waterfall import (
     LETTERS,
@@ -19,6 +18,7 @@ from noctaya_cli.views.waterfall import (
     draw_text,
     waterfall_of,
 )
+from noctaya_core.activation_timeline import PHASES
 
 from . import objects
 from .conftest import NOW

@@ -5,11 +5,11 @@ from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 
 import pytest
-from noctaya_api._shared.weights.listing import ModelListing
 from noctaya_cli.deploy import lookup
 from noctaya_cli.deploy.file import remote
 from noctaya_cli.errors import ModelUnavailable
 from noctaya_cli.main import app
+from noctaya_service.weights.listing import ModelListing
 from typer.testing import CliRunner, Result
 
 from . import samples

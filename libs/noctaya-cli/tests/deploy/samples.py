@@ -2,9 +2,9 @@
 
 from typing import Any
 
-from noctaya_api._shared.weights.listing import ListedFile, ModelListing
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_cli.manifests.runtimes import runtime_manifest
+from noctaya_service.weights.listing import ListedFile, ModelListing
 
 Object = dict[str, Any]
 GIB = 1 << 30

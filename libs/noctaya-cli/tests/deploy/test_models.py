@@ -5,9 +5,9 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 import pytest
-from noctaya_api._shared.weights.listing import ModelListing
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_cli.deploy import lookup
+from noctaya_service.weights.listing import ModelListing
 
 from ..fit.models import EMBEDDER_LISTING, HYBRID_CONFIG, MIXTURE_LISTING
 from . import samples

@@ -6,7 +6,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from noctaya_api._shared.weights.listing import ModelListing
 from noctaya_api.model_source import parse_model_source
 from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.inference_runtime import Family
@@ -21,6 +20,7 @@ from noctaya_cli.planner.target import Target, image_engine
 from noctaya_cli.text.notes import Level
 from noctaya_cli.validation import validate
 from noctaya_cli.weights.contents import Contents
+from noctaya_service.weights.listing import ModelListing
 
 from . import samples
 from .samples import GIB, Object, checkpoint, gguf, gpu_node, node, runtime

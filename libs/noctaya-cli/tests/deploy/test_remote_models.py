@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 import yaml
-from noctaya_api.remote_models import remote_document
 from noctaya_api.v1alpha1 import LLMGateway
 from noctaya_cli.cluster.access import SERVICES
 from noctaya_cli.deploy import lookup
 from noctaya_cli.main import app
+from noctaya_core.remote_models import remote_document
 from typer.testing import CliRunner
 
 from . import samples

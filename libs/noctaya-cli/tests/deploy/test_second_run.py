@@ -5,7 +5,7 @@ import json
 import time
 
 import pytest
-from noctaya_api._shared.gateway.model_description import ModelDescription, parse_description
+from noctaya_api.messages.model_description import ModelDescription, parse_description
 from noctaya_api.names import ANNOTATION_DESCRIPTION
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_cli.commands import output

@@ -8,7 +8,7 @@ from unittest.mock import Mock
 
 import pytest
 import yaml
-from noctaya_api._shared.gateway.model_description import ModelDescription, parse_description
+from noctaya_api.messages.model_description import ModelDescription, parse_description
 from noctaya_api.names import ANNOTATION_DESCRIPTION as DESCRIPTION
 from noctaya_cli.deploy import lookup
 from noctaya_cli.deploy.ownership import ANNOTATION

@@ -5,9 +5,9 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from noctaya_api._shared.engine.description import Model
 from noctaya_cli.models.describe import describe
 from noctaya_cli.models.on_disk.local_listing import list_path
+from noctaya_core.engine.description import Model
 
 from ..gguf_files import gguf_bytes
 

@@ -4,7 +4,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from noctaya_api._shared.engine.description import Model
+from noctaya_core.engine.description import Model
 
 from .folders import checkpoint, described, gguf
 

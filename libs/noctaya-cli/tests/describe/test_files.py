@@ -5,10 +5,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from noctaya_api._shared.engine.description import Format
 from noctaya_cli.errors import ModelUnavailable
 from noctaya_cli.models.describe import describe
 from noctaya_cli.models.on_disk.local_listing import list_path
+from noctaya_core.engine.description import Format
 
 from ..gguf_files import gguf_bytes
 from .folders import checkpoint, described, gguf
@@ -185,7 +185,7 @@ def test_whole_safetensors_files_are_no_damage(tmp_path: Path, files: list[str])
 def test_the_limits_of_a_header_hold_for_all_shards_together(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("noctaya_api._shared.weights.listing_reader.MAX_TENSORS", 2)
+    monkeypatch.setattr("noctaya_service.weights.listing_reader.MAX_TENSORS", 2)
     files = {"m-00001-of-00002.gguf": WHOLE, "m-00002-of-00002.gguf": b"never read"}
     assert described(tmp_path, files).input_weights == 0
 

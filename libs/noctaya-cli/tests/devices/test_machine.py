@@ -9,13 +9,13 @@ from pathlib import Path
 
 import psutil
 import pytest
-from noctaya_api._shared.engine.description import Device
 from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_cli.devices import host, nvidia, tools
 from noctaya_cli.devices.visibility import interchangeable
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.replicas.accelerators import Accelerators, Share
 from noctaya_cli.machine.hardware import Hardware, detect_hardware
+from noctaya_core.engine.description import Device
 
 MIB, GIB = 1 << 20, 1 << 30
 NVIDIA_SMI = """

@@ -4,7 +4,6 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from noctaya_api._shared.engine.description import Device
 from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
@@ -12,6 +11,7 @@ from noctaya_cli.nodes.offers import read_nodes
 from noctaya_cli.planner.engines import find_engines, taint_advice
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Engine, Target, image_engine
+from noctaya_core.engine.description import Device
 
 from ..deploy.samples import GIB, Object, gpu_node, node, runtime
 

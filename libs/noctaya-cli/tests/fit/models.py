@@ -3,9 +3,6 @@
 from dataclasses import replace
 from typing import Any
 
-from noctaya_api._shared.engine.description import Build, Device, Model
-from noctaya_api._shared.engine.settings import CommandLine
-from noctaya_api._shared.weights.listing import ListedFile, ModelListing
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_cli.fit.fit_text import refusal_text
@@ -13,6 +10,9 @@ from noctaya_cli.fit.fitting import Constraints, Fit, fit
 from noctaya_cli.fit.refusal import Refusal
 from noctaya_cli.models.describe import describe
 from noctaya_cli.text.sizes import GIB
+from noctaya_core.engine.description import Build, Device, Model
+from noctaya_core.engine.settings import CommandLine
+from noctaya_service.weights.listing import ListedFile, ModelListing
 
 from ..deploy import samples
 

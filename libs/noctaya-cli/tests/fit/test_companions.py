@@ -4,11 +4,11 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from noctaya_api._shared.engine.description import Build, Device
-from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_cli.fit.fitting import Constraints, Fit, fit
 from noctaya_cli.text.sizes import GIB, MIB
 from noctaya_cli.weights.companions import read_companions
+from noctaya_core.engine.description import Build, Device
+from noctaya_core.engine.settings import CommandLine
 
 from ..gguf_files import gguf_bytes
 from .models import DENSE_GGUF, EMBEDDER_GGUF, LLAMACPP, card, fitted

@@ -5,12 +5,12 @@ from dataclasses import replace
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from noctaya_api._shared.engine.description import CacheKind, Device, Format, Layers, Model
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_cli.fit.fit_text import fit_rows, refusal_text
 from noctaya_cli.fit.fitting import Fit
 from noctaya_cli.text.sizes import GIB
+from noctaya_core.engine.description import CacheKind, Device, Format, Layers, Model
 
 from ..deploy.samples import config
 from .models import (

@@ -4,9 +4,9 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from noctaya_api._shared.engine.description import Model
 from noctaya_cli.models.describe import describe
 from noctaya_cli.text.sizes import GIB, MIB
+from noctaya_core.engine.description import Model
 
 from ..deploy.samples import LLAMA_8B, LLAMA_70B, config
 from .models import HYBRID, LLAMACPP, VLLM, card, checkpoint, fitted, gguf_listing

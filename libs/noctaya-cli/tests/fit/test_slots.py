@@ -1,13 +1,13 @@
 """The slots of llama-server each get a context where that fits, and else have one together."""
 
 import pytest
-from noctaya_api._shared.engine.description import Build
-from noctaya_api._shared.engine.settings import CommandLine
-from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_cli.fit.fitting import Constraints, Fit, fit
 from noctaya_cli.models.describe import describe
 from noctaya_cli.text.sizes import GIB
+from noctaya_core.engine.description import Build
+from noctaya_core.engine.families import FAMILIES
+from noctaya_core.engine.settings import CommandLine
 
 from .models import card, gguf_listing
 

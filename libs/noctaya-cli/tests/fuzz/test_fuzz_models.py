@@ -8,12 +8,12 @@ from typing import Any
 
 from hypothesis import given
 from hypothesis import strategies as st
-from noctaya_api._shared.engine.description import Model
-from noctaya_api._shared.weights.listing import ListedFile, ModelListing
-from noctaya_api._shared.weights.listing_reader import read_details
 from noctaya_cli.errors import ModelUnavailable
 from noctaya_cli.models.describe import caches, checkpoint, describe, gguf, tasks
 from noctaya_cli.models.describe.architectures import GGUF_ARCHITECTURES, MODEL_TYPES
+from noctaya_core.engine.description import Model
+from noctaya_service.weights.listing import ListedFile, ModelListing
+from noctaya_service.weights.listing_reader import read_details
 
 from ..gguf_files import gguf_bytes
 from .hostile import SCALARS, raw

@@ -6,7 +6,6 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from noctaya_api._shared.engine.description import Build, Device
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_cli.devices import amd
@@ -16,6 +15,7 @@ from noctaya_cli.machine import answers
 from noctaya_cli.machine.builds import check_engines, installed_build, installed_families, listed_devices
 from noctaya_cli.machine.hardware import detect_hardware
 from noctaya_cli.text.sizes import size_text
+from noctaya_core.engine.description import Build, Device
 from noctaya_kit import until
 
 from ..conftest import is_alive

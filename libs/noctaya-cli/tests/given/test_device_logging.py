@@ -4,7 +4,7 @@ import platform
 
 import pytest
 from noctaya_api import names
-from noctaya_api._shared.gateway.model_description import parse_description
+from noctaya_api.messages.model_description import parse_description
 from noctaya_cli.local.plan.loading import make_plans
 
 from .conftest import Host

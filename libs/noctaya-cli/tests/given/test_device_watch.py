@@ -8,7 +8,7 @@ from dataclasses import replace
 
 import httpx
 import pytest
-from noctaya_api._shared.turns.gateways import Activity
+from noctaya_api.messages.turns import Activity
 from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_cli.fit.size import Memory
 from noctaya_cli.local import device_watch

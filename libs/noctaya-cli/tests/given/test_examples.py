@@ -4,15 +4,15 @@ from pathlib import Path
 
 import pytest
 import yaml
-from noctaya_api.engine.families import FAMILIES
-from noctaya_api.engine.probes import health_path
-from noctaya_api.manifests import load_manifests
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_cli.local.plan.planning import Provisions, plan_probes, plan_service
 from noctaya_cli.manifests.rendering import PlanError
 from noctaya_cli.models.engines import GGUF_FAMILIES, PROGRAMS
 from noctaya_cli.shipped import FILES
 from noctaya_cli.validation import validate
+from noctaya_core.engine.families import FAMILIES
+from noctaya_core.engine.probes import health_path
+from noctaya_core.manifests.loading import load_manifests
 
 from .conftest import Host
 

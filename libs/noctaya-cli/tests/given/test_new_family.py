@@ -16,9 +16,9 @@ from noctaya_cli.manifests.runtimes import runtime_manifest
 from .conftest import Host
 
 FACTS = """
-from noctaya_api._shared.engine.description import Format, Launch
-from noctaya_api._shared.engine.settings import Option, Sizing
-from noctaya_api.engine.families._traits import EngineTraits
+from noctaya_core.engine.description import Format, Launch
+from noctaya_core.engine.settings import Option, Sizing
+from noctaya_core.engine.families._traits import EngineTraits
 from noctaya_api.v1alpha1.task import Task
 
 SIZING = Sizing(context=Option("--window"))
@@ -59,7 +59,7 @@ def test_a_made_up_family_is_chosen_and_gets_its_flags(host: Host) -> None:
     package = shutil.copytree(Path(noctaya_api.__file__).parent, host.folder / "noctaya_api")
     enum = package / "v1alpha1/inference_runtime.py"
     enum.write_text(enum.read_text().replace('    CUSTOM = "', '    OWL = "owl"\n    CUSTOM = "', 1))
-    host.write("noctaya_api/engine/families/owl.py", FACTS.encode())
+    host.write("noctaya_core/engine/families/owl.py", FACTS.encode())
     host.write("files/examples/engines/owl/runtime.yaml", EXAMPLE.encode())
     host.write("files/examples/engines/vllm/runtime.yaml", json.dumps(runtime_manifest(Family.VLLM)).encode())
     host.install("owl-server", "vllm")

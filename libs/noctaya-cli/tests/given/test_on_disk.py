@@ -11,8 +11,8 @@ from pathlib import Path
 from unittest.mock import AsyncMock, Mock
 
 import pytest
-from noctaya_api._shared.gateway.model_description import ModelDescription, parse_description
-from noctaya_api._shared.turns.gateways import Activity
+from noctaya_api.messages.model_description import ModelDescription, parse_description
+from noctaya_api.messages.turns import Activity
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.plan.gateway_plan import Route, service_document, service_settings
 from noctaya_cli.local.request_files import RequestFiles

@@ -7,9 +7,6 @@ from typing import Any
 
 import pytest
 import yaml
-from noctaya_api._shared.engine.description import Build
-from noctaya_api._shared.weights.listing import ModelListing
-from noctaya_api.manifests import load_manifests
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.machine.builds import installed_build
@@ -22,7 +19,10 @@ from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Target
 from noctaya_cli.validation import validate
 from noctaya_cli.weights.contents import read_contents
+from noctaya_core.engine.description import Build
+from noctaya_core.manifests.loading import load_manifests
 from noctaya_model_hub import Hub
+from noctaya_service.weights.listing import ModelListing
 from typer.testing import CliRunner
 
 from ..gguf_files import gguf_bytes

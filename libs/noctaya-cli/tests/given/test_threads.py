@@ -4,9 +4,9 @@ import os
 from functools import partial
 
 import pytest
-from noctaya_api._shared.process.cgroup import cpu_quota
 from noctaya_cli.local.plan import threads
 from noctaya_cli.local.plan.threads import thread_limit
+from noctaya_service.process.cgroup import cpu_quota
 
 from .conftest import Host
 from .test_settings import CHAT, cards, checkpoint

@@ -7,14 +7,14 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from noctaya_api._shared.process.threads import in_daemon_thread
-from noctaya_api._shared.prompt_cache import SAVE_SECONDS, EngineRecord
+from noctaya_api.messages.prompt_cache import SAVE_SECONDS, EngineRecord
 from noctaya_cli.local.plan.service_plan import DiskCache
 from noctaya_cli.local.prompt_cache import exchange, folders
 from noctaya_cli.local.prompt_cache.exchange import Exchange, sweep_regularly
 from noctaya_cli.local.replicas.child import Exit
 from noctaya_cli.local.replicas.replica import Replica
 from noctaya_kit.simulation.fakes import FakeMachine
+from noctaya_service.process.threads import in_daemon_thread
 
 from ..given.conftest import Host
 from ..test_replica import PLAN

@@ -12,7 +12,7 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 import pytest
-from noctaya_api._shared.turns.limits import MIN_IDLE
+from noctaya_api.turn_limits import MIN_IDLE
 from noctaya_cli.fit.size import Capacity, Memory, Size
 from noctaya_cli.local.replicas.child import Exit
 from noctaya_kit.examples import seed_cases

@@ -15,8 +15,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from noctaya_api.demand.ledger import ANY
-from noctaya_api.demand.signal import DemandState
+from noctaya_service.demand.ledger import ANY
+from noctaya_service.demand.signal import DemandState
 
 if TYPE_CHECKING:
     from opentelemetry.sdk.trace import TracerProvider

@@ -10,10 +10,10 @@ import logging
 from collections.abc import Callable
 from typing import Final
 
-from noctaya_api.demand.ledger import ANY, DemandLedger, Recorded
-from noctaya_api.demand.report import DemandReport, ServicesReport
-from noctaya_api.demand.signal import DemandSignal, DemandState
-from noctaya_api.externalscaler.sources import DemandSource, ServiceSource
+from noctaya_service.demand.ledger import ANY, DemandLedger, Recorded
+from noctaya_service.demand.report import DemandReport, ServicesReport
+from noctaya_service.demand.signal import DemandSignal, DemandState
+from noctaya_service.externalscaler.sources import DemandSource, ServiceSource
 
 SWEEP: Final = 1.0
 """Seconds between looks for expired members while nobody asks or reports."""

@@ -7,9 +7,9 @@ from typing import Any, Final
 from fastapi import FastAPI, Request
 from fastapi.openapi.utils import get_openapi
 from noctaya_api import names
-from noctaya_api._shared.gateway.loads import PATH_LOADS, OwnLoads, PeerLoads
-from noctaya_api.demand.report import DemandReport, ServicesReport
-from noctaya_api.process.metrics import render
+from noctaya_service.demand.loads import PATH_LOADS, OwnLoads, PeerLoads
+from noctaya_service.demand.report import DemandReport, ServicesReport
+from noctaya_service.process.metrics import render
 from prometheus_client import CollectorRegistry
 from pydantic.json_schema import models_json_schema
 from starlette.exceptions import HTTPException

@@ -9,17 +9,17 @@ from collections.abc import Callable, Sequence
 from importlib.metadata import version
 from typing import TYPE_CHECKING
 
-from noctaya_api.demand.ledger import DemandLedger
-from noctaya_api.demand.report import MIN_TOKEN_BYTES
-from noctaya_api.externalscaler.server import ScalerServer, TlsUnusable
-from noctaya_api.process.http_server import HttpServer
-from noctaya_api.process.lifecycle import Stop, run
-from noctaya_api.process.logs import configure_logging
-from noctaya_api.process.metrics import new_registry
-from noctaya_api.process.settings import load_settings
-from noctaya_api.process.supervisor import Supervisor
-from noctaya_api.process.telemetry import TracingUnusable, configure_tracing, flush_tracing
-from noctaya_api.process.token_file import TokenFile
+from noctaya_service.demand.ledger import DemandLedger
+from noctaya_service.demand.report import MIN_TOKEN_BYTES
+from noctaya_service.externalscaler.server import ScalerServer, TlsUnusable
+from noctaya_service.process.http_server import HttpServer
+from noctaya_service.process.lifecycle import Stop, run
+from noctaya_service.process.logs import configure_logging
+from noctaya_service.process.metrics import new_registry
+from noctaya_service.process.settings import load_settings
+from noctaya_service.process.supervisor import Supervisor
+from noctaya_service.process.telemetry import TracingUnusable, configure_tracing, flush_tracing
+from noctaya_service.process.token_file import TokenFile
 
 from noctaya_aggregate_scaler.activations import Activations
 from noctaya_aggregate_scaler.aggregate import Aggregate

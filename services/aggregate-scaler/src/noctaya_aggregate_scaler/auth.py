@@ -11,8 +11,8 @@ import logging
 from collections.abc import Callable
 from typing import Final
 
-from noctaya_api._shared.keys.bearer import bearer_token
-from noctaya_api.process.token_file import TokenFile, TokenUnavailable
+from noctaya_service.keys.bearer import bearer_token
+from noctaya_service.process.token_file import TokenFile, TokenUnavailable
 
 __all__ = ["ReportAuthenticator", "TokenUnavailable"]
 

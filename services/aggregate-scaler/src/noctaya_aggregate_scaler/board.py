@@ -4,7 +4,7 @@ from collections import OrderedDict
 from collections.abc import Callable
 from typing import NamedTuple
 
-from noctaya_api._shared.gateway.loads import LOAD_SECONDS, MAX_LOADS_BYTES, Load, OwnLoads, PeerLoads
+from noctaya_service.demand.loads import LOAD_SECONDS, MAX_LOADS_BYTES, Load, OwnLoads, PeerLoads
 
 
 class BoardFull(Exception):

@@ -9,9 +9,10 @@ import json
 from collections.abc import Awaitable, Callable
 from typing import Final
 
-from noctaya_api._shared.gateway.loads import MAX_LOADS_BYTES, OwnLoads
-from noctaya_api.demand.ledger import Outcome
-from noctaya_api.demand.report import (
+from noctaya_api.names import HEADER_ACTIVATION_ID
+from noctaya_service.demand.ledger import Outcome
+from noctaya_service.demand.loads import MAX_LOADS_BYTES, OwnLoads
+from noctaya_service.demand.report import (
     HEADER_READS_LOAD,
     MAX_SERVICES_BODY_BYTES,
     DemandReport,
@@ -19,7 +20,6 @@ from noctaya_api.demand.report import (
     ServicesReport,
     parse_any_report,
 )
-from noctaya_api.names import HEADER_ACTIVATION_ID
 from pydantic import ValidationError
 from starlette.requests import Request
 from starlette.responses import Response

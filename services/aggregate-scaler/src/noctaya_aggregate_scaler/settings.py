@@ -4,8 +4,8 @@ from pathlib import Path
 from typing import Annotated, Literal
 
 from noctaya_api import names
-from noctaya_api.externalscaler.tls import TlsFiles
-from noctaya_api.process.settings import SETTINGS_CONFIG, GoDuration, ListenAddress
+from noctaya_service.externalscaler.tls import TlsFiles
+from noctaya_service.process.settings import SETTINGS_CONFIG, GoDuration, ListenAddress
 from pydantic import BeforeValidator, Field, model_validator
 from pydantic_settings import BaseSettings
 

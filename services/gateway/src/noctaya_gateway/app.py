@@ -9,9 +9,9 @@ import sys
 from collections.abc import Sequence
 
 from noctaya_api.duration import format_duration
-from noctaya_api.process.lifecycle import run
-from noctaya_api.process.logs import configure_logging
-from noctaya_api.process.settings import environment_name
+from noctaya_service.process.lifecycle import run
+from noctaya_service.process.logs import configure_logging
+from noctaya_service.process.settings import environment_name
 from pydantic_core import PydanticUndefined
 
 from noctaya_gateway import __version__

@@ -18,8 +18,8 @@ from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from noctaya_api.process.lifecycle import Stop
-from noctaya_api.process.telemetry import TracingUnusable, configure_tracing
+from noctaya_service.process.lifecycle import Stop
+from noctaya_service.process.telemetry import TracingUnusable, configure_tracing
 
 from noctaya_gateway.demand.delivery import Delivery, watch
 from noctaya_gateway.errors import Draining
@@ -28,7 +28,7 @@ from noctaya_gateway.settings import GatewaySettings
 from noctaya_gateway.wiring import Gateway, build_gateway
 
 if TYPE_CHECKING:
-    from noctaya_api.externalscaler.server import ScalerServer
+    from noctaya_service.externalscaler.server import ScalerServer
 
 log = logging.getLogger(__name__)
 
@@ -182,7 +182,7 @@ async def _start(gateway: Gateway) -> None:
 
 
 async def _start_scaler(scaler: ScalerServer) -> None:
-    from noctaya_api.externalscaler.server import TlsUnusable  # noqa: PLC0415  loaded only with a scaler
+    from noctaya_service.externalscaler.server import TlsUnusable  # noqa: PLC0415  loaded only with a scaler
 
     try:
         await scaler.start()

@@ -8,7 +8,7 @@ import math
 from collections.abc import Coroutine
 from typing import Any
 
-from noctaya_api.process.http_server import HttpServer
+from noctaya_service.process.http_server import HttpServer
 from starlette.types import ASGIApp
 
 from noctaya_gateway.client.conversation import Dispatcher

@@ -20,10 +20,10 @@ from typing import Annotated
 from fastapi import FastAPI, Query, Request, Response
 from fastapi.exceptions import HTTPException
 from fastapi.responses import JSONResponse, PlainTextResponse
-from noctaya_api._shared.turns.gateways import ActivityReport
-from noctaya_api._shared.usage.gateway_usage import GatewayUsage
 from noctaya_api.gateway_activations import ActivationList
 from noctaya_api.gateway_services import ServiceList
+from noctaya_api.messages.gateway_usage import GatewayUsage
+from noctaya_api.messages.turns import ActivityReport
 from noctaya_api.names import (
     PATH_ACTIVATIONS,
     PATH_ACTIVITY,
@@ -35,7 +35,7 @@ from noctaya_api.names import (
     PATH_SERVICES,
     PATH_USAGE,
 )
-from noctaya_api.process.supervisor import Supervisor
+from noctaya_service.process.supervisor import Supervisor
 from starlette.exceptions import HTTPException as StarletteHTTPException
 
 from noctaya_gateway import __version__

@@ -15,11 +15,11 @@ from pathlib import Path
 from typing import Annotated, Any, Literal
 
 from noctaya_api import names
-from noctaya_api._shared.keys.key_file import parse_keys
-from noctaya_api._shared.process.secret_file import WatchedFile
-from noctaya_api.process.listen import parse_listen
-from noctaya_api.process.settings import SETTINGS_CONFIG, ListenAddress, load_settings
-from noctaya_api.process.token_file import TokenFile
+from noctaya_service.keys.key_file import parse_keys
+from noctaya_service.process.listen import parse_listen
+from noctaya_service.process.secret_file import WatchedFile
+from noctaya_service.process.settings import SETTINGS_CONFIG, ListenAddress, load_settings
+from noctaya_service.process.token_file import TokenFile
 from pydantic import AfterValidator, Field, field_validator, model_validator
 from pydantic_settings import BaseSettings
 

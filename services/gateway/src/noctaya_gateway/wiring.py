@@ -12,10 +12,10 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
-from noctaya_api._shared.process.cgroup import memory_limit
-from noctaya_api.process.http_server import HttpServer
-from noctaya_api.process.supervisor import Supervisor
-from noctaya_api.process.token_file import TokenFile
+from noctaya_service.process.cgroup import memory_limit
+from noctaya_service.process.http_server import HttpServer
+from noctaya_service.process.supervisor import Supervisor
+from noctaya_service.process.token_file import TokenFile
 from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.metrics_core import Metric
 from starlette.types import ASGIApp
@@ -40,7 +40,7 @@ from noctaya_gateway.services.single_service import Services, SingleService
 from noctaya_gateway.settings import DEMAND_TOKEN_LENGTH, GatewaySettings
 
 if TYPE_CHECKING:
-    from noctaya_api.externalscaler.server import ScalerServer, TlsFiles
+    from noctaya_service.externalscaler.server import ScalerServer, TlsFiles
 
     from noctaya_gateway.documents.document import ServiceDocument
     from noctaya_gateway.reports.peers import Peers
@@ -159,7 +159,7 @@ def _one_service(
 
         reporter = _reporter(settings, OneService(service), supervisor)
         return services, ServiceDispatcher(context, service, guard), None, reporter
-    from noctaya_api.externalscaler.server import ScalerServer  # noqa: PLC0415
+    from noctaya_service.externalscaler.server import ScalerServer  # noqa: PLC0415
 
     scaler = ScalerServer(service.source, listen=settings.scaler_listen_addr, tls=_scaler_tls(settings))
     return services, ServiceDispatcher(context, service, guard), scaler, None
@@ -176,7 +176,7 @@ def _many_services(
 ) -> _Parts:
     """Those of a folder of documents."""
     # Reading documents takes libraries that a gateway with one service has no use for.
-    from noctaya_api.externalscaler.sources import DemandSource  # noqa: PLC0415
+    from noctaya_service.externalscaler.sources import DemandSource  # noqa: PLC0415
 
     from noctaya_gateway.documents.folder import ServiceFolder  # noqa: PLC0415
     from noctaya_gateway.routing.router import RoutingDispatcher  # noqa: PLC0415
@@ -227,7 +227,7 @@ def _many_services(
 
         reporter = _reporter(settings, ManyServices(table, risen=risen), supervisor)
         return table, RoutingDispatcher(context, table, guard), None, reporter
-    from noctaya_api.externalscaler.server import ScalerServer  # noqa: PLC0415
+    from noctaya_service.externalscaler.server import ScalerServer  # noqa: PLC0415
 
     scaler = ScalerServer(
         sources=find_source,
@@ -287,7 +287,7 @@ def _certified_name(settings: ServiceSettings) -> str | None:
 
 
 def _scaler_tls(settings: GatewaySettings) -> TlsFiles | None:
-    from noctaya_api.externalscaler.server import TlsFiles  # noqa: PLC0415
+    from noctaya_service.externalscaler.server import TlsFiles  # noqa: PLC0415
 
     cert, key, client_ca = (
         settings.scaler_tls_cert_file,

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 import pytest_asyncio
-from noctaya_api._shared.usage.gateway_usage import GatewayUsage
+from noctaya_api.messages.gateway_usage import GatewayUsage
 from noctaya_kit import eventually
 
 from .conftest import COLD, Serve, Start

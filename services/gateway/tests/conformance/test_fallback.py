@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from noctaya_api._shared.turns.gateways import TurnNotice
+from noctaya_api.messages.turns import TurnNotice
 from noctaya_kit import eventually
 
 from .conftest import Supervisors

@@ -11,8 +11,8 @@ from typing import Any
 
 import grpc
 import pytest
-from noctaya_api.externalscaler.client import ExternalScalerClient
 from noctaya_kit import Child, eventually
+from noctaya_service.externalscaler.client import ExternalScalerClient
 
 from .conftest import Start
 from .harness.client import ask, connected

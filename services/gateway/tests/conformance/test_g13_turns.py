@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from noctaya_api._shared.turns.gateways import Activity, ActivityReport, Drain, TurnNotice
+from noctaya_api.messages.turns import Activity, ActivityReport, Drain, TurnNotice
 from noctaya_kit import eventually
 
 from .conftest import COLD, Backends, Serve, Start

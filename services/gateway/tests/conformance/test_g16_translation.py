@@ -12,7 +12,7 @@ from typing import Any
 import httpx
 import pytest
 import pytest_asyncio
-from noctaya_api._shared.usage.gateway_usage import parse_gateway_usage
+from noctaya_api.messages.gateway_usage import parse_gateway_usage
 from noctaya_kit import eventually
 
 from .conftest import COLD, assert_sound

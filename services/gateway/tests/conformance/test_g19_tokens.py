@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from noctaya_api._shared.usage.gateway_usage import KeyUsage, parse_gateway_usage
+from noctaya_api.messages.gateway_usage import KeyUsage, parse_gateway_usage
 from noctaya_kit import eventually
 
 from .conftest import Serve

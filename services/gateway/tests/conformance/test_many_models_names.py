@@ -6,7 +6,7 @@ import json
 from pathlib import Path
 
 import pytest
-from noctaya_api._shared.turns.gateways import Drain, TurnNotice
+from noctaya_api.messages.turns import Drain, TurnNotice
 from noctaya_kit import eventually
 
 from .conftest import COLD, Serve, Start

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 import pytest_asyncio
-from noctaya_api._shared.prompt_cache import EngineRecord
+from noctaya_api.messages.prompt_cache import EngineRecord
 
 from .harness.backend import Call
 from .harness.pairs import Pair

@@ -9,9 +9,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from noctaya_api._shared.turns.gateways import Activity
 from noctaya_api.gateway_activations import ListedActivation, ListedSwap, parse_activation_list
 from noctaya_api.gateway_services import ListedStandby, parse_service_list
+from noctaya_api.messages.turns import Activity
 from noctaya_kit import eventually
 
 from .conftest import COLD, Start, Supervisors

@@ -9,9 +9,9 @@ from pathlib import Path
 import grpc
 import pytest
 import trustme
-from noctaya_api.externalscaler.client import ClientTls
 from noctaya_kit import eventually
 from noctaya_kit.keda import Keda
+from noctaya_service.externalscaler.client import ClientTls
 
 from .conftest import Backends, Start
 from .harness.client import STREAM_BODY

@@ -8,7 +8,6 @@ from pathlib import Path
 from typing import Any
 
 from fastapi import FastAPI
-from noctaya_api.process.http_server import HttpServer
 from noctaya_gateway.backends.pool import UpstreamPool
 from noctaya_gateway.bodies.budget import BufferBudget
 from noctaya_gateway.catalogue.model_names import ModelNames
@@ -19,6 +18,7 @@ from noctaya_gateway.listeners import model_protocol
 from noctaya_gateway.services.service import Service
 from noctaya_gateway.services.settings import ServiceSettings
 from noctaya_kit import WAIT_SECONDS, eventually
+from noctaya_service.process.http_server import HttpServer
 
 from .servers import Handler, Server
 

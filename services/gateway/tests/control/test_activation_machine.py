@@ -6,11 +6,11 @@ import pytest
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
-from noctaya_api.demand.signal import DemandSignal
 from noctaya_gateway.activation.lease import Activation
 from noctaya_gateway.demand.meter import SETTLE, DemandMeter
 from noctaya_gateway.errors import ActivationFailed
 from noctaya_gateway.line.admission import Admission, Slot
+from noctaya_service.demand.signal import DemandSignal
 
 from .clock import ManualTimers
 

@@ -3,11 +3,11 @@ from __future__ import annotations
 import asyncio
 import random
 
-from noctaya_api.demand.signal import DemandSignal
 from noctaya_gateway.activation.lease import Activation
 from noctaya_gateway.demand.meter import SETTLE, DemandMeter, MeterSource
 from noctaya_gateway.line.admission import Admission
 from noctaya_kit import WAIT_SECONDS
+from noctaya_service.demand.signal import DemandSignal
 
 from .clock import ManualTimers
 

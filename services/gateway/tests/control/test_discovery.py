@@ -9,12 +9,12 @@ from collections.abc import AsyncIterator, Sequence
 from pathlib import Path
 
 import pytest
-from noctaya_api.process.supervisor import Supervisor
 from noctaya_gateway.backends import endpoint_files
 from noctaya_gateway.backends.balancer import Address, Balancer
 from noctaya_gateway.backends.discovery import Discovery, Endpoints, parse_endpoints, read_endpoints, resolve
 from noctaya_gateway.backends.endpoint_files import ASLEEP, EndpointFiles
 from noctaya_kit import eventually
+from noctaya_service.process.supervisor import Supervisor
 
 SERVICE = Address("model-backend", 80)
 A = Address("10.0.0.1", 8000)

@@ -6,12 +6,12 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from noctaya_api._shared.keys.key_file import REMEMBERED, ClientKey, KeyNumbers
 from noctaya_gateway.errors import ConcurrencyLimitExceeded, RateLimitExceeded
 from noctaya_gateway.keys.limits import Permit
 from noctaya_gateway.keys.usage import Usage
 from noctaya_gateway.services.service import Service
 from noctaya_gateway.services.settings import ServiceSettings
+from noctaya_service.keys.key_file import REMEMBERED, ClientKey, KeyNumbers
 
 from .clock import ManualTimers
 from .test_usage import listed

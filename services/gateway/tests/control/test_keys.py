@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from noctaya_api._shared.keys.key_file import UNLIMITED, ClientKey, KeyLimits, KeyLine, digest_of, parse_keys
 from noctaya_gateway.errors import AuthenticationUnavailable, ConcurrencyLimitExceeded, Unauthorized
 from noctaya_gateway.keys.authenticator import Authenticator
 from noctaya_gateway.keys.limits import Limiter
 from noctaya_gateway.keys.shared_file import Credentials, EngineKeyFile, KeyFile
+from noctaya_service.keys.key_file import UNLIMITED, ClientKey, KeyLimits, KeyLine, digest_of, parse_keys
 
 
 def bearer(key: bytes) -> Credentials:

@@ -4,9 +4,9 @@ import asyncio
 from pathlib import Path
 
 import pytest
-from noctaya_api.process.lifecycle import Stop
 from noctaya_gateway import lifecycle
 from noctaya_gateway.settings import GatewaySettings
+from noctaya_service.process.lifecycle import Stop
 
 from .servers import refusing_address
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
-from noctaya_api._shared.keys.key_file import ClientKey, KeyLimits
 from noctaya_gateway.errors import ConcurrencyLimitExceeded, RateLimitExceeded
 from noctaya_gateway.keys.limits import MAX_TALLIES, Limiter, Permit, Quotas
 from noctaya_gateway.keys.usage import NO_USAGE, Usage
+from noctaya_service.keys.key_file import ClientKey, KeyLimits
 
 
 class Clock:

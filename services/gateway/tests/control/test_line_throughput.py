@@ -1,10 +1,10 @@
 """G23: the line holds a request back only if the engine is full, or if another client gains."""
 
 import pytest
-from noctaya_api._shared.gateway.loads import Load
 from noctaya_gateway.backends.balancer import Address, Balancer
 from noctaya_gateway.line.room import Room
 from noctaya_gateway.line.work import Work
+from noctaya_service.demand.loads import Load
 
 REPLICA = Address("engine", 80)
 STREAM = b'{"stream":true}'

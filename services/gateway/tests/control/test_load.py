@@ -4,8 +4,8 @@ import asyncio
 from unittest.mock import Mock
 
 import pytest
-from noctaya_api.demand.signal import FULL_REPLICA
 from noctaya_gateway.demand.load import LoadMeter, Requests
+from noctaya_service.demand.signal import FULL_REPLICA
 
 from .virtual import World
 

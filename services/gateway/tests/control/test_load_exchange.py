@@ -7,15 +7,15 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
-from noctaya_api._shared.gateway.loads import Load, OwnLoads, PeerLoads
-from noctaya_api.process.supervisor import Supervisor
-from noctaya_api.process.token_file import TokenFile
 from noctaya_gateway.backends.balancer import Address
 from noctaya_gateway.line.clients import ACTIVE_SECONDS
 from noctaya_gateway.line.work import Work
 from noctaya_gateway.reports.peers import BoardClient, Peers
 from noctaya_gateway.services.service import Service
 from noctaya_gateway.services.settings import ServiceSettings
+from noctaya_service.demand.loads import Load, OwnLoads, PeerLoads
+from noctaya_service.process.supervisor import Supervisor
+from noctaya_service.process.token_file import TokenFile
 
 from .servers import answering, status
 

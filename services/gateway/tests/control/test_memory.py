@@ -5,8 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from noctaya_api._shared.process.cgroup import memory_limit
 from noctaya_gateway.bodies.budget import DEFAULT_BUDGET, LEAST_BUDGET, body_budget
+from noctaya_service.process.cgroup import memory_limit
 
 MIB = 1024 * 1024
 

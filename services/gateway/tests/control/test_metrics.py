@@ -3,12 +3,12 @@ from __future__ import annotations
 import asyncio
 
 import pytest
-from noctaya_api.process.metrics import render
 from noctaya_gateway.reports import time_slice
 from noctaya_gateway.reports.metrics import GAUGES, PART, GatewayMetrics
 from noctaya_gateway.services.counts import WAIT_BUCKETS, Counts
 from noctaya_gateway.services.service import Service
 from noctaya_gateway.services.settings import ServiceSettings
+from noctaya_service.process.metrics import render
 from prometheus_client import CollectorRegistry
 
 from .clock import ManualTimers

@@ -9,7 +9,7 @@ from typing import Any
 import httpx
 import ollama
 import pytest
-from noctaya_api._shared.gateway.model_description import ModelDescription
+from noctaya_api.messages.model_description import ModelDescription
 from noctaya_gateway.catalogue.entries import CONTEXT_MEMBERS, parse_list
 from noctaya_gateway.catalogue.model_list import ModelList
 from noctaya_gateway.catalogue.model_names import ModelNames, State

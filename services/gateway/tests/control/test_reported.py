@@ -9,7 +9,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from noctaya_api.process.token_file import TokenFile
 from noctaya_gateway.activation.lease import Outcome
 from noctaya_gateway.demand.delivery import Delivery
 from noctaya_gateway.reports import reporter as reporter_module
@@ -17,6 +16,7 @@ from noctaya_gateway.reports.reporter import ManyServices, Message, Reporter
 from noctaya_gateway.services.service import Service
 from noctaya_gateway.services.settings import ServiceSettings
 from noctaya_kit import eventually
+from noctaya_service.process.token_file import TokenFile
 
 from .servers import Server, status
 

@@ -7,16 +7,16 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
-from noctaya_api.demand.report import DemandReport
-from noctaya_api.demand.signal import DemandState
-from noctaya_api.process.supervisor import Supervisor
-from noctaya_api.process.token_file import TokenFile
 from noctaya_gateway.activation.lease import Outcome
 from noctaya_gateway.reports import reporter as reporter_module
 from noctaya_gateway.reports.reporter import OneService, Reporter
 from noctaya_gateway.services.service import Service
 from noctaya_gateway.services.settings import ServiceSettings
 from noctaya_kit import WAIT_SECONDS, eventually
+from noctaya_service.demand.report import DemandReport
+from noctaya_service.demand.signal import DemandState
+from noctaya_service.process.supervisor import Supervisor
+from noctaya_service.process.token_file import TokenFile
 
 from .servers import Server, refusing_address, status
 from .waiters import A

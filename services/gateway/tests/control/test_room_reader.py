@@ -10,7 +10,6 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from noctaya_api.process.supervisor import Supervisor
 from noctaya_gateway.backends.balancer import Address, Balancer
 from noctaya_gateway.backends.json_client import Unreadable
 from noctaya_gateway.catalogue.entries import Catalogue, Entry
@@ -19,6 +18,7 @@ from noctaya_gateway.engines import room_reader
 from noctaya_gateway.engines.room_reader import RoomReader, Source, llamacpp_slots, sglang_slots, source_of
 from noctaya_gateway.line.shared_context import SharedContext
 from noctaya_kit import eventually
+from noctaya_service.process.supervisor import Supervisor
 
 A, B = Address("a", 1), Address("b", 1)
 FULL_CACHE = b"vllm:num_requests_running 9\nvllm:num_requests_waiting 5\nvllm:kv_cache_usage_perc 0.95\n"

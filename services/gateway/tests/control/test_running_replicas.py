@@ -8,11 +8,11 @@ from contextlib import AsyncExitStack
 from pathlib import Path
 
 import pytest
-from noctaya_api.process.supervisor import Supervisor
 from noctaya_gateway.backends import discovery
 from noctaya_gateway.backends.discovery import Discovery, parse_endpoints
 from noctaya_gateway.backends.endpoint_files import EndpointFiles
 from noctaya_kit import eventually
+from noctaya_service.process.supervisor import Supervisor
 
 from .test_discovery import SERVICE, A, B, rig
 

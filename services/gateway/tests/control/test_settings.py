@@ -4,7 +4,7 @@ import re
 from pathlib import Path
 
 import pytest
-from noctaya_api.gateway_environment import SERVICE_VARIABLES
+from noctaya_core.gateway_environment import SERVICE_VARIABLES
 from noctaya_gateway import settings as settings_module
 from noctaya_gateway.app import describe_environment
 from noctaya_gateway.backends.balancer import Address

@@ -11,13 +11,13 @@ from typing import Any
 
 import pytest
 from noctaya_api.gateway_services import ListedService
-from noctaya_api.process.supervisor import Supervisor
 from noctaya_gateway.backends.probe import HttpProbe
 from noctaya_gateway.client.wire import chunk
 from noctaya_gateway.exchange.stalls import StallWatch
 from noctaya_gateway.line.pacer import Pacer
 from noctaya_gateway.reports.status import _listed
 from noctaya_kit import eventually
+from noctaya_service.process.supervisor import Supervisor
 
 from .conftest import MakeBackend, MakeStage
 from .servers import Server, answering, refusing_address, status

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from noctaya_api._shared.turns.gateways import RENEW_SECONDS, STALE_SECONDS, Activity, Drain, TurnNotice
+from noctaya_api.messages.turns import RENEW_SECONDS, STALE_SECONDS, Activity, Drain, TurnNotice
 from noctaya_gateway.activation.prewarming_file import PrewarmingFile
 from noctaya_gateway.activation.turns import INTERVAL
 from noctaya_gateway.catalogue.model_names import State

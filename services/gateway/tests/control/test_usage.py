@@ -6,15 +6,15 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
-from noctaya_api._shared.keys.key_file import UNLIMITED, ClientKey, KeyLimits, digest_of, parse_keys
-from noctaya_api._shared.usage.database import transaction
-from noctaya_api._shared.usage.gateway_usage import KeyUsage, NotAUsagePage, ServiceUsage, parse_gateway_usage
+from noctaya_api.messages.gateway_usage import KeyUsage, NotAUsagePage, ServiceUsage, parse_gateway_usage
 from noctaya_gateway.keys.limits import NAMED
 from noctaya_gateway.keys.usage import NO_USAGE, Usage
 from noctaya_gateway.reports.status import activity_of, report_usage
 from noctaya_gateway.reports.usage_saver import UsageSaver
 from noctaya_gateway.services.service import Service
 from noctaya_gateway.services.settings import ServiceSettings
+from noctaya_service.keys.key_file import UNLIMITED, ClientKey, KeyLimits, digest_of, parse_keys
+from noctaya_service.usage.database import transaction
 
 from .clock import ManualTimers
 from .test_metrics import make_service, text

@@ -7,7 +7,6 @@ from typing import Any, NoReturn
 
 from hypothesis import example, given
 from hypothesis import strategies as st
-from noctaya_api._shared.keys.key_file import parse_keys
 from noctaya_gateway.activation.prewarming_file import LIMIT, parse_notice
 from noctaya_gateway.client.dialects import DONE_EVENT
 from noctaya_gateway.client.responses import (
@@ -17,6 +16,7 @@ from noctaya_gateway.client.responses import (
 )
 from noctaya_gateway.errors import ActivationFailed
 from noctaya_gateway.exchange.sse import Reframing
+from noctaya_service.keys.key_file import parse_keys
 
 TEXT = st.text(st.characters(exclude_categories=()), max_size=30)
 SCALARS = st.none() | st.booleans() | st.integers() | st.floats() | TEXT

@@ -23,11 +23,11 @@ from typing import Any, Final
 from fastapi import FastAPI, Request, Response
 from fastapi.responses import PlainTextResponse
 from noctaya_api import names
-from noctaya_api.process.http_server import HttpServer
-from noctaya_api.process.lifecycle import Stop, run
-from noctaya_api.process.logs import configure_logging
-from noctaya_api.process.metrics import new_registry, render
-from noctaya_api.process.telemetry import TracingUnusable, configure_tracing, flush_tracing
+from noctaya_service.process.http_server import HttpServer
+from noctaya_service.process.lifecycle import Stop, run
+from noctaya_service.process.logs import configure_logging
+from noctaya_service.process.metrics import new_registry, render
+from noctaya_service.process.telemetry import TracingUnusable, configure_tracing, flush_tracing
 from prometheus_client import CollectorRegistry
 
 from noctaya_operator import kinds

@@ -10,10 +10,10 @@ import json
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from noctaya_api._shared.cluster.limit_ranges import Bounds
-from noctaya_api.pod_template.engine import Allow, Layer
-from noctaya_api.pod_template.refusals import template_problems
 from noctaya_api.structural import format_path
+from noctaya_core.cluster.limit_ranges import Bounds
+from noctaya_core.pod_template.engine import Allow, Layer
+from noctaya_core.pod_template.refusals import template_problems
 
 # Nobody can own a name under `.invalid`, so these are never pulled: they are loaded into the nodes, or the
 # chart names others.

@@ -9,11 +9,11 @@ from datetime import datetime
 from functools import partial
 
 from noctaya_api import names
-from noctaya_api._shared.cluster.limit_ranges import Bounds
 from noctaya_api.conditions import StepReason
-from noctaya_api.remote_models import remote_problems
 from noctaya_api.v1alpha1 import LLMGateway
 from noctaya_api.v1alpha1.llmgateway import LLMGatewayStatus
+from noctaya_core.cluster.limit_ranges import Bounds
+from noctaya_core.remote_models import remote_problems
 
 from noctaya_operator.apply.courier import Courier
 from noctaya_operator.apply.orphans import adopt_for_gateway

@@ -6,11 +6,11 @@ from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 
 from noctaya_api import names
-from noctaya_api._shared.usage.ledger import STATES, Totals
 from noctaya_api.conditions import Phase
-from noctaya_api.process.supervisor import Supervisor
 from noctaya_api.v1alpha1.llmservice_status import TurnState
 from noctaya_api.v1alpha1.llmservice_usage import UsageAmounts
+from noctaya_service.process.supervisor import Supervisor
+from noctaya_service.usage.ledger import STATES, Totals
 from prometheus_client import CollectorRegistry, Counter, Histogram
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector

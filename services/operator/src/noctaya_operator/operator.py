@@ -15,7 +15,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from noctaya_api import names
-from noctaya_api.process.supervisor import Supervisor
+from noctaya_service.process.supervisor import Supervisor
 from prometheus_client import CollectorRegistry
 
 from noctaya_operator.apply.activation_trace import ActivationTracer

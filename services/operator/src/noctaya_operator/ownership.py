@@ -11,8 +11,8 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_api._shared.cluster.deletion import BEING_RECREATED
 from noctaya_api.conditions import StepReason
+from noctaya_core.cluster.deletion import BEING_RECREATED
 
 from noctaya_operator.kinds import INFERENCE_RUNTIMES, LLM_GATEWAYS, LLM_SERVICES
 from noctaya_operator.kube.objects import (

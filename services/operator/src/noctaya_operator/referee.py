@@ -1,4 +1,4 @@
-"""The control loop of turns: it keeps the decision of `noctaya_api.turns` up to date for all services.
+"""The control loop of turns: it keeps the decision of `noctaya_core.turns` up to date for all services.
 
 It writes nothing. A service whose orders change is queued, and its own pass carries them out. No node is read
 and no gateway is polled while all replicas have room, unless a Pod waits while a model is only kept warm.
@@ -15,13 +15,13 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Any, Final
 
-from noctaya_api._shared.turns.history import History
-from noctaya_api._shared.turns.limits import RENEW_SECONDS
-from noctaya_api._shared.turns.messages import ACCELERATORS, HOPELESS, HOST_ROOM
-from noctaya_api.turns import Decision, Obstacle, Turn, Wait
+from noctaya_api.turn_limits import RENEW_SECONDS
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus, TurnState
+from noctaya_core.turns import Decision, Obstacle, Turn, Wait
+from noctaya_core.turns.history import History
+from noctaya_core.turns.messages import ACCELERATORS, HOPELESS, HOST_ROOM
 
-from noctaya_operator.decide.contenders import (
+from noctaya_operator.decide.turns.contenders import (
     KEDA_SETTLE,
     NOTICE_DELAY,
     Observed,
@@ -29,11 +29,11 @@ from noctaya_operator.decide.contenders import (
     confirmed_warm_at,
     contender_of,
 )
-from noctaya_operator.decide.room import ClusterRoom, why_unplaced
-from noctaya_operator.decide.room_claims import awaits_claim
-from noctaya_operator.decide.room_pods import MEMORY
-from noctaya_operator.decide.room_quotas import REFUSED_BY
-from noctaya_operator.decide.room_requests import lacks_accelerators
+from noctaya_operator.decide.turns.room import ClusterRoom, why_unplaced
+from noctaya_operator.decide.turns.room_claims import awaits_claim
+from noctaya_operator.decide.turns.room_pods import MEMORY
+from noctaya_operator.decide.turns.room_quotas import REFUSED_BY
+from noctaya_operator.decide.turns.room_requests import lacks_accelerators
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.objects import Key, Object, annotations_of, condition_of, key_of
 from noctaya_operator.observe.activity_poller import ActivityPoller

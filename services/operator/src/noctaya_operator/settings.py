@@ -16,11 +16,11 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import Annotated, Any, Final, Literal
 
-from noctaya_api._shared.gateway.operations_port import HIGHEST, LOWEST, RESERVED, RESERVED_MESSAGE
-from noctaya_api.pod_template.engine import Allow
-from noctaya_api.process.listen import parse_listen
-from noctaya_api.process.settings import SETTINGS_CONFIG, GoDuration, explain
-from noctaya_api.process.telemetry import ENDPOINT_VARIABLES
+from noctaya_api.operations_port import HIGHEST, LOWEST, RESERVED, RESERVED_MESSAGE
+from noctaya_core.pod_template.engine import Allow
+from noctaya_service.process.listen import parse_listen
+from noctaya_service.process.settings import SETTINGS_CONFIG, GoDuration, explain
+from noctaya_service.process.telemetry import ENDPOINT_VARIABLES
 from pydantic import AfterValidator, BeforeValidator, Field, ValidationError, ValidationInfo
 from pydantic_settings import BaseSettings, NoDecode
 

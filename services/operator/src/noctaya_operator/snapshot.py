@@ -8,13 +8,10 @@ from datetime import datetime
 from typing import NamedTuple
 
 from noctaya_api import names
-from noctaya_api._shared.engine.tasks import stated_task
-from noctaya_api._shared.gateway.operations_port import operations_port
-from noctaya_api._shared.usage.traffic import TrafficReading, creation_time
 from noctaya_api.conditions import ObservationReason
 from noctaya_api.gateway_activations import ListedActivation
 from noctaya_api.gateway_services import ListedService
-from noctaya_api.remote_models import fallback_problem
+from noctaya_api.operations_port import operations_port
 from noctaya_api.v1alpha1 import LLMGateway
 from noctaya_api.v1alpha1.llmservice_status import (
     AuthenticationStatus,
@@ -23,6 +20,9 @@ from noctaya_api.v1alpha1.llmservice_status import (
     PodWait,
 )
 from noctaya_api.v1alpha1.llmservice_usage import UsageStatus
+from noctaya_core.engine.tasks import stated_task
+from noctaya_core.remote_models import fallback_problem
+from noctaya_service.usage.traffic import TrafficReading, creation_time
 
 from noctaya_operator.kube.objects import Object, controlled_by, deleting, labels_of
 from noctaya_operator.kube.pods import active, address_of, finished, is_ready

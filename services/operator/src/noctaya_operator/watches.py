@@ -13,10 +13,10 @@ from functools import partial
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_api.pod_template.merge import container_of
+from noctaya_core.pod_template.merge import container_of
 
 from noctaya_operator.decide.autoscaling import started_at
-from noctaya_operator.decide.holdings import sharing_group
+from noctaya_operator.decide.turns.holdings import sharing_group
 from noctaya_operator.kinds import INFERENCE_RUNTIMES, LLM_GATEWAYS, LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.cache import Cache
 from noctaya_operator.kube.objects import (

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 import yaml
-from noctaya_api.manifests import Manifests, load_manifests
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_core.manifests.loading import Manifests, load_manifests
 from noctaya_operator.defaults import Defaults
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.service import ServicePlan, plan_service

@@ -4,8 +4,8 @@ import json
 
 import pytest
 from noctaya_api import names
-from noctaya_api._shared.cluster.sharing import sharing_warnings
 from noctaya_api.v1alpha1 import InferenceRuntime
+from noctaya_core.cluster.sharing import sharing_warnings
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.error import PlanError
 from samples import backend, engine, objects, plan, pod_of, runtime, service, standby_spec

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from noctaya_api.gateway_environment import document_settings
 from noctaya_api.names import ANNOTATION_DESCRIPTION
+from noctaya_core.gateway_environment import document_settings
 from noctaya_operator.kube.objects import Object
 from samples import IMAGES, backend, env_of, gateway, objects, plan, pod_of, runtime, service
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 import yaml
-from noctaya_api._shared.standby import SUPERVISOR_FILE
+from noctaya_core.standby import SUPERVISOR_FILE
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import Rendered, render_all
 from samples import OCI, STANDBY_RUNTIME, TOKEN, plan, rendered, runtime, service, standby_spec

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from noctaya_api.engine.probes import gateway_judges
+from noctaya_core.engine.probes import gateway_judges
 from noctaya_operator.kube.objects import Object
 from samples import backend, engine, env_of, gateway, plan, pod_of, runtime
 

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 from noctaya_api.conditions import StepReason
-from noctaya_api.manifests import load_manifests
 from noctaya_api.v1alpha1 import InferenceRuntime
+from noctaya_core.manifests.loading import load_manifests
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.error import PlanError
 from samples import OCI, engine, objects, plan, pod_of, runtime, service

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 import yaml
-from noctaya_api._shared.engine.expansion import expand
-from noctaya_api._shared.standby.messages import EngineSettings
+from noctaya_api.messages.standby import EngineSettings
+from noctaya_core.engine.expansion import expand
 from noctaya_operator.plan.service import ServicePlan
 from samples import (
     STANDBY_RUNTIME,

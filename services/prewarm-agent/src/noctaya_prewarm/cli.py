@@ -10,9 +10,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from noctaya_api.duration import parse_duration
-from noctaya_api.process.logs import configure_logging
-from noctaya_api.process.settings import load_settings
 from noctaya_api.quantity import parse_quantity
+from noctaya_service.process.logs import configure_logging
+from noctaya_service.process.settings import load_settings
 
 from noctaya_prewarm.errors import BadSettings
 from noctaya_prewarm.process.app import execute

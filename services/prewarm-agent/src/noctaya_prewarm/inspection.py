@@ -7,10 +7,10 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from noctaya_api._shared.weights.gguf_header import Stream
-from noctaya_api._shared.weights.gguf_names import is_projector
-from noctaya_api._shared.weights.listing import ListedFile, ModelListing
-from noctaya_api._shared.weights.listing_reader import read_details
+from noctaya_api.gguf_names import is_projector
+from noctaya_service.weights.gguf_header import Stream
+from noctaya_service.weights.listing import ListedFile, ModelListing
+from noctaya_service.weights.listing_reader import read_details
 
 from noctaya_prewarm.cache.listing import RemoteFile
 from noctaya_prewarm.errors import IntegrityFault

@@ -10,14 +10,14 @@ from typing import Any
 
 import gguf
 import pytest
-from noctaya_api._shared.weights.gguf_header import BadHeader, read_header
-from noctaya_api._shared.weights.listing import ModelListing
-from noctaya_api._shared.weights.listing_reader import MAX_CONFIG_BYTES
 from noctaya_model_hub import Hub, Served
 from noctaya_prewarm.errors import NotAuthorised, NotFound
 from noctaya_prewarm.inspection import inspect
 from noctaya_prewarm.process.run import Run
 from noctaya_prewarm.selection.choice import Wanted
+from noctaya_service.weights.gguf_header import BadHeader, read_header
+from noctaya_service.weights.listing import ModelListing
+from noctaya_service.weights.listing_reader import MAX_CONFIG_BYTES
 
 from .kit import MIB, SOURCE, WEIGHTS, fetch, settings
 

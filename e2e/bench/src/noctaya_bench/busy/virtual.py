@@ -85,7 +85,7 @@ async def _through_gateway(row: Row, profile: Profile, keys: Path) -> Outcome:
         gateway = wiring.build_gateway(settings.load())
     await gateway.services.start()
     listener = Mock(getsockname=lambda: ("127.0.0.1", GATEWAY_PORT))
-    with patch("noctaya_api.process.http_server.bind_sockets", return_value=[listener]):
+    with patch("noctaya_service.process.http_server.bind_sockets", return_value=[listener]):
         await gateway.listeners.start()
     await greet(row, GATEWAY_PORT)
     await asyncio.sleep(2)  # until all replicas are ready

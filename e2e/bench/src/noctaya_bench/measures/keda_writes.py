@@ -9,8 +9,6 @@ from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from typing import Final
 
-from noctaya_api.demand.signal import DemandSignal
-from noctaya_api.externalscaler.server import ScalerServer
 from noctaya_apiserver.control_plane import ControlPlane
 from noctaya_apiserver.keda import keda_crds
 from noctaya_apiserver.noctaya import REPOSITORY
@@ -18,6 +16,8 @@ from noctaya_apiserver.users import MASTERS, User
 from noctaya_kit import beside, load_objects, until
 from noctaya_kit.kubernetes import conditions_of
 from noctaya_parts.versions import KEDA
+from noctaya_service.demand.signal import DemandSignal
+from noctaya_service.externalscaler.server import ScalerServer
 from noctaya_wake.keda import Keda
 
 from ..lab import Lab

@@ -9,8 +9,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from noctaya_api._shared.turns.gateways import Activity, TurnNotice
 from noctaya_api.gateway_services import ListedReplica, ListedService, ServiceState
+from noctaya_api.messages.turns import Activity, TurnNotice
 from noctaya_cli.fit.size import Capacity, Memory, Size
 from noctaya_cli.local.events import Event, EventKind, EventLog
 from noctaya_cli.local.plan.probes import HttpGet, Probe, Probes

@@ -7,9 +7,9 @@ from typing import Annotated, ClassVar, Literal
 
 from pydantic import Field
 
-from noctaya_api._shared.gateway import aliases
-from noctaya_api._shared.gateway.operations_port import HIGHEST, LOWEST, RESERVED, RESERVED_MESSAGE
+from noctaya_api import aliases
 from noctaya_api.names import MAX_LLMGATEWAY_NAME_LENGTH
+from noctaya_api.operations_port import HIGHEST, LOWEST, RESERVED, RESERVED_MESSAGE
 from noctaya_api.v1alpha1._common_metadata import CommonMetadata
 from noctaya_api.v1alpha1.base import LIST_MAP_KEYS, LIST_TYPE, Condition, KubeModel, ObjectMeta, Rule
 from noctaya_api.v1alpha1.core import LocalObjectReference

@@ -8,7 +8,7 @@ from typing import Annotated, ClassVar, Final
 
 from pydantic import Field
 
-from noctaya_api._shared.gateway import aliases
+from noctaya_api import aliases
 from noctaya_api.model_source import FileFilter, ModelSource, parse_model_source
 from noctaya_api.v1alpha1.base import KubeModel, Rule
 from noctaya_api.v1alpha1.core import LocalObjectReference

@@ -6,9 +6,9 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
-from noctaya_api._shared.engine.expansion import substitute
-from noctaya_api.engine._served_names import VARIABLES
-from noctaya_api.engine._shell import UNKNOWN, Command, Script, ShellSyntaxError
+from noctaya_core.engine._served_names import VARIABLES
+from noctaya_core.engine._shell import UNKNOWN, Command, Script, ShellSyntaxError
+from noctaya_core.engine.expansion import substitute
 
 MAX_EXPANDED: Final = 1 << 20
 """Characters that all references together may expand to. Nested references grow exponentially."""

@@ -4,11 +4,11 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
-from noctaya_api._shared.engine.options import options
-from noctaya_api._shared.weights.gguf_names import is_model
-from noctaya_api.engine.families import FAMILIES
+from noctaya_api.gguf_names import is_model
 from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_core.engine.families import FAMILIES
+from noctaya_core.engine.options import options
 
 _WEIGHTS_FILE: Final = re.compile(
     r"(?<![\w.+*?-])(?:\w[\w.+-]*\.(?:onnx|safetensors|bin|pth?|ckpt)|[\w*?][\w.+*?-]*\.(?i:gguf))\b"

@@ -6,13 +6,13 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from noctaya_api import names
-from noctaya_api.engine.families import FAMILIES
-from noctaya_api.engine.probes import startup_budget
-from noctaya_api.engine.storage import Storage
 from noctaya_api.model_source import ModelSource, Scheme
 from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine.families import FAMILIES
+from noctaya_core.engine.probes import startup_budget
+from noctaya_core.engine.storage import Storage
 
 _MODULES_CACHE: Final = "/tmp/hf-modules"  # noqa: S108  in the engine's own file system
 _OFFLINE: Final = (names.ENV_HF_OFFLINE, names.ENV_TRANSFORMERS_OFFLINE, names.ENV_MODELSCOPE_OFFLINE)

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from noctaya_api._shared.weights.gguf_names import LINKS_DIR, MODEL_LINK
+from noctaya_api.gguf_names import LINKS_DIR, MODEL_LINK
 from noctaya_api.model_source import ModelSource
 
 

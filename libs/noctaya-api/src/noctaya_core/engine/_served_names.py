@@ -8,12 +8,12 @@ from dataclasses import dataclass, field, replace
 from itertools import pairwise
 from typing import Final
 
-from noctaya_api._shared.engine.options import listed
-from noctaya_api._shared.gateway.aliases import is_model_name
-from noctaya_api.engine._shell import UNKNOWN, Command
-from noctaya_api.engine.families import FAMILIES, NAME_FLAG
-from noctaya_api.engine.families._traits import RUN_TIME, Naming
+from noctaya_api.aliases import is_model_name
 from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_core.engine._shell import UNKNOWN, Command
+from noctaya_core.engine.families import FAMILIES, NAME_FLAG
+from noctaya_core.engine.families._traits import RUN_TIME, Naming
+from noctaya_core.engine.options import listed
 
 _OTHER_PATH_FLAGS: Final = frozenset(
     ("--tokenizer", "--tokenizer-path", "--chat-template", "--hf-config-path", "--generation-config")

@@ -3,12 +3,9 @@
 from contextlib import suppress
 from typing import Final
 
-from pydantic import ValidationError
-from pydantic_core import from_json
-
 from noctaya_api import names
-from noctaya_api._shared.engine.settings import CommandLine, Option
-from noctaya_api._shared.gateway.model_description import (
+from noctaya_api.keep import Keep
+from noctaya_api.messages.model_description import (
     LARGEST_COUNT,
     MOST_WORDS,
     NEVER,
@@ -17,13 +14,15 @@ from noctaya_api._shared.gateway.model_description import (
     ModelDescription,
     parse_description,
 )
-from noctaya_api._shared.scaling.keep_warm import warm_stay
-from noctaya_api.engine.families import FAMILIES
-from noctaya_api.engine.families.vllm import FALLBACK_TOOL_PARSER
-from noctaya_api.keep import Keep
 from noctaya_api.v1alpha1 import LLMService
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmservice_scaling import Scaling
+from noctaya_core.engine.families import FAMILIES
+from noctaya_core.engine.families.vllm import FALLBACK_TOOL_PARSER
+from noctaya_core.engine.settings import CommandLine, Option
+from noctaya_core.scaling.keep_warm import warm_stay
+from pydantic import ValidationError
+from pydantic_core import from_json
 
 LARGEST_ANNOTATION: Final = 4096
 """Bytes of its known members. Hundreds of services share a ConfigMap of 1 MiB."""

@@ -14,8 +14,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from noctaya_api.engine.families import FAMILIES, AtSigterm
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
+from noctaya_core.engine.families import FAMILIES, AtSigterm
 
 NOTICE: Final = 2
 """Seconds in which gateways learn that a replica leaves."""

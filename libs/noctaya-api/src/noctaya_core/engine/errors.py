@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from noctaya_api._shared.text.log_text import log_lines, safe_line
+from noctaya_service.text.log_text import log_lines, safe_line
 
 MAX_LOG: Final = 256 * 1024
 """Characters at the end of a log that are searched. vLLM prints several tracebacks after its root cause."""

@@ -7,8 +7,8 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
-from noctaya_api._shared.engine.options import options, split_scripts
-from noctaya_api.engine.families import EngineTraits
+from noctaya_core.engine.families import EngineTraits
+from noctaya_core.engine.options import options, split_scripts
 
 ANY_IPV6: Final = "::"
 _ANY_IPV4: Final = "0.0.0.0"  # noqa: S104  compared, not bound

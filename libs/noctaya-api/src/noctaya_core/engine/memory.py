@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import Final
 
-from noctaya_api._shared.engine.description import Model
+from noctaya_core.engine.description import Model
 
 CHECKPOINTS: Final = 8
 """Copies of a sequence's windows and states that llama.cpp keeps on the host after a few requests."""

@@ -4,8 +4,8 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
-from noctaya_api._shared.engine.description import Build
-from noctaya_api._shared.engine.settings import CommandLine, Option
+from noctaya_core.engine.description import Build
+from noctaya_core.engine.settings import CommandLine, Option
 
 _STOP: Final = Option("--reverse-prompt", "-r")
 _NUMBERS: Final[Mapping[str, tuple[Option, type, float]]] = {

@@ -5,27 +5,27 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_api._shared.engine.ipv6 import missing_host, with_ipv6_host
-from noctaya_api._shared.engine.options import names_repository, options
-from noctaya_api._shared.gateway.aliases import is_model_name
-from noctaya_api._shared.standby.messages import EngineSettings
-from noctaya_api._shared.standby.plan import plan_standby, standby_notes
-from noctaya_api.engine._command_line import container_commands
-from noctaya_api.engine._downloads import download_args
-from noctaya_api.engine._environment import compile_directory, family_env, generic_env, kernel_env
-from noctaya_api.engine._model_files import Container, model_file
-from noctaya_api.engine._served_names import ServedNames, read_names
-from noctaya_api.engine.drain import Drain, plan_drain
-from noctaya_api.engine.families import FAMILIES, NAME_FLAG, REVISION_FLAG
-from noctaya_api.engine.storage import Storage, token_secret
+from noctaya_api.aliases import is_model_name
 from noctaya_api.hub_address import address_advice
+from noctaya_api.messages.standby import EngineSettings
 from noctaya_api.model_source import FileFilter, ModelSource, Scheme
-from noctaya_api.pod_template.merge import container_of, merge_templates
-from noctaya_api.pod_template.refusals import template_problems
-from noctaya_api.template import TemplateContext, TemplateError, render
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
+from noctaya_core.engine._command_line import container_commands
+from noctaya_core.engine._downloads import download_args
+from noctaya_core.engine._environment import compile_directory, family_env, generic_env, kernel_env
+from noctaya_core.engine._model_files import Container, model_file
+from noctaya_core.engine._served_names import ServedNames, read_names
+from noctaya_core.engine.drain import Drain, plan_drain
+from noctaya_core.engine.families import FAMILIES, NAME_FLAG, REVISION_FLAG
+from noctaya_core.engine.ipv6 import missing_host, with_ipv6_host
+from noctaya_core.engine.options import names_repository, options
+from noctaya_core.engine.storage import Storage, token_secret
+from noctaya_core.engine.template import TemplateContext, TemplateError, render
+from noctaya_core.pod_template.merge import container_of, merge_templates
+from noctaya_core.pod_template.refusals import template_problems
+from noctaya_core.standby.plan import plan_standby, standby_notes
 
 EnvEntry = Mapping[str, Any]
 USER_ENV: Final = {"HOME": "/tmp", "USER": "engine"}  # noqa: S108  in the engine's own file system

@@ -3,10 +3,10 @@
 from collections.abc import Callable
 
 from noctaya_api import names
-from noctaya_api._shared.engine.settings import CommandLine
-from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
+from noctaya_core.engine.families import FAMILIES
+from noctaya_core.engine.settings import CommandLine
 
 
 def priority_environment(

@@ -3,9 +3,9 @@
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.engine.settings import CommandLine
-from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_core.engine.families import FAMILIES
+from noctaya_core.engine.settings import CommandLine
 
 _LARGEST_ROOM: Final = 100_000
 """A gateway refuses a larger number."""

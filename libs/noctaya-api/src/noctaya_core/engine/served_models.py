@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from noctaya_api.engine._command_line import container_commands
-from noctaya_api.engine._served_names import read_names
-from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_core.engine._command_line import container_commands
+from noctaya_core.engine._served_names import read_names
+from noctaya_core.engine.families import FAMILIES
 
 NAME_FLAGS: Final = frozenset({"--served-model-name", "--alias", "-a"})
 """Flags with which some engine takes its model's name."""

@@ -6,9 +6,9 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Final
 
-from noctaya_api._shared.engine.description import Choice, Model
-from noctaya_api._shared.engine.options import options, split_scripts
 from noctaya_api.v1alpha1.task import Task
+from noctaya_core.engine.description import Choice, Model
+from noctaya_core.engine.options import options, split_scripts
 
 ALL_LAYERS: Final = 1 << 20
 """More layers than any model has."""

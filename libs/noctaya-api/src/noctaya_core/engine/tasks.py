@@ -3,11 +3,11 @@
 from collections.abc import Mapping
 
 from noctaya_api import names
-from noctaya_api._shared.engine.settings import CommandLine
-from noctaya_api.engine.families import FAMILIES
-from noctaya_api.engine.plan import EnginePlan
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
+from noctaya_core.engine.families import FAMILIES
+from noctaya_core.engine.plan import EnginePlan
+from noctaya_core.engine.settings import CommandLine
 
 
 def command_line(engine: EnginePlan) -> CommandLine:

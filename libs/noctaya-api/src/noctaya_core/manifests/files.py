@@ -11,7 +11,7 @@ from functools import lru_cache
 from pathlib import Path
 from typing import BinaryIO, Final
 
-from noctaya_api.yaml_documents import YamlError, read_documents
+from noctaya_service.text.yaml_documents import YamlError, read_documents
 
 LARGEST_FILE: Final = 16 << 20
 """Bytes of one file: enough for `kubectl get -o json` of a thousand services."""

@@ -17,19 +17,6 @@ from functools import cache
 from pathlib import Path as FilePath
 from typing import Any, Final
 
-from pydantic import ValidationError
-
-from noctaya_api._shared.manifests import files as _files
-from noctaya_api._shared.manifests.field_hints import unknown_field
-from noctaya_api._shared.manifests.files import (
-    UnusableFile,
-    is_kustomization,
-    manifest_files,
-    read_kustomization,
-    read_text,
-    subfolders,
-)
-from noctaya_api._shared.text import printable as _printable
 from noctaya_api.names import (
     API_VERSION,
     GROUP,
@@ -37,11 +24,23 @@ from noctaya_api.names import (
     LLMGATEWAY_KIND,
     LLMSERVICE_KIND,
 )
-from noctaya_api.pod_template.spelling import unknown_pod_fields
-from noctaya_api.preflight import Finding, preflight_keys, preflight_runtime, preflight_service
 from noctaya_api.structural import Path, Schema, format_path, structural_schema, unknown_fields
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMGateway, LLMService
-from noctaya_api.yaml_documents import Document, YamlError, read_documents
+from noctaya_core.manifests import files as _files
+from noctaya_core.manifests.field_hints import unknown_field
+from noctaya_core.manifests.files import (
+    UnusableFile,
+    is_kustomization,
+    manifest_files,
+    read_kustomization,
+    read_text,
+    subfolders,
+)
+from noctaya_core.manifests.preflight import Finding, preflight_keys, preflight_runtime, preflight_service
+from noctaya_core.pod_template.spelling import unknown_pod_fields
+from noctaya_service.text import printable as _printable
+from noctaya_service.text.yaml_documents import Document, YamlError, read_documents
+from pydantic import ValidationError
 
 LARGEST_FILE: Final = _files.LARGEST_FILE
 """Bytes of one file."""

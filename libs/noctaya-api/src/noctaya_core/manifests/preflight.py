@@ -8,17 +8,17 @@ before they reach a cluster wants to know at once, with the field.
 import re
 from collections.abc import Iterable, Iterator, Sequence
 
-from noctaya_api._shared.cluster.sharing import fraction_problems
-from noctaya_api.engine.storage import is_prewarmed
 from noctaya_api.model_source import ModelSource, ModelSourceError, Scheme
-from noctaya_api.pod_template.engine import runtime_conflicts
-from noctaya_api.pod_template.refusals import template_problems
-from noctaya_api.schedules import ScheduleError, parse_schedule
 from noctaya_api.structural import Path
-from noctaya_api.template import TemplateContext, TemplateError, render
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMGateway, LLMService
 from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
 from noctaya_api.v1alpha1.llmservice_scaling import EngineKeyRef, ScalingMetric, SecretKeyRef
+from noctaya_core.cluster.sharing import fraction_problems
+from noctaya_core.engine.storage import is_prewarmed
+from noctaya_core.engine.template import TemplateContext, TemplateError, render
+from noctaya_core.pod_template.engine import runtime_conflicts
+from noctaya_core.pod_template.refusals import template_problems
+from noctaya_core.scaling.schedules import ScheduleError, parse_schedule
 
 Finding = tuple[Path, str]
 

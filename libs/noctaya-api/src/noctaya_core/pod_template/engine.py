@@ -6,18 +6,18 @@ from enum import StrEnum
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_api._shared.cluster.sharing import CLAIM_NAME, fraction_limits
-from noctaya_api.pod_template.merge import merge_templates
-from noctaya_api.pod_template.refusals import (
+from noctaya_api.structural import Path, format_path
+from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
+from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
+from noctaya_core.cluster.sharing import CLAIM_NAME, fraction_limits
+from noctaya_core.pod_template.merge import merge_templates
+from noctaya_core.pod_template.refusals import (
     OWN_INIT_CONTAINERS,
     containers_in,
     port_problems,
     template_problems,
 )
-from noctaya_api.pod_template.shape import Problem
-from noctaya_api.structural import Path, format_path
-from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
-from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
+from noctaya_core.pod_template.shape import Problem
 
 _DOWNLOAD_STEPS: Final = (names.CONTAINER_PREWARM, names.CONTAINER_INSTALL_EXIT, names.CONTAINER_PULL_ENGINE)
 

@@ -11,7 +11,7 @@ from noctaya_api.structural import Path
 
 def unknown_pod_fields(template: Mapping[str, Any]) -> Iterator[tuple[Path, str]]:
     """Each unknown field with the known name that it resembles, or with "" if it may just be newer."""
-    types = json.loads(files("noctaya_api.pod_template").joinpath("fields.json").read_bytes())
+    types = json.loads(files("noctaya_core.pod_template").joinpath("fields.json").read_bytes())
 
     def walk(value: Any, fields: Mapping[str, str], path: Path) -> Iterator[tuple[Path, str]]:
         for index, item in enumerate(value) if isinstance(value, list) else [(None, value)]:

@@ -8,8 +8,8 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from noctaya_api.keep import Keep, time_text
-from noctaya_api.schedules import Agenda, Window, agenda_at
 from noctaya_api.v1alpha1.llmservice_schedule import ScheduleStatus
+from noctaya_core.scaling.schedules import Agenda, Window, agenda_at
 
 LONGEST_WAIT: Final = 3600.0
 """Seconds until the end of an override is looked at again: clocks are set, and a far end needs no timer."""

@@ -16,9 +16,9 @@ from itertools import islice
 from typing import Final
 from zoneinfo import ZoneInfo
 
-from noctaya_api.cron import CronError, CronLine, parse_cron
 from noctaya_api.keep import KeepState, time_text
 from noctaya_api.v1alpha1.llmservice_schedule import Schedule, ScheduleStatus, WindowStatus
+from noctaya_core.scaling.cron import CronError, CronLine, parse_cron
 
 _LOOKAHEAD: Final = 200
 """Starts and ends that are searched for the next change. Windows can cover each other for ever."""

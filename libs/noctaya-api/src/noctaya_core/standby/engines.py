@@ -3,11 +3,11 @@
 from collections.abc import Mapping
 from typing import Final
 
-from noctaya_api._shared.standby.messages import DeviceQuery
-from noctaya_api._shared.standby.sleep import SleepTraits
-from noctaya_api.engine.families import FAMILIES
+from noctaya_api.messages.standby import DeviceQuery
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine.families import FAMILIES
+from noctaya_core.standby.sleep import SleepTraits
 
 KEY_FLAG: Final = "--api-key"
 SLEEP_TRAITS: Final[Mapping[Family, SleepTraits]] = {

@@ -9,23 +9,23 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from noctaya_api._shared.cluster.sharing import fraction_bytes
-from noctaya_api._shared.engine.options import options
-from noctaya_api._shared.scaling.override import Override
-from noctaya_api._shared.standby.engines import DEVICES, KEY_FLAG, SLEEP_TRAITS
-from noctaya_api._shared.standby.messages import EngineSettings, Policy
-from noctaya_api._shared.standby.problems import (
+from noctaya_api.messages.standby import EngineSettings, Policy
+from noctaya_api.turn_limits import YIELD_TIMEOUT
+from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
+from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.cluster.sharing import fraction_bytes
+from noctaya_core.engine.families import FAMILIES
+from noctaya_core.engine.options import options
+from noctaya_core.engine.probes import gateway_judges, health_path, startup_budget
+from noctaya_core.scaling.override import Override
+from noctaya_core.standby.engines import DEVICES, KEY_FLAG, SLEEP_TRAITS
+from noctaya_core.standby.problems import (
     MAX_MEMORY_SHARE,
     Problem,
     pod_security_problem,
     standby_problems,
 )
-from noctaya_api._shared.turns.limits import YIELD_TIMEOUT
-from noctaya_api.engine.families import FAMILIES
-from noctaya_api.engine.probes import gateway_judges, health_path, startup_budget
-from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
-from noctaya_api.v1alpha1.inference_runtime import Family
-from noctaya_api.v1alpha1.vendor import Vendor
 
 __all__ = [
     "MAX_MEMORY_SHARE",

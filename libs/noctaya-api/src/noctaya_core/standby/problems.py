@@ -8,19 +8,19 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from noctaya_api import names
-from noctaya_api._shared.engine.options import options
-from noctaya_api._shared.standby import SUPERVISOR_PORT
-from noctaya_api._shared.standby.engines import SLEEP_TRAITS
-from noctaya_api._shared.standby.messages import ENV_TOKEN
-from noctaya_api._shared.standby.sleep import SleepTraits
-from noctaya_api.engine._command_line import container_commands, runs_script
-from noctaya_api.engine._shell import UNKNOWN
-from noctaya_api.engine.families import FAMILIES
-from noctaya_api.pod_template.merge import container_of, merge_templates
-from noctaya_api.pod_template.refusals import containers_in, port_problems, template_problems
+from noctaya_api.messages.standby import ENV_TOKEN
 from noctaya_api.structural import Path, format_path
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine._command_line import container_commands, runs_script
+from noctaya_core.engine._shell import UNKNOWN
+from noctaya_core.engine.families import FAMILIES
+from noctaya_core.engine.options import options
+from noctaya_core.pod_template.merge import container_of, merge_templates
+from noctaya_core.pod_template.refusals import containers_in, port_problems, template_problems
+from noctaya_core.standby import SUPERVISOR_PORT
+from noctaya_core.standby.engines import SLEEP_TRAITS
+from noctaya_core.standby.sleep import SleepTraits
 
 MAX_MEMORY_SHARE: Final = 0.95
 """Of a device's memory. Each sleeper leaves 1 to 2 GB there, so small devices need less."""

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
-from noctaya_api._shared.standby.messages import Call
+from noctaya_api.messages.standby import Call
 
 CHECK_PROMPT: Final = "The capital of France is"
 """Sent after a wake, to compare the answer with that before the sleep."""

@@ -5,7 +5,7 @@ and the services that wait (`Decision`). The operator carries a decision out thr
 with processes.
 """
 
-from noctaya_api.turns.facts import (
+from noctaya_core.turns.facts import (
     Backoff,
     Contender,
     Decision,
@@ -16,7 +16,7 @@ from noctaya_api.turns.facts import (
     Turn,
     Wait,
 )
-from noctaya_api.turns.rules import decide
+from noctaya_core.turns.rules import decide
 
 __all__ = [
     "Backoff",

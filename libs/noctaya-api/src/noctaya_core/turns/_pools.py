@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from enum import IntEnum
 
-from noctaya_api.turns.facts import Contender, Option, Place, Replica
+from noctaya_core.turns.facts import Contender, Option, Place, Replica
 
 
 class Availability(IntEnum):

@@ -10,8 +10,8 @@ from dataclasses import dataclass, replace
 from itertools import groupby
 from typing import Final
 
-from noctaya_api._shared.turns import limits
-from noctaya_api.turns.facts import Contender, Obstacle, Option, Place, Replica, Turn, Wait
+from noctaya_api import turn_limits as limits
+from noctaya_core.turns.facts import Contender, Obstacle, Option, Place, Replica, Turn, Wait
 
 Lack = tuple[Option, Mapping[Place, int]]
 """An option, and what it needs beyond the room there is."""

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from noctaya_api._shared.turns.limits import YIELD_TIMEOUT, run_seconds
+from noctaya_api.turn_limits import YIELD_TIMEOUT, run_seconds
 
 Place = tuple[str, str]
 """A pool that replicas draw from: a resource, and the node, device or quota that limits it."""

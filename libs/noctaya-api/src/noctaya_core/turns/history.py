@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
-from noctaya_api._shared.turns.limits import BACKOFF_MEMORY, RETRY_GAP
-from noctaya_api.turns.facts import Backoff, Contender, Decision, Place, Turn, Wait
-from noctaya_api.turns.rules import decide
+from noctaya_api.turn_limits import BACKOFF_MEMORY, RETRY_GAP
+from noctaya_core.turns.facts import Backoff, Contender, Decision, Place, Turn, Wait
+from noctaya_core.turns.rules import decide
 
 
 class History:

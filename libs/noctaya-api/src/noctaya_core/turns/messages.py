@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Final
 
-from noctaya_api._shared.turns.gateways import Drain, TurnNotice
-from noctaya_api._shared.turns.limits import RENEW_SECONDS
-from noctaya_api.turns.facts import Obstacle, Turn, Wait
+from noctaya_api.messages.turns import Drain, TurnNotice
+from noctaya_api.turn_limits import RENEW_SECONDS
+from noctaya_core.turns.facts import Obstacle, Turn, Wait
 
 MAX_NAMES: Final = 5
 ACCELERATORS: Final = "accelerators"

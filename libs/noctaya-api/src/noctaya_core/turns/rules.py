@@ -11,9 +11,9 @@ from dataclasses import dataclass, replace
 from itertools import takewhile
 from typing import Final
 
-from noctaya_api._shared.turns import limits
-from noctaya_api.turns._pools import Availability, Pools, spelled_out
-from noctaya_api.turns._victims import (
+from noctaya_api import turn_limits as limits
+from noctaya_core.turns._pools import Availability, Pools, spelled_out
+from noctaya_core.turns._victims import (
     Choice,
     Finding,
     Holder,
@@ -29,7 +29,7 @@ from noctaya_api.turns._victims import (
     waiting_since,
     with_stalls,
 )
-from noctaya_api.turns.facts import Backoff, Contender, Decision, Obstacle, Option, Place, Turn, Wait
+from noctaya_core.turns.facts import Backoff, Contender, Decision, Obstacle, Option, Place, Turn, Wait
 
 SETTLE: Final = 0.3
 """Seconds before a turn for a service whose room is not known exactly: it may be about to be placed."""

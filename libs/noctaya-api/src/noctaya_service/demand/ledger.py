@@ -14,8 +14,8 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final
 
-from noctaya_api.demand.report import INT64_MAX, DemandReport, ServicesReport
-from noctaya_api.demand.signal import FULL_REPLICA
+from noctaya_service.demand.report import INT64_MAX, DemandReport, ServicesReport
+from noctaya_service.demand.signal import FULL_REPLICA
 
 MEMBER_TTL: Final = 10.0
 """Seconds a report counts; five missed heartbeats."""

@@ -6,8 +6,8 @@ import math
 from collections import defaultdict, deque
 from typing import Final
 
-from noctaya_api._shared.scaling.need import ScaleOut
-from noctaya_api.demand.signal import FULL_REPLICA, DemandState
+from noctaya_service.demand.need import ScaleOut
+from noctaya_service.demand.signal import FULL_REPLICA, DemandState
 
 _KEEPING_PART: Final = 0.25
 """Of the time that gets a replica, the part that keeps it. A new replica ends the waiting that asked for it,

@@ -7,9 +7,8 @@ from pathlib import Path
 from typing import Any, Self
 
 import grpc
-
-from noctaya_api.externalscaler import externalscaler_pb2 as pb
-from noctaya_api.externalscaler.externalscaler_pb2_grpc import ExternalScalerStub
+from noctaya_service.externalscaler import externalscaler_pb2 as pb
+from noctaya_service.externalscaler.externalscaler_pb2_grpc import ExternalScalerStub
 
 
 @dataclass(frozen=True, slots=True)

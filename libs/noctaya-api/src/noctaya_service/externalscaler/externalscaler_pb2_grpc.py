@@ -3,7 +3,7 @@
 import grpc
 import warnings
 
-from noctaya_api.externalscaler import externalscaler_pb2 as noctaya__api_dot_externalscaler_dot_externalscaler__pb2
+from noctaya_service.externalscaler import externalscaler_pb2 as noctaya__service_dot_externalscaler_dot_externalscaler__pb2
 
 GRPC_GENERATED_VERSION = '1.85.1'
 GRPC_VERSION = grpc.__version__
@@ -18,7 +18,7 @@ except ImportError:
 if _version_not_supported:
     raise RuntimeError(
         f'The grpc package installed is at version {GRPC_VERSION},'
-        + ' but the generated code in noctaya_api/externalscaler/externalscaler_pb2_grpc.py depends on'
+        + ' but the generated code in noctaya_service/externalscaler/externalscaler_pb2_grpc.py depends on'
         + f' grpcio>={GRPC_GENERATED_VERSION}.'
         + f' Please upgrade your grpc module to grpcio>={GRPC_GENERATED_VERSION}'
         + f' or downgrade your generated code using grpcio-tools<={GRPC_VERSION}.'
@@ -37,23 +37,23 @@ class ExternalScalerStub:
         """
         self.IsActive = channel.unary_unary(
                 '/externalscaler.ExternalScaler/IsActive',
-                request_serializer=noctaya__api_dot_externalscaler_dot_externalscaler__pb2.ScaledObjectRef.SerializeToString,
-                response_deserializer=noctaya__api_dot_externalscaler_dot_externalscaler__pb2.IsActiveResponse.FromString,
+                request_serializer=noctaya__service_dot_externalscaler_dot_externalscaler__pb2.ScaledObjectRef.SerializeToString,
+                response_deserializer=noctaya__service_dot_externalscaler_dot_externalscaler__pb2.IsActiveResponse.FromString,
                 _registered_method=True)
         self.StreamIsActive = channel.unary_stream(
                 '/externalscaler.ExternalScaler/StreamIsActive',
-                request_serializer=noctaya__api_dot_externalscaler_dot_externalscaler__pb2.ScaledObjectRef.SerializeToString,
-                response_deserializer=noctaya__api_dot_externalscaler_dot_externalscaler__pb2.IsActiveResponse.FromString,
+                request_serializer=noctaya__service_dot_externalscaler_dot_externalscaler__pb2.ScaledObjectRef.SerializeToString,
+                response_deserializer=noctaya__service_dot_externalscaler_dot_externalscaler__pb2.IsActiveResponse.FromString,
                 _registered_method=True)
         self.GetMetricSpec = channel.unary_unary(
                 '/externalscaler.ExternalScaler/GetMetricSpec',
-                request_serializer=noctaya__api_dot_externalscaler_dot_externalscaler__pb2.ScaledObjectRef.SerializeToString,
-                response_deserializer=noctaya__api_dot_externalscaler_dot_externalscaler__pb2.GetMetricSpecResponse.FromString,
+                request_serializer=noctaya__service_dot_externalscaler_dot_externalscaler__pb2.ScaledObjectRef.SerializeToString,
+                response_deserializer=noctaya__service_dot_externalscaler_dot_externalscaler__pb2.GetMetricSpecResponse.FromString,
                 _registered_method=True)
         self.GetMetrics = channel.unary_unary(
                 '/externalscaler.ExternalScaler/GetMetrics',
-                request_serializer=noctaya__api_dot_externalscaler_dot_externalscaler__pb2.GetMetricsRequest.SerializeToString,
-                response_deserializer=noctaya__api_dot_externalscaler_dot_externalscaler__pb2.GetMetricsResponse.FromString,
+                request_serializer=noctaya__service_dot_externalscaler_dot_externalscaler__pb2.GetMetricsRequest.SerializeToString,
+                response_deserializer=noctaya__service_dot_externalscaler_dot_externalscaler__pb2.GetMetricsResponse.FromString,
                 _registered_method=True)
 
 
@@ -94,23 +94,23 @@ def add_ExternalScalerServicer_to_server(servicer, server):
     rpc_method_handlers = {
             'IsActive': grpc.unary_unary_rpc_method_handler(
                     servicer.IsActive,
-                    request_deserializer=noctaya__api_dot_externalscaler_dot_externalscaler__pb2.ScaledObjectRef.FromString,
-                    response_serializer=noctaya__api_dot_externalscaler_dot_externalscaler__pb2.IsActiveResponse.SerializeToString,
+                    request_deserializer=noctaya__service_dot_externalscaler_dot_externalscaler__pb2.ScaledObjectRef.FromString,
+                    response_serializer=noctaya__service_dot_externalscaler_dot_externalscaler__pb2.IsActiveResponse.SerializeToString,
             ),
             'StreamIsActive': grpc.unary_stream_rpc_method_handler(
                     servicer.StreamIsActive,
-                    request_deserializer=noctaya__api_dot_externalscaler_dot_externalscaler__pb2.ScaledObjectRef.FromString,
-                    response_serializer=noctaya__api_dot_externalscaler_dot_externalscaler__pb2.IsActiveResponse.SerializeToString,
+                    request_deserializer=noctaya__service_dot_externalscaler_dot_externalscaler__pb2.ScaledObjectRef.FromString,
+                    response_serializer=noctaya__service_dot_externalscaler_dot_externalscaler__pb2.IsActiveResponse.SerializeToString,
             ),
             'GetMetricSpec': grpc.unary_unary_rpc_method_handler(
                     servicer.GetMetricSpec,
-                    request_deserializer=noctaya__api_dot_externalscaler_dot_externalscaler__pb2.ScaledObjectRef.FromString,
-                    response_serializer=noctaya__api_dot_externalscaler_dot_externalscaler__pb2.GetMetricSpecResponse.SerializeToString,
+                    request_deserializer=noctaya__service_dot_externalscaler_dot_externalscaler__pb2.ScaledObjectRef.FromString,
+                    response_serializer=noctaya__service_dot_externalscaler_dot_externalscaler__pb2.GetMetricSpecResponse.SerializeToString,
             ),
             'GetMetrics': grpc.unary_unary_rpc_method_handler(
                     servicer.GetMetrics,
-                    request_deserializer=noctaya__api_dot_externalscaler_dot_externalscaler__pb2.GetMetricsRequest.FromString,
-                    response_serializer=noctaya__api_dot_externalscaler_dot_externalscaler__pb2.GetMetricsResponse.SerializeToString,
+                    request_deserializer=noctaya__service_dot_externalscaler_dot_externalscaler__pb2.GetMetricsRequest.FromString,
+                    response_serializer=noctaya__service_dot_externalscaler_dot_externalscaler__pb2.GetMetricsResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -139,8 +139,8 @@ class ExternalScaler:
             request,
             target,
             '/externalscaler.ExternalScaler/IsActive',
-            noctaya__api_dot_externalscaler_dot_externalscaler__pb2.ScaledObjectRef.SerializeToString,
-            noctaya__api_dot_externalscaler_dot_externalscaler__pb2.IsActiveResponse.FromString,
+            noctaya__service_dot_externalscaler_dot_externalscaler__pb2.ScaledObjectRef.SerializeToString,
+            noctaya__service_dot_externalscaler_dot_externalscaler__pb2.IsActiveResponse.FromString,
             options,
             channel_credentials,
             insecure,
@@ -166,8 +166,8 @@ class ExternalScaler:
             request,
             target,
             '/externalscaler.ExternalScaler/StreamIsActive',
-            noctaya__api_dot_externalscaler_dot_externalscaler__pb2.ScaledObjectRef.SerializeToString,
-            noctaya__api_dot_externalscaler_dot_externalscaler__pb2.IsActiveResponse.FromString,
+            noctaya__service_dot_externalscaler_dot_externalscaler__pb2.ScaledObjectRef.SerializeToString,
+            noctaya__service_dot_externalscaler_dot_externalscaler__pb2.IsActiveResponse.FromString,
             options,
             channel_credentials,
             insecure,
@@ -193,8 +193,8 @@ class ExternalScaler:
             request,
             target,
             '/externalscaler.ExternalScaler/GetMetricSpec',
-            noctaya__api_dot_externalscaler_dot_externalscaler__pb2.ScaledObjectRef.SerializeToString,
-            noctaya__api_dot_externalscaler_dot_externalscaler__pb2.GetMetricSpecResponse.FromString,
+            noctaya__service_dot_externalscaler_dot_externalscaler__pb2.ScaledObjectRef.SerializeToString,
+            noctaya__service_dot_externalscaler_dot_externalscaler__pb2.GetMetricSpecResponse.FromString,
             options,
             channel_credentials,
             insecure,
@@ -220,8 +220,8 @@ class ExternalScaler:
             request,
             target,
             '/externalscaler.ExternalScaler/GetMetrics',
-            noctaya__api_dot_externalscaler_dot_externalscaler__pb2.GetMetricsRequest.SerializeToString,
-            noctaya__api_dot_externalscaler_dot_externalscaler__pb2.GetMetricsResponse.FromString,
+            noctaya__service_dot_externalscaler_dot_externalscaler__pb2.GetMetricsRequest.SerializeToString,
+            noctaya__service_dot_externalscaler_dot_externalscaler__pb2.GetMetricsResponse.FromString,
             options,
             channel_credentials,
             insecure,

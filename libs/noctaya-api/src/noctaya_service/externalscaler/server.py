@@ -9,15 +9,14 @@ from datetime import datetime
 
 import grpc
 from grpc_health.v1 import health, health_pb2, health_pb2_grpc
-
-from noctaya_api.demand.signal import DemandState
-from noctaya_api.externalscaler import externalscaler_pb2 as pb
-from noctaya_api.externalscaler._call_limit import CallLimit
-from noctaya_api.externalscaler.externalscaler_pb2_grpc import add_ExternalScalerServicer_to_server
-from noctaya_api.externalscaler.servicer import ExternalScalerServicer
-from noctaya_api.externalscaler.sources import DemandSource, Sources
-from noctaya_api.externalscaler.tls import TlsFiles, TlsReloader, TlsUnusable
-from noctaya_api.process.listen import parse_listen
+from noctaya_service.demand.signal import DemandState
+from noctaya_service.externalscaler import externalscaler_pb2 as pb
+from noctaya_service.externalscaler._call_limit import CallLimit
+from noctaya_service.externalscaler.externalscaler_pb2_grpc import add_ExternalScalerServicer_to_server
+from noctaya_service.externalscaler.servicer import ExternalScalerServicer
+from noctaya_service.externalscaler.sources import DemandSource, Sources
+from noctaya_service.externalscaler.tls import TlsFiles, TlsReloader, TlsUnusable
+from noctaya_service.process.listen import parse_listen
 
 __all__ = ["ScalerServer", "TlsFiles", "TlsUnusable"]
 

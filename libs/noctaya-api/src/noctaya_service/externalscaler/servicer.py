@@ -28,15 +28,14 @@ from typing import Any, NoReturn
 
 import grpc
 from grpc.aio import ServicerContext
-
-from noctaya_api._shared.scaling.need import FOLLOW_DEMAND
-from noctaya_api.demand.report import MAX_SERVICES
-from noctaya_api.demand.signal import DemandState
-from noctaya_api.externalscaler import externalscaler_pb2 as pb
-from noctaya_api.externalscaler._need import Need
-from noctaya_api.externalscaler.externalscaler_pb2_grpc import ExternalScalerServicer as GeneratedServicer
-from noctaya_api.externalscaler.sources import DemandSource, ServiceSource, Sources
-from noctaya_api.externalscaler.trigger import METRIC_NAME, InvalidTrigger, Trigger, parse_trigger
+from noctaya_service.demand.need import FOLLOW_DEMAND
+from noctaya_service.demand.report import MAX_SERVICES
+from noctaya_service.demand.signal import DemandState
+from noctaya_service.externalscaler import externalscaler_pb2 as pb
+from noctaya_service.externalscaler._need import Need
+from noctaya_service.externalscaler.externalscaler_pb2_grpc import ExternalScalerServicer as GeneratedServicer
+from noctaya_service.externalscaler.sources import DemandSource, ServiceSource, Sources
+from noctaya_service.externalscaler.trigger import METRIC_NAME, InvalidTrigger, Trigger, parse_trigger
 
 __all__ = ["DemandSource", "ExternalScalerServicer"]
 

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Protocol
 
-from noctaya_api.demand.signal import DemandState
+from noctaya_service.demand.signal import DemandState
 
 
 class DemandSource(Protocol):

@@ -16,9 +16,8 @@ from datetime import datetime
 from pathlib import Path
 
 import grpc
-
 from noctaya_api import names
-from noctaya_api.externalscaler.certificate import MalformedCertificate, not_after
+from noctaya_service.externalscaler.certificate import MalformedCertificate, not_after
 
 logger = logging.getLogger(__name__)
 

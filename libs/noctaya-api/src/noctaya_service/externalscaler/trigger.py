@@ -5,7 +5,6 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from noctaya_api._shared.scaling.need import FOLLOW_DEMAND, LOAD, ScaleOut
 from noctaya_api.names import (
     SCALER_METADATA_LINGER,
     SCALER_METADATA_METRIC_NAME,
@@ -15,6 +14,7 @@ from noctaya_api.names import (
     SCALER_METADATA_TARGET_VALUE,
     SCALER_METRIC,
 )
+from noctaya_service.demand.need import FOLLOW_DEMAND, LOAD, ScaleOut
 
 METRIC_NAME = SCALER_METRIC
 _DECIMAL = re.compile(r"[+]?(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d+)?", re.ASCII)

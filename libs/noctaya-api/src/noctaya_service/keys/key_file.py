@@ -22,7 +22,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from noctaya_api._shared.process.secret_file import numbered_lines, why_empty
+from noctaya_service.process.secret_file import numbered_lines, why_empty
 
 REMEMBERED: Final = 1000
 """Names that are remembered beside those in use."""

@@ -8,9 +8,7 @@ from __future__ import annotations
 import asyncio
 from typing import Any, Final
 
-from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol, RequestResponseCycle
-
-from noctaya_api._shared.process.client_limits import (
+from noctaya_service.process.client_limits import (
     HEADER_OVERHEAD,
     MAX_HEADERS,
     MIB,
@@ -19,7 +17,8 @@ from noctaya_api._shared.process.client_limits import (
     ClientLimits,
     head_size,
 )
-from noctaya_api.process.head_timeout import HeadTimeout
+from noctaya_service.process.head_timeout import HeadTimeout
+from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol, RequestResponseCycle
 
 MAX_PIPELINED: Final = 16
 """Requests that may wait behind the one being answered. The connection ends after the last of them."""

@@ -14,11 +14,10 @@ from collections.abc import Callable, Generator
 from typing import Any
 
 import uvicorn
+from noctaya_service.process._bounded_protocol import BoundedProtocol
+from noctaya_service.process.head_timeout import HeadTimeout, HeadWatch
+from noctaya_service.process.listen import bind_sockets, parse_listen
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
-
-from noctaya_api.process._bounded_protocol import BoundedProtocol
-from noctaya_api.process.head_timeout import HeadTimeout, HeadWatch
-from noctaya_api.process.listen import bind_sockets, parse_listen
 
 _POLL = 0.02
 _TICK = 1.0

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final, Generic, TypeVar
 
-from noctaya_api._shared.process.key_line import is_commented_out, key_in_json, key_in_line
+from noctaya_service.process.key_line import is_commented_out, key_in_json, key_in_line
 
 T = TypeVar("T")
 

@@ -8,11 +8,10 @@ import re
 import sys
 from typing import Annotated, Any, TypeVar
 
+from noctaya_api.duration import parse_duration
+from noctaya_service.process.listen import parse_listen
 from pydantic import AfterValidator, AliasChoices, BeforeValidator, ValidationError
 from pydantic_settings import BaseSettings, SettingsConfigDict, SettingsError
-
-from noctaya_api.duration import parse_duration
-from noctaya_api.process.listen import parse_listen
 
 S = TypeVar("S", bound=BaseSettings)
 

@@ -9,7 +9,7 @@ import hmac
 from collections.abc import Callable
 from pathlib import Path
 
-from noctaya_api._shared.process.secret_file import WatchedFile, numbered_lines, why_empty
+from noctaya_service.process.secret_file import WatchedFile, numbered_lines, why_empty
 
 
 class TokenUnavailable(Exception):

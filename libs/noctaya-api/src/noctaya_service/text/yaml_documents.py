@@ -19,8 +19,8 @@ try:
 except ImportError as error:
     raise ImportError("reading YAML needs PyYAML: install pyyaml") from error
 
-from noctaya_api._shared.manifests.yaml_scalars import plain_value
 from noctaya_api.structural import Path
+from noctaya_service.text.yaml_scalars import plain_value
 
 MOST_VALUES: Final = 300_000
 """Values of a text, with aliases counted as often as they are used: far more than a manifest has, few enough

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Final
 
-from noctaya_api._shared.standby.messages import SupervisorState
+from noctaya_api.messages.standby import SupervisorState
 from noctaya_api.v1alpha1.llmservice_usage import (
     HISTORY_SPANS,
     SpanState,

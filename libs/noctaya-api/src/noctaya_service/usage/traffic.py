@@ -11,15 +11,15 @@ from datetime import datetime
 from hashlib import sha256
 from typing import Any, Final
 
-from noctaya_api._shared.usage.gateway_usage import GatewayUsage, KeyUsage, ServiceUsage
-from noctaya_api._shared.usage.ledger import CLOCK_JUMP
 from noctaya_api.keep import time_text
+from noctaya_api.messages.gateway_usage import GatewayUsage, KeyUsage, ServiceUsage
 from noctaya_api.v1alpha1.llmservice_usage import (
     TRAFFIC_GATEWAYS,
     GatewayTraffic,
     TrafficCounts,
     TrafficStatus,
 )
+from noctaya_service.usage.ledger import CLOCK_JUMP
 
 ABSENT_GATEWAYS: Final = 8
 """Readings kept of gateways that are no longer asked. A service may move back to one that still runs."""

@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from noctaya_api._shared.usage.database import (
+from noctaya_service.usage.database import (
     COLUMNS,
     EXTREMES,
     RATES,

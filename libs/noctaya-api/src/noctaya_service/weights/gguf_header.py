@@ -8,7 +8,7 @@ import struct
 from dataclasses import dataclass, field
 from typing import Any, Final, Protocol
 
-from noctaya_api._shared.weights.listing import GgufValue
+from noctaya_service.weights.listing import GgufValue
 
 MAX_HEADER_BYTES: Final = 64 * 2**20
 """The largest vocabularies, with their merges, take about 15 MB."""

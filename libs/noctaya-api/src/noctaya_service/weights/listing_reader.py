@@ -7,7 +7,8 @@ from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager
 from typing import Any, Final
 
-from noctaya_api._shared.weights.gguf_header import (
+from noctaya_api.gguf_names import shards
+from noctaya_service.weights.gguf_header import (
     MAX_HEADER_BYTES,
     MAX_TEMPLATE_BYTES,
     MAX_TENSORS,
@@ -18,8 +19,7 @@ from noctaya_api._shared.weights.gguf_header import (
     impostor,
     read_header,
 )
-from noctaya_api._shared.weights.gguf_names import shards
-from noctaya_api._shared.weights.listing import ListedFile, ModelListing
+from noctaya_service.weights.listing import ListedFile, ModelListing
 
 MAX_CONFIG_BYTES: Final = 4 * 2**20
 _MAX_TOKENIZER_BYTES: Final = 8 * 2**20

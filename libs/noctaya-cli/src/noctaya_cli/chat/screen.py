@@ -5,7 +5,7 @@ import sys
 from typing import Final
 
 import typer
-from noctaya_api._shared.text.printable import printable
+from noctaya_service.text.printable import printable
 from rich.console import Console
 from rich.progress import Progress, SpinnerColumn, TextColumn, TimeElapsedColumn
 

@@ -8,7 +8,7 @@ from contextlib import closing, suppress
 from typing import Final
 
 import psutil
-from noctaya_api._shared.gateway.model_description import ModelDescription, parse_description
+from noctaya_api.messages.model_description import ModelDescription, parse_description
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
 

@@ -8,8 +8,8 @@ from contextlib import suppress
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.gateway.model_description import NO_DESCRIPTION, parse_description
 from noctaya_api.duration import format_duration
+from noctaya_api.messages.model_description import NO_DESCRIPTION, parse_description
 
 from noctaya_cli.check.report import Report, Verdict, failed, not_checked, passed
 from noctaya_cli.check.site import RunningEngine, wait_until

@@ -2,8 +2,8 @@
 
 from typing import Final
 
-from noctaya_api._shared.engine.cpu_only import accelerator_line, offloaded_layers
-from noctaya_api.engine.families import FAMILIES
+from noctaya_core.engine.cpu_only import accelerator_line, offloaded_layers
+from noctaya_core.engine.families import FAMILIES
 
 from noctaya_cli.check.report import Verdict, failed, not_checked, passed
 from noctaya_cli.check.site import RunningEngine

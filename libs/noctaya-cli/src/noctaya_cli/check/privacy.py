@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-from noctaya_api._shared.text.log_text import MASK, MAX_LINE, safe_line
+from noctaya_service.text.log_text import MASK, MAX_LINE, safe_line
 
 from noctaya_cli.text.flags import SENSITIVE, flags_and_values, public_flags
 

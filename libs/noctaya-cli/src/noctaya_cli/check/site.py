@@ -7,8 +7,8 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final, Protocol
 
-from noctaya_api._shared.engine.settings import CommandLine
-from noctaya_api._shared.gateway.model_description import ModelDescription
+from noctaya_api.messages.model_description import ModelDescription
+from noctaya_core.engine.settings import CommandLine
 
 from noctaya_cli.check.report import Verdict
 from noctaya_cli.models.engines import keeps_weights_in_ram

@@ -12,11 +12,11 @@ from dataclasses import replace
 from itertools import islice, takewhile
 from typing import Final
 
-from noctaya_api._shared.engine.cpu_only import cpu_only_line
-from noctaya_api._shared.engine.errors import known_cause
-from noctaya_api._shared.engine.settings import CommandLine
-from noctaya_api.engine.families import FAMILIES
 from noctaya_api.keep import KeepState
+from noctaya_core.engine.cpu_only import cpu_only_line
+from noctaya_core.engine.errors import known_cause
+from noctaya_core.engine.families import FAMILIES
+from noctaya_core.engine.settings import CommandLine
 
 from noctaya_cli import __version__
 from noctaya_cli.check.asking import TASKS, ask

@@ -20,7 +20,7 @@ from typing import Any, Final, Protocol
 from urllib.parse import quote
 
 from noctaya_api import names
-from noctaya_api._shared.weights.socks import standard_proxy_url
+from noctaya_service.weights.socks import standard_proxy_url
 
 from noctaya_cli.cluster.route_memory import Routes
 from noctaya_cli.errors import (

@@ -10,10 +10,10 @@ from typing import Final
 from urllib.parse import quote
 
 from noctaya_api import names
-from noctaya_api._shared.engine.cpu_only import cpu_only_line
-from noctaya_api._shared.engine.errors import MAX_LOG
-from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api.conditions import ObservationReason
+from noctaya_core.engine.cpu_only import cpu_only_line
+from noctaya_core.engine.errors import MAX_LOG
+from noctaya_core.engine.settings import CommandLine
 
 from noctaya_cli.cluster.access import Reader, core_path, gateways_path
 from noctaya_cli.cluster.certificate_checks import check_certificates

@@ -14,7 +14,7 @@ from typing import Any, Final, TypeVar
 from urllib.parse import urlencode
 
 from noctaya_api import names
-from noctaya_api._shared.gateway.operations_port import operations_port
+from noctaya_api.operations_port import operations_port
 
 from noctaya_cli.cluster.access import Cluster, Reader, core_path, read_whole
 from noctaya_cli.cluster.route_memory import Route

@@ -10,9 +10,9 @@ from datetime import UTC, datetime
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.usage.gateway_usage import GatewayUsage
-from noctaya_api._shared.usage.traffic import TrafficReading, creation_time, reading_of, sums
+from noctaya_api.messages.gateway_usage import GatewayUsage
 from noctaya_api.v1alpha1.llmservice_usage import TrafficStatus
+from noctaya_service.usage.traffic import TrafficReading, creation_time, reading_of, sums
 
 from noctaya_cli.cluster.access import Cluster
 from noctaya_cli.cluster.pod_port import PodGateway

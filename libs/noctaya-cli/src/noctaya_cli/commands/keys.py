@@ -70,7 +70,7 @@ def add(
     kubeconfig: Kubeconfig = None,
 ) -> None:
     """Make a random key and print it once, alone on standard output. From then on, clients need a key."""
-    from noctaya_api._shared.keys.key_file import LARGEST, LARGEST_TPM, NAME, NAME_RULE, KeyLine  # noqa: PLC0415
+    from noctaya_service.keys.key_file import LARGEST, LARGEST_TPM, NAME, NAME_RULE, KeyLine  # noqa: PLC0415
 
     from noctaya_cli.control.local_keys import LocalKeys  # noqa: PLC0415
     from noctaya_cli.models.file.key_file import PLACEHOLDER, keys_in, new_key  # noqa: PLC0415

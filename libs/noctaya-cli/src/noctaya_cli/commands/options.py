@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
-from noctaya_api._shared.gateway.labels import MAX_NAME_LENGTH
+from noctaya_service.text.labels import MAX_NAME_LENGTH
 
 from noctaya_cli.commands.completion import service_names
 from noctaya_cli.views.naming import NotAName, namespace_name, service_name

@@ -14,7 +14,7 @@ from types import FrameType
 from typing import Any, Final, NoReturn
 
 import typer
-from noctaya_api._shared.text.printable import printable
+from noctaya_service.text.printable import printable
 
 from noctaya_cli.errors import ClusterError, NotAllowed, OptionError
 from noctaya_cli.shipped import shipped

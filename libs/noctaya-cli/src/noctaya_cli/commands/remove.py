@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
-from noctaya_api._shared.gateway.labels import distinct_label, short_label
+from noctaya_service.text.labels import distinct_label, short_label
 
 from noctaya_cli.commands.deploy import DEPLOYER
 from noctaya_cli.commands.options import Context, Kubeconfig, ModelsPath, Namespace, file_place

@@ -222,7 +222,7 @@ def run(  # noqa: PLR0917 - typer turns parameters into options
 
 def _print_dry_run(options: "RunOptions", *, path: str) -> None:
     """The summary goes to standard error, so that the manifests can be redirected. Raises OptionError."""
-    from noctaya_api.manifests import printable  # noqa: PLC0415
+    from noctaya_core.manifests.loading import printable  # noqa: PLC0415
 
     from noctaya_cli.local.dry_run import dry_run  # noqa: PLC0415
 

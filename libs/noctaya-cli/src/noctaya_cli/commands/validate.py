@@ -20,7 +20,7 @@ Recursive = Annotated[bool, typer.Option("--recursive", "-R", help="Read subdire
 
 def validate(files: Files = None, recursive: Recursive = False) -> None:
     """Check a models file or manifests without running them."""
-    from noctaya_api.manifests import printable  # noqa: PLC0415 - pydantic models
+    from noctaya_core.manifests.loading import printable  # noqa: PLC0415 - pydantic models
 
     from noctaya_cli.models.file.reading import default_path  # noqa: PLC0415
     from noctaya_cli.models.file.sources import is_gguf  # noqa: PLC0415

@@ -7,10 +7,10 @@ from dataclasses import replace
 from datetime import UTC, datetime
 
 from noctaya_api import names
-from noctaya_api._shared.scaling.stop import VALID_FOR, StopRequest, parse_stop
 from noctaya_api.gateway_services import ListedService
 from noctaya_api.keep import Keep
 from noctaya_api.v1alpha1.llmservice_status import StopState
+from noctaya_core.scaling.stop import VALID_FOR, StopRequest, parse_stop
 
 from noctaya_cli.cluster.absent import find_remote, read_gateways, read_model, read_service
 from noctaya_cli.cluster.access import Cluster, service_path

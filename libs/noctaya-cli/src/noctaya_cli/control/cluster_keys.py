@@ -4,10 +4,10 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import Final, TypeVar
 
-from noctaya_api._shared.keys.key_file import KeyLine
-from noctaya_api.preflight import secret_reference_problem
 from noctaya_api.v1alpha1 import LLMGateway, LLMService
 from noctaya_api.v1alpha1.llmservice_scaling import Authentication
+from noctaya_core.manifests.preflight import secret_reference_problem
+from noctaya_service.keys.key_file import KeyLine
 from pydantic import ValidationError
 
 from noctaya_cli.cluster.access import Cluster, gateways_path, services_path

@@ -7,7 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from noctaya_api._shared.keys.key_file import KeyLine
+from noctaya_service.keys.key_file import KeyLine
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.runs import RunState, read_runs

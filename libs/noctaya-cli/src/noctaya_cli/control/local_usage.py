@@ -10,7 +10,8 @@ from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime
 from typing import Final
 
-from noctaya_api._shared.usage.database import (
+from noctaya_api.messages.gateway_usage import KeyUsage
+from noctaya_service.usage.database import (
     BUSY_WAITS,
     COLUMNS,
     EXTREMES,
@@ -24,8 +25,7 @@ from noctaya_api._shared.usage.database import (
     accumulate,
     transaction,
 )
-from noctaya_api._shared.usage.gateway_usage import KeyUsage
-from noctaya_api._shared.usage.ledger import STATES
+from noctaya_service.usage.ledger import STATES
 
 from noctaya_cli.control.local import LocalControl
 from noctaya_cli.errors import ClusterError

@@ -8,9 +8,9 @@ from dataclasses import replace
 from functools import partial
 from typing import Final, TypeVar
 
-from noctaya_api.manifests import printable
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
+from noctaya_core.manifests.loading import printable
 
 from noctaya_cli.cluster.access import WRITE_ATTEMPTS, Cluster, core_path, gateways_path, service_path
 from noctaya_cli.cluster.explain import cpu_line

@@ -5,7 +5,7 @@ from dataclasses import replace
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.gateway.model_description import parse_description
+from noctaya_api.messages.model_description import parse_description
 
 from noctaya_cli.cluster.access import Cluster, service_path
 from noctaya_cli.deploy.lookup import look_up, stored_model

@@ -9,8 +9,6 @@ from functools import partial
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.cluster.deletion import BEING_RECREATED
-from noctaya_api._shared.cluster.quotas import is_quota_full
 from noctaya_api.conditions import ConditionStatus, ConditionType, ObservationReason, Phase, WaitCause
 from noctaya_api.duration import parse_duration
 from noctaya_api.keep import Keep, KeepError, awake, keep_of
@@ -18,6 +16,8 @@ from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
 from noctaya_api.v1alpha1.llmservice_status import StandbyState
 from noctaya_api.v1alpha1.task import Task
+from noctaya_core.cluster.deletion import BEING_RECREATED
+from noctaya_core.cluster.quotas import is_quota_full
 
 from noctaya_cli.cluster.access import WRITE_ATTEMPTS, Cluster, core_path, service_path
 from noctaya_cli.deploy.ownership import PRELOADED, annotations_of

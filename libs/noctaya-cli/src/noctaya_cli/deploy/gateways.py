@@ -5,7 +5,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Final
 
-from noctaya_api._shared.gateway.aliases import Targets, parse_aliases
+from noctaya_api.aliases import Targets, parse_aliases
 from noctaya_api.v1alpha1 import LLMGateway
 from pydantic import ValidationError
 

@@ -6,9 +6,9 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from noctaya_api import names
-from noctaya_api._shared.engine.settings import CommandLine
-from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_core.engine.families import FAMILIES
+from noctaya_core.engine.settings import CommandLine
 
 from noctaya_cli.deploy.older_records import guess_request
 from noctaya_cli.deploy.ownership import options_of, record_of

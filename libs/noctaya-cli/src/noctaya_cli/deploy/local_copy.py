@@ -3,7 +3,7 @@
 from dataclasses import replace
 from typing import Final
 
-from noctaya_api._shared.weights.gguf_names import is_gguf
+from noctaya_api.gguf_names import is_gguf
 from noctaya_api.model_source import ModelSource, Scheme, parse_model_source
 
 from noctaya_cli.errors import ModelUnavailable, OptionError

@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.standby.plan import pod_security_problem
 from noctaya_api.model_source import Scheme, parse_model_source
+from noctaya_core.standby.plan import pod_security_problem
 
 from noctaya_cli.cluster.access import Reader, core_path
 from noctaya_cli.deploy.local_copy import with_local_listing

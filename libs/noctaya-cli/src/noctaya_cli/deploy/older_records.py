@@ -8,9 +8,9 @@ from dataclasses import replace
 from itertools import product
 from typing import Any, Final
 
-from noctaya_api._shared.engine.settings import CommandLine
-from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1 import InferenceRuntime
+from noctaya_core.engine.families import FAMILIES
+from noctaya_core.engine.settings import CommandLine
 
 from noctaya_cli.deploy.gateways import GATEWAY_LABEL
 from noctaya_cli.deploy.ownership import Record, digest_of

@@ -8,12 +8,12 @@ from dataclasses import replace
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.cluster import dra
-from noctaya_api._shared.cluster.sharing import registered_gpus
-from noctaya_api._shared.standby.problems import ENFORCE_LABEL
 from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.inference_runtime import SharingMethod
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.cluster import dra
+from noctaya_core.cluster.sharing import registered_gpus
+from noctaya_core.standby.problems import ENFORCE_LABEL
 from pydantic import ValidationError
 
 from noctaya_cli.cluster.access import SERVICES, Cluster, Reader, core_path

@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from noctaya_api._shared.engine.description import Device
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine.description import Device
 
 from noctaya_cli.devices.host import HostMemory
 from noctaya_cli.devices.products import find_product, memory_by_name, parse_version

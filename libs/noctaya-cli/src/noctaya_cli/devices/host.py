@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Final
 
 import psutil
-from noctaya_api._shared.process.cgroup import memory_left, memory_limit
+from noctaya_service.process.cgroup import memory_left, memory_limit
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.text.amounts import bytes_of

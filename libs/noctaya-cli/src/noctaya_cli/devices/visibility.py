@@ -7,8 +7,8 @@ from itertools import takewhile
 from types import MappingProxyType
 from typing import Final
 
-from noctaya_api._shared.engine.description import Build, Device
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine.description import Build, Device
 
 VARIABLES: Final[Mapping[Vendor, str]] = MappingProxyType(
     {

@@ -8,10 +8,10 @@ from contextlib import suppress
 from functools import partial
 from typing import Final, NamedTuple
 
-from noctaya_api._shared.cluster.dra import MEMORY, Device, SelectorError, devices_of, of_class, whole_request
-from noctaya_api._shared.cluster.sharing import CLAIM_NAME, fraction_bytes
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.inference_runtime import Accelerator, SharingMethod
+from noctaya_core.cluster.dra import MEMORY, Device, SelectorError, devices_of, of_class, whole_request
+from noctaya_core.cluster.sharing import CLAIM_NAME, fraction_bytes
 from pydantic import ValidationError
 
 from noctaya_cli.cluster.access import SERVICES, Reader, core_path

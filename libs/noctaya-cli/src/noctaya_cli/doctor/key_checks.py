@@ -8,7 +8,7 @@ from typing import Final
 
 from noctaya_api import names
 from noctaya_api.conditions import ConditionType, ProtectionReason
-from noctaya_api.pod_template.merge import container_of
+from noctaya_core.pod_template.merge import container_of
 
 from noctaya_cli.cluster.access import Reader, core_path
 from noctaya_cli.cluster.objects import path_of, read_engines

@@ -7,9 +7,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from noctaya_api._shared.engine.description import Device
-from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_core.engine.description import Device
+from noctaya_core.engine.families import FAMILIES
 
 from noctaya_cli.control.local import LocalControl
 from noctaya_cli.devices.host import HOST_MEMORY_VARIABLE, host_memory

@@ -8,7 +8,12 @@ from itertools import pairwise
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api.pull_failure import FOR_THE_NODES, OTHER_PROCESSOR, is_for_other_processor, pull_cause
+from noctaya_core.cluster.pull_failure import (
+    FOR_THE_NODES,
+    OTHER_PROCESSOR,
+    is_for_other_processor,
+    pull_cause,
+)
 
 from noctaya_cli import __version__
 from noctaya_cli.cluster.access import Reader, core_path

@@ -6,7 +6,7 @@ from functools import partial
 from typing import Final, NamedTuple, Protocol
 
 from noctaya_api import names
-from noctaya_api._shared.cluster.operator_rights import (
+from noctaya_core.cluster.operator_rights import (
     CLUSTER_SCOPED,
     DEMAND_SECRETS,
     DRA_CLUSTER_RULE,

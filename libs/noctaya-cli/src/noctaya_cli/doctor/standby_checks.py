@@ -8,10 +8,10 @@ from datetime import datetime
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.standby.plan import pod_security_problem
 from noctaya_api.keep import KeepError, keep_of
-from noctaya_api.pod_template.merge import container_of
 from noctaya_api.v1alpha1.llmservice_status import StandbyState
+from noctaya_core.pod_template.merge import container_of
+from noctaya_core.standby.plan import pod_security_problem
 
 from noctaya_cli.cluster.access import Reader, core_path
 from noctaya_cli.cluster.objects import path_of, read_engines

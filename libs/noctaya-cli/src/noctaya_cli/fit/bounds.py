@@ -7,9 +7,9 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from noctaya_api._shared.engine.memory import FREE_SHARE
 from noctaya_api.v1alpha1.task import Task
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine.memory import FREE_SHARE
 
 from noctaya_cli.devices.visibility import are_alike
 from noctaya_cli.errors import OptionError

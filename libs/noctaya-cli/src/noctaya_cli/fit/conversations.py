@@ -3,7 +3,7 @@
 from dataclasses import replace
 from typing import Final
 
-from noctaya_api._shared.engine.memory import CHECKPOINTS, DEFAULT_PROMPT_CACHE
+from noctaya_core.engine.memory import CHECKPOINTS, DEFAULT_PROMPT_CACHE
 
 from noctaya_cli.fit.bounds import size_of, why_unbounded
 from noctaya_cli.fit.fitting import ContextSource, Fit

@@ -5,9 +5,9 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Final
 
-from noctaya_api._shared.engine.description import CacheKind, Device, Layers, Model
-from noctaya_api._shared.engine.memory import CHECKPOINTS, MemoryUse
-from noctaya_api._shared.engine.settings import Settings
+from noctaya_core.engine.description import CacheKind, Device, Layers, Model
+from noctaya_core.engine.memory import CHECKPOINTS, MemoryUse
+from noctaya_core.engine.settings import Settings
 
 CONTEXT_STEP: Final = 1024
 HOST_SHARE: Final = 0.85

@@ -6,12 +6,12 @@ from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 from typing import Final
 
-from noctaya_api._shared.engine.description import Build, CacheKind, Choice, Device, Model
-from noctaya_api._shared.engine.memory import DEFAULT_PROMPT_CACHE
-from noctaya_api._shared.engine.settings import CommandLine
-from noctaya_api.engine.families import FAMILIES, EngineTraits
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
+from noctaya_core.engine.description import Build, CacheKind, Choice, Device, Model
+from noctaya_core.engine.families import FAMILIES, EngineTraits
+from noctaya_core.engine.memory import DEFAULT_PROMPT_CACHE
+from noctaya_core.engine.settings import CommandLine
 
 from noctaya_cli.devices.nvidia import is_slice
 from noctaya_cli.fit.estimate import CONTEXT_STEP, HOST_SHARE, SHARED_SHARE, Estimate, Layout

@@ -6,12 +6,12 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Final
 
-from noctaya_api._shared.engine.description import Format, Model
-from noctaya_api._shared.engine.settings import CommandLine
-from noctaya_api._shared.weights.gguf_names import is_model, quantization, stem
-from noctaya_api._shared.weights.listing import ModelListing
-from noctaya_api.engine.families import EngineTraits
+from noctaya_api.gguf_names import is_model, quantization, stem
 from noctaya_api.model_source import parse_model_source
+from noctaya_core.engine.description import Format, Model
+from noctaya_core.engine.families import EngineTraits
+from noctaya_core.engine.settings import CommandLine
+from noctaya_service.weights.listing import ModelListing
 
 from noctaya_cli.fit.estimate import HOST_SHARE, Layout
 from noctaya_cli.text.sizes import GIB, size_text

@@ -7,9 +7,9 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
-from noctaya_api._shared.engine.description import Build, Device
-from noctaya_api._shared.turns.gateways import Activity
+from noctaya_api.messages.turns import Activity
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine.description import Build, Device
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.events import Event, EventKind

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from noctaya_api.manifests import ManifestError, Manifests, load_manifests
 from noctaya_api.v1alpha1.base import KubeModel
+from noctaya_core.manifests.loading import ManifestError, Manifests, load_manifests
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.options import RunOptions

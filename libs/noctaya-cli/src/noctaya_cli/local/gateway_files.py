@@ -8,9 +8,9 @@ from datetime import datetime, timedelta
 from pathlib import Path
 
 from noctaya_api import names
-from noctaya_api._shared.scaling.override import Override
 from noctaya_api.keep import time_text
 from noctaya_api.v1alpha1.llmservice_status import PrewarmState, PrewarmStatus
+from noctaya_core.scaling.override import Override
 
 from noctaya_cli.local.machine import ControlFile
 from noctaya_cli.local.plan.gateway_plan import endpoints_file, failure_file, notice_file

@@ -6,8 +6,8 @@ import math
 import time
 from collections.abc import Callable, Sequence
 
-from noctaya_api._shared.standby.messages import SupervisorState
 from noctaya_api.gateway_services import ListedService, ListedStandby
+from noctaya_api.messages.standby import SupervisorState
 
 from noctaya_cli.local.events import EventKind, EventLog
 from noctaya_cli.local.gateway.process import Gateway

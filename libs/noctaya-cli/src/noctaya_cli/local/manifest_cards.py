@@ -4,12 +4,12 @@ from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
-from noctaya_api._shared.engine.description import Build
-from noctaya_api._shared.engine.tasks import command_line
-from noctaya_api.engine.families import FAMILIES
-from noctaya_api.engine.storage import Storage
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine.description import Build
+from noctaya_core.engine.families import FAMILIES
+from noctaya_core.engine.storage import Storage
+from noctaya_core.engine.tasks import command_line
 
 from noctaya_cli.devices.visibility import VARIABLES, Binding
 from noctaya_cli.machine.binding import VULKAN, VULKAN_VARIABLE, CardFinder

@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
 from noctaya_api import names
-from noctaya_api._shared.gateway.aliases import Targets
-from noctaya_api._shared.gateway.aliases import parse_aliases as usable_aliases
+from noctaya_api.aliases import Targets
+from noctaya_api.aliases import parse_aliases as usable_aliases
 
 from noctaya_cli.errors import OptionError
 
@@ -155,7 +155,7 @@ def parse_mapping(values: list[str], *, option: str) -> dict[str, Path]:
 
 def parse_aliases(values: list[str]) -> Targets:
     """`NAME=SERVICE[,SERVICE...]` options; raises OptionError for another form, or a repeated name."""
-    from noctaya_api.manifests import printable  # noqa: PLC0415 - `--help` does without pydantic
+    from noctaya_core.manifests.loading import printable  # noqa: PLC0415 - `--help` does without pydantic
 
     found: dict[str, list[str]] = {}
     for value in values:

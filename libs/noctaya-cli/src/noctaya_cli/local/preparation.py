@@ -10,10 +10,10 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Final
 
-from noctaya_api._shared.engine.settings import CommandLine
 from noctaya_api.duration import parse_duration
-from noctaya_api.manifests import ManifestError, Manifests, load_manifests
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine.settings import CommandLine
+from noctaya_core.manifests.loading import ManifestError, Manifests, load_manifests
 
 from noctaya_cli.devices.host import host_memory
 from noctaya_cli.errors import PER_MODEL, OptionError

@@ -1,12 +1,12 @@
 """Events and downloads as short sentences for people, and a first request to paste into a shell. Pure."""
 
-from noctaya_api._shared.engine.settings import CommandLine
-from noctaya_api._shared.engine.tasks import stated_task
-from noctaya_api.engine.families import FAMILIES
 from noctaya_api.gateway_activations import ListedSwap
 from noctaya_api.keep import Keep, time_text
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
+from noctaya_core.engine.families import FAMILIES
+from noctaya_core.engine.settings import CommandLine
+from noctaya_core.engine.tasks import stated_task
 from rich.filesize import decimal
 
 from noctaya_cli.local.events import Event, EventKind

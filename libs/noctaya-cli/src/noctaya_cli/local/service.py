@@ -15,14 +15,14 @@ from pathlib import Path
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.engine.cpu_only import cpu_only_line
-from noctaya_api._shared.engine.settings import CommandLine
-from noctaya_api._shared.gateway.model_description import parse_description
-from noctaya_api._shared.scaling.override import Override
 from noctaya_api.gateway_services import ListedService
 from noctaya_api.keep import Keep
+from noctaya_api.messages.model_description import parse_description
 from noctaya_api.v1alpha1.llmservice_status import PrewarmStatus, StopState
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine.cpu_only import cpu_only_line
+from noctaya_core.engine.settings import CommandLine
+from noctaya_core.scaling.override import Override
 
 from noctaya_cli.local.events import EventKind, EventLog, note_event
 from noctaya_cli.local.gateway.process import Gateway

@@ -15,7 +15,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from noctaya_api.manifests import ManifestError
+from noctaya_core.manifests.loading import ManifestError
 from rich.console import Console
 
 from noctaya_cli.devices import host

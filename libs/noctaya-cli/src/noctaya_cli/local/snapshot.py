@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
-from noctaya_api._shared.manifests.files import STANDARD_INPUT, manifest_files
+from noctaya_core.manifests.files import STANDARD_INPUT, manifest_files
 
 
 class Stamp(NamedTuple):

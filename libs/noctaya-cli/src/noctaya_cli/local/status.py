@@ -10,15 +10,11 @@ from functools import cached_property
 from typing import Any
 
 from noctaya_api import names
-from noctaya_api._shared.engine.tasks import stated_task
-from noctaya_api._shared.scaling.need import LOAD
-from noctaya_api._shared.standby.messages import SupervisorState
-from noctaya_api._shared.turns.messages import CALLED_OFF
-from noctaya_api.activation_timeline import swap_fields, wake_record
 from noctaya_api.conditions import ConditionType, KeepReason, Phase, Reason, StepReason
 from noctaya_api.duration import format_duration
 from noctaya_api.gateway_services import ListedService, ListedStandby
 from noctaya_api.keep import Keep, time_text
+from noctaya_api.messages.standby import SupervisorState
 from noctaya_api.v1alpha1.llmservice_schedule import ScheduleStatus
 from noctaya_api.v1alpha1.llmservice_status import (
     ActivationOutcome,
@@ -28,6 +24,10 @@ from noctaya_api.v1alpha1.llmservice_status import (
     StopState,
     TurnStatus,
 )
+from noctaya_core.activation_timeline import swap_fields, wake_record
+from noctaya_core.engine.tasks import stated_task
+from noctaya_core.turns.messages import CALLED_OFF
+from noctaya_service.demand.need import LOAD
 from pydantic.alias_generators import to_camel
 
 from noctaya_cli.fit.size import Size

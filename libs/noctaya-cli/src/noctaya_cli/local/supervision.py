@@ -15,12 +15,12 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
-from noctaya_api._shared.scaling.override import Override
-from noctaya_api._shared.standby import SUPERVISOR_FILE
-from noctaya_api._shared.standby.engines import DEVICES
-from noctaya_api._shared.standby.messages import ENV_DEVICE, ENV_TOKEN, PATH_LIVE, PATH_READY, Policy
-from noctaya_api._shared.standby.plan import hold_arguments, hold_wait, policy, supervisor_arguments
+from noctaya_api.messages.standby import ENV_DEVICE, ENV_TOKEN, PATH_LIVE, PATH_READY, Policy
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.scaling.override import Override
+from noctaya_core.standby import SUPERVISOR_FILE
+from noctaya_core.standby.engines import DEVICES
+from noctaya_core.standby.plan import hold_arguments, hold_wait, policy, supervisor_arguments
 
 from noctaya_cli.devices.visibility import VARIABLES
 from noctaya_cli.local.machine import ControlFile, Machine

@@ -11,10 +11,10 @@ from enum import Enum
 from pathlib import Path
 from typing import Final
 
-from noctaya_api._shared.engine.errors import Cause, error_line, known_cause
 from noctaya_api.conditions import ObservationReason
-from noctaya_api.engine.families import FAMILIES
 from noctaya_api.gateway_services import SILENT_AFTER, UNRESPONSIVE_AFTER, ListedService
+from noctaya_core.engine.errors import Cause, error_line, known_cause
+from noctaya_core.engine.families import FAMILIES
 
 from noctaya_cli.local.events import EventKind
 from noctaya_cli.local.machine import failed_log, write_atomically

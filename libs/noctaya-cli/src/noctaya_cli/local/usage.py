@@ -16,8 +16,11 @@ from pathlib import Path
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_api._shared.usage.database import FILE_NAME, Rates, RowKey, day_of
-from noctaya_api._shared.usage.ledger import (
+from noctaya_api.gateway_services import ListedStandby
+from noctaya_api.v1alpha1.llmservice_usage import SpanState, UsageStatus
+from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_service.usage.database import FILE_NAME, Rates, RowKey, day_of
+from noctaya_service.usage.ledger import (
     CLOCK_JUMP,
     CPU,
     RESIDENT_STATES,
@@ -27,10 +30,7 @@ from noctaya_api._shared.usage.ledger import (
     record,
     settle,
 )
-from noctaya_api._shared.usage.writer import UsageWriter
-from noctaya_api.gateway_services import ListedStandby
-from noctaya_api.v1alpha1.llmservice_usage import SpanState, UsageStatus
-from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_service.usage.writer import UsageWriter
 
 from noctaya_cli.local.events import RUN, EventKind, EventLog
 from noctaya_cli.local.plan.service_plan import ServicePlan

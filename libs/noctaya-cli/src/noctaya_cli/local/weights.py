@@ -15,9 +15,9 @@ from pathlib import Path
 from typing import Final
 
 import httpx
-from noctaya_api._shared.weights.hub_cache import repository_folder
 from noctaya_api.model_source import parse_model_source
 from noctaya_api.v1alpha1.llmservice_status import PrewarmState, PrewarmStatus
+from noctaya_service.weights.hub_cache import repository_folder
 from rich.filesize import decimal
 
 from noctaya_cli.errors import ModelUnavailable

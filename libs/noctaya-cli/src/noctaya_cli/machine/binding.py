@@ -9,11 +9,11 @@ from dataclasses import replace
 from functools import cache, partial
 from typing import Final
 
-from noctaya_api._shared.engine.description import Build, Device
-from noctaya_api._shared.engine.settings import CommandLine, Option
-from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine.description import Build, Device
+from noctaya_core.engine.families import FAMILIES
+from noctaya_core.engine.settings import CommandLine, Option
 
 from noctaya_cli.devices.host import host_memory
 from noctaya_cli.devices.nvidia import find_nvidia

@@ -10,11 +10,11 @@ from importlib.metadata import distributions
 from pathlib import Path
 from typing import Final
 
-from noctaya_api._shared.engine.description import Build, Device
-from noctaya_api._shared.engine.settings import CommandLine
-from noctaya_api.engine.families import FAMILIES, EngineTraits
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine.description import Build, Device
+from noctaya_core.engine.families import FAMILIES, EngineTraits
+from noctaya_core.engine.settings import CommandLine
 
 from noctaya_cli.devices.amd import is_integrated_by_kernel
 from noctaya_cli.devices.products import find_product

@@ -10,9 +10,9 @@ from operator import attrgetter
 from pathlib import Path
 from typing import Final
 
-from noctaya_api._shared.engine.description import Build, Device
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine.description import Build, Device
 
 from noctaya_cli.devices.amd import find_amd, kernel_cards
 from noctaya_cli.devices.host import HostMemory, host_memory

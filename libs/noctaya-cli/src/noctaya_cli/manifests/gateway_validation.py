@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 
 from noctaya_api import names
-from noctaya_api._shared.gateway.aliases import parse_aliases
-from noctaya_api.engine.storage import cluster_storage
-from noctaya_api.manifests import Manifests, Note
-from noctaya_api.remote_models import fallback_problem, remote_problems
+from noctaya_api.aliases import parse_aliases
 from noctaya_api.v1alpha1 import LLMGateway, LLMService
+from noctaya_core.engine.storage import cluster_storage
+from noctaya_core.manifests.loading import Manifests, Note
+from noctaya_core.remote_models import fallback_problem, remote_problems
 
 from noctaya_cli.manifests.rendering import PlanError, resolve_engine, resolve_runtime, resolve_source
 from noctaya_cli.manifests.shared_gateway import gateway_of, missed_keys, served_by

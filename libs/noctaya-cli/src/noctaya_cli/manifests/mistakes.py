@@ -7,17 +7,17 @@ from itertools import pairwise
 from math import ceil, prod
 from typing import Final
 
-from noctaya_api._shared.cluster.sharing import sharing_problems, sharing_warnings
-from noctaya_api._shared.engine.described import description_warnings
-from noctaya_api._shared.engine.options import options
-from noctaya_api.engine._command_line import container_commands
-from noctaya_api.engine.families import FAMILIES
-from noctaya_api.engine.plan import EnginePlan
 from noctaya_api.quantity import parse_quantity
 from noctaya_api.structural import format_path
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
 from noctaya_api.v1alpha1.llmservice_scaling import ScalingMetric
+from noctaya_core.cluster.sharing import sharing_problems, sharing_warnings
+from noctaya_core.engine._command_line import container_commands
+from noctaya_core.engine.described import description_warnings
+from noctaya_core.engine.families import FAMILIES
+from noctaya_core.engine.options import options
+from noctaya_core.engine.plan import EnginePlan
 
 _SMALLEST_SIZE: Final = 1 << 20
 _MOST_CORES: Final = 500

@@ -5,11 +5,11 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from noctaya_api.engine.plan import EnginePlan
 from noctaya_api.names import CONTAINER_SERVING
-from noctaya_api.pod_template.engine import PodTemplateError, engine_layers
-from noctaya_api.pod_template.merge import container_of, merge_templates
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
+from noctaya_core.engine.plan import EnginePlan
+from noctaya_core.pod_template.engine import PodTemplateError, engine_layers
+from noctaya_core.pod_template.merge import container_of, merge_templates
 
 from noctaya_cli.manifests.rendering import PlanError, subject_of
 

@@ -6,12 +6,12 @@ Errors name the object and the field, because manifests often hold many of both.
 from collections.abc import Iterable, Mapping
 
 from noctaya_api import names
-from noctaya_api.engine.plan import EnginePlan, EnginePlanError, plan_engine
-from noctaya_api.engine.storage import Storage
 from noctaya_api.keep import Keep, KeepError, keep_of
 from noctaya_api.model_source import ModelSource, ModelSourceError
-from noctaya_api.runtime_selection import RuntimeSelectionError, select_runtime
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMGateway, LLMService
+from noctaya_core.engine.plan import EnginePlan, EnginePlanError, plan_engine
+from noctaya_core.engine.storage import Storage
+from noctaya_core.runtime_selection import RuntimeSelectionError, select_runtime
 
 DEFAULT_NAMESPACE = "default"
 

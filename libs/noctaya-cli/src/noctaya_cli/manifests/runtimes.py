@@ -5,9 +5,9 @@ from functools import cache
 from typing import Any, Final
 
 import yaml
-from noctaya_api._shared.engine.description import Build
-from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_core.engine.description import Build
+from noctaya_core.engine.families import FAMILIES
 
 from noctaya_cli.shipped import FILES
 

@@ -2,11 +2,11 @@
 
 from collections.abc import Iterator
 
-from noctaya_api._shared.standby.plan import pod_security_problem, standby_problems
-from noctaya_api.manifests import Manifests
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.manifests.loading import Manifests
+from noctaya_core.standby.plan import pod_security_problem, standby_problems
 
 from noctaya_cli.manifests.rendering import PlanError, namespace_of, resolve_runtime, subject_of
 from noctaya_cli.manifests.runtimes import runtime_manifest

@@ -4,10 +4,10 @@ import platform
 from collections.abc import Sequence
 from typing import Final
 
-from noctaya_api._shared.engine.description import Device, Format
-from noctaya_api._shared.engine.settings import CommandLine
-from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_core.engine.description import Device, Format
+from noctaya_core.engine.families import FAMILIES
+from noctaya_core.engine.settings import CommandLine
 
 PROGRAMS: Final = {family: traits.command[0] for family, traits in FAMILIES.items() if traits.command}
 GGUF_FAMILIES: Final = tuple(family for family in PROGRAMS if Format.GGUF in FAMILIES[family].ranks)

@@ -7,7 +7,7 @@ from collections.abc import Collection, Container, Iterable
 from itertools import count
 from typing import Final
 
-from noctaya_api._shared.gateway.labels import NOT_LATIN, distinct_label, short_label, whole_label
+from noctaya_service.text.labels import NOT_LATIN, distinct_label, short_label, whole_label
 
 _SHARD: Final = re.compile(r"-\d{5}-of-\d{5}$")
 _GENERIC_FILES: Final = re.compile(r"(ggml-)?model([-._].*)?|weights|(i?q\d|b?f\d\d).*")

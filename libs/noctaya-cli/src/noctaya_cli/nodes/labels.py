@@ -4,8 +4,8 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from noctaya_api._shared.engine.description import Device
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine.description import Device
 
 from noctaya_cli.devices.products import find_product, memory_by_name, parse_version
 from noctaya_cli.text.sizes import GIB, MIB

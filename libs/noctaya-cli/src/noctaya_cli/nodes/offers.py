@@ -5,11 +5,11 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from noctaya_api._shared.cluster import dra
-from noctaya_api._shared.engine.description import Device
 from noctaya_api.quantity import parse_quantity
 from noctaya_api.v1alpha1.inference_runtime import SharingMethod
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.cluster import dra
+from noctaya_core.engine.description import Device
 
 from noctaya_cli.nodes.autoscaling import Autoscaling, admits, autoscaling_of, lasting_selector
 from noctaya_cli.nodes.labels import GKE_PARTITION, product_label, read_device

@@ -6,11 +6,11 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from noctaya_api._shared.engine.description import Model
-from noctaya_api._shared.engine.options import options
-from noctaya_api._shared.engine.settings import CommandLine
-from noctaya_api.engine.families import FAMILIES, EngineTraits
 from noctaya_api.v1alpha1.task import Task
+from noctaya_core.engine.description import Model
+from noctaya_core.engine.families import FAMILIES, EngineTraits
+from noctaya_core.engine.options import options
+from noctaya_core.engine.settings import CommandLine
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.planner.spec import ModelSpec

@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 from typing import Final
 
-from noctaya_api._shared.cluster.autopilot import is_autopilot_node
 from noctaya_api.quantity import parse_quantity
 from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
+from noctaya_core.cluster.autopilot import is_autopilot_node
 
 from noctaya_cli.nodes.labels import INSTANCE_TYPE
 from noctaya_cli.planner.manifests import cache_strategy

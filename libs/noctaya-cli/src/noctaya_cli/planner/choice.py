@@ -4,12 +4,12 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
-from noctaya_api._shared.engine.description import Format, Model
-from noctaya_api._shared.engine.settings import CommandLine
-from noctaya_api._shared.standby.plan import MAX_MEMORY_SHARE, memory_flag
-from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
+from noctaya_core.engine.description import Format, Model
+from noctaya_core.engine.families import FAMILIES
+from noctaya_core.engine.settings import CommandLine
+from noctaya_core.standby.plan import MAX_MEMORY_SHARE, memory_flag
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.fit.fit_text import refusal_text

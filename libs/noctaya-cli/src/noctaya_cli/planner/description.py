@@ -4,11 +4,11 @@ import json
 from collections.abc import Iterator
 from typing import Final
 
-from noctaya_api._shared.engine.description import Format, Launch
-from noctaya_api._shared.engine.settings import CommandLine
-from noctaya_api._shared.gateway.model_description import LONGEST_PARAMETERS, ModelDescription
+from noctaya_api.messages.model_description import LONGEST_PARAMETERS, ModelDescription
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
+from noctaya_core.engine.description import Format, Launch
+from noctaya_core.engine.settings import CommandLine
 
 from noctaya_cli.models.describe.settings import Settings
 from noctaya_cli.planner.placement import Placement

@@ -7,14 +7,14 @@ from dataclasses import replace
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_api._shared.engine.description import Build
-from noctaya_api._shared.engine.settings import CommandLine
-from noctaya_api._shared.standby.plan import memory_flag
 from noctaya_api.conditions import ConditionStatus
-from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.inference_runtime import Family, SharingMethod
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine.description import Build
+from noctaya_core.engine.families import FAMILIES
+from noctaya_core.engine.settings import CommandLine
+from noctaya_core.standby.plan import memory_flag
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.machine.builds import build_problems, usable_cards

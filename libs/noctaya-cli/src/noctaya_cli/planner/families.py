@@ -4,12 +4,12 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 
-from noctaya_api._shared.engine.description import Build, Format, Model
-from noctaya_api._shared.standby.plan import memory_flag
-from noctaya_api._shared.weights.gguf_names import gguf_models, is_shard
-from noctaya_api.engine.families import FAMILIES
+from noctaya_api.gguf_names import gguf_models, is_shard
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
+from noctaya_core.engine.description import Build, Format, Model
+from noctaya_core.engine.families import FAMILIES
+from noctaya_core.standby.plan import memory_flag
 
 from noctaya_cli.errors import ModelUnavailable, OptionError
 from noctaya_cli.models.describe import describe

@@ -3,9 +3,9 @@
 import re
 from typing import Final
 
-from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine.families import FAMILIES
 
 from noctaya_cli.manifests.runtimes import runtime_manifest
 

@@ -8,18 +8,18 @@ from typing import Any, Final
 
 import yaml
 from noctaya_api import names
-from noctaya_api._shared.engine.described import idle_seconds
-from noctaya_api._shared.engine.description import Launch, Model
-from noctaya_api._shared.engine.settings import CommandLine
-from noctaya_api._shared.gateway.aliases import Targets, is_model_name
-from noctaya_api._shared.gateway.model_description import ModelDescription, parse_description
+from noctaya_api.aliases import Targets, is_model_name
 from noctaya_api.duration import parse_duration
-from noctaya_api.engine.families import NAME_FLAG
+from noctaya_api.messages.model_description import ModelDescription, parse_description
 from noctaya_api.model_source import ModelSourceError, Scheme, parse_model_source
 from noctaya_api.quantity import canonical_quantity
-from noctaya_api.remote_models import fallback_problem
 from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
 from noctaya_api.v1alpha1.llmservice_scaling import Endpoint, Scaling, ScalingMetric
+from noctaya_core.engine.described import idle_seconds
+from noctaya_core.engine.description import Launch, Model
+from noctaya_core.engine.families import NAME_FLAG
+from noctaya_core.engine.settings import CommandLine
+from noctaya_core.remote_models import fallback_problem
 from pydantic import ValidationError
 
 from noctaya_cli.errors import OptionError

@@ -6,11 +6,11 @@ from decimal import Decimal
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.cluster.limit_ranges import UNLIMITED, bounds_of
 from noctaya_api.quantity import parse_quantity
 from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.pod_security import VOLUME_GROUP
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.cluster.limit_ranges import UNLIMITED, bounds_of
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.planner.spec import ModelSpec, short_digest

@@ -3,11 +3,11 @@
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from noctaya_api._shared.engine.description import Format, Launch
-from noctaya_api.engine.probes import startup_budget
 from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
 from noctaya_api.v1alpha1.task import Task
+from noctaya_core.engine.description import Format, Launch
+from noctaya_core.engine.probes import startup_budget
 
 from noctaya_cli.fit.estimate import HOST_SHARE
 from noctaya_cli.fit.fit_text import fit_rows

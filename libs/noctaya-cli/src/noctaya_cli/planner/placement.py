@@ -4,12 +4,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from noctaya_api._shared.engine.description import Device, Launch, Model
-from noctaya_api._shared.engine.settings import CommandLine, Option
-from noctaya_api._shared.standby.plan import host_memory, memory_flag, sleeping_bytes
-from noctaya_api.engine.families import EngineTraits
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
+from noctaya_core.engine.description import Device, Launch, Model
+from noctaya_core.engine.families import EngineTraits
+from noctaya_core.engine.settings import CommandLine, Option
+from noctaya_core.standby.plan import host_memory, memory_flag, sleeping_bytes
 
 from noctaya_cli.devices.host import stated_host_memory
 from noctaya_cli.devices.visibility import Binding

@@ -4,12 +4,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import chain
 
-from noctaya_api._shared.engine.description import Model
-from noctaya_api._shared.standby.plan import memory_flag, standby_notes, standby_problems
-from noctaya_api.engine.storage import cluster_storage
-from noctaya_api.remote_models import fallback_problem
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_core.engine.description import Model
+from noctaya_core.engine.storage import cluster_storage
+from noctaya_core.remote_models import fallback_problem
+from noctaya_core.standby.plan import memory_flag, standby_notes, standby_problems
 from pydantic import ValidationError
 
 from noctaya_cli.errors import PER_MODEL, OptionError

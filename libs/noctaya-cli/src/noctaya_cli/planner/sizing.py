@@ -10,9 +10,9 @@ from dataclasses import dataclass, replace
 from functools import cache, partial
 from typing import Final
 
-from noctaya_api._shared.standby.plan import host_memory
 from noctaya_api.quantity import parse_quantity
 from noctaya_api.v1alpha1.task import Task
+from noctaya_core.standby.plan import host_memory
 
 from noctaya_cli.devices.visibility import interchangeable
 from noctaya_cli.fit.bounds import (

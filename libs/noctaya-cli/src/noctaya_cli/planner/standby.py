@@ -3,8 +3,8 @@
 import math
 from typing import Final
 
-from noctaya_api._shared.standby.plan import SLEEPER_BYTES, beyond_share, host_memory
 from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_core.standby.plan import SLEEPER_BYTES, beyond_share, host_memory
 
 from noctaya_cli.nodes.offers import Accelerator
 from noctaya_cli.planner.target import Defaults, Target

@@ -6,13 +6,13 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any, Final, TypeVar
 
-from noctaya_api._shared.engine.description import Build
-from noctaya_api._shared.engine.settings import CommandLine
-from noctaya_api._shared.standby.plan import SLEEPER_BYTES
-from noctaya_api.engine.families import FAMILIES, EngineTraits
 from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.inference_runtime import Family, SharingMethod
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine.description import Build
+from noctaya_core.engine.families import FAMILIES, EngineTraits
+from noctaya_core.engine.settings import CommandLine
+from noctaya_core.standby.plan import SLEEPER_BYTES
 
 from noctaya_cli.devices.visibility import Binding
 from noctaya_cli.fit.size import Capacity, Demand

@@ -4,9 +4,9 @@ import json
 import shlex
 from typing import Final
 
-from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
+from noctaya_core.engine.families import FAMILIES
 
 _DOCUMENTS: Final = ("Paris is in France.", "Cats purr.")
 

@@ -9,9 +9,9 @@ from collections.abc import AsyncGenerator
 from contextlib import aclosing, suppress
 from typing import Any, Final, Literal
 
-from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
+from noctaya_core.engine.families import FAMILIES
 from pydantic import BaseModel, Field
 
 from noctaya_cli.control.interface import Control

@@ -10,7 +10,7 @@ import re
 from secrets import compare_digest
 from typing import Final
 
-from noctaya_api._shared.keys.bearer import bearer_token
+from noctaya_service.keys.bearer import bearer_token
 from starlette.datastructures import Headers, MutableHeaders
 from starlette.responses import JSONResponse
 from starlette.types import ASGIApp, Message, Receive, Scope, Send

@@ -15,7 +15,7 @@ from contextlib import ExitStack, asynccontextmanager, contextmanager
 from pathlib import Path
 from typing import Final
 
-from noctaya_api.process.http_server import HttpServer
+from noctaya_service.process.http_server import HttpServer
 
 from noctaya_cli.errors import ClusterError
 from noctaya_cli.ui.app import Page

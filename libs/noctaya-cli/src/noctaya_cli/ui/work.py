@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from math import inf
 from typing import Final, TypeVar
 
-from noctaya_api._shared.process.threads import in_daemon_thread
+from noctaya_service.process.threads import in_daemon_thread
 
 T = TypeVar("T")
 

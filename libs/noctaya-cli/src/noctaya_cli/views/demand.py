@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
-from noctaya_api._shared.turns.gateways import Activity
 from noctaya_api.gateway_services import ListedClient, ListedService
+from noctaya_api.messages.turns import Activity
 from noctaya_api.v1alpha1.llmservice_status import ActivationRecord
 
 from noctaya_cli.text.words import counted

@@ -8,10 +8,10 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any
 
-from noctaya_api.activation_timeline import phases
 from noctaya_api.conditions import WaitCause
-from noctaya_api.turns import Obstacle
 from noctaya_api.v1alpha1.llmservice_status import ActivationRecord, PrewarmState, StandbyState
+from noctaya_core.activation_timeline import phases
+from noctaya_core.turns import Obstacle
 
 from noctaya_cli.fit.size import Size
 from noctaya_cli.text.notes import SHORTAGE_ANNOTATION

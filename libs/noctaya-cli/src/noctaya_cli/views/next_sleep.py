@@ -10,13 +10,13 @@ from datetime import UTC, datetime
 from enum import StrEnum
 from typing import Any, Final, NamedTuple
 
-from noctaya_api._shared.scaling.keep_warm import warm_stay
-from noctaya_api._shared.scaling.override import override_at
 from noctaya_api.conditions import Phase
 from noctaya_api.keep import Keep, KeepError, keep_of, time_text
-from noctaya_api.schedules import Window, parse_schedules
 from noctaya_api.v1alpha1.llmservice_scaling import Scaling
 from noctaya_api.v1alpha1.llmservice_status import TurnState
+from noctaya_core.scaling.keep_warm import warm_stay
+from noctaya_core.scaling.override import override_at
+from noctaya_core.scaling.schedules import Window, parse_schedules
 
 from noctaya_cli.text.amounts import YEAR
 from noctaya_cli.views.service_view import ServiceView

@@ -7,7 +7,6 @@ import sys
 from collections.abc import Callable, Iterable
 from pathlib import Path
 
-from noctaya_api._shared.engine.errors import CAUSES
 from noctaya_api.conditions import (
     FallbackReason,
     KeepReason,
@@ -17,6 +16,7 @@ from noctaya_api.conditions import (
     StepReason,
     WaitCause,
 )
+from noctaya_core.engine.errors import CAUSES
 
 from noctaya_cli.views.remedies import LOCAL_REMEDIES, CommandReason, Remedy, remedy
 

@@ -10,7 +10,6 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any, Final
 
-from noctaya_api._shared.turns.messages import CALLED_OFF
 from noctaya_api.conditions import (
     ConditionType,
     FallbackReason,
@@ -22,7 +21,6 @@ from noctaya_api.conditions import (
     WaitCause,
 )
 from noctaya_api.keep import KeepState
-from noctaya_api.turns import Obstacle
 from noctaya_api.v1alpha1.llmservice_status import (
     ActivationOutcome,
     ActivationRecord,
@@ -30,6 +28,8 @@ from noctaya_api.v1alpha1.llmservice_status import (
     StopState,
     TurnState,
 )
+from noctaya_core.turns import Obstacle
+from noctaya_core.turns.messages import CALLED_OFF
 from pydantic import ValidationError
 
 from noctaya_cli.fit.size import Size

@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
-from noctaya_api._shared.turns.messages import CALLED_OFF
-from noctaya_api.activation_timeline import PHASES, spans
 from noctaya_api.v1alpha1.llmservice_status import ActivationOutcome, ActivationRecord
+from noctaya_core.activation_timeline import PHASES, spans
+from noctaya_core.turns.messages import CALLED_OFF
 
 from noctaya_cli.text.terminal import xml_text
 

@@ -7,10 +7,10 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final
 
-from noctaya_api._shared.engine.description import Model
-from noctaya_api._shared.engine.options import listed
-from noctaya_api._shared.engine.settings import CommandLine, Option
-from noctaya_api.yaml_documents import YamlError, read_documents
+from noctaya_core.engine.description import Model
+from noctaya_core.engine.options import listed
+from noctaya_core.engine.settings import CommandLine, Option
+from noctaya_service.text.yaml_documents import YamlError, read_documents
 
 from noctaya_cli.errors import ModelUnavailable
 from noctaya_cli.models.describe import describe

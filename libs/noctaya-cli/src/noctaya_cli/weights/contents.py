@@ -8,10 +8,10 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from noctaya_api._shared.weights.gguf_header import MAX_TEMPLATE_BYTES
-from noctaya_api._shared.weights.gguf_names import gguf_models, is_gguf, is_projector
-from noctaya_api._shared.weights.listing import ListedFile, ModelListing
+from noctaya_api.gguf_names import gguf_models, is_gguf, is_projector
 from noctaya_api.model_source import FileFilter, ModelSource
+from noctaya_service.weights.gguf_header import MAX_TEMPLATE_BYTES
+from noctaya_service.weights.listing import ListedFile, ModelListing
 
 from noctaya_cli.errors import ModelUnavailable
 from noctaya_cli.models.on_disk.hub_cache import agent_environment, find_hub_cache

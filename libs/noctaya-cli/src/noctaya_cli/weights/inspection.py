@@ -8,7 +8,7 @@ import sys
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from noctaya_api._shared.weights.listing import ModelListing
+from noctaya_service.weights.listing import ModelListing
 from pydantic import ValidationError
 
 from noctaya_cli.errors import ModelUnavailable

@@ -22,9 +22,9 @@ from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 from typing import Final
 
-from noctaya_api._shared.weights.hub_cache import are_unchanged
 from noctaya_api.model_source import ALL_FILES, FileFilter, ModelSource, cache_dir
 from noctaya_api.names import READY_MARKER
+from noctaya_service.weights.hub_cache import are_unchanged
 
 _ENTRY: Final = re.compile(
     r"(?P<entry>(?:hf|modelscope|s3|ollama)-[0-9a-f]{16})(?:\.source|\.partial|\.old-[0-9a-f]+|\.lock\.\d+)?"

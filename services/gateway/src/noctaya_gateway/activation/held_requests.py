@@ -5,8 +5,8 @@ import math
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from noctaya_api._shared.turns.gateways import Drain
-from noctaya_api.process.logs import about
+from noctaya_api.messages.turns import Drain
+from noctaya_service.process.logs import about
 
 from noctaya_gateway.activation.failure_file import FailureFile
 from noctaya_gateway.activation.lease import Activation, Outcome

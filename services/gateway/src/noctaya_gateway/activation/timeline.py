@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import NamedTuple, Protocol
 
-from noctaya_api._shared.standby.messages import Acquisition
+from noctaya_api.messages.standby import Acquisition
 
 from noctaya_gateway.activation.lease import Outcome
 

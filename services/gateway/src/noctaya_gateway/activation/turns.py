@@ -12,8 +12,8 @@ from collections.abc import Callable
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.turns.gateways import STALE_SECONDS, Drain, TurnNotice
-from noctaya_api.process.logs import about
+from noctaya_api.messages.turns import STALE_SECONDS, Drain, TurnNotice
+from noctaya_service.process.logs import about
 from pydantic import ValidationError
 
 from noctaya_gateway.activation.prewarming_file import LIMIT, PrewarmingFile, parse_notice, spoken

@@ -18,7 +18,7 @@ from collections.abc import Callable, Sequence
 from typing import Protocol
 
 import httptools
-from noctaya_api._shared.process.client_limits import MAX_HEADERS
+from noctaya_service.process.client_limits import MAX_HEADERS
 
 from noctaya_gateway.backends.balancer import Address
 from noctaya_gateway.backends.response_head import FilteredHead, response_pattern

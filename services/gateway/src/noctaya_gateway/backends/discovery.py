@@ -36,7 +36,7 @@ from pathlib import Path
 from typing import ClassVar, NamedTuple
 from urllib.parse import unquote, urlsplit
 
-from noctaya_api.process.supervisor import Supervisor
+from noctaya_service.process.supervisor import Supervisor
 
 from noctaya_gateway.backends.balancer import Address, Balancer
 from noctaya_gateway.backends.endpoint_files import EndpointFiles

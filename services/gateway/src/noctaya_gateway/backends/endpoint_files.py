@@ -11,7 +11,7 @@ import contextlib
 from collections import deque
 from typing import Protocol
 
-from noctaya_api.process.supervisor import Supervisor
+from noctaya_service.process.supervisor import Supervisor
 
 INTERVAL = 0.1
 """Seconds between two rounds."""

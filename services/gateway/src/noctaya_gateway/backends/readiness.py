@@ -20,7 +20,7 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import ClassVar
 
-from noctaya_api.process.supervisor import Supervisor
+from noctaya_service.process.supervisor import Supervisor
 
 from noctaya_gateway.backends.balancer import Address, Balancer
 from noctaya_gateway.backends.probe import Failing, Outcome

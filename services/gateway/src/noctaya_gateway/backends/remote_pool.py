@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import Any, Final
 from urllib.parse import unquote_to_bytes, urlsplit
 
-from noctaya_api._shared.process.secret_file import WatchedFile
-from noctaya_api.no_proxy import is_exempt
+from noctaya_service.no_proxy import is_exempt
+from noctaya_service.process.secret_file import WatchedFile
 
 from noctaya_gateway.backends.balancer import Address
 from noctaya_gateway.backends.connection import UpstreamConnection, why_lost

@@ -19,7 +19,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from typing import Final, NamedTuple, Protocol
 
-from noctaya_api._shared.standby.messages import (
+from noctaya_api.messages.standby import (
     PATH_WANTED,
     POLL_SECONDS,
     REPORT_SECONDS,

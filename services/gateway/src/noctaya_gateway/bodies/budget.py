@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from noctaya_api._shared.process.client_limits import MIB
+from noctaya_service.process.client_limits import MIB
 
 from noctaya_gateway.errors import BufferFull
 

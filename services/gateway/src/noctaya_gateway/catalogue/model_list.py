@@ -10,9 +10,9 @@ from dataclasses import replace
 from typing import Final
 from urllib.parse import unquote_to_bytes
 
-from noctaya_api._shared.gateway.labels import spellings
-from noctaya_api._shared.gateway.model_description import NO_DESCRIPTION, ModelDescription
+from noctaya_api.messages.model_description import NO_DESCRIPTION, ModelDescription
 from noctaya_api.v1alpha1.task import Task
+from noctaya_service.text.labels import spellings
 
 from noctaya_gateway.catalogue import ollama
 from noctaya_gateway.catalogue.entries import NO_ENTRY, Catalogue, Entry, Members, json_text

@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from functools import lru_cache
 from typing import Any, Final
 
-from noctaya_api._shared.gateway.model_description import NEVER, ModelDescription
+from noctaya_api.messages.model_description import NEVER, ModelDescription
 from noctaya_api.v1alpha1.task import Task
 from pydantic_core import from_json
 

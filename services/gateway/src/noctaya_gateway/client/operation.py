@@ -12,7 +12,7 @@ import logging
 import urllib.parse
 from typing import Any, Protocol
 
-from noctaya_api.process._bounded_protocol import abandon
+from noctaya_service.process._bounded_protocol import abandon
 from uvicorn.protocols.http.flow_control import FlowControl
 from uvicorn.protocols.http.httptools_impl import RequestResponseCycle
 from uvicorn.server import ServerState

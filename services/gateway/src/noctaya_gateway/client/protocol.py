@@ -25,7 +25,7 @@ from collections.abc import Collection
 from typing import Any, Final
 
 import httptools
-from noctaya_api._shared.process.client_limits import (
+from noctaya_service.process.client_limits import (
     HEADER_OVERHEAD,
     MAX_HEADERS,
     MIB,
@@ -33,7 +33,7 @@ from noctaya_api._shared.process.client_limits import (
     Awaited,
     ClientLimits,
 )
-from noctaya_api.process.head_timeout import HeadTimeout
+from noctaya_service.process.head_timeout import HeadTimeout
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol, RequestResponseCycle
 from uvicorn.protocols.utils import get_local_addr, get_remote_addr, is_ssl
 

@@ -13,7 +13,7 @@ import itertools
 import os
 from collections.abc import Collection
 
-from noctaya_api._shared.process.client_limits import head_size
+from noctaya_service.process.client_limits import head_size
 
 from noctaya_gateway.client.head_pattern import HeadPattern, UnfitHead
 from noctaya_gateway.client.subprotocols import HEADER as SUBPROTOCOLS

@@ -13,7 +13,7 @@ import logging
 import math
 from collections.abc import Callable, Iterable
 
-from noctaya_api.process.logs import about
+from noctaya_service.process.logs import about
 
 log = logging.getLogger("noctaya_gateway.services.delivery")
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import deque
 from typing import Final, NamedTuple
 
-from noctaya_api.demand.signal import FULL_REPLICA
+from noctaya_service.demand.signal import FULL_REPLICA
 
 TREND_SECONDS: Final = 20.0
 """For how long the line is watched to tell whether it drains."""

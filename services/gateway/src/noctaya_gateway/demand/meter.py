@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from noctaya_api.demand.signal import FULL_REPLICA, DemandSignal, DemandState
+from noctaya_service.demand.signal import FULL_REPLICA, DemandSignal, DemandState
 
 from noctaya_gateway.activation.lease import Activation
 from noctaya_gateway.line.admission import Admission

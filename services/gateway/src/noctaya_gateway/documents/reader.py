@@ -18,9 +18,9 @@ from functools import partial
 from typing import Annotated, Any, Final
 
 from noctaya_api import names
-from noctaya_api._shared.process.secret_file import numbered_lines
-from noctaya_api.process.settings import ListenAddress
-from noctaya_api.yaml_documents import YamlError, read_documents
+from noctaya_service.process.secret_file import numbered_lines
+from noctaya_service.process.settings import ListenAddress
+from noctaya_service.text.yaml_documents import YamlError, read_documents
 from pydantic import AfterValidator, BeforeValidator, Field, ValidationError
 from pydantic.alias_generators import to_camel
 

@@ -10,7 +10,7 @@ from contextlib import suppress
 from itertools import islice
 from typing import Any, Final
 
-from noctaya_api.process.supervisor import Supervisor
+from noctaya_service.process.supervisor import Supervisor
 
 from noctaya_gateway.backends.balancer import Address, Balancer
 from noctaya_gateway.backends.json_client import LARGEST_RESPONSE, Unreadable

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from functools import lru_cache, partial
 from typing import Final, NamedTuple, Protocol
 
-from noctaya_api.process.supervisor import Supervisor
+from noctaya_service.process.supervisor import Supervisor
 from pydantic_core import from_json
 
 from noctaya_gateway.backends.balancer import Address, Balancer

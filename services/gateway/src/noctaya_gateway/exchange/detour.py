@@ -7,7 +7,7 @@ import re
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final, Protocol
 
-from noctaya_api._shared.usage.gateway_usage import NO_KEY, FallbackReason
+from noctaya_api.messages.gateway_usage import NO_KEY, FallbackReason
 
 from noctaya_gateway.bodies.model_name import locate_model
 from noctaya_gateway.bodies.remote_request import remote_path
@@ -26,7 +26,7 @@ from noctaya_gateway.line.replica_choice import Preference
 from noctaya_gateway.services.target_choice import can_stand_in
 
 if TYPE_CHECKING:
-    from noctaya_api._shared.keys.key_file import ClientKey
+    from noctaya_service.keys.key_file import ClientKey
 
     from noctaya_gateway.backends.balancer import Address
     from noctaya_gateway.backends.connection import UpstreamConnection

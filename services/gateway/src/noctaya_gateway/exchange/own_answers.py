@@ -6,7 +6,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
-from noctaya_api._shared.keys.key_file import ClientKey
+from noctaya_service.keys.key_file import ClientKey
 
 from noctaya_gateway.bodies.body import RequestBody
 from noctaya_gateway.bodies.model_name import syntax_error

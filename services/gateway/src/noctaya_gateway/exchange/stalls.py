@@ -13,7 +13,7 @@ from collections import defaultdict
 from collections.abc import Collection
 from typing import TYPE_CHECKING, Final, Protocol
 
-from noctaya_api.process.logs import about
+from noctaya_service.process.logs import about
 
 from noctaya_gateway.errors import BackendStalled, GatewayError
 from noctaya_gateway.services.counts import NO_SILENCE, Silence

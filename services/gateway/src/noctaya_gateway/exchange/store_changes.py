@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from noctaya_api._shared.keys.key_file import ClientKey
+from noctaya_service.keys.key_file import ClientKey
 
 from noctaya_gateway.catalogue import ollama
 from noctaya_gateway.client.request import Request

@@ -19,7 +19,7 @@ from noctaya_gateway.services.inference import runs_model
 if TYPE_CHECKING:
     import asyncio
 
-    from noctaya_api._shared.keys.key_file import ClientKey
+    from noctaya_service.keys.key_file import ClientKey
 
     from noctaya_gateway.activation.timeline import Moments
     from noctaya_gateway.backends.balancer import Address

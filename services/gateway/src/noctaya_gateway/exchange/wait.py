@@ -6,7 +6,7 @@ import math
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
-from noctaya_api._shared.usage.gateway_usage import FallbackReason
+from noctaya_api.messages.gateway_usage import FallbackReason
 
 from noctaya_gateway.bodies.conversation import LARGEST_BODY, read_conversation
 from noctaya_gateway.errors import (

@@ -15,8 +15,8 @@ import logging
 from collections.abc import Callable, Container, Iterator
 from typing import Final, NoReturn
 
-from noctaya_api._shared.keys.bearer import bearer_token
-from noctaya_api._shared.keys.key_file import UNLIMITED, ClientKey, KeyLimits, KeySet, digest_of
+from noctaya_service.keys.bearer import bearer_token
+from noctaya_service.keys.key_file import UNLIMITED, ClientKey, KeyLimits, KeySet, digest_of
 
 from noctaya_gateway.client.subprotocols import HEADER as SUBPROTOCOLS
 from noctaya_gateway.client.subprotocols import keys_of

@@ -17,8 +17,8 @@ from collections.abc import Callable, Container
 from typing import TypeAlias
 from weakref import WeakValueDictionary
 
-from noctaya_api._shared.keys.key_file import ClientKey, KeyLimits, KeySet
-from noctaya_api._shared.usage.gateway_usage import NO_KEY, OTHER_KEYS
+from noctaya_api.messages.gateway_usage import NO_KEY, OTHER_KEYS
+from noctaya_service.keys.key_file import ClientKey, KeyLimits, KeySet
 
 from noctaya_gateway.errors import ConcurrencyLimitExceeded, Headers, RateLimitExceeded
 from noctaya_gateway.keys.usage import Tally, Usage

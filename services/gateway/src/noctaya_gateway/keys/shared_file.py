@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import Final
 from weakref import WeakValueDictionary
 
-from noctaya_api._shared.keys.key_file import SHORT, ClientKey, KeyLimits, KeyNumbers, KeySet, parse_keys
-from noctaya_api._shared.process.secret_file import WatchedFile, outgoing_secrets, provider_key, why_empty
+from noctaya_service.keys.key_file import SHORT, ClientKey, KeyLimits, KeyNumbers, KeySet, parse_keys
+from noctaya_service.process.secret_file import WatchedFile, outgoing_secrets, provider_key, why_empty
 
 from noctaya_gateway.keys.limits import Quotas, move_quotas
 

@@ -13,7 +13,7 @@ import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any, Final
 
-from noctaya_api._shared.gateway.loads import Load
+from noctaya_service.demand.loads import Load
 
 from noctaya_gateway.backends.balancer import Address, Balancer
 from noctaya_gateway.line.bursts import Bursts

@@ -8,7 +8,7 @@ from pathlib import Path
 from time import monotonic
 from typing import Final
 
-from noctaya_api._shared.prompt_cache import (
+from noctaya_api.messages.prompt_cache import (
     RECORD_SUFFIX,
     SAVE_SECONDS,
     SAVING_SUFFIX,

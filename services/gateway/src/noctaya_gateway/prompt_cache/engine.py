@@ -10,8 +10,8 @@ from time import monotonic
 from typing import Any, Final
 
 import msgspec
-from noctaya_api._shared.process.threads import in_daemon_thread
-from noctaya_api._shared.prompt_cache import SAVE_SECONDS, EngineRecord
+from noctaya_api.messages.prompt_cache import SAVE_SECONDS, EngineRecord
+from noctaya_service.process.threads import in_daemon_thread
 
 from noctaya_gateway.backends.json_client import Unreadable
 from noctaya_gateway.prompt_cache.files import Files, Saved

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final
 
 import msgspec
-from noctaya_api._shared.prompt_cache import KEEP_SECONDS, OUTLINE_SUFFIX, SLOT_SUFFIX, EngineRecord
+from noctaya_api.messages.prompt_cache import KEEP_SECONDS, OUTLINE_SUFFIX, SLOT_SUFFIX, EngineRecord
 
 from noctaya_gateway.prompt_cache.outline import Prompt
 

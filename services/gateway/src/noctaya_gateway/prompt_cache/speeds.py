@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from time import monotonic
 from typing import Final
 
-from noctaya_api._shared.prompt_cache import SAVE_SECONDS
+from noctaya_api.messages.prompt_cache import SAVE_SECONDS
 
 USUAL_BYTES_A_SECOND: Final = 1e9
 SHORTEST_SAMPLE: Final = 1.0

@@ -16,9 +16,9 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import accumulate, chain
 from typing import Any, Final
 
-from noctaya_api._shared.standby.messages import SupervisorState
-from noctaya_api._shared.usage.gateway_usage import NO_KEY, OTHER_KEYS
-from noctaya_api.process.metrics import render
+from noctaya_api.messages.gateway_usage import NO_KEY, OTHER_KEYS
+from noctaya_api.messages.standby import SupervisorState
+from noctaya_service.process.metrics import render
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily
 from prometheus_client.metrics_core import Metric
 from prometheus_client.samples import Exemplar

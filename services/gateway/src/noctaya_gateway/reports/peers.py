@@ -13,9 +13,9 @@ from functools import partial
 from typing import Final
 from urllib.parse import urljoin, urlsplit
 
-from noctaya_api._shared.gateway.loads import LOAD_SECONDS, PATH_LOADS, Load, OwnLoads, PeerLoads
-from noctaya_api.process.supervisor import Supervisor
-from noctaya_api.process.token_file import TokenFile, TokenUnavailable
+from noctaya_service.demand.loads import LOAD_SECONDS, PATH_LOADS, Load, OwnLoads, PeerLoads
+from noctaya_service.process.supervisor import Supervisor
+from noctaya_service.process.token_file import TokenFile, TokenUnavailable
 
 from noctaya_gateway.backends.json_client import Unreadable, exchange
 from noctaya_gateway.backends.probe import Streams

@@ -24,10 +24,10 @@ from dataclasses import dataclass, field
 from typing import Protocol
 
 import httpx
-from noctaya_api.demand.report import HEADER_READS_LOAD, DemandReport, ReportedActivation, ServicesReport
 from noctaya_api.names import HEADER_ACTIVATION_ID
-from noctaya_api.process.supervisor import Supervisor
-from noctaya_api.process.token_file import TokenFile, TokenUnavailable
+from noctaya_service.demand.report import HEADER_READS_LOAD, DemandReport, ReportedActivation, ServicesReport
+from noctaya_service.process.supervisor import Supervisor
+from noctaya_service.process.token_file import TokenFile, TokenUnavailable
 
 from noctaya_gateway.activation.timeline import Moments
 from noctaya_gateway.demand.delivery import Delivery

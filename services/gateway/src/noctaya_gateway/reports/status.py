@@ -13,8 +13,6 @@ from itertools import chain
 from pathlib import Path
 from typing import Final
 
-from noctaya_api._shared.turns.gateways import Activity, ActivityReport
-from noctaya_api._shared.usage.gateway_usage import FallbackUsage, GatewayUsage, KeyUsage, ServiceUsage
 from noctaya_api.gateway_activations import LISTED, ActivationList, ListedActivation, ListedSwap
 from noctaya_api.gateway_services import (
     FailingReplica,
@@ -27,7 +25,9 @@ from noctaya_api.gateway_services import (
     ServiceState,
     UnresponsiveReplica,
 )
-from noctaya_api.process.supervisor import Supervisor
+from noctaya_api.messages.gateway_usage import FallbackUsage, GatewayUsage, KeyUsage, ServiceUsage
+from noctaya_api.messages.turns import Activity, ActivityReport
+from noctaya_service.process.supervisor import Supervisor
 from pydantic import BaseModel, Field
 
 from noctaya_gateway.activation.timeline import ActivationTimeline, Moments, Swap

@@ -14,7 +14,7 @@ import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
-from noctaya_api.process.telemetry import FLUSH_TIMEOUT, flush_tracing
+from noctaya_service.process.telemetry import FLUSH_TIMEOUT, flush_tracing
 
 from noctaya_gateway.keys.usage import Usage
 from noctaya_gateway.services.inference import APIS

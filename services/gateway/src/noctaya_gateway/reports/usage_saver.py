@@ -9,8 +9,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from noctaya_api._shared.usage.database import BUSY_WAITS, EXTREMES, FALLBACKS, Numbers, RowKey, day_of
-from noctaya_api._shared.usage.writer import UsageWriter
+from noctaya_service.usage.database import BUSY_WAITS, EXTREMES, FALLBACKS, Numbers, RowKey, day_of
+from noctaya_service.usage.writer import UsageWriter
 
 from noctaya_gateway.reports.status import fallback_usage, key_usage
 from noctaya_gateway.reports.time_slice import TimeSlice

@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable, Iterator
 from functools import cached_property
 from typing import Final
 
-from noctaya_api._shared.keys.key_file import KeySet
+from noctaya_service.keys.key_file import KeySet
 
 from noctaya_gateway.errors import (
     LISTED_NAMES,

@@ -19,7 +19,7 @@ from itertools import filterfalse
 from operator import attrgetter
 from typing import NamedTuple
 
-from noctaya_api._shared.gateway.labels import spellings
+from noctaya_service.text.labels import spellings
 
 from noctaya_gateway.backends.search_domains import SERVICE_SUFFIX, absolute, machine_search_domains
 from noctaya_gateway.catalogue.model_names import LATEST, other_spelling

@@ -9,8 +9,8 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, Final
 
-from noctaya_api._shared.keys.key_file import ClientKey
-from noctaya_api.process.supervisor import Supervisor
+from noctaya_service.keys.key_file import ClientKey
+from noctaya_service.process.supervisor import Supervisor
 
 from noctaya_gateway.catalogue import ollama
 from noctaya_gateway.catalogue.model_list import list_reply, model_in_path

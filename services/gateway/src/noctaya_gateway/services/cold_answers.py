@@ -6,7 +6,7 @@ import json
 from enum import StrEnum
 from typing import Any
 
-from noctaya_api._shared.standby.messages import SupervisorState
+from noctaya_api.messages.standby import SupervisorState
 
 from noctaya_gateway.catalogue.model_names import answer_check, is_check
 from noctaya_gateway.client.request import Request

@@ -10,7 +10,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from msgspec import Raw
-from noctaya_api.process.logs import about
+from noctaya_service.process.logs import about
 
 from noctaya_gateway.engines.reasoning_cache import KeptThoughts
 from noctaya_gateway.services.settings import ServiceSettings

@@ -10,7 +10,7 @@ from contextlib import AbstractContextManager, nullcontext
 from typing import Any
 from urllib.parse import urlsplit
 
-from noctaya_api.process.supervisor import Supervisor
+from noctaya_service.process.supervisor import Supervisor
 
 from noctaya_gateway.backends.balancer import Address, Balancer
 from noctaya_gateway.backends.discovery import Discovery

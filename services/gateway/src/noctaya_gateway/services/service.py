@@ -14,11 +14,11 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 from functools import partial
 
-from noctaya_api._shared.gateway.model_description import parse_description
-from noctaya_api.demand.signal import DemandSignal, DemandState
-from noctaya_api.externalscaler.sources import ServiceSource
-from noctaya_api.process.logs import about
-from noctaya_api.process.supervisor import Supervisor
+from noctaya_api.messages.model_description import parse_description
+from noctaya_service.demand.signal import DemandSignal, DemandState
+from noctaya_service.externalscaler.sources import ServiceSource
+from noctaya_service.process.logs import about
+from noctaya_service.process.supervisor import Supervisor
 
 from noctaya_gateway.activation.failure_file import FailureFile
 from noctaya_gateway.activation.held_requests import HeldRequests

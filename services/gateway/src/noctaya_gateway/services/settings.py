@@ -10,12 +10,12 @@ from typing import Annotated, Any, Literal
 from urllib.parse import SplitResult, urlsplit
 
 from noctaya_api import names
-from noctaya_api._shared.gateway.model_description import parse_description
-from noctaya_api._shared.keys.key_file import LARGEST, KeyLimits
-from noctaya_api._shared.process.secret_file import WatchedFile
-from noctaya_api.process.settings import GoDuration
-from noctaya_api.process.token_file import TokenFile, TokenUnavailable
+from noctaya_api.messages.model_description import parse_description
 from noctaya_api.v1alpha1.task import Task
+from noctaya_service.keys.key_file import LARGEST, KeyLimits
+from noctaya_service.process.secret_file import WatchedFile
+from noctaya_service.process.settings import GoDuration
+from noctaya_service.process.token_file import TokenFile, TokenUnavailable
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, ValidationError
 from pydantic_settings import NoDecode
 

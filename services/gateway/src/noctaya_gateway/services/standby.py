@@ -15,9 +15,9 @@ from contextlib import contextmanager
 from functools import partial
 from typing import Final, Protocol
 
-from noctaya_api._shared.standby.messages import Acquisition, Reply, SupervisorState
-from noctaya_api.process.supervisor import Supervisor
-from noctaya_api.process.token_file import TokenFile, TokenUnavailable
+from noctaya_api.messages.standby import Acquisition, Reply, SupervisorState
+from noctaya_service.process.supervisor import Supervisor
+from noctaya_service.process.token_file import TokenFile, TokenUnavailable
 
 from noctaya_gateway.activation.lease import Activation
 from noctaya_gateway.activation.timeline import ActivationTimeline, Swap

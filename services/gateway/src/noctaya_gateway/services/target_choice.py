@@ -5,7 +5,7 @@ from __future__ import annotations
 import enum
 from collections.abc import Sequence
 
-from noctaya_api._shared.usage.gateway_usage import FallbackReason
+from noctaya_api.messages.gateway_usage import FallbackReason
 
 from noctaya_gateway.services.service import Service
 

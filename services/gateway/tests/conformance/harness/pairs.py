@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from noctaya_api._shared.usage.gateway_usage import ServiceUsage, parse_gateway_usage
+from noctaya_api.messages.gateway_usage import ServiceUsage, parse_gateway_usage
 
 from .backend import Call, FakeBackend, Script
 from .client import Reply, ask, connected

@@ -29,7 +29,7 @@ preloaded.preload(
     "noctaya_gateway.app",
     "noctaya_gateway.routing.router",
     "noctaya_gateway.documents.folder",
-    "noctaya_api.externalscaler.server",
+    "noctaya_service.externalscaler.server",
     "pydantic.v1",
     "uvloop",
 )

@@ -7,7 +7,7 @@ import socket
 from contextlib import suppress
 from typing import Any
 
-from noctaya_api._shared.standby.messages import POLL_SECONDS, Acquisition, Reply, Report, SupervisorState
+from noctaya_api.messages.standby import POLL_SECONDS, Acquisition, Reply, Report, SupervisorState
 from noctaya_kit import Listener, eventually, free_ports
 
 from .message import read_body, read_head, render_head

@@ -16,8 +16,8 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
-from noctaya_api.activation_timeline import spans
 from noctaya_api.v1alpha1.llmservice_status import ActivationRecord
+from noctaya_core.activation_timeline import spans
 
 from noctaya_operator.kube.objects import Key
 from noctaya_operator.observe.activation_poller import AFTER_READY

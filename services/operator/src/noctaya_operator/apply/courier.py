@@ -13,9 +13,9 @@ from dataclasses import dataclass
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.gateway.operations_port import operations_port
 from noctaya_api.conditions import StepReason
 from noctaya_api.gateway_services import NotAServiceList, parse_service_list
+from noctaya_api.operations_port import operations_port
 
 from noctaya_operator.decide.gateway_owners import check_gateway_ownership, owner_references
 from noctaya_operator.decide.writes import owned

@@ -6,9 +6,9 @@ import logging
 from collections.abc import Iterable
 from dataclasses import asdict
 
-from noctaya_api.activation_timeline import FIRST_BYTE, phases
 from noctaya_api.conditions import EventAction
 from noctaya_api.v1alpha1.llmservice_status import ActivationOutcome, LLMServiceStatus
+from noctaya_core.activation_timeline import FIRST_BYTE, phases
 
 from noctaya_operator.apply.activation_trace import ActivationTracer
 from noctaya_operator.apply.publish import StatusWriter, same_status

@@ -14,8 +14,8 @@ from contextlib import suppress
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_api._shared.cluster.quotas import exceeded_quota
 from noctaya_api.conditions import StepReason
+from noctaya_core.cluster.quotas import exceeded_quota
 
 from noctaya_operator.decide.drift import (
     drifted,

@@ -13,7 +13,7 @@ from datetime import datetime, timedelta
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
-from noctaya_api._shared.cluster.quotas import is_quota_full
+from noctaya_core.cluster.quotas import is_quota_full
 
 from noctaya_operator.report.admission import DOWNLOAD, ENGINE, describe_refusal
 from noctaya_operator.snapshot import PodRefusal

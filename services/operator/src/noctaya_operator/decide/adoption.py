@@ -14,12 +14,12 @@ from copy import deepcopy
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_api._shared.engine.ipv6 import ANY_IPV6, with_ipv6_host
-from noctaya_api.engine.drain import MARGIN, TIMEOUT_FLAG
-from noctaya_api.engine.families import FAMILIES, NAME_FLAG, REVISION_FLAG
-from noctaya_api.pod_template.merge import container_of
 from noctaya_api.quantity import canonical_quantity
 from noctaya_api.v1alpha1.inference_runtime import Health
+from noctaya_core.engine.drain import MARGIN, TIMEOUT_FLAG
+from noctaya_core.engine.families import FAMILIES, NAME_FLAG, REVISION_FLAG
+from noctaya_core.engine.ipv6 import ANY_IPV6, with_ipv6_host
+from noctaya_core.pod_template.merge import container_of
 
 from noctaya_operator.decide.drift import pod_hash, stored_pod_hash, template_sources
 from noctaya_operator.kube.objects import Object, condition_of

@@ -17,10 +17,10 @@ from datetime import datetime
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.scaling.keep_warm import warm_stay
 from noctaya_api.conditions import ConditionType
+from noctaya_core.scaling.keep_warm import warm_stay
 
-from noctaya_operator.decide.contenders import changed_at
+from noctaya_operator.decide.turns.contenders import changed_at
 from noctaya_operator.kube.objects import (
     Object,
     annotations_of,

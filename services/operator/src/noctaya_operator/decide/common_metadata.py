@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 
-from noctaya_api._shared.cluster.quotas import exceeded_quota
 from noctaya_api.v1alpha1._common_metadata import RECORD
+from noctaya_core.cluster.quotas import exceeded_quota
 
 from noctaya_operator.decide.adoption import keep_running_template, runs
 from noctaya_operator.decide.drift import differs, pod_hash, stored_pod_hash

@@ -12,8 +12,8 @@ from collections.abc import Iterator
 from typing import Any
 
 from noctaya_api import names
-from noctaya_api._shared.cluster.deletion import BEING_RECREATED
 from noctaya_api.quantity import parse_quantity
+from noctaya_core.cluster.deletion import BEING_RECREATED
 
 from noctaya_operator.decide.common_metadata import metadata_changes
 from noctaya_operator.kube.objects import Object, annotations_of, deleting

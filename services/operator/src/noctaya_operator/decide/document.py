@@ -9,7 +9,7 @@ from typing import Final
 
 from noctaya_api import names
 from noctaya_api.keep import time_text
-from noctaya_api.pod_template.merge import container_of
+from noctaya_core.pod_template.merge import container_of
 
 from noctaya_operator.decide.move import keys_mounted
 from noctaya_operator.kube.objects import Key

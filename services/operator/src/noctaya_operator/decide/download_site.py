@@ -11,10 +11,10 @@ from collections.abc import Sequence
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.cluster.autopilot import is_autopilot_node
+from noctaya_core.cluster.autopilot import is_autopilot_node
 
 from noctaya_operator.decide.placement import can_run
-from noctaya_operator.decide.room_pods import amounts_of
+from noctaya_operator.decide.turns.room_pods import amounts_of
 from noctaya_operator.kube.objects import Object, annotations_of, key_of, labels_of
 from noctaya_operator.kube.pods import devices_of, template_of
 from noctaya_operator.plan.accelerators import device_tolerations

@@ -10,8 +10,8 @@ from collections.abc import Iterator
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.cluster.autopilot import is_autopilot_node
 from noctaya_api.conditions import StepReason
+from noctaya_core.cluster.autopilot import is_autopilot_node
 
 from noctaya_operator.decide.writes import Verb, Write, owned
 from noctaya_operator.kube.objects import controlled_by, deleting

@@ -11,7 +11,7 @@ from typing import Final
 
 from noctaya_operator.decide.adoption import runs
 from noctaya_operator.decide.drift import owned_fields
-from noctaya_operator.decide.room_requests import KUEUE_QUEUE
+from noctaya_operator.decide.turns.room_requests import KUEUE_QUEUE
 from noctaya_operator.kube.objects import Object, labels_of
 from noctaya_operator.snapshot import FrontendSnapshot
 

@@ -9,7 +9,7 @@ import math
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.standby.problems import LOCKS_VOLUME
+from noctaya_core.standby.problems import LOCKS_VOLUME
 
 from noctaya_operator.kube.objects import Object, annotations_of, condition_of, labels_of, time_of
 from noctaya_operator.kube.pods import INIT, MAIN, active, container_statuses, is_ready, node_of, state_of

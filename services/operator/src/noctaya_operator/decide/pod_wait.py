@@ -11,8 +11,8 @@ from noctaya_api.v1alpha1.llmservice_status import PodWait
 
 from noctaya_operator.decide.autoscaler_events import MISMATCHES, NODE_TIME, Sign, signs_of
 from noctaya_operator.decide.placement import can_run
-from noctaya_operator.decide.room_pods import describe
-from noctaya_operator.decide.room_requests import KUEUE_QUEUE, accelerators_of, gates_of, reported_short
+from noctaya_operator.decide.turns.room_pods import describe
+from noctaya_operator.decide.turns.room_requests import KUEUE_QUEUE, accelerators_of, gates_of, reported_short
 from noctaya_operator.kube.objects import (
     Object,
     condition_of,

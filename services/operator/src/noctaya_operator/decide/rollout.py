@@ -13,8 +13,8 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.cluster.quotas import is_quota_full
 from noctaya_api.conditions import StepReason
+from noctaya_core.cluster.quotas import is_quota_full
 
 from noctaya_operator.kube.objects import Object, condition_of, deleting, labels_of, metadata_of
 from noctaya_operator.kube.pods import active, ip_of, node_of

@@ -13,9 +13,9 @@ from datetime import datetime
 from typing import Final, TypeVar
 
 from noctaya_api import names
-from noctaya_api._shared.standby.plan import pod_security_problem
 from noctaya_api.conditions import StepReason
-from noctaya_api.gateway_environment import document_settings
+from noctaya_core.gateway_environment import document_settings
+from noctaya_core.standby.plan import pod_security_problem
 
 from noctaya_operator.decide.rollout import TERMINATION_TIMEOUT
 from noctaya_operator.kube.objects import Object, labels_of, metadata_of

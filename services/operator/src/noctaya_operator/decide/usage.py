@@ -11,17 +11,6 @@ from datetime import datetime, timedelta
 from typing import Final, NamedTuple
 
 from noctaya_api import names
-from noctaya_api._shared.usage.ledger import (
-    COUNTS_AS,
-    CPU,
-    WRITE_INTERVAL,
-    AlwaysOn,
-    Holding,
-    moved,
-    record,
-    settle,
-)
-from noctaya_api._shared.usage.traffic import is_inherited, record_traffic, unrecorded
 from noctaya_api.gateway_activations import ListedActivation
 from noctaya_api.v1alpha1.llmservice_status import ActivationOutcome, LLMServiceStatus
 from noctaya_api.v1alpha1.llmservice_usage import (
@@ -31,8 +20,19 @@ from noctaya_api.v1alpha1.llmservice_usage import (
     UsageAmounts,
     UsageStatus,
 )
+from noctaya_service.usage.ledger import (
+    COUNTS_AS,
+    CPU,
+    WRITE_INTERVAL,
+    AlwaysOn,
+    Holding,
+    moved,
+    record,
+    settle,
+)
+from noctaya_service.usage.traffic import is_inherited, record_traffic, unrecorded
 
-from noctaya_operator.decide.holdings import (
+from noctaya_operator.decide.turns.holdings import (
     always_on,
     holdings_of,
     placed,

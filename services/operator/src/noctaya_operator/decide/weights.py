@@ -14,8 +14,8 @@ from enum import StrEnum
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.cluster.deletion import BEING_RECREATED
 from noctaya_api.conditions import ObservationReason, StepReason
+from noctaya_core.cluster.deletion import BEING_RECREATED
 
 from noctaya_operator.decide.create_once import claim_conflicts, job_conflict
 from noctaya_operator.decide.drift import pod_hash, pulls_hash, stored_pod_hash, template_sources

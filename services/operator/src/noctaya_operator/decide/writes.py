@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
-from noctaya_api._shared.cluster.deletion import BEING_RECREATED
 from noctaya_api.conditions import StepReason
+from noctaya_core.cluster.deletion import BEING_RECREATED
 
 from noctaya_operator.decide.common_metadata import backend_to_apply, metadata_changes
 from noctaya_operator.decide.create_once import judge

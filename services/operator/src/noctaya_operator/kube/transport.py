@@ -17,7 +17,7 @@ from urllib.request import getproxies_environment
 
 import aiohttp
 from kubernetes.aio.client.rest import RESTClientObject
-from noctaya_api.no_proxy import is_exempt
+from noctaya_service.no_proxy import is_exempt
 
 from noctaya_operator.kube.access import Access
 from noctaya_operator.kube.codec import decode, encode

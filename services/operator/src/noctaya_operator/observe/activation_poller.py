@@ -18,8 +18,8 @@ from typing import Final
 from noctaya_api import names
 from noctaya_api.gateway_activations import ListedActivation, NotAnActivationList, parse_activation_list
 from noctaya_api.gateway_services import ListedService, NotAServiceList, parse_service_list
-from noctaya_api.process.supervisor import Supervisor
 from noctaya_api.v1alpha1.llmservice_status import ActivationOutcome, ActivationRecord
+from noctaya_service.process.supervisor import Supervisor
 
 from noctaya_operator.kube.objects import Key
 from noctaya_operator.observe.poller import Fetch, Poller, Unanswered, pod_url

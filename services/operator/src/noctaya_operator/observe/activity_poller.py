@@ -12,12 +12,12 @@ from datetime import datetime
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.gateway.operations_port import operations_port
-from noctaya_api._shared.turns.gateways import Activity, ActivityReport
-from noctaya_api.process.supervisor import Supervisor
+from noctaya_api.messages.turns import Activity, ActivityReport
+from noctaya_api.operations_port import operations_port
+from noctaya_service.process.supervisor import Supervisor
 from pydantic import ValidationError
 
-from noctaya_operator.decide.contenders import Requests
+from noctaya_operator.decide.turns.contenders import Requests
 from noctaya_operator.kube.objects import Key, Object, deleting, key_of, labels_of
 from noctaya_operator.kube.pods import address_of, is_ready
 from noctaya_operator.observe.poller import CONCURRENCY, ErrorStatus, Fetch, Poller, Unanswered, pod_url

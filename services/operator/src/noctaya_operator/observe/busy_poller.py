@@ -12,12 +12,12 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.usage.gateway_usage import NotAUsagePage, parse_gateway_usage
-from noctaya_api._shared.usage.traffic import reading_of, unrecorded
 from noctaya_api.gateway_activations import ListedActivation, NotAnActivationList, parse_activation_list
 from noctaya_api.gateway_services import ListedService, NotAServiceList, parse_service_list
-from noctaya_api.process.supervisor import Supervisor
+from noctaya_api.messages.gateway_usage import NotAUsagePage, parse_gateway_usage
 from noctaya_api.v1alpha1.llmservice_usage import COUNTED_GATEWAYS, UsageStatus
+from noctaya_service.process.supervisor import Supervisor
+from noctaya_service.usage.traffic import reading_of, unrecorded
 
 from noctaya_operator.kube.objects import Key
 from noctaya_operator.observe.poller import ErrorStatus, Fetch, Poller, Unanswered

@@ -5,9 +5,9 @@ from __future__ import annotations
 import asyncio
 from dataclasses import replace
 
-from noctaya_api._shared.cluster.dra import SelectorError, of_class, whole_request
-from noctaya_api._shared.cluster.sharing import CLAIM_NAME
 from noctaya_api.conditions import StepReason
+from noctaya_core.cluster.dra import SelectorError, of_class, whole_request
+from noctaya_core.cluster.sharing import CLAIM_NAME
 
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.errors import ApiError, Forbidden, KindAbsent, NotFound

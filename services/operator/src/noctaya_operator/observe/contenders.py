@@ -10,10 +10,10 @@ from datetime import datetime
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.turns.messages import turn_id
-from noctaya_api.turns import Turn
+from noctaya_core.turns import Turn
+from noctaya_core.turns.messages import turn_id
 
-from noctaya_operator.decide.contenders import (
+from noctaya_operator.decide.turns.contenders import (
     NO_TURNS,
     Observed,
     Policy,
@@ -22,7 +22,7 @@ from noctaya_operator.decide.contenders import (
     policy_of,
     warm_at,
 )
-from noctaya_operator.decide.room import lacks_room, pod_of_template
+from noctaya_operator.decide.turns.room import lacks_room, pod_of_template
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.objects import (
     Key,

@@ -7,9 +7,9 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Final
 
-from noctaya_api._shared.cluster.dra import MEMORY, Device, devices_of, selectors_of
+from noctaya_core.cluster.dra import MEMORY, Device, devices_of, selectors_of
 
-from noctaya_operator.decide.room_claims import (
+from noctaya_operator.decide.turns.room_claims import (
     Accounts,
     Allocation,
     Claim,
@@ -20,8 +20,8 @@ from noctaya_operator.decide.room_claims import (
     claim_of,
     device_class_of,
 )
-from noctaya_operator.decide.room_pods import FOREIGN
-from noctaya_operator.decide.room_quotas import Quota, quota_of
+from noctaya_operator.decide.turns.room_pods import FOREIGN
+from noctaya_operator.decide.turns.room_quotas import Quota, quota_of
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.objects import Key, Object, key_of
 from noctaya_operator.kube.resources import (

@@ -13,9 +13,9 @@ from functools import partial
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.engine.errors import MAX_LOG
-from noctaya_api._shared.standby.plan import pod_security_problem
 from noctaya_api.v1alpha1.llmservice_status import EngineFailure
+from noctaya_core.engine.errors import MAX_LOG
+from noctaya_core.standby.plan import pod_security_problem
 
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.errors import ApiError, Forbidden, NotFound

@@ -12,13 +12,13 @@ from datetime import datetime, timedelta
 from typing import Final, TypeVar
 
 from noctaya_api import names
-from noctaya_api._shared.usage.ledger import CLOCK_JUMP, Totals, totals
 from noctaya_api.gateway_services import ListedService
-from noctaya_api.process.supervisor import Supervisor
 from noctaya_api.v1alpha1.llmservice_usage import UsageAmounts, UsageStatus
+from noctaya_service.process.supervisor import Supervisor
+from noctaya_service.usage.ledger import CLOCK_JUMP, Totals, totals
 
-from noctaya_operator.decide.holdings import placed, sharing_group
-from noctaya_operator.decide.room_claims import device_class_of
+from noctaya_operator.decide.turns.holdings import placed, sharing_group
+from noctaya_operator.decide.turns.room_claims import device_class_of
 from noctaya_operator.decide.usage import counts_due, has_traffic, write_due
 from noctaya_operator.kinds import INFERENCE_RUNTIMES
 from noctaya_operator.kube.objects import Key, Object, deleting, key_of, labels_of, metadata_of, uid_of

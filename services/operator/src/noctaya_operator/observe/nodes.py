@@ -15,12 +15,12 @@ from contextlib import aclosing
 from functools import partial
 from typing import Any, Final
 
-from noctaya_operator.decide.room import ClusterRoom
-from noctaya_operator.decide.room_claims import Wanted, device_class_of
-from noctaya_operator.decide.room_nodes import Candidates, Load, NodePools, load_of
-from noctaya_operator.decide.room_pods import FOREIGN, MEMORY, is_replica
-from noctaya_operator.decide.room_quotas import Quota, may_await_quota, quota_of
-from noctaya_operator.decide.room_requests import Request, accelerators_of, kueue_queue, request_of
+from noctaya_operator.decide.turns.room import ClusterRoom
+from noctaya_operator.decide.turns.room_claims import Wanted, device_class_of
+from noctaya_operator.decide.turns.room_nodes import Candidates, Load, NodePools, load_of
+from noctaya_operator.decide.turns.room_pods import FOREIGN, MEMORY, is_replica
+from noctaya_operator.decide.turns.room_quotas import Quota, may_await_quota, quota_of
+from noctaya_operator.decide.turns.room_requests import Request, accelerators_of, kueue_queue, request_of
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.objects import Key, Object, key_of
 from noctaya_operator.kube.pods import finished

@@ -14,8 +14,8 @@ from datetime import datetime
 from typing import TypeVar
 
 from noctaya_api import names
-from noctaya_api._shared.turns.limits import RENEW_SECONDS
 from noctaya_api.conditions import StepReason
+from noctaya_api.turn_limits import RENEW_SECONDS
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS

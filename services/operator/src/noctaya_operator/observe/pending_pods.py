@@ -18,12 +18,12 @@ from datetime import datetime
 from itertools import islice
 from typing import Final
 
-from noctaya_api._shared.turns.messages import OTHER_WORKLOAD
-from noctaya_api.process.supervisor import Supervisor
-from noctaya_api.turns import Contender
+from noctaya_core.turns import Contender
+from noctaya_core.turns.messages import OTHER_WORKLOAD
+from noctaya_service.process.supervisor import Supervisor
 
-from noctaya_operator.decide.room import ClusterRoom, WarmRoom, lacks_room
-from noctaya_operator.decide.room_pods import is_replica
+from noctaya_operator.decide.turns.room import ClusterRoom, WarmRoom, lacks_room
+from noctaya_operator.decide.turns.room_pods import is_replica
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.errors import ApiError, Forbidden
 from noctaya_operator.kube.listwatch import ListWatch, Timing

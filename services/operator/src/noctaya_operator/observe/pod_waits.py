@@ -13,11 +13,10 @@ from typing import Any, Final
 
 from noctaya_api import names
 from noctaya_api.conditions import ObservationReason, Phase, WaitCause
-from noctaya_api.turns import Obstacle
 from noctaya_api.v1alpha1.llmservice_status import PodWait
+from noctaya_core.turns import Obstacle
 
 from noctaya_operator.decide.autoscaler_events import current_sign, node_requested, signs_of
-from noctaya_operator.decide.contenders import changed_at
 from noctaya_operator.decide.pod_wait import (
     admission_wait,
     is_gated,
@@ -28,7 +27,8 @@ from noctaya_operator.decide.pod_wait import (
     scheduling_wait,
     signs_for,
 )
-from noctaya_operator.decide.room_pods import foreign_placement
+from noctaya_operator.decide.turns.contenders import changed_at
+from noctaya_operator.decide.turns.room_pods import foreign_placement
 from noctaya_operator.kinds import WORKLOADS
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.errors import NotFound

@@ -12,7 +12,7 @@ from functools import partial
 from typing import Any, Final, Generic, TypeVar
 
 import aiohttp
-from noctaya_api.process.supervisor import Supervisor
+from noctaya_service.process.supervisor import Supervisor
 
 from noctaya_operator.kube.objects import Key
 

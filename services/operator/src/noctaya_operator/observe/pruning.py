@@ -14,14 +14,14 @@ from noctaya_api.v1alpha1._common_metadata import RECORD
 
 from noctaya_operator.decide import marks
 from noctaya_operator.decide.drift import keep_own_fields
-from noctaya_operator.decide.room_pods import (
+from noctaya_operator.decide.turns.room_pods import (
     amounts_of,
     charges_of,
     foreign_placement,
     is_replica,
     placement_of,
 )
-from noctaya_operator.decide.room_shares import NODE_ANNOTATIONS, POD_ANNOTATIONS
+from noctaya_operator.decide.turns.room_shares import NODE_ANNOTATIONS, POD_ANNOTATIONS
 from noctaya_operator.kube.objects import Object, annotations_of, condition_of, labels_of
 from noctaya_operator.plan.keys import CLIENT_KEYS_VOLUME
 

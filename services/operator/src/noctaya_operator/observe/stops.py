@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Final, TypeVar
 
-from noctaya_operator.decide.stop import after_stop, going_on, stop_status, with_stop
+from noctaya_operator.decide.turns.stop import after_stop, going_on, stop_status, with_stop
 from noctaya_operator.kube.objects import Key, Object, key_of
 from noctaya_operator.observe.activity_poller import ActivityPoller
 from noctaya_operator.observe.caches import Caches

@@ -9,12 +9,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from noctaya_api._shared.cluster.sharing import CLAIM_NAME, fraction_bytes, sharing_problems
 from noctaya_api.conditions import StepReason
 from noctaya_api.quantity import canonical_quantity
 from noctaya_api.structural import format_path
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.cluster.sharing import CLAIM_NAME, fraction_bytes, sharing_problems
 
 from noctaya_operator.kube.objects import Key, Object
 from noctaya_operator.kube.resources import CLAIM_TEMPLATES

@@ -9,7 +9,7 @@ from datetime import datetime
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.scaling.keep_warm import warm_stay
+from noctaya_core.scaling.keep_warm import warm_stay
 
 from noctaya_operator.kube.objects import Object, time_of
 from noctaya_operator.plan.frontend import FrontendPlan

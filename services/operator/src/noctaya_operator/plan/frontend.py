@@ -16,20 +16,20 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Final, NamedTuple
 
-from noctaya_api._shared.engine.described import description_environment
-from noctaya_api._shared.engine.priorities import priority_environment
-from noctaya_api._shared.engine.room import room_environment
-from noctaya_api._shared.engine.tasks import command_line, task_environment
-from noctaya_api._shared.scaling.override import Override, override_at
 from noctaya_api.conditions import StepReason
-from noctaya_api.engine.families import FAMILIES
-from noctaya_api.engine.plan import EnginePlan
-from noctaya_api.engine.probes import gateway_judges, health_path
-from noctaya_api.gateway_environment import adapter_environment, optional_environment
 from noctaya_api.keep import KeepError, keep_of
-from noctaya_api.schedules import ScheduleError, agenda_at, parse_schedules
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.llmservice_scaling import Endpoint, Scaling
+from noctaya_core.engine.described import description_environment
+from noctaya_core.engine.families import FAMILIES
+from noctaya_core.engine.plan import EnginePlan
+from noctaya_core.engine.priorities import priority_environment
+from noctaya_core.engine.probes import gateway_judges, health_path
+from noctaya_core.engine.room import room_environment
+from noctaya_core.engine.tasks import command_line, task_environment
+from noctaya_core.gateway_environment import adapter_environment, optional_environment
+from noctaya_core.scaling.override import Override, override_at
+from noctaya_core.scaling.schedules import ScheduleError, agenda_at, parse_schedules
 
 from noctaya_operator.defaults import Defaults, PodTemplates
 from noctaya_operator.object_names import ObjectNames, ObjectRef

@@ -13,10 +13,10 @@ from typing import Any, Final
 
 from noctaya_api import names
 from noctaya_api.conditions import ConditionType, ProtectionReason
-from noctaya_api.preflight import preflight_keys, secret_reference_problem
 from noctaya_api.v1alpha1 import LLMGateway, LLMService
 from noctaya_api.v1alpha1.llmservice_scaling import Authentication, KeyLimits, SecretKeyRef
 from noctaya_api.v1alpha1.llmservice_status import AuthenticationStatus, LLMServiceStatus
+from noctaya_core.manifests.preflight import preflight_keys, secret_reference_problem
 from pydantic import ValidationError
 
 from noctaya_operator.kube.objects import Object, annotations_of

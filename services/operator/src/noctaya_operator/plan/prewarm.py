@@ -18,12 +18,12 @@ from typing import Any, Final
 
 from noctaya_api import names
 from noctaya_api.conditions import StepReason
-from noctaya_api.engine.plan import EnginePlan
-from noctaya_api.engine.storage import is_prewarmed
 from noctaya_api.model_source import FileFilter, ModelSource, ModelSourceError, Scheme, cache_dir
 from noctaya_api.v1alpha1 import LLMService
 from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
+from noctaya_core.engine.plan import EnginePlan
+from noctaya_core.engine.storage import is_prewarmed
 
 from noctaya_operator.kube.objects import Object, annotations_of, deleting
 from noctaya_operator.kube.pods import node_of, template_of

@@ -8,11 +8,6 @@ from datetime import datetime
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_api._shared.manifests.readable import mapping, readable
-from noctaya_api.gateway_environment import document_settings
-from noctaya_api.pod_template.merge import container_of
-from noctaya_api.preflight import secret_reference_problem
-from noctaya_api.schedules import ScheduleError, parse_schedule
 from noctaya_api.v1alpha1 import LLMService
 from noctaya_api.v1alpha1._common_metadata import CommonMetadata
 from noctaya_api.v1alpha1.base import KubeModel, ObjectMeta
@@ -26,6 +21,11 @@ from noctaya_api.v1alpha1.llmservice_scaling import (
     SecretKeyRef,
 )
 from noctaya_api.v1alpha1.llmservice_schedule import Schedule
+from noctaya_core.gateway_environment import document_settings
+from noctaya_core.manifests.preflight import secret_reference_problem
+from noctaya_core.manifests.readable import mapping, readable
+from noctaya_core.pod_template.merge import container_of
+from noctaya_core.scaling.schedules import ScheduleError, parse_schedule
 from pydantic import ValidationError
 
 from noctaya_operator.defaults import Defaults

@@ -11,18 +11,18 @@ import math
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
-from noctaya_api._shared.cluster.sharing import fraction_limits
-from noctaya_api._shared.engine.described import description_warnings
-from noctaya_api._shared.scaling.override import Override
-from noctaya_api._shared.standby.plan import standby_problems
 from noctaya_api.conditions import StepReason
-from noctaya_api.engine.plan import EnginePlan, EnginePlanError, plan_engine
-from noctaya_api.engine.storage import cluster_storage
 from noctaya_api.model_source import ModelSource, ModelSourceError
-from noctaya_api.pod_template.engine import PodTemplateError, engine_layers
-from noctaya_api.runtime_selection import RuntimeSelectionError, select_runtime
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.llmservice_scaling import ScalingMetric
+from noctaya_core.cluster.sharing import fraction_limits
+from noctaya_core.engine.described import description_warnings
+from noctaya_core.engine.plan import EnginePlan, EnginePlanError, plan_engine
+from noctaya_core.engine.storage import cluster_storage
+from noctaya_core.pod_template.engine import PodTemplateError, engine_layers
+from noctaya_core.runtime_selection import RuntimeSelectionError, select_runtime
+from noctaya_core.scaling.override import Override
+from noctaya_core.standby.plan import standby_problems
 
 from noctaya_operator.defaults import Defaults
 from noctaya_operator.kube.objects import Key

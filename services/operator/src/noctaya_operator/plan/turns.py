@@ -8,9 +8,9 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.turns.messages import ACCELERATORS
-from noctaya_api.turns import Turn, Wait
 from noctaya_api.v1alpha1.llmservice_status import StopStatus
+from noctaya_core.turns import Turn, Wait
+from noctaya_core.turns.messages import ACCELERATORS
 from pydantic import TypeAdapter, ValidationError
 
 from noctaya_operator.kube.objects import Object, annotations_of

@@ -17,8 +17,8 @@ from typing import Final
 
 from noctaya_api import names
 from noctaya_api.duration import format_duration_ns
-from noctaya_api.engine.plan import EnvEntry
 from noctaya_api.model_source import Scheme
+from noctaya_core.engine.plan import EnvEntry
 
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.cache import DEFAULT_CACHE_SIZE

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from noctaya_api import names
-from noctaya_api._shared.scaling.need import scale_out_of
 from noctaya_api.v1alpha1.llmservice_schedule import Schedule
+from noctaya_service.demand.need import scale_out_of
 
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.autoscaling import Autoscaling

@@ -15,11 +15,11 @@ from collections.abc import Iterator
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.cluster.sharing import CLAIM_NAME
-from noctaya_api.engine.drain import NOTICE, Drain
-from noctaya_api.engine.probes import engine_probes, startup_budget
 from noctaya_api.quantity import canonical_quantity
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.cluster.sharing import CLAIM_NAME
+from noctaya_core.engine.drain import NOTICE, Drain
+from noctaya_core.engine.probes import engine_probes, startup_budget
 
 from noctaya_operator.defaults import MAX_INT32
 from noctaya_operator.kube.objects import Object

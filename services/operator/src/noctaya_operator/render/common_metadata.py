@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 from copy import deepcopy
 
-from noctaya_api._shared.manifests.readable import mapping, readable
 from noctaya_api.v1alpha1._common_metadata import RECORD, CommonMetadata
+from noctaya_core.manifests.readable import mapping, readable
 from pydantic import ValidationError
 
 from noctaya_operator.kube.objects import Object, annotations_of

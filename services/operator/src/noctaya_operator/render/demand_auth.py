@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from noctaya_api import names
 from noctaya_api.conditions import StepReason
-from noctaya_api.process.token_file import parse_tokens
+from noctaya_service.process.token_file import parse_tokens
 
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.object_names import ObjectRef

@@ -6,12 +6,12 @@ import json
 from collections.abc import Callable, Iterable, Mapping
 
 from noctaya_api import names
-from noctaya_api._shared.engine.described import with_idle_time
-from noctaya_api._shared.gateway.aliases import Targets, alias_fields, parse_aliases
-from noctaya_api.gateway_environment import document_settings, fallback_environment, optional_environment
-from noctaya_api.remote_models import remote_document
+from noctaya_api.aliases import Targets, alias_fields, parse_aliases
 from noctaya_api.v1alpha1 import LLMGateway, LLMService
 from noctaya_api.v1alpha1.llmservice_scaling import Endpoint
+from noctaya_core.engine.described import with_idle_time
+from noctaya_core.gateway_environment import document_settings, fallback_environment, optional_environment
+from noctaya_core.remote_models import remote_document
 
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.frontend import FrontendPlan

@@ -10,8 +10,8 @@ import re
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1 import InferenceRuntime
+from noctaya_core.engine.families import FAMILIES
 
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.prewarm import mentions

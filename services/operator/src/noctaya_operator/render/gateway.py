@@ -9,11 +9,11 @@ from collections.abc import Iterator
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.gateway.model_description import parse_description
-from noctaya_api._shared.standby import SUPERVISOR_PORT
 from noctaya_api.duration import format_duration_ns
-from noctaya_api.gateway_environment import concurrency_environment, model_environment, optional_environment
+from noctaya_api.messages.model_description import parse_description
 from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_core.gateway_environment import concurrency_environment, model_environment, optional_environment
+from noctaya_core.standby import SUPERVISOR_PORT
 
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.object_names import shared_selector

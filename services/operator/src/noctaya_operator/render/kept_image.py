@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api.pod_template.merge import container_of, merge_templates
+from noctaya_core.pod_template.merge import container_of, merge_templates
 
 from noctaya_operator.defaults import Defaults
 from noctaya_operator.kube.objects import Key, Object

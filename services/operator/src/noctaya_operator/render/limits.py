@@ -3,8 +3,8 @@
 from collections.abc import Sequence
 from copy import deepcopy
 
-from noctaya_api._shared.cluster.limit_ranges import Bounds
 from noctaya_api.quantity import parse_quantity
+from noctaya_core.cluster.limit_ranges import Bounds
 
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.render.pod_parts import has_own_resources

@@ -6,10 +6,10 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_api.pod_template.engine import Layer
-from noctaya_api.pod_template.merge import container_of, merge_templates
-from noctaya_api.pod_template.refusals import OWN_INIT_CONTAINERS
-from noctaya_api.pod_template.shape import PATCH
+from noctaya_core.pod_template.engine import Layer
+from noctaya_core.pod_template.merge import container_of, merge_templates
+from noctaya_core.pod_template.refusals import OWN_INIT_CONTAINERS
+from noctaya_core.pod_template.shape import PATCH
 
 from noctaya_operator.defaults import PodTemplates
 from noctaya_operator.kube.objects import Object, annotations_of

@@ -11,8 +11,8 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_api.engine.plan import USER_ENV
 from noctaya_api.v1alpha1.pod_security import VOLUME_GROUP, PodSecurity, PodSecurityLevel
+from noctaya_core.engine.plan import USER_ENV
 
 from noctaya_operator.kube.objects import Object
 

@@ -9,8 +9,8 @@ from typing import Final
 from noctaya_api import names
 from noctaya_api.conditions import StepReason
 from noctaya_api.duration import format_duration_ns
-from noctaya_api.preflight import secret_reference_problem
 from noctaya_api.v1alpha1 import LLMGateway
+from noctaya_core.manifests.preflight import secret_reference_problem
 
 from noctaya_operator.defaults import Defaults
 from noctaya_operator.kube.objects import Object, annotations_of

@@ -12,11 +12,11 @@ from functools import cache
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.standby import SUPERVISOR_FILE, SUPERVISOR_PORT
-from noctaya_api._shared.standby.messages import PATH_LIVE, PATH_READY, EngineSettings
-from noctaya_api._shared.standby.plan import policy, sized_policy, supervisor_arguments
-from noctaya_api._shared.standby.problems import LOCKS_VOLUME, PROGRAM_VOLUME, entrypoint
-from noctaya_api.pod_template.merge import container_of
+from noctaya_api.messages.standby import PATH_LIVE, PATH_READY, EngineSettings
+from noctaya_core.pod_template.merge import container_of
+from noctaya_core.standby import SUPERVISOR_FILE, SUPERVISOR_PORT
+from noctaya_core.standby.plan import policy, sized_policy, supervisor_arguments
+from noctaya_core.standby.problems import LOCKS_VOLUME, PROGRAM_VOLUME, entrypoint
 
 from noctaya_operator.kube.objects import Object, labels_of
 from noctaya_operator.kube.pods import template_of

@@ -17,9 +17,6 @@ from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_api._shared.text.log_text import safe_line
-from noctaya_api._shared.turns.messages import CALLED_OFF
-from noctaya_api.activation_timeline import phases, swap_fields, wake_record
 from noctaya_api.duration import format_duration
 from noctaya_api.gateway_activations import ListedActivation
 from noctaya_api.v1alpha1.llmservice_status import (
@@ -29,6 +26,9 @@ from noctaya_api.v1alpha1.llmservice_status import (
     ActivationRecord,
     LLMServiceStatus,
 )
+from noctaya_core.activation_timeline import phases, swap_fields, wake_record
+from noctaya_core.turns.messages import CALLED_OFF
+from noctaya_service.text.log_text import safe_line
 
 from noctaya_operator.kube.objects import Object, condition_holds, condition_of, key_of, metadata_of
 from noctaya_operator.kube.pods import container_status, state_of

@@ -11,8 +11,8 @@ from itertools import permutations
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.scaling.stop_order import Loss, loss_of
 from noctaya_api.gateway_services import ListedService
+from noctaya_core.scaling.stop_order import Loss, loss_of
 
 from noctaya_operator.kube.objects import Key, Object, annotations_of, key_of
 from noctaya_operator.kube.pods import is_ready

@@ -13,16 +13,16 @@ from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
 from noctaya_api import names
-from noctaya_api._shared.cluster.quotas import exceeded_quota
-from noctaya_api._shared.standby.problems import LOCKS_VOLUME
 from noctaya_api.conditions import ObservationReason
-from noctaya_api.pull_failure import (
+from noctaya_core.cluster.pull_failure import (
     FOR_THE_NODES,
     OTHER_PROCESSOR,
     OURS,
     is_for_other_processor,
     pull_failure,
 )
+from noctaya_core.cluster.quotas import exceeded_quota
+from noctaya_core.standby.problems import LOCKS_VOLUME
 
 from noctaya_operator.kube.objects import Object, condition_holds, condition_of, key_of
 from noctaya_operator.kube.pods import (

@@ -12,10 +12,10 @@ from datetime import datetime
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.engine.errors import CAUSES, error_line, known_cause, log_excerpt
 from noctaya_api.conditions import ObservationReason
 from noctaya_api.keep import time_text
 from noctaya_api.v1alpha1.llmservice_status import EngineFailure
+from noctaya_core.engine.errors import CAUSES, error_line, known_cause, log_excerpt
 
 from noctaya_operator.kube.objects import Key, Object, condition_of, key_of, labels_of, time_of
 from noctaya_operator.kube.pods import container_runs, container_status, is_ready, state_of

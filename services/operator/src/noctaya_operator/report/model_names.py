@@ -8,8 +8,8 @@ from dataclasses import dataclass, field
 from heapq import nsmallest
 from typing import Final
 
-from noctaya_api._shared.gateway.aliases import MAX_NAME_LENGTH, parse_aliases
-from noctaya_api.preflight import secret_reference_problem
+from noctaya_api.aliases import MAX_NAME_LENGTH, parse_aliases
+from noctaya_core.manifests.preflight import secret_reference_problem
 
 from noctaya_operator.render.shards import DOCUMENT, KEYS, REMOTE, services_of
 

@@ -7,7 +7,6 @@ from datetime import datetime, timedelta
 from typing import Final, NamedTuple
 
 from noctaya_api import names
-from noctaya_api._shared.scaling.stop_order import rough_age
 from noctaya_api.conditions import ObservationReason, Phase
 from noctaya_api.gateway_services import (
     FAILING_ERRORS,
@@ -20,6 +19,7 @@ from noctaya_api.gateway_services import (
     ListedService,
     UnresponsiveReplica,
 )
+from noctaya_core.scaling.stop_order import rough_age
 
 from noctaya_operator.kube.objects import Object, condition_of, key_of
 from noctaya_operator.kube.pods import container_status, ip_of, is_ready, node_of, state_of

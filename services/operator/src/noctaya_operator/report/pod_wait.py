@@ -11,9 +11,9 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.text.log_text import safe_line
 from noctaya_api.conditions import ObservationReason, WaitCause
 from noctaya_api.v1alpha1.llmservice_status import PodWait
+from noctaya_service.text.log_text import safe_line
 
 from noctaya_operator.kube.objects import Object, condition_of, key_of, metadata_of, time_of
 from noctaya_operator.kube.pods import container_status, node_of, state_of

@@ -6,10 +6,10 @@ from collections.abc import Mapping
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.text.log_text import safe_line
 from noctaya_api.conditions import Phase, Reason
 from noctaya_api.gateway_services import ListedStandby
 from noctaya_api.v1alpha1.llmservice_status import StandbyState, StandbyStatus
+from noctaya_service.text.log_text import safe_line
 
 from noctaya_operator.kube.objects import Object, labels_of
 from noctaya_operator.kube.pods import address_of, is_ready

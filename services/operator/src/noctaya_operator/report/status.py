@@ -11,7 +11,6 @@ from datetime import datetime
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_api._shared.standby.plan import memory_note
 from noctaya_api.conditions import (
     ConditionStatus,
     ConditionType,
@@ -32,6 +31,7 @@ from noctaya_api.v1alpha1.llmservice_status import (
     PrewarmStatus,
     StandbyState,
 )
+from noctaya_core.standby.plan import memory_note
 
 from noctaya_operator.kube.objects import Object, generation_of
 from noctaya_operator.plan.download import JobState

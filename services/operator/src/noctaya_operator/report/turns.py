@@ -6,10 +6,20 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Final
 
-from noctaya_api._shared.scaling.keep_warm import warm_stay
-from noctaya_api._shared.turns.gateways import TurnNotice
-from noctaya_api._shared.turns.limits import RENEW_SECONDS
-from noctaya_api._shared.turns.messages import (
+from noctaya_api.conditions import WaitCause
+from noctaya_api.keep import time_text
+from noctaya_api.messages.turns import TurnNotice
+from noctaya_api.turn_limits import RENEW_SECONDS
+from noctaya_api.v1alpha1.llmservice_status import (
+    TURN_SERVICES,
+    LLMServiceStatus,
+    PodWait,
+    TurnState,
+    TurnStatus,
+)
+from noctaya_core.scaling.keep_warm import warm_stay
+from noctaya_core.turns import Obstacle
+from noctaya_core.turns.messages import (
     HOPELESS,
     OTHER_WORKLOAD,
     describe_turn,
@@ -17,16 +27,6 @@ from noctaya_api._shared.turns.messages import (
     expected_at,
     waiting_notice,
     yielding_notice,
-)
-from noctaya_api.conditions import WaitCause
-from noctaya_api.keep import time_text
-from noctaya_api.turns import Obstacle
-from noctaya_api.v1alpha1.llmservice_status import (
-    TURN_SERVICES,
-    LLMServiceStatus,
-    PodWait,
-    TurnState,
-    TurnStatus,
 )
 
 from noctaya_operator.kube.objects import Object, key_of

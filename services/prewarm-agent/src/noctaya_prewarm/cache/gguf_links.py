@@ -11,7 +11,7 @@ from collections.abc import Collection
 from pathlib import Path, PurePosixPath
 from typing import Final
 
-from noctaya_api._shared.weights.gguf_names import LINKS_DIR, MODEL_LINK, is_projector, shards, stem
+from noctaya_api.gguf_names import LINKS_DIR, MODEL_LINK, is_projector, shards, stem
 
 from noctaya_prewarm.cache.tree import Tree
 

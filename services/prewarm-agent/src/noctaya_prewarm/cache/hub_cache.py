@@ -19,7 +19,7 @@ from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 from typing import Any, Final
 
-from noctaya_api._shared.weights.hub_cache import modified, repository_folder
+from noctaya_service.weights.hub_cache import modified, repository_folder
 
 from noctaya_prewarm.cache.digest import new_hasher
 from noctaya_prewarm.cache.listing import RemoteFile

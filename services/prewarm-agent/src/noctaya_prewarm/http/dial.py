@@ -15,8 +15,8 @@ import urllib.request
 from dataclasses import dataclass, field
 from typing import Final
 
-from noctaya_api._shared.weights.socks import standard_proxy_url
-from noctaya_api.no_proxy import is_exempt
+from noctaya_service.no_proxy import is_exempt
+from noctaya_service.weights.socks import standard_proxy_url
 
 from noctaya_prewarm.errors import BadSettings, NetworkFault
 from noctaya_prewarm.http.retry import Retryable

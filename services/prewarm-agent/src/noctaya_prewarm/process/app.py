@@ -12,10 +12,10 @@ from functools import partial
 from threading import Thread
 from typing import NoReturn
 
-from noctaya_api.process.http_server import HttpServer
-from noctaya_api.process.lifecycle import Stop
-from noctaya_api.process.lifecycle import run as run_loop
-from noctaya_api.process.metrics import new_registry
+from noctaya_service.process.http_server import HttpServer
+from noctaya_service.process.lifecycle import Stop
+from noctaya_service.process.lifecycle import run as run_loop
+from noctaya_service.process.metrics import new_registry
 
 from noctaya_prewarm.errors import Interrupted, PrewarmError
 from noctaya_prewarm.process.progress import State

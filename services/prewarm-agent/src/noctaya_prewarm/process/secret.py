@@ -4,8 +4,8 @@ import os
 import re
 from pathlib import Path
 
-from noctaya_api._shared.process.key_line import key_in_line
-from noctaya_api._shared.process.secret_file import outgoing_secrets
+from noctaya_service.process.key_line import key_in_line
+from noctaya_service.process.secret_file import outgoing_secrets
 
 from noctaya_prewarm.errors import BadSettings
 

@@ -7,8 +7,8 @@ environment, as `NOCTAYA_PREWARM_*`.
 from pathlib import Path
 from typing import Annotated, Any, Literal
 
-from noctaya_api.process.settings import GoDuration, ListenAddress
 from noctaya_api.quantity import parse_quantity
+from noctaya_service.process.settings import GoDuration, ListenAddress
 from pydantic import BeforeValidator, Field
 from pydantic_settings import BaseSettings, SettingsConfigDict
 

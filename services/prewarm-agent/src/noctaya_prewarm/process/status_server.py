@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping
 from typing import Any
 
 from noctaya_api.names import PATH_HEALTHZ, PATH_METRICS
-from noctaya_api.process.metrics import render
+from noctaya_service.process.metrics import render
 from prometheus_client import CollectorRegistry
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 from prometheus_client.metrics_core import Metric

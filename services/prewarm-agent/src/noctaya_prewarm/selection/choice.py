@@ -5,7 +5,7 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Final
 
-from noctaya_api._shared.weights.gguf_names import is_model
+from noctaya_api.gguf_names import is_model
 from noctaya_api.model_source import ModelSource, Scheme
 
 from noctaya_prewarm.cache.listing import Listing, RemoteFile

@@ -4,7 +4,7 @@ import re
 from collections.abc import Collection
 from typing import Final
 
-from noctaya_api._shared.weights.gguf_names import is_gguf, is_model
+from noctaya_api.gguf_names import is_gguf, is_model
 
 from noctaya_prewarm.selection.copies import is_weights
 

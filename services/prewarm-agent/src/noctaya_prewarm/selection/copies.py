@@ -9,7 +9,7 @@ from collections import defaultdict
 from collections.abc import Collection
 from typing import Final
 
-from noctaya_api._shared.weights.gguf_names import is_gguf
+from noctaya_api.gguf_names import is_gguf
 
 from noctaya_prewarm.selection import gguf
 

@@ -5,7 +5,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable
 from typing import Final
 
-from noctaya_api._shared.weights import gguf_names as names
+from noctaya_api import gguf_names as names
 
 from noctaya_prewarm.errors import NotFound
 from noctaya_prewarm.selection.patterns import enumeration, nearest

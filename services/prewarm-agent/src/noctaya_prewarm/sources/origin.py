@@ -6,7 +6,7 @@ from functools import cached_property
 from pathlib import Path, PurePosixPath
 from typing import Final
 
-from noctaya_api._shared.weights.gguf_names import is_model, is_projector
+from noctaya_api.gguf_names import is_model, is_projector
 from noctaya_api.model_source import ModelSource, Scheme
 
 from noctaya_prewarm.cache.hub_cache import CachedFile, HubCache, Snapshot

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 
-from noctaya_api._shared.weights.gguf_names import shards
+from noctaya_api.gguf_names import shards
 from noctaya_api.model_source import ModelSource
 
 from noctaya_prewarm.cache.digest import Digest, Kind

@@ -7,8 +7,8 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path, PurePosixPath
 
-from noctaya_api._shared.weights.hub_cache import are_unchanged
 from noctaya_api.model_source import ModelSource
+from noctaya_service.weights.hub_cache import are_unchanged
 
 from noctaya_prewarm.cache.disk import check_room, explained
 from noctaya_prewarm.cache.gguf_links import has_links, write_links

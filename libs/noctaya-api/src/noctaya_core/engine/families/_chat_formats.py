@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
-from noctaya_api._shared.engine.description import Format, Model
-from noctaya_api._shared.engine.settings import CommandLine
+from noctaya_core.engine.description import Format, Model
+from noctaya_core.engine.settings import CommandLine
 
 _THOUGHTS: Final = re.compile(r"<(?:seed:)?think>|\[THINK\]|<\|channel\|?>|enable_thinking|reasoning_content")
 

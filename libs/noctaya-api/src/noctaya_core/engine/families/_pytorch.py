@@ -5,9 +5,9 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
 
-from noctaya_api._shared.engine.description import Build, Choice, Device, Launch, Model
-from noctaya_api._shared.engine.settings import CommandLine, Option, Sizing
 from noctaya_api.v1alpha1.task import Task
+from noctaya_core.engine.description import Build, Choice, Device, Launch, Model
+from noctaya_core.engine.settings import CommandLine, Option, Sizing
 
 CONFIG: Final = Option("--config")
 DTYPE: Final = Option("--dtype")

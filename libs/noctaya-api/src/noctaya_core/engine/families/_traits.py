@@ -7,15 +7,15 @@ from enum import Enum, auto
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.engine.description import Build, Choice, Device, Format, Launch, Model
-from noctaya_api._shared.engine.memory import MemoryUse
-from noctaya_api._shared.engine.settings import CommandLine, Option, Settings, Sizing
-from noctaya_api._shared.standby.sleep import SleepTraits
-from noctaya_api._shared.weights.gguf_names import shards
-from noctaya_api.engine._model_files import Container, ModelArguments
-from noctaya_api.engine._shell import Command
+from noctaya_api.gguf_names import shards
 from noctaya_api.model_source import ModelSource
 from noctaya_api.v1alpha1.task import Task
+from noctaya_core.engine._model_files import Container, ModelArguments
+from noctaya_core.engine._shell import Command
+from noctaya_core.engine.description import Build, Choice, Device, Format, Launch, Model
+from noctaya_core.engine.memory import MemoryUse
+from noctaya_core.engine.settings import CommandLine, Option, Settings, Sizing
+from noctaya_core.standby.sleep import SleepTraits
 
 REVISION_FLAG: Final = "--revision"
 NAME_FLAG: Final = "--served-model-name"

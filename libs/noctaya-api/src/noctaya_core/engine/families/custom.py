@@ -2,6 +2,6 @@
 
 from typing import Final
 
-from noctaya_api.engine.families._traits import EngineTraits, Naming
+from noctaya_core.engine.families._traits import EngineTraits, Naming
 
 TRAITS: Final = EngineTraits(serves_path=False, naming=Naming(adapter_flag="--lora-modules"))

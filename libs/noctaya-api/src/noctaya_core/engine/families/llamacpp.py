@@ -5,19 +5,19 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from noctaya_api._shared.engine import memory
-from noctaya_api._shared.engine.description import Build, CacheKind, Choice, Device, Format, Launch, Model
-from noctaya_api._shared.engine.memory import MemoryUse, ggml_memory
-from noctaya_api._shared.engine.modelfile import parameter_args
-from noctaya_api._shared.engine.options import listed, options
-from noctaya_api._shared.engine.settings import ALL_LAYERS, CommandLine, Option, Settings, Sizing
-from noctaya_api._shared.weights.gguf_names import LINKS_DIR
-from noctaya_api.engine._model_files import Container, ModelArguments, literal, model_file
-from noctaya_api.engine.families._chat_formats import template_features, template_notes
-from noctaya_api.engine.families._traits import EngineTraits, FilePath, Naming
+from noctaya_api.gguf_names import LINKS_DIR
 from noctaya_api.model_source import ModelSource, Scheme
 from noctaya_api.v1alpha1.task import Task
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine import memory
+from noctaya_core.engine._model_files import Container, ModelArguments, literal, model_file
+from noctaya_core.engine.description import Build, CacheKind, Choice, Device, Format, Launch, Model
+from noctaya_core.engine.families._chat_formats import template_features, template_notes
+from noctaya_core.engine.families._traits import EngineTraits, FilePath, Naming
+from noctaya_core.engine.memory import MemoryUse, ggml_memory
+from noctaya_core.engine.modelfile import parameter_args
+from noctaya_core.engine.options import listed, options
+from noctaya_core.engine.settings import ALL_LAYERS, CommandLine, Option, Settings, Sizing
 
 _SIZING: Final = Sizing(
     context=Option("--ctx-size", "-c", variable="LLAMA_ARG_CTX_SIZE"),

@@ -6,15 +6,15 @@ from dataclasses import replace
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.engine.description import Build, Choice, Device, Format, Launch, Model
-from noctaya_api._shared.engine.memory import MemoryUse, ggml_memory
-from noctaya_api._shared.engine.settings import CommandLine, Option, Settings, Sizing
-from noctaya_api._shared.gateway.aliases import is_model_name
-from noctaya_api.engine._shell import Command
-from noctaya_api.engine.families import llamacpp
-from noctaya_api.engine.families._chat_formats import template_features, template_notes
-from noctaya_api.engine.families._traits import RUN_TIME, EngineTraits, FilePath, Naming
+from noctaya_api.aliases import is_model_name
 from noctaya_api.v1alpha1.task import Task
+from noctaya_core.engine._shell import Command
+from noctaya_core.engine.description import Build, Choice, Device, Format, Launch, Model
+from noctaya_core.engine.families import llamacpp
+from noctaya_core.engine.families._chat_formats import template_features, template_notes
+from noctaya_core.engine.families._traits import RUN_TIME, EngineTraits, FilePath, Naming
+from noctaya_core.engine.memory import MemoryUse, ggml_memory
+from noctaya_core.engine.settings import CommandLine, Option, Settings, Sizing
 
 _NUM_CTX: Final = "PARAMETER num_ctx"
 _SIZING: Final = Sizing(

@@ -4,15 +4,14 @@ import re
 from dataclasses import replace
 from typing import Final
 
-from noctaya_api._shared.engine import memory
-from noctaya_api._shared.engine.description import Build, CacheKind, Choice, Device, Format, Launch, Model
-from noctaya_api._shared.engine.memory import MemoryUse, torch_memory
-from noctaya_api._shared.engine.settings import CommandLine, Option, Settings, Sizing
-from noctaya_api._shared.standby.messages import SECRET_PLACEHOLDER, Call
-from noctaya_api._shared.standby.sleep import CHECK_PROMPT, SleepTraits
-from noctaya_api.engine.families import _chat_formats, _pytorch
-from noctaya_api.engine.families._pytorch import CHAT_TEMPLATE, REASONING_PARSER, TOOL_PARSER, abbreviations
-from noctaya_api.engine.families._traits import (
+from noctaya_api.messages.standby import SECRET_PLACEHOLDER, Call
+from noctaya_api.v1alpha1.task import Task
+from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine import memory
+from noctaya_core.engine.description import Build, CacheKind, Choice, Device, Format, Launch, Model
+from noctaya_core.engine.families import _chat_formats, _pytorch
+from noctaya_core.engine.families._pytorch import CHAT_TEMPLATE, REASONING_PARSER, TOOL_PARSER, abbreviations
+from noctaya_core.engine.families._traits import (
     NAME_FLAG,
     REVISION_FLAG,
     AtSigterm,
@@ -20,8 +19,9 @@ from noctaya_api.engine.families._traits import (
     FilePath,
     Naming,
 )
-from noctaya_api.v1alpha1.task import Task
-from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine.memory import MemoryUse, torch_memory
+from noctaya_core.engine.settings import CommandLine, Option, Settings, Sizing
+from noctaya_core.standby.sleep import CHECK_PROMPT, SleepTraits
 
 _SIZING: Final = Sizing(
     context=Option(*abbreviations("--context-length", "--context-l")),

@@ -4,10 +4,9 @@ import re
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.engine.description import Choice, Device, Format, Launch, Model
-from noctaya_api._shared.engine.memory import MemoryUse
-from noctaya_api._shared.engine.settings import CommandLine, Option
-from noctaya_api.engine.families._traits import (
+from noctaya_api.v1alpha1.task import Task
+from noctaya_core.engine.description import Choice, Device, Format, Launch, Model
+from noctaya_core.engine.families._traits import (
     NAME_FLAG,
     REVISION_FLAG,
     AtSigterm,
@@ -15,7 +14,8 @@ from noctaya_api.engine.families._traits import (
     FilePath,
     Naming,
 )
-from noctaya_api.v1alpha1.task import Task
+from noctaya_core.engine.memory import MemoryUse
+from noctaya_core.engine.settings import CommandLine, Option
 
 _BATCH: Final = Option("--max-batch-tokens", variable="MAX_BATCH_TOKENS")
 _DEFAULT_BATCH: Final = 16_384

@@ -4,13 +4,13 @@ import re
 from dataclasses import replace
 from typing import Final
 
-from noctaya_api._shared.engine.description import Build, Choice, Device, Format, Launch, Model
-from noctaya_api._shared.engine.memory import torch_memory
-from noctaya_api._shared.engine.options import listed
-from noctaya_api._shared.engine.settings import CommandLine, Option, Settings, Sizing
-from noctaya_api.engine.families._chat_formats import template_features
-from noctaya_api.engine.families._traits import REVISION_FLAG, AtSigterm, EngineTraits, FilePath, Naming
 from noctaya_api.v1alpha1.task import Task
+from noctaya_core.engine.description import Build, Choice, Device, Format, Launch, Model
+from noctaya_core.engine.families._chat_formats import template_features
+from noctaya_core.engine.families._traits import REVISION_FLAG, AtSigterm, EngineTraits, FilePath, Naming
+from noctaya_core.engine.memory import torch_memory
+from noctaya_core.engine.options import listed
+from noctaya_core.engine.settings import CommandLine, Option, Settings, Sizing
 
 _SIZING: Final = Sizing(
     context=Option("--max-total-tokens", variable="MAX_TOTAL_TOKENS"),

@@ -7,24 +7,21 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Final
 
-from pydantic import JsonValue
-
 from noctaya_api import names
-from noctaya_api._shared.engine.description import Build, Choice, Device, Format, Launch, Model
-from noctaya_api._shared.engine.memory import MemoryUse, torch_memory
-from noctaya_api._shared.engine.settings import CommandLine, Option, Settings, Sizing
-from noctaya_api._shared.standby.messages import GUARD_MIDDLEWARE, Call
-from noctaya_api._shared.standby.sleep import CHECK_PROMPT, SleepTraits
-from noctaya_api.engine.families import _chat_formats, _pytorch
-from noctaya_api.engine.families._chat_formats import Parsers
-from noctaya_api.engine.families._pytorch import (
+from noctaya_api.messages.standby import GUARD_MIDDLEWARE, Call
+from noctaya_api.v1alpha1.task import Task
+from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine.description import Build, Choice, Device, Format, Launch, Model
+from noctaya_core.engine.families import _chat_formats, _pytorch
+from noctaya_core.engine.families._chat_formats import Parsers
+from noctaya_core.engine.families._pytorch import (
     CHAT_TEMPLATE,
     DTYPE,
     REASONING_PARSER,
     TOOL_PARSER,
     abbreviations,
 )
-from noctaya_api.engine.families._traits import (
+from noctaya_core.engine.families._traits import (
     NAME_FLAG,
     REVISION_FLAG,
     AtSigterm,
@@ -32,8 +29,10 @@ from noctaya_api.engine.families._traits import (
     FilePath,
     Naming,
 )
-from noctaya_api.v1alpha1.task import Task
-from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine.memory import MemoryUse, torch_memory
+from noctaya_core.engine.settings import CommandLine, Option, Settings, Sizing
+from noctaya_core.standby.sleep import CHECK_PROMPT, SleepTraits
+from pydantic import JsonValue
 
 FALLBACK_TOOL_PARSER: Final = "hermes"
 """A model gets it if it has no parser of its own, and so also if it makes no tool calls."""

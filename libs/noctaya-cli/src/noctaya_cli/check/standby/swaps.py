@@ -9,12 +9,12 @@ from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from noctaya_api._shared.standby.messages import Policy, SupervisorState
 from noctaya_api.conditions import Phase
 from noctaya_api.duration import format_duration, parse_duration
 from noctaya_api.gateway_activations import ListedActivation
 from noctaya_api.gateway_services import ListedStandby
 from noctaya_api.keep import KeepError, keep_of
+from noctaya_api.messages.standby import Policy, SupervisorState
 
 from noctaya_cli.check.standby.report import CPU, Kind, Report, Step
 from noctaya_cli.check.standby.sizes import Comparison, comparisons, has_measurement, has_remains

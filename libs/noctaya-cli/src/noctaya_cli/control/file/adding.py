@@ -10,9 +10,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final
 
-from noctaya_api._shared.gateway.aliases import is_model_name
-from noctaya_api._shared.gateway.labels import distinct_label
+from noctaya_api.aliases import is_model_name
 from noctaya_api.model_source import ModelSource
+from noctaya_service.text.labels import distinct_label
 from rich.console import Console
 from rich.live import Live
 from rich.text import Text

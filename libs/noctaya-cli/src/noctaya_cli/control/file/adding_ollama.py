@@ -10,7 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from noctaya_api._shared.gateway.labels import distinct_label
+from noctaya_service.text.labels import distinct_label
 
 from noctaya_cli.control.file.adding import report_runs, with_absolute_paths
 from noctaya_cli.control.file.following import runs_of

@@ -12,9 +12,9 @@ from typing import Final
 from urllib.request import getproxies_environment
 
 import httpx
-from noctaya_api._shared.gateway.aliases import is_model_name
-from noctaya_api._shared.weights.hub_page import read_address
-from noctaya_api.no_proxy import is_exempt
+from noctaya_api.aliases import is_model_name
+from noctaya_api.hub_page import read_address
+from noctaya_service.no_proxy import is_exempt
 from pydantic import ValidationError
 
 from noctaya_cli.control.file.adding import check_name

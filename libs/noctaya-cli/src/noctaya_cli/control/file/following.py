@@ -9,7 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from noctaya_api._shared.gateway.labels import distinct_label
+from noctaya_service.text.labels import distinct_label
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.runs import Run, read_runs

@@ -4,8 +4,8 @@ import os
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import suppress
 
-from noctaya_api._shared.gateway.labels import distinct_label
 from noctaya_api.model_source import ModelSource
+from noctaya_service.text.labels import distinct_label
 from rich.filesize import decimal
 
 from noctaya_cli.control.file.following import wait_for_runs

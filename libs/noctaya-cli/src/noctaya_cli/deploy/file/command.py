@@ -9,8 +9,8 @@ from dataclasses import replace
 from functools import partial
 
 from noctaya_api import names
-from noctaya_api._shared.gateway.aliases import Targets
-from noctaya_api.manifests import printable
+from noctaya_api.aliases import Targets
+from noctaya_core.manifests.loading import printable
 
 from noctaya_cli.cluster.access import Cluster, services_path
 from noctaya_cli.cluster.keys import secret_of

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from noctaya_api import names
-from noctaya_api._shared.gateway.aliases import Targets
+from noctaya_api.aliases import Targets
 
 from noctaya_cli.cluster.access import Cluster, gateways_path
 from noctaya_cli.cluster.keys import deploy_keys, label_secret, secret_of

@@ -17,10 +17,10 @@ from typing import Final, NamedTuple, TypeVar
 
 import httpx
 from noctaya_api import names
-from noctaya_api._shared.turns.gateways import Activity
-from noctaya_api.externalscaler.client import ExternalScalerClient
 from noctaya_api.gateway_activations import ListedActivation
 from noctaya_api.gateway_services import ListedService
+from noctaya_api.messages.turns import Activity
+from noctaya_service.externalscaler.client import ExternalScalerClient
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.gateway_client import ACTIVATIONS, ACTIVITY, SERVICES, Page

@@ -6,9 +6,9 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final
 
-from noctaya_api._shared.engine.settings import CommandLine
-from noctaya_api._shared.gateway.aliases import Targets
-from noctaya_api.manifests import Manifests, load_manifests
+from noctaya_api.aliases import Targets
+from noctaya_core.engine.settings import CommandLine
+from noctaya_core.manifests.loading import Manifests, load_manifests
 
 from noctaya_cli.errors import ModelUnavailable, OptionError
 from noctaya_cli.local.given.target import MachineReader

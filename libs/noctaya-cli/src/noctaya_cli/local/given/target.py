@@ -5,10 +5,10 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
-from noctaya_api._shared.engine.description import Build
-from noctaya_api.manifests import Manifests
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine.description import Build
+from noctaya_core.manifests.loading import Manifests
 
 from noctaya_cli.devices.host import HostMemory, host_memory
 from noctaya_cli.errors import OptionError

@@ -6,10 +6,10 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Final
 
-from noctaya_api._shared.engine.settings import CommandLine
-from noctaya_api._shared.standby.messages import SupervisorState
-from noctaya_api.engine.families import FAMILIES
 from noctaya_api.gateway_services import ListedStandby
+from noctaya_api.messages.standby import SupervisorState
+from noctaya_core.engine.families import FAMILIES
+from noctaya_core.engine.settings import CommandLine
 
 from noctaya_cli.fit.size import Size
 from noctaya_cli.local.events import EventKind, EventLog

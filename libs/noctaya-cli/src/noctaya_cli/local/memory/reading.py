@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import Final
 
 import psutil
-from noctaya_api._shared.engine.description import Device
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine.description import Device
 
 from noctaya_cli.devices.amd import find_amd
 from noctaya_cli.devices.host import HostMemory, host_memory

@@ -10,7 +10,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from noctaya_api._shared.turns.gateways import Activity
+from noctaya_api.messages.turns import Activity
 from noctaya_api.v1alpha1.vendor import Vendor
 
 from noctaya_cli.devices.host import HOST_MEMORY_VARIABLE

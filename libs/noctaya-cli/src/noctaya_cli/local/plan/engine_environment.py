@@ -14,9 +14,9 @@ from pathlib import Path
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.engine.options import options as flags_of
-from noctaya_api.engine.families import FAMILIES, EngineTraits
 from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_core.engine.families import FAMILIES, EngineTraits
+from noctaya_core.engine.options import options as flags_of
 
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.service_plan import ServicePlan

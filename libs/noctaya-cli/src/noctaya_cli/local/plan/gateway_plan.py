@@ -12,15 +12,15 @@ from datetime import datetime
 from pathlib import Path
 
 from noctaya_api import names
-from noctaya_api._shared.engine.described import with_pin
-from noctaya_api._shared.gateway.aliases import Targets, alias_fields
-from noctaya_api._shared.prompt_cache import SAVE_SECONDS
+from noctaya_api.aliases import Targets, alias_fields
 from noctaya_api.duration import format_duration
-from noctaya_api.gateway_environment import document_settings
 from noctaya_api.keep import Keep
-from noctaya_api.process.listen import parse_listen
-from noctaya_api.remote_models import remote_document
+from noctaya_api.messages.prompt_cache import SAVE_SECONDS
 from noctaya_api.v1alpha1.llmservice_scaling import AccessLog
+from noctaya_core.engine.described import with_pin
+from noctaya_core.gateway_environment import document_settings
+from noctaya_core.remote_models import remote_document
+from noctaya_service.process.listen import parse_listen
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.options import RunOptions

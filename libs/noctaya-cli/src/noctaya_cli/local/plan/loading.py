@@ -6,12 +6,12 @@ from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from noctaya_api._shared.gateway.aliases import Targets
-from noctaya_api.engine.families import FAMILIES
-from noctaya_api.manifests import Manifests, load_manifests, printable
+from noctaya_api.aliases import Targets
 from noctaya_api.names import ENV_FIXED_MODEL
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine.families import FAMILIES
+from noctaya_core.manifests.loading import Manifests, load_manifests, printable
 
 from noctaya_cli.devices.visibility import VARIABLES, interchangeable
 from noctaya_cli.errors import OptionError

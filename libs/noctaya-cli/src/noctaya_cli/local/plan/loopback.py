@@ -10,9 +10,9 @@ from dataclasses import replace
 from pathlib import PurePath
 from typing import Final
 
-from noctaya_api.engine.families import FAMILIES, EngineTraits
-from noctaya_api.engine.plan import EnginePlan, EnvEntry
 from noctaya_api.v1alpha1 import InferenceRuntime
+from noctaya_core.engine.families import FAMILIES, EngineTraits
+from noctaya_core.engine.plan import EnginePlan, EnvEntry
 
 from noctaya_cli.local.plan.ports import LOOPBACK
 from noctaya_cli.local.plan.service_plan import PORT_VARIABLE

@@ -12,42 +12,42 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from noctaya_api._shared.engine.described import description_environment, with_idle_time
-from noctaya_api._shared.engine.options import options
-from noctaya_api._shared.engine.priorities import priority_environment
-from noctaya_api._shared.engine.room import room_environment
-from noctaya_api._shared.engine.settings import CommandLine
-from noctaya_api._shared.engine.tasks import command_line, task_environment
-from noctaya_api._shared.scaling.keep_warm import warm_stay
-from noctaya_api._shared.scaling.need import scale_out_of
-from noctaya_api._shared.standby.plan import (
-    beyond_share,
-    has_default_slice,
-    memory_flag,
-    sleeper_remains,
-    standby_problems,
-)
-from noctaya_api._shared.turns.limits import YIELD_TIMEOUT
 from noctaya_api.duration import format_duration
-from noctaya_api.engine.families import FAMILIES
-from noctaya_api.engine.plan import EnginePlan
-from noctaya_api.engine.probes import engine_probes, health_path
-from noctaya_api.engine.storage import Storage
-from noctaya_api.gateway_environment import (
-    adapter_environment,
-    concurrency_environment,
-    fallback_environment,
-    model_environment,
-    optional_environment,
-)
 from noctaya_api.model_source import Scheme
-from noctaya_api.schedules import parse_schedules
+from noctaya_api.turn_limits import YIELD_TIMEOUT
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMGateway, LLMService
 from noctaya_api.v1alpha1.core import Probe as ApiProbe
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmgateway import CaRef
 from noctaya_api.v1alpha1.llmservice_scaling import EngineKeyRef, SecretKeyRef
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine.described import description_environment, with_idle_time
+from noctaya_core.engine.families import FAMILIES
+from noctaya_core.engine.options import options
+from noctaya_core.engine.plan import EnginePlan
+from noctaya_core.engine.priorities import priority_environment
+from noctaya_core.engine.probes import engine_probes, health_path
+from noctaya_core.engine.room import room_environment
+from noctaya_core.engine.settings import CommandLine
+from noctaya_core.engine.storage import Storage
+from noctaya_core.engine.tasks import command_line, task_environment
+from noctaya_core.gateway_environment import (
+    adapter_environment,
+    concurrency_environment,
+    fallback_environment,
+    model_environment,
+    optional_environment,
+)
+from noctaya_core.scaling.keep_warm import warm_stay
+from noctaya_core.scaling.schedules import parse_schedules
+from noctaya_core.standby.plan import (
+    beyond_share,
+    has_default_slice,
+    memory_flag,
+    sleeper_remains,
+    standby_problems,
+)
+from noctaya_service.demand.need import scale_out_of
 
 from noctaya_cli.fit.size import Capacity, Size
 from noctaya_cli.local.plan.loopback import on_loopback

@@ -6,7 +6,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from noctaya_api import names
-from noctaya_api.manifests import Manifests
+from noctaya_core.manifests.loading import Manifests
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.options import RunOptions

@@ -6,15 +6,15 @@ from dataclasses import replace
 from pathlib import Path
 
 from noctaya_api import names
-from noctaya_api._shared.engine.tasks import stated_task
-from noctaya_api._shared.gateway.aliases import Targets
-from noctaya_api.gateway_environment import optional_environment
-from noctaya_api.manifests import Manifests, printable
-from noctaya_api.remote_models import fallback_problem, remote_problems
+from noctaya_api.aliases import Targets
 from noctaya_api.v1alpha1 import LLMGateway
 from noctaya_api.v1alpha1.llmgateway import RemoteModel
 from noctaya_api.v1alpha1.llmservice_scaling import Endpoint
 from noctaya_api.v1alpha1.task import Task
+from noctaya_core.engine.tasks import stated_task
+from noctaya_core.gateway_environment import optional_environment
+from noctaya_core.manifests.loading import Manifests, printable
+from noctaya_core.remote_models import fallback_problem, remote_problems
 
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.planning import Provisions, locate_key

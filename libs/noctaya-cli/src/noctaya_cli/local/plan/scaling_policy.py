@@ -11,7 +11,7 @@ from collections import deque
 from dataclasses import dataclass
 from enum import StrEnum
 
-from noctaya_api._shared.scaling.need import FOLLOW_DEMAND, ScaleOut
+from noctaya_service.demand.need import FOLLOW_DEMAND, ScaleOut
 
 
 class Keeper(StrEnum):

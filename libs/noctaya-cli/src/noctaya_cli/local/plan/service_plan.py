@@ -7,17 +7,17 @@ from pathlib import Path
 from typing import Protocol
 
 from noctaya_api import names
-from noctaya_api._shared.engine.expansion import expand, expand_environment
-from noctaya_api._shared.gateway.aliases import Targets
-from noctaya_api._shared.standby.messages import EngineSettings
-from noctaya_api._shared.turns.limits import YIELD_TIMEOUT
+from noctaya_api.aliases import Targets
 from noctaya_api.keep import Keep
+from noctaya_api.messages.standby import EngineSettings
 from noctaya_api.model_source import ALL_FILES, FileFilter
-from noctaya_api.schedules import Window
+from noctaya_api.turn_limits import YIELD_TIMEOUT
 from noctaya_api.v1alpha1 import LLMService
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmgateway import RemoteModel
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine.expansion import expand, expand_environment
+from noctaya_core.scaling.schedules import Window
 
 from noctaya_cli.fit.size import Size
 from noctaya_cli.local.plan.probes import Probes

@@ -7,13 +7,13 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
-from noctaya_api._shared.engine.expansion import expand_environment
-from noctaya_api.engine.families import FAMILIES
-from noctaya_api.engine.plan import EnginePlan
-from noctaya_api.engine.storage import Storage, is_prewarmed, token_secret
 from noctaya_api.model_source import ModelSource, Scheme
 from noctaya_api.names import ENV_HF_MODULES_CACHE, MODEL_TOKEN_KEY
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
+from noctaya_core.engine.expansion import expand_environment
+from noctaya_core.engine.families import FAMILIES
+from noctaya_core.engine.plan import EnginePlan
+from noctaya_core.engine.storage import Storage, is_prewarmed, token_secret
 
 from noctaya_cli.local.plan.service_plan import Download
 from noctaya_cli.manifests.rendering import PlanError, subject_of

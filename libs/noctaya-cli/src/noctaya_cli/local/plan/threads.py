@@ -12,11 +12,11 @@ from functools import cache
 from typing import Final
 
 import psutil
-from noctaya_api._shared.engine.settings import CommandLine, Option
-from noctaya_api._shared.process.cgroup import cpu_quota
-from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine.families import FAMILIES
+from noctaya_core.engine.settings import CommandLine, Option
+from noctaya_service.process.cgroup import cpu_quota
 
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.planner.placement import Placement

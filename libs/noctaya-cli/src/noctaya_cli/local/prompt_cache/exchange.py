@@ -1,4 +1,4 @@
-"""A run's side of the files that it exchanges with its gateway; see `noctaya_api._shared.prompt_cache`."""
+"""A run's side of the files that it exchanges with its gateway; see `noctaya_api.messages.prompt_cache`."""
 
 import asyncio
 import os
@@ -10,8 +10,8 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from noctaya_api._shared.process.threads import in_daemon_thread
-from noctaya_api._shared.prompt_cache import RECORD_SUFFIX, SAVING_SUFFIX, UNSAVED_SUFFIX, EngineRecord
+from noctaya_api.messages.prompt_cache import RECORD_SUFFIX, SAVING_SUFFIX, UNSAVED_SUFFIX, EngineRecord
+from noctaya_service.process.threads import in_daemon_thread
 
 from noctaya_cli.local.machine import write_atomically
 from noctaya_cli.local.plan.gateway_plan import exchange_folder

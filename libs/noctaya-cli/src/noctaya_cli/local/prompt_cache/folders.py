@@ -14,7 +14,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from noctaya_api._shared.prompt_cache import KEEP_SECONDS, OUTLINE_SUFFIX, SLOT_SUFFIX
+from noctaya_api.messages.prompt_cache import KEEP_SECONDS, OUTLINE_SUFFIX, SLOT_SUFFIX
 
 from noctaya_cli.weights.weights_cache import Entry, InUse, cache_directory
 

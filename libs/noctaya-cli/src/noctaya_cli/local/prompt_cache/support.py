@@ -5,11 +5,11 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from noctaya_api._shared.engine.description import Build, CacheKind
-from noctaya_api._shared.engine.memory import DEFAULT_PROMPT_CACHE
-from noctaya_api._shared.engine.settings import CommandLine, Option
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
+from noctaya_core.engine.description import Build, CacheKind
+from noctaya_core.engine.memory import DEFAULT_PROMPT_CACHE
+from noctaya_core.engine.settings import CommandLine, Option
 
 from noctaya_cli.local.plan.service_plan import DiskCache, ServicePlan
 from noctaya_cli.local.prompt_cache.fingerprint import version_line

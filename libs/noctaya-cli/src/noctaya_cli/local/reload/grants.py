@@ -11,16 +11,16 @@ from pathlib import Path
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_api._shared.gateway.aliases import Targets, parse_aliases
-from noctaya_api._shared.manifests.files import STANDARD_INPUT, UnusableFile, read_text
-from noctaya_api._shared.manifests.readable import mapping, readable
-from noctaya_api.gateway_environment import optional_environment
+from noctaya_api.aliases import Targets, parse_aliases
 from noctaya_api.v1alpha1 import LLMGateway, LLMService
 from noctaya_api.v1alpha1.base import ObjectMeta
 from noctaya_api.v1alpha1.llmgateway import LLMGatewaySpec, RemoteModel
 from noctaya_api.v1alpha1.llmservice import LLMServiceSpec
 from noctaya_api.v1alpha1.llmservice_scaling import Endpoint, EngineKeyRef, SecretKeyRef
-from noctaya_api.yaml_documents import YamlError, read_documents
+from noctaya_core.gateway_environment import optional_environment
+from noctaya_core.manifests.files import STANDARD_INPUT, UnusableFile, read_text
+from noctaya_core.manifests.readable import mapping, readable
+from noctaya_service.text.yaml_documents import YamlError, read_documents
 from pydantic import ValidationError
 
 from noctaya_cli.errors import OptionError

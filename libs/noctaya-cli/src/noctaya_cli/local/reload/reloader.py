@@ -12,9 +12,9 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple, Protocol
 
 from noctaya_api import names
-from noctaya_api._shared.process.threads import in_daemon_thread
 from noctaya_api.duration import format_duration
-from noctaya_api.manifests import ManifestError
+from noctaya_core.manifests.loading import ManifestError
+from noctaya_service.process.threads import in_daemon_thread
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.events import RUN, EventKind, EventLog

@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.gateway.aliases import Targets
+from noctaya_api.aliases import Targets
 
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.loading import aliases_by_target

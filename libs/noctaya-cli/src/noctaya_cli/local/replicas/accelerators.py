@@ -9,9 +9,9 @@ from dataclasses import dataclass, field
 from types import MappingProxyType
 from typing import Final
 
-from noctaya_api.engine.families import FAMILIES
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine.families import FAMILIES
 
 from noctaya_cli.devices.nvidia import card_uuids
 from noctaya_cli.devices.visibility import (

@@ -5,7 +5,7 @@ import shutil
 from collections.abc import Callable
 from pathlib import Path
 
-from noctaya_api._shared.engine.errors import MAX_LOG, error_line
+from noctaya_core.engine.errors import MAX_LOG, error_line
 
 POLL = 0.2
 CHUNK = 65_536

@@ -18,8 +18,8 @@ from enum import StrEnum
 from pathlib import Path
 from typing import Protocol
 
-from noctaya_api._shared.prompt_cache import SAVE_SECONDS
 from noctaya_api.gateway_services import UNRESPONSIVE_AFTER
+from noctaya_api.messages.prompt_cache import SAVE_SECONDS
 
 from noctaya_cli.devices.host import oom_kills
 from noctaya_cli.local.events import EventKind

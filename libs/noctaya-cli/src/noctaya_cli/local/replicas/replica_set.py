@@ -10,8 +10,8 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from typing import Protocol
 
-from noctaya_api._shared.scaling.stop_order import Loss, loss_of
 from noctaya_api.gateway_services import ListedReplica, ListedService
+from noctaya_core.scaling.stop_order import Loss, loss_of
 
 from noctaya_cli.local.events import EventKind
 from noctaya_cli.local.plan.ports import PortPool

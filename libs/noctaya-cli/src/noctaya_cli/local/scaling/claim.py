@@ -9,8 +9,11 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Final
 
-from noctaya_api._shared.turns.gateways import Activity, TurnNotice
-from noctaya_api._shared.turns.messages import (
+from noctaya_api.keep import time_text
+from noctaya_api.messages.turns import Activity, TurnNotice
+from noctaya_api.v1alpha1.llmservice_status import TURN_SERVICES, TurnState, TurnStatus
+from noctaya_core.turns import Contender, Obstacle, Option, Replica, Turn, Wait
+from noctaya_core.turns.messages import (
     MAX_NAMES,
     describe_turn,
     describe_wait,
@@ -19,9 +22,6 @@ from noctaya_api._shared.turns.messages import (
     waiting_notice,
     yielding_notice,
 )
-from noctaya_api.keep import time_text
-from noctaya_api.turns import Contender, Obstacle, Option, Replica, Turn, Wait
-from noctaya_api.v1alpha1.llmservice_status import TURN_SERVICES, TurnState, TurnStatus
 
 from noctaya_cli.fit.size import Size
 from noctaya_cli.local.plan.scaling_policy import Keeper, Scaling

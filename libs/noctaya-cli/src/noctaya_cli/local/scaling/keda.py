@@ -11,8 +11,8 @@ from contextlib import aclosing, suppress
 from typing import Protocol
 
 import grpc
-from noctaya_api.externalscaler.client import ExternalScalerClient
 from noctaya_api.names import SCALER_METADATA_METRIC_NAME, SCALER_METADATA_TARGET_VALUE, SCALER_METRIC
+from noctaya_service.externalscaler.client import ExternalScalerClient
 
 from noctaya_cli.local.events import EventKind
 from noctaya_cli.local.plan.scaling_policy import Scaling, ScalingPolicy

@@ -9,13 +9,13 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Final
 
-from noctaya_api._shared.scaling.override import Override, override_at
-from noctaya_api._shared.turns.gateways import Activity
-from noctaya_api._shared.turns.messages import turn_id, yielding_notice
 from noctaya_api.keep import Keep
-from noctaya_api.schedules import Window
-from noctaya_api.turns import Turn
+from noctaya_api.messages.turns import Activity
 from noctaya_api.v1alpha1.llmservice_status import StopState
+from noctaya_core.scaling.override import Override, override_at
+from noctaya_core.scaling.schedules import Window
+from noctaya_core.turns import Turn
+from noctaya_core.turns.messages import turn_id, yielding_notice
 
 from noctaya_cli.local.replicas.replica_set import ReplicaSet
 from noctaya_cli.local.request_files import DRAIN, NOW, UNLOAD, RequestFiles

@@ -18,8 +18,8 @@ from dataclasses import dataclass, field
 from itertools import combinations, islice
 from typing import Final
 
-from noctaya_api._shared.standby.plan import SLEEPER_BYTES
-from noctaya_api.turns import Option, Place
+from noctaya_core.standby.plan import SLEEPER_BYTES
+from noctaya_core.turns import Option, Place
 
 from noctaya_cli.fit.size import Capacity, Memory, Size
 from noctaya_cli.planner.standby import ASSUMED_BYTES

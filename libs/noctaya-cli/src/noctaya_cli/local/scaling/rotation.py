@@ -14,10 +14,10 @@ from dataclasses import replace
 from functools import partial
 from typing import Final, NamedTuple
 
-from noctaya_api._shared.turns.gateways import Activity
-from noctaya_api._shared.turns.history import History
-from noctaya_api._shared.turns.messages import describe_turn, describe_wait
-from noctaya_api.turns import Decision, Obstacle, Turn, Wait
+from noctaya_api.messages.turns import Activity
+from noctaya_core.turns import Decision, Obstacle, Turn, Wait
+from noctaya_core.turns.history import History
+from noctaya_core.turns.messages import describe_turn, describe_wait
 
 from noctaya_cli.fit.size import Capacity, Memory, Size
 from noctaya_cli.local.events import EventKind, EventLog

@@ -3,9 +3,9 @@
 import re
 from typing import Final
 
-from noctaya_api._shared.engine.description import Format, Model
-from noctaya_api._shared.weights.gguf_names import first_shard, is_gguf, is_model, shards, stem
-from noctaya_api._shared.weights.listing import ModelListing
+from noctaya_api.gguf_names import first_shard, is_gguf, is_model, shards, stem
+from noctaya_core.engine.description import Format, Model
+from noctaya_service.weights.listing import ModelListing
 
 from noctaya_cli.errors import ModelUnavailable
 from noctaya_cli.models.describe.checkpoint import checkpoint_format, describe_checkpoint, weight_files

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Final
 
-from noctaya_api._shared.engine.description import CacheKind, Layers
+from noctaya_core.engine.description import CacheKind, Layers
 
 from noctaya_cli.models.describe.architectures import Architecture
 from noctaya_cli.models.describe.settings import MAX_LAYERS, Settings, short_text

@@ -4,10 +4,10 @@ import re
 from collections.abc import Collection
 from typing import Final
 
-from noctaya_api._shared.engine.description import Format, Model
-from noctaya_api._shared.weights.gguf_names import is_gguf
-from noctaya_api._shared.weights.listing import ModelListing
+from noctaya_api.gguf_names import is_gguf
 from noctaya_api.v1alpha1.task import Task
+from noctaya_core.engine.description import Format, Model
+from noctaya_service.weights.listing import ModelListing
 
 from noctaya_cli.models.describe.architectures import MODEL_TYPES, Architecture
 from noctaya_cli.models.describe.caches import HEAD_KEYS, WIDTH_KEYS, config_layers, unknown_kinds_note

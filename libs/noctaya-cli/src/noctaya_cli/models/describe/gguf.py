@@ -2,9 +2,9 @@
 
 from typing import Final
 
-from noctaya_api._shared.engine.description import Format, Model
-from noctaya_api._shared.weights.gguf_names import quantization, shards
-from noctaya_api._shared.weights.listing import ModelListing
+from noctaya_api.gguf_names import quantization, shards
+from noctaya_core.engine.description import Format, Model
+from noctaya_service.weights.listing import ModelListing
 
 from noctaya_cli.models.describe.architectures import GGUF_ARCHITECTURES, Architecture
 from noctaya_cli.models.describe.caches import gguf_layers

@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-from noctaya_api._shared.engine.description import CacheKind, Layers
+from noctaya_core.engine.description import CacheKind, Layers
 
 MAX_LAYERS: Final = 4096
 MAX_COUNT: Final = 1 << 31

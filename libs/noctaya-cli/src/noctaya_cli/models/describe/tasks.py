@@ -4,8 +4,8 @@ import re
 from dataclasses import dataclass
 from typing import Final
 
-from noctaya_api._shared.weights.listing import ModelListing
 from noctaya_api.v1alpha1.task import Task
+from noctaya_service.weights.listing import ModelListing
 
 from noctaya_cli.models.describe.architectures import Architecture
 from noctaya_cli.models.describe.settings import Settings

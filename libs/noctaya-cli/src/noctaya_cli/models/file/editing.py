@@ -13,7 +13,7 @@ from itertools import chain
 from pathlib import Path
 from typing import Any, Final
 
-from noctaya_api._shared.gateway.labels import distinct_label
+from noctaya_service.text.labels import distinct_label
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.models.file.fields import FALLBACK_FIELDS, SLEEP_AFTER_NAMES

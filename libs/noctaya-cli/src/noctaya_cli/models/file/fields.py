@@ -5,9 +5,9 @@ from collections.abc import Callable
 from functools import partial
 from typing import Annotated, Any, Final
 
-from noctaya_api._shared.gateway.aliases import is_model_name
-from noctaya_api._shared.weights.hub_page import read_address
-from noctaya_api.remote_models import url_problem
+from noctaya_api.aliases import is_model_name
+from noctaya_api.hub_page import read_address
+from noctaya_core.remote_models import url_problem
 from pydantic import (
     AliasChoices,
     BaseModel,

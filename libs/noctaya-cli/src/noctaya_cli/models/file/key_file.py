@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from noctaya_api._shared.keys.key_file import KeyLine, KeySet, digest_of, parse_keys
-from noctaya_api._shared.process.secret_file import encoding_of, numbered_lines
+from noctaya_service.keys.key_file import KeyLine, KeySet, digest_of, parse_keys
+from noctaya_service.process.secret_file import encoding_of, numbered_lines
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.models.settings.kinds import suggestion

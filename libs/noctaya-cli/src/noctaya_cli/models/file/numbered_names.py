@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from pathlib import Path
 
-from noctaya_api._shared.weights.gguf_names import first_shard, is_model
+from noctaya_api.gguf_names import first_shard, is_model
 
 from noctaya_cli.models.file.editing import replace_file
 from noctaya_cli.models.naming import service_name, unique_name

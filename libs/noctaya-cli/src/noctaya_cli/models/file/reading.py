@@ -9,13 +9,13 @@ from functools import cache
 from pathlib import Path
 from typing import Any, Final
 
-from noctaya_api._shared.gateway.aliases import Targets, is_model_name, parse_aliases
-from noctaya_api._shared.gateway.labels import distinct_label
-from noctaya_api._shared.manifests.files import UnusableFile, read_text
-from noctaya_api._shared.weights.gguf_names import is_model
-from noctaya_api.manifests import printable
+from noctaya_api.aliases import Targets, is_model_name, parse_aliases
+from noctaya_api.gguf_names import is_model
 from noctaya_api.structural import Path as FieldPath
-from noctaya_api.yaml_documents import Document, YamlError, read_documents
+from noctaya_core.manifests.files import UnusableFile, read_text
+from noctaya_core.manifests.loading import printable
+from noctaya_service.text.labels import distinct_label
+from noctaya_service.text.yaml_documents import Document, YamlError, read_documents
 from pydantic import ValidationError
 
 from noctaya_cli.errors import OptionError

@@ -12,10 +12,10 @@ from itertools import takewhile
 from pathlib import Path
 from typing import Final
 
-from noctaya_api._shared.gateway.aliases import is_model_name
-from noctaya_api._shared.gateway.labels import MAX_NAME_LENGTH
-from noctaya_api._shared.weights.hub_page import read_address
+from noctaya_api.aliases import is_model_name
+from noctaya_api.hub_page import read_address
 from noctaya_api.model_source import ModelSource, ModelSourceError, Scheme, parse_model_source
+from noctaya_service.text.labels import MAX_NAME_LENGTH
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.models.file.numbered_names import name_in, numbered, numbered_names, remembered

@@ -14,10 +14,10 @@ from operator import getitem
 from typing import Any, Final
 
 import yaml
-from noctaya_api._shared.manifests.files import UNDECODABLE
-from noctaya_api._shared.manifests.yaml_scalars import plain_value
 from noctaya_api.structural import Path
-from noctaya_api.yaml_documents import YamlError
+from noctaya_core.manifests.files import UNDECODABLE
+from noctaya_service.text.yaml_documents import YamlError
+from noctaya_service.text.yaml_scalars import plain_value
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.models.file.reading import read_parts, typed_value

@@ -5,8 +5,8 @@ from itertools import pairwise
 from typing import Any, Final
 
 import yaml
-from noctaya_api._shared.manifests.files import UNDECODABLE
-from noctaya_api.yaml_documents import Document, YamlError
+from noctaya_core.manifests.files import UNDECODABLE
+from noctaya_service.text.yaml_documents import Document, YamlError
 
 from noctaya_cli.models.settings.arguments import (
     SPLIT_FLAGS,

@@ -8,7 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from noctaya_api._shared.weights.gguf_names import first_shard, is_model
+from noctaya_api.gguf_names import first_shard, is_model
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.models.describe.checkpoint import checkpoint_format

@@ -6,9 +6,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from noctaya_api._shared.weights.gguf_names import first_shard, is_model, is_projector, shards
-from noctaya_api._shared.weights.listing import ListedFile, ModelListing
-from noctaya_api._shared.weights.listing_reader import read_details
+from noctaya_api.gguf_names import first_shard, is_model, is_projector, shards
+from noctaya_service.weights.listing import ListedFile, ModelListing
+from noctaya_service.weights.listing_reader import read_details
 
 from noctaya_cli.errors import ModelUnavailable
 from noctaya_cli.models.on_disk.projector import has_foreign_projector

@@ -7,8 +7,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
-from noctaya_api._shared.engine.description import Model
-from noctaya_api._shared.weights.gguf_names import (
+from noctaya_api.gguf_names import (
     QUANTIZATION,
     is_gguf,
     is_model,
@@ -16,7 +15,8 @@ from noctaya_api._shared.weights.gguf_names import (
     quantization,
     stem,
 )
-from noctaya_api._shared.weights.listing import ModelListing
+from noctaya_core.engine.description import Model
+from noctaya_service.weights.listing import ModelListing
 
 from noctaya_cli.errors import ModelUnavailable
 

@@ -6,7 +6,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from noctaya_api._shared.weights.gguf_names import gguf_models, shards
+from noctaya_api.gguf_names import gguf_models, shards
 from noctaya_api.model_source import ModelSourceError, parse_model_source
 
 from noctaya_cli.errors import OptionError

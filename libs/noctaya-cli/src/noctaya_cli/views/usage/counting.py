@@ -14,12 +14,12 @@ from functools import reduce
 from operator import add
 from typing import Final, NamedTuple
 
-from noctaya_api._shared.usage.gateway_usage import (
+from noctaya_api.messages.gateway_usage import (
     GatewayUsage,
     ServiceUsage,
 )
-from noctaya_api._shared.usage.ledger import STATES, totals
 from noctaya_api.v1alpha1.llmservice_usage import UsageStatus
+from noctaya_service.usage.ledger import STATES, totals
 
 from noctaya_cli.text.words import listed
 from noctaya_cli.views.demand import MAX_COUNT

@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from datetime import UTC, date, datetime
 from typing import Any, Final, NamedTuple
 
-from noctaya_api._shared.usage.gateway_usage import KeyUsage
-from noctaya_api._shared.usage.ledger import STATES
+from noctaya_api.messages.gateway_usage import KeyUsage
+from noctaya_service.usage.ledger import STATES
 from pydantic.alias_generators import to_camel
 
 NO_ENGINE: Final = "none"

@@ -12,7 +12,7 @@ import io
 from collections.abc import Mapping
 from typing import Any, Final
 
-from noctaya_api.manifests import printable
+from noctaya_core.manifests.loading import printable
 
 from noctaya_cli.views.usage.report import UsageReport, hours_json, time_text, traffic_json
 

@@ -10,9 +10,9 @@ from itertools import groupby
 from operator import add
 from typing import Final
 
-from noctaya_api._shared.usage.ledger import STATES
 from noctaya_api.keep import time_text
-from noctaya_api.manifests import printable
+from noctaya_core.manifests.loading import printable
+from noctaya_service.usage.ledger import STATES
 
 from noctaya_cli.text.table import draw_table, fitting_groups
 from noctaya_cli.text.terminal import folded

@@ -10,19 +10,17 @@ from datetime import datetime
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_api._shared.scaling.keep_warm import usual_stay, warm_stay
-from noctaya_api._shared.turns.limits import YIELD_TIMEOUT
-from noctaya_api._shared.turns.messages import turn_id
 from noctaya_api.conditions import ConditionType, ObservationReason, WaitCause
 from noctaya_api.keep import KeepError, keep_of
-from noctaya_api.schedules import ScheduleError, agenda_at, parse_schedules
-from noctaya_api.turns import Contender, Place, Replica, Turn
+from noctaya_api.turn_limits import YIELD_TIMEOUT
 from noctaya_api.v1alpha1.llmservice_scaling import Scaling
 from noctaya_api.v1alpha1.llmservice_status import ActivationRecord, LLMServiceStatus
-from pydantic import ValidationError
-
-from noctaya_operator.decide.room import ClusterRoom
-from noctaya_operator.decide.room_requests import main_resource
+from noctaya_core.scaling.keep_warm import usual_stay, warm_stay
+from noctaya_core.scaling.schedules import ScheduleError, agenda_at, parse_schedules
+from noctaya_core.turns import Contender, Place, Replica, Turn
+from noctaya_core.turns.messages import turn_id
+from noctaya_operator.decide.turns.room import ClusterRoom
+from noctaya_operator.decide.turns.room_requests import main_resource
 from noctaya_operator.kube.objects import (
     Object,
     annotations_of,
@@ -40,6 +38,7 @@ from noctaya_operator.report.activation_record import device_seconds, records_of
 from noctaya_operator.report.autoscaling_state import paused_by_user
 from noctaya_operator.report.conditions import stored_status
 from noctaya_operator.report.replica_download import download_time
+from pydantic import ValidationError
 
 LOST_AFTER: Final = 30.0
 """Seconds after its grace period at which a Pod that is still there counts as being on a lost node."""

@@ -10,14 +10,13 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.cluster.quotas import exceeded_quota
-from noctaya_api.turns import Option, Place
-
-from noctaya_operator.decide.room_claims import Accounts, awaits_claim, device_class_of
-from noctaya_operator.decide.room_nodes import Candidates, Fit, NodePools
-from noctaya_operator.decide.room_pods import COMPUTE, amount_of, describe, placement_of
-from noctaya_operator.decide.room_quotas import REFUSED_BY, Quota, resource_of
-from noctaya_operator.decide.room_requests import (
+from noctaya_core.cluster.quotas import exceeded_quota
+from noctaya_core.turns import Option, Place
+from noctaya_operator.decide.turns.room_claims import Accounts, awaits_claim, device_class_of
+from noctaya_operator.decide.turns.room_nodes import Candidates, Fit, NodePools
+from noctaya_operator.decide.turns.room_pods import COMPUTE, amount_of, describe, placement_of
+from noctaya_operator.decide.turns.room_quotas import REFUSED_BY, Quota, resource_of
+from noctaya_operator.decide.turns.room_requests import (
     KUEUE_GATE,
     KUEUE_QUEUE,
     Request,

@@ -15,14 +15,13 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from noctaya_api import names
-from noctaya_api._shared.cluster import dra
-from noctaya_api._shared.cluster.dra import Device, SelectorError, amounts
-from noctaya_api.turns import Place
-
+from noctaya_core.cluster import dra
+from noctaya_core.cluster.dra import Device, SelectorError, amounts
+from noctaya_core.turns import Place
 from noctaya_operator.decide.placement import tolerated
-from noctaya_operator.decide.room_pods import describe
-from noctaya_operator.decide.room_quotas import Quota
-from noctaya_operator.decide.room_shares import MAX_COMBINATIONS, choices
+from noctaya_operator.decide.turns.room_pods import describe
+from noctaya_operator.decide.turns.room_quotas import Quota
+from noctaya_operator.decide.turns.room_shares import MAX_COMBINATIONS, choices
 from noctaya_operator.kube.objects import Key, Object, key_of, labels_of, metadata_of
 
 CLAIM_COUNT: Final = "count/resourceclaims.resource.k8s.io"

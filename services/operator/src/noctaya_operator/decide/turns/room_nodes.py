@@ -8,11 +8,10 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, NamedTuple
 
-from noctaya_api.turns import Option, Place
-
+from noctaya_core.turns import Option, Place
 from noctaya_operator.decide.placement import can_run, repels, runs_like
-from noctaya_operator.decide.room_claims import DevicePools, NoDevicesError
-from noctaya_operator.decide.room_pods import (
+from noctaya_operator.decide.turns.room_claims import DevicePools, NoDevicesError
+from noctaya_operator.decide.turns.room_pods import (
     COMPUTE,
     MEMORY,
     POD_COUNT,
@@ -21,8 +20,8 @@ from noctaya_operator.decide.room_pods import (
     describe,
     requests_of,
 )
-from noctaya_operator.decide.room_requests import Request, amounts_on_node
-from noctaya_operator.decide.room_shares import (
+from noctaya_operator.decide.turns.room_requests import Request, amounts_on_node
+from noctaya_operator.decide.turns.room_shares import (
     HAMI,
     PLUGINS,
     Gpu,

@@ -11,10 +11,16 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from noctaya_api.turns import Place
-
-from noctaya_operator.decide.room_pods import COMPUTE, FOREIGN, HAMI_SCHEDULER, POD_COUNT, Amounts, amount_of
-from noctaya_operator.decide.room_shares import HAMI, WHOLE, shares_of
+from noctaya_core.turns import Place
+from noctaya_operator.decide.turns.room_pods import (
+    COMPUTE,
+    FOREIGN,
+    HAMI_SCHEDULER,
+    POD_COUNT,
+    Amounts,
+    amount_of,
+)
+from noctaya_operator.decide.turns.room_shares import HAMI, WHOLE, shares_of
 from noctaya_operator.kube.objects import Object, annotations_of, key_of
 from noctaya_operator.kube.pods import finished
 

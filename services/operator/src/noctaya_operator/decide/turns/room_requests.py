@@ -8,10 +8,9 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_api.turns import Place
-
-from noctaya_operator.decide.room_claims import DeviceRequest, Wanted, device_class_of
-from noctaya_operator.decide.room_pods import (
+from noctaya_core.turns import Place
+from noctaya_operator.decide.turns.room_claims import DeviceRequest, Wanted, device_class_of
+from noctaya_operator.decide.turns.room_pods import (
     CPU,
     FOREIGN,
     MEMORY,
@@ -20,8 +19,8 @@ from noctaya_operator.decide.room_pods import (
     amount_of,
     likeliest_accelerator,
 )
-from noctaya_operator.decide.room_quotas import GPU_MEMORY, REFUSED_BY, Quota
-from noctaya_operator.decide.room_shares import FILTERS
+from noctaya_operator.decide.turns.room_quotas import GPU_MEMORY, REFUSED_BY, Quota
+from noctaya_operator.decide.turns.room_shares import FILTERS
 from noctaya_operator.kube.objects import Object, annotations_of, condition_of, labels_of, metadata_of
 from noctaya_operator.kube.pods import finished
 

@@ -14,10 +14,9 @@ from dataclasses import dataclass
 from itertools import combinations
 from typing import Final, NamedTuple
 
-from noctaya_api._shared.cluster.sharing import registered_gpus
-from noctaya_api.turns import Place
-
-from noctaya_operator.decide.room_pods import Amounts
+from noctaya_core.cluster.sharing import registered_gpus
+from noctaya_core.turns import Place
+from noctaya_operator.decide.turns.room_pods import Amounts
 
 WHOLE: Final = 100
 """The cores, and the percentage of memory, of a whole GPU."""

@@ -12,14 +12,13 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api._shared.scaling.stop import MAX_LENGTH, VALID_FOR, StopRequest, parse_stop
-from noctaya_api._shared.turns.limits import DRAIN_MARGIN, VICTIM_TIMEOUT, YIELD_TIMEOUT
 from noctaya_api.keep import time_text
-from noctaya_api.turns import Turn
-from noctaya_api.turns.rules import REST
+from noctaya_api.turn_limits import DRAIN_MARGIN, VICTIM_TIMEOUT, YIELD_TIMEOUT
 from noctaya_api.v1alpha1.llmservice_status import StopState, StopStatus
-
-from noctaya_operator.decide.contenders import KEDA_SETTLE, NOTICE_DELAY, Observed, gone_by, has_drained
+from noctaya_core.scaling.stop import MAX_LENGTH, VALID_FOR, StopRequest, parse_stop
+from noctaya_core.turns import Turn
+from noctaya_core.turns.rules import REST
+from noctaya_operator.decide.turns.contenders import KEDA_SETTLE, NOTICE_DELAY, Observed, gone_by, has_drained
 from noctaya_operator.kube.objects import Object, annotations_of, key_of, metadata_of
 from noctaya_operator.kube.pods import active
 from noctaya_operator.plan.turns import TurnOrders, turn_of
