@@ -73,6 +73,7 @@ def test_wheels_have_their_files_and_no_tests(wheels: Path) -> None:
         assert not [file for file in listed if "tests/" in file or "test_" in file], name
     for name in ("noctaya", "noctaya_api"):
         assert "noctaya_core/standby/program/noctaya_supervisor.py" in files[name]
+        assert {f"noctaya_{part}/py.typed" for part in ("api", "service", "core")} <= set(files[name])
     for name in ("noctaya", "noctaya_cli"):
         page = (ROOT / "libs/noctaya-cli/src/noctaya_cli/ui/page").iterdir()
         assert {f"noctaya_cli/ui/page/{file.name}" for file in page} <= set(files[name])

@@ -7,18 +7,18 @@ from importlib.metadata import version
 from pathlib import Path
 
 BASE = [
-    "names",
-    "conditions",
-    "duration",
-    "quantity",
-    "model_source",
-    "template",
-    "runtime_selection",
-    "structural",
-    "preflight",
-    "crd",
-    "crd_reference",
-    "v1alpha1",
+    "noctaya_api.names",
+    "noctaya_api.conditions",
+    "noctaya_api.duration",
+    "noctaya_api.quantity",
+    "noctaya_api.model_source",
+    "noctaya_core.engine.template",
+    "noctaya_core.runtime_selection",
+    "noctaya_api.structural",
+    "noctaya_core.manifests.preflight",
+    "noctaya_api.crd",
+    "noctaya_api.crd_reference",
+    "noctaya_api.v1alpha1",
 ]
 BLOCKED = (
     "yaml grpc google uvicorn fastapi starlette httptools prometheus_client opentelemetry pydantic_settings"
@@ -31,7 +31,7 @@ def run(code: str) -> subprocess.CompletedProcess[str]:
 
 
 def test_the_base_modules_need_pydantic_only() -> None:
-    done = run("".join(f"import noctaya_api.{name}\n" for name in BASE))
+    done = run("".join(f"import {name}\n" for name in BASE))
     assert done.returncode == 0, done.stderr
 
 

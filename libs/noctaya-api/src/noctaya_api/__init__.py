@@ -1,3 +1,7 @@
-"""Contracts that the Noctaya services share: API models, names, demand core, ExternalScaler, process kit."""
+"""The contracts of Noctaya: its resources, names and messages."""
+
+from noctaya_api import _forwards
 
 __version__ = "0.10.0"
+
+_forwards.install()

@@ -12,6 +12,7 @@ from noctaya_api.aliases import Targets, alias_fields, is_model_name
 from noctaya_api.messages.model_description import ModelDescription
 from noctaya_api.v1alpha1.llmgateway import LLMGatewaySpec, RemoteModel
 from noctaya_api.v1alpha1.task import Task
+
 from noctaya_core.gateway_environment import document_settings
 from noctaya_core.manifests.preflight import secret_reference_problem
 

@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 import noctaya_api
+import noctaya_core
 import pytest
 import yaml
 from noctaya_api.v1alpha1.inference_runtime import Family
@@ -57,6 +58,7 @@ runpy.run_module("noctaya_cli", run_name="__main__")
 @pytest.mark.slow
 def test_a_made_up_family_is_chosen_and_gets_its_flags(host: Host) -> None:
     package = shutil.copytree(Path(noctaya_api.__file__).parent, host.folder / "noctaya_api")
+    shutil.copytree(Path(noctaya_core.__file__).parent, host.folder / "noctaya_core")
     enum = package / "v1alpha1/inference_runtime.py"
     enum.write_text(enum.read_text().replace('    CUSTOM = "', '    OWL = "owl"\n    CUSTOM = "', 1))
     host.write("noctaya_core/engine/families/owl.py", FACTS.encode())

@@ -6,9 +6,10 @@ setting of the gateway. Zero and the empty string stand for unknown.
 
 from typing import Annotated, Final
 
-from noctaya_api.aliases import MAX_NAME_LENGTH
 from pydantic import BaseModel, ConfigDict, Field
 from pydantic.alias_generators import to_camel
+
+from noctaya_api.aliases import MAX_NAME_LENGTH
 
 NEVER: Final = 8760 * 3600
 """The longest idle time in seconds, which stands for a model that never sleeps."""

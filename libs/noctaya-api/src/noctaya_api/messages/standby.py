@@ -5,9 +5,10 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import Annotated, Final, Literal
 
-from noctaya_api.turn_limits import YIELD_TIMEOUT
 from pydantic import AwareDatetime, BaseModel, ConfigDict, Field, JsonValue, PlainSerializer, ValidationError
 from pydantic.alias_generators import to_camel
+
+from noctaya_api.turn_limits import YIELD_TIMEOUT
 
 PATH_LIVE: Final = "/livez"
 PATH_READY: Final = "/readyz"

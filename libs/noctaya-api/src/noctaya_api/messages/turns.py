@@ -8,9 +8,10 @@ from __future__ import annotations
 import json
 from typing import Annotated, Final, Literal
 
-from noctaya_api.turn_limits import RENEW_SECONDS
 from pydantic import AwareDatetime, BaseModel, ConfigDict, Field
 from pydantic.alias_generators import to_camel
+
+from noctaya_api.turn_limits import RENEW_SECONDS
 
 STALE_SECONDS: Final = 3 * RENEW_SECONDS
 """A notice that has not changed for this long holds no request and extends no timeout: its writer is gone."""

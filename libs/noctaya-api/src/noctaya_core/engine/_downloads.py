@@ -7,6 +7,7 @@ from typing import Final
 from noctaya_api.gguf_names import is_model
 from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.inference_runtime import Family
+
 from noctaya_core.engine.families import FAMILIES
 from noctaya_core.engine.options import options
 

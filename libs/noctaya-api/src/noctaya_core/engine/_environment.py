@@ -10,6 +10,7 @@ from noctaya_api.model_source import ModelSource, Scheme
 from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
+
 from noctaya_core.engine.families import FAMILIES
 from noctaya_core.engine.probes import startup_budget
 from noctaya_core.engine.storage import Storage

@@ -10,6 +10,7 @@ from typing import Final
 
 from noctaya_api.aliases import is_model_name
 from noctaya_api.v1alpha1.inference_runtime import Family
+
 from noctaya_core.engine._shell import UNKNOWN, Command
 from noctaya_core.engine.families import FAMILIES, NAME_FLAG
 from noctaya_core.engine.families._traits import RUN_TIME, Naming

@@ -7,8 +7,9 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
-from noctaya_core.engine.errors import MAX_ERROR, MAX_LOG
 from noctaya_service.text.log_text import log_lines, safe_line
+
+from noctaya_core.engine.errors import MAX_ERROR, MAX_LOG
 
 _WEIGHTS: Final = re.compile(
     r"load_tensors: +(\S{1,80}) (?:model )?buffer size"  # llama.cpp

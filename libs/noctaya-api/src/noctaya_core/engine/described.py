@@ -17,12 +17,13 @@ from noctaya_api.messages.model_description import (
 from noctaya_api.v1alpha1 import LLMService
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmservice_scaling import Scaling
+from pydantic import ValidationError
+from pydantic_core import from_json
+
 from noctaya_core.engine.families import FAMILIES
 from noctaya_core.engine.families.vllm import FALLBACK_TOOL_PARSER
 from noctaya_core.engine.settings import CommandLine, Option
 from noctaya_core.scaling.keep_warm import warm_stay
-from pydantic import ValidationError
-from pydantic_core import from_json
 
 LARGEST_ANNOTATION: Final = 4096
 """Bytes of its known members. Hundreds of services share a ConfigMap of 1 MiB."""

@@ -15,6 +15,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
+
 from noctaya_core.engine.families import FAMILIES, AtSigterm
 
 NOTICE: Final = 2

@@ -12,6 +12,7 @@ from noctaya_api.model_source import FileFilter, ModelSource, Scheme
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
+
 from noctaya_core.engine._command_line import container_commands
 from noctaya_core.engine._downloads import download_args
 from noctaya_core.engine._environment import compile_directory, family_env, generic_env, kernel_env

@@ -5,6 +5,7 @@ from collections.abc import Callable
 from noctaya_api import names
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
+
 from noctaya_core.engine.families import FAMILIES
 from noctaya_core.engine.settings import CommandLine
 

@@ -7,6 +7,7 @@ from urllib.parse import quote
 from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.core import HTTPGetAction, Probe
 from noctaya_api.v1alpha1.inference_runtime import Health
+
 from noctaya_core.engine.families import FAMILIES
 
 _STARTUP_SECONDS: Final = 600

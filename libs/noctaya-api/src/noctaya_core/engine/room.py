@@ -4,6 +4,7 @@ from typing import Final
 
 from noctaya_api import names
 from noctaya_api.v1alpha1.inference_runtime import Family
+
 from noctaya_core.engine.families import FAMILIES
 from noctaya_core.engine.settings import CommandLine
 

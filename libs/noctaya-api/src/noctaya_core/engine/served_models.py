@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from noctaya_api.v1alpha1.inference_runtime import Family
+
 from noctaya_core.engine._command_line import container_commands
 from noctaya_core.engine._served_names import read_names
 from noctaya_core.engine.families import FAMILIES

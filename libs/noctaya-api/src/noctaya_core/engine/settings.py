@@ -7,6 +7,7 @@ from functools import cached_property
 from typing import Final
 
 from noctaya_api.v1alpha1.task import Task
+
 from noctaya_core.engine.description import Choice, Model
 from noctaya_core.engine.options import options, split_scripts
 

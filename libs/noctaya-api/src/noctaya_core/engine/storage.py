@@ -6,6 +6,7 @@ from noctaya_api import names
 from noctaya_api.model_source import ALL_FILES, ModelSource, Scheme, cache_dir
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
+
 from noctaya_core.engine.families import FAMILIES
 
 _CACHE_VARIABLES = (names.ENV_HF_HOME, names.ENV_MODELSCOPE_CACHE, "HF_HUB_CACHE")

@@ -26,6 +26,10 @@ from noctaya_api.names import (
 )
 from noctaya_api.structural import Path, Schema, format_path, structural_schema, unknown_fields
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMGateway, LLMService
+from noctaya_service.text import printable as _printable
+from noctaya_service.text.yaml_documents import Document, YamlError, read_documents
+from pydantic import ValidationError
+
 from noctaya_core.manifests import files as _files
 from noctaya_core.manifests.field_hints import unknown_field
 from noctaya_core.manifests.files import (
@@ -38,9 +42,6 @@ from noctaya_core.manifests.files import (
 )
 from noctaya_core.manifests.preflight import Finding, preflight_keys, preflight_runtime, preflight_service
 from noctaya_core.pod_template.spelling import unknown_pod_fields
-from noctaya_service.text import printable as _printable
-from noctaya_service.text.yaml_documents import Document, YamlError, read_documents
-from pydantic import ValidationError
 
 LARGEST_FILE: Final = _files.LARGEST_FILE
 """Bytes of one file."""

@@ -13,6 +13,7 @@ from noctaya_api.structural import Path
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMGateway, LLMService
 from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
 from noctaya_api.v1alpha1.llmservice_scaling import EngineKeyRef, ScalingMetric, SecretKeyRef
+
 from noctaya_core.cluster.sharing import fraction_problems
 from noctaya_core.engine.storage import is_prewarmed
 from noctaya_core.engine.template import TemplateContext, TemplateError, render

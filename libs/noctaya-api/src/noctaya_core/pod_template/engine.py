@@ -9,6 +9,7 @@ from noctaya_api import names
 from noctaya_api.structural import Path, format_path
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
+
 from noctaya_core.cluster.sharing import CLAIM_NAME, fraction_limits
 from noctaya_core.pod_template.merge import merge_templates
 from noctaya_core.pod_template.refusals import (

@@ -9,6 +9,7 @@ from copy import deepcopy
 from typing import Any
 
 from noctaya_api.structural import Path
+
 from noctaya_core.pod_template.shape import PATCH, REQUIRED, field_of, merge_key
 
 _Object = dict[str, Any]

@@ -6,6 +6,7 @@ from typing import Any, Final
 
 from noctaya_api import names
 from noctaya_api.structural import Path
+
 from noctaya_core.pod_template.shape import CONTAINER_LISTS, PATCH, Problem, shape_problems
 
 _SCALER_VOLUMES: Final = ("demand-auth", "external-scaler-tls", "traces-headers")

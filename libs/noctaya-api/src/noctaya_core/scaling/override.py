@@ -9,6 +9,7 @@ from typing import Final
 
 from noctaya_api.keep import Keep, time_text
 from noctaya_api.v1alpha1.llmservice_schedule import ScheduleStatus
+
 from noctaya_core.scaling.schedules import Agenda, Window, agenda_at
 
 LONGEST_WAIT: Final = 3600.0

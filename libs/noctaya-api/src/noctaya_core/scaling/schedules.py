@@ -18,6 +18,7 @@ from zoneinfo import ZoneInfo
 
 from noctaya_api.keep import KeepState, time_text
 from noctaya_api.v1alpha1.llmservice_schedule import Schedule, ScheduleStatus, WindowStatus
+
 from noctaya_core.scaling.cron import CronError, CronLine, parse_cron
 
 _LOOKAHEAD: Final = 200

@@ -6,6 +6,7 @@ from typing import Final
 from noctaya_api.messages.standby import DeviceQuery
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
+
 from noctaya_core.engine.families import FAMILIES
 from noctaya_core.standby.sleep import SleepTraits
 

@@ -14,6 +14,7 @@ from noctaya_api.turn_limits import YIELD_TIMEOUT
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
+
 from noctaya_core.cluster.sharing import fraction_bytes
 from noctaya_core.engine.families import FAMILIES
 from noctaya_core.engine.options import options

@@ -12,6 +12,7 @@ from noctaya_api.messages.standby import ENV_TOKEN
 from noctaya_api.structural import Path, format_path
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.vendor import Vendor
+
 from noctaya_core.engine._command_line import container_commands, runs_script
 from noctaya_core.engine._shell import UNKNOWN
 from noctaya_core.engine.families import FAMILIES

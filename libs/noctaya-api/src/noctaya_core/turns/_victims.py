@@ -11,6 +11,7 @@ from itertools import groupby
 from typing import Final
 
 from noctaya_api import turn_limits as limits
+
 from noctaya_core.turns.facts import Contender, Obstacle, Option, Place, Replica, Turn, Wait
 
 Lack = tuple[Option, Mapping[Place, int]]

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
 from noctaya_api.turn_limits import BACKOFF_MEMORY, RETRY_GAP
+
 from noctaya_core.turns.facts import Backoff, Contender, Decision, Place, Turn, Wait
 from noctaya_core.turns.rules import decide
 

@@ -8,6 +8,7 @@ from typing import Final
 
 from noctaya_api.messages.turns import Drain, TurnNotice
 from noctaya_api.turn_limits import RENEW_SECONDS
+
 from noctaya_core.turns.facts import Obstacle, Turn, Wait
 
 MAX_NAMES: Final = 5

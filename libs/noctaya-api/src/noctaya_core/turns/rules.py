@@ -12,6 +12,7 @@ from itertools import takewhile
 from typing import Final
 
 from noctaya_api import turn_limits as limits
+
 from noctaya_core.turns._pools import Availability, Pools, spelled_out
 from noctaya_core.turns._victims import (
     Choice,

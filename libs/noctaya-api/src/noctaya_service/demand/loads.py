@@ -6,8 +6,9 @@ Unknown fields are ignored, so that gateways and a scaler of different releases 
 from dataclasses import dataclass
 from typing import Annotated, Final
 
-from noctaya_service.demand.report import MAX_MEMBER_ID_BYTES, MAX_SERVICES
 from pydantic import BaseModel, ConfigDict, Field
+
+from noctaya_service.demand.report import MAX_MEMBER_ID_BYTES, MAX_SERVICES
 
 PATH_LOADS: Final = "/v1/loads"
 LOAD_SECONDS: Final = 2.0

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any, Self
 
 import grpc
+
 from noctaya_service.externalscaler import externalscaler_pb2 as pb
 from noctaya_service.externalscaler.externalscaler_pb2_grpc import ExternalScalerStub
 

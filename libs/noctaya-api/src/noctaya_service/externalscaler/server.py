@@ -9,6 +9,7 @@ from datetime import datetime
 
 import grpc
 from grpc_health.v1 import health, health_pb2, health_pb2_grpc
+
 from noctaya_service.demand.signal import DemandState
 from noctaya_service.externalscaler import externalscaler_pb2 as pb
 from noctaya_service.externalscaler._call_limit import CallLimit
@@ -44,7 +45,7 @@ class _Limits:
 _ONE_SERVICE = _Limits(streams=64, connection=64, server=256)
 _MANY_SERVICES = _Limits(streams=10_000, connection=16_000, server=32_000)
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("noctaya_api.externalscaler.server")  # log filters know this name
 
 
 class ScalerServer:

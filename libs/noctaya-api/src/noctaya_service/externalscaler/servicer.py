@@ -28,6 +28,7 @@ from typing import Any, NoReturn
 
 import grpc
 from grpc.aio import ServicerContext
+
 from noctaya_service.demand.need import FOLLOW_DEMAND
 from noctaya_service.demand.report import MAX_SERVICES
 from noctaya_service.demand.signal import DemandState

@@ -17,9 +17,10 @@ from pathlib import Path
 
 import grpc
 from noctaya_api import names
+
 from noctaya_service.externalscaler.certificate import MalformedCertificate, not_after
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("noctaya_api.externalscaler.tls")  # log filters know this name
 
 _Identity = tuple[tuple[int, int, int], ...]
 

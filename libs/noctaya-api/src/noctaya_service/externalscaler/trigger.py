@@ -14,6 +14,7 @@ from noctaya_api.names import (
     SCALER_METADATA_TARGET_VALUE,
     SCALER_METRIC,
 )
+
 from noctaya_service.demand.need import FOLLOW_DEMAND, LOAD, ScaleOut
 
 METRIC_NAME = SCALER_METRIC

@@ -8,6 +8,8 @@ from __future__ import annotations
 import asyncio
 from typing import Any, Final
 
+from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol, RequestResponseCycle
+
 from noctaya_service.process.client_limits import (
     HEADER_OVERHEAD,
     MAX_HEADERS,
@@ -18,7 +20,6 @@ from noctaya_service.process.client_limits import (
     head_size,
 )
 from noctaya_service.process.head_timeout import HeadTimeout
-from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol, RequestResponseCycle
 
 MAX_PIPELINED: Final = 16
 """Requests that may wait behind the one being answered. The connection ends after the last of them."""

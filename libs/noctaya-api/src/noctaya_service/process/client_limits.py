@@ -27,7 +27,7 @@ _LOG_INTERVAL: Final = 60.0
 
 Awaited = Literal["head", "body"]
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("noctaya_api._shared.process.client_limits")  # log filters know this name
 
 
 class Connection(Protocol):

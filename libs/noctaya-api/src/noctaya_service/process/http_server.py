@@ -14,15 +14,16 @@ from collections.abc import Callable, Generator
 from typing import Any
 
 import uvicorn
+from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
+
 from noctaya_service.process._bounded_protocol import BoundedProtocol
 from noctaya_service.process.head_timeout import HeadTimeout, HeadWatch
 from noctaya_service.process.listen import bind_sockets, parse_listen
-from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
 _POLL = 0.02
 _TICK = 1.0
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("noctaya_api.process.http_server")  # log filters know this name
 
 
 class _EmbeddedServer(uvicorn.Server):

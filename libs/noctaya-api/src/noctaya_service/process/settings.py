@@ -9,9 +9,10 @@ import sys
 from typing import Annotated, Any, TypeVar
 
 from noctaya_api.duration import parse_duration
-from noctaya_service.process.listen import parse_listen
 from pydantic import AfterValidator, AliasChoices, BeforeValidator, ValidationError
 from pydantic_settings import BaseSettings, SettingsConfigDict, SettingsError
+
+from noctaya_service.process.listen import parse_listen
 
 S = TypeVar("S", bound=BaseSettings)
 

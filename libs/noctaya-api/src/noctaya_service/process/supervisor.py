@@ -17,7 +17,7 @@ FIRST_PAUSE: Final = 0.5
 LONGEST_PAUSE: Final = 30.0
 """The most it grows to. A task that ran longer than this has recovered."""
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("noctaya_api.process.supervisor")  # log filters know this name
 
 Work = Callable[[], Coroutine[Any, Any, None]]
 

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 from urllib.parse import urlsplit
 
 from noctaya_api import names
+
 from noctaya_service.process.trace_headers import HeadersUnusable, parse_headers
 
 if TYPE_CHECKING:
@@ -47,10 +48,11 @@ def configure_tracing(
     if not any(environ.get(name) for name in ENDPOINT_VARIABLES):
         return None
     check_tracing(environ)
-    from noctaya_service.process.trace_exporter import CollectorExporter  # noqa: PLC0415
     from opentelemetry.sdk.resources import SERVICE_NAME, Resource  # noqa: PLC0415
     from opentelemetry.sdk.trace import TracerProvider  # noqa: PLC0415
     from opentelemetry.sdk.trace.export import BatchSpanProcessor  # noqa: PLC0415
+
+    from noctaya_service.process.trace_exporter import CollectorExporter  # noqa: PLC0415
 
     name = environ.get("OTEL_SERVICE_NAME") or service_name
     given = Resource.create({SERVICE_NAME: name})

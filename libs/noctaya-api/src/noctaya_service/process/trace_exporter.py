@@ -12,16 +12,17 @@ from typing import Any, Final
 
 import requests
 from noctaya_api import names
-from noctaya_service.process.trace_headers import HeadersFile
 from opentelemetry.exporter.otlp.proto.http import trace_exporter
 from opentelemetry.exporter.otlp.proto.http.trace_exporter import OTLPSpanExporter
 from opentelemetry.sdk.trace import ReadableSpan
 from opentelemetry.sdk.trace.export import SpanExporter, SpanExportResult
 
+from noctaya_service.process.trace_headers import HeadersFile
+
 SHORTEST: Final = 300.0
 """Seconds between two lines about outages: one that comes and goes is told of once."""
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("noctaya_api.process.trace_exporter")  # log filters know this name
 
 
 class _Silent(logging.Filter):

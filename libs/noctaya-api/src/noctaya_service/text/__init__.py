@@ -1,1 +1,1 @@
-"""Untrusted text, made safe for logs and terminals."""
+"""Text from outside: YAML, the names of models, and lines made safe for logs and terminals."""

@@ -20,6 +20,7 @@ except ImportError as error:
     raise ImportError("reading YAML needs PyYAML: install pyyaml") from error
 
 from noctaya_api.structural import Path
+
 from noctaya_service.text.yaml_scalars import plain_value
 
 MOST_VALUES: Final = 300_000

@@ -19,6 +19,7 @@ from noctaya_api.v1alpha1.llmservice_usage import (
     TrafficCounts,
     TrafficStatus,
 )
+
 from noctaya_service.usage.ledger import CLOCK_JUMP
 
 ABSENT_GATEWAYS: Final = 8

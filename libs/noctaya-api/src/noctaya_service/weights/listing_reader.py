@@ -8,6 +8,7 @@ from contextlib import AbstractContextManager
 from typing import Any, Final
 
 from noctaya_api.gguf_names import shards
+
 from noctaya_service.weights.gguf_header import (
     MAX_HEADER_BYTES,
     MAX_TEMPLATE_BYTES,

@@ -8,6 +8,7 @@ from importlib import import_module
 from typing import Final
 
 from noctaya_api.v1alpha1.inference_runtime import Family
+
 from noctaya_core.engine.families._traits import NAME_FLAG, REVISION_FLAG, AtSigterm, EngineTraits
 
 __all__ = ["FAMILIES", "NAME_FLAG", "REVISION_FLAG", "AtSigterm", "EngineTraits"]

@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import Final
 
 from noctaya_api.v1alpha1.task import Task
+
 from noctaya_core.engine.description import Build, Choice, Device, Launch, Model
 from noctaya_core.engine.settings import CommandLine, Option, Sizing
 

@@ -10,6 +10,7 @@ from noctaya_api import names
 from noctaya_api.gguf_names import shards
 from noctaya_api.model_source import ModelSource
 from noctaya_api.v1alpha1.task import Task
+
 from noctaya_core.engine._model_files import Container, ModelArguments
 from noctaya_core.engine._shell import Command
 from noctaya_core.engine.description import Build, Choice, Device, Format, Launch, Model

@@ -9,6 +9,7 @@ from noctaya_api.gguf_names import LINKS_DIR
 from noctaya_api.model_source import ModelSource, Scheme
 from noctaya_api.v1alpha1.task import Task
 from noctaya_api.v1alpha1.vendor import Vendor
+
 from noctaya_core.engine import memory
 from noctaya_core.engine._model_files import Container, ModelArguments, literal, model_file
 from noctaya_core.engine.description import Build, CacheKind, Choice, Device, Format, Launch, Model

@@ -8,6 +8,7 @@ from typing import Final
 from noctaya_api import names
 from noctaya_api.aliases import is_model_name
 from noctaya_api.v1alpha1.task import Task
+
 from noctaya_core.engine._shell import Command
 from noctaya_core.engine.description import Build, Choice, Device, Format, Launch, Model
 from noctaya_core.engine.families import llamacpp

@@ -7,6 +7,7 @@ from typing import Final
 from noctaya_api.messages.standby import SECRET_PLACEHOLDER, Call
 from noctaya_api.v1alpha1.task import Task
 from noctaya_api.v1alpha1.vendor import Vendor
+
 from noctaya_core.engine import memory
 from noctaya_core.engine.description import Build, CacheKind, Choice, Device, Format, Launch, Model
 from noctaya_core.engine.families import _chat_formats, _pytorch

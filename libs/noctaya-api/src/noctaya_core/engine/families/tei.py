@@ -5,6 +5,7 @@ from typing import Final
 
 from noctaya_api import names
 from noctaya_api.v1alpha1.task import Task
+
 from noctaya_core.engine.description import Choice, Device, Format, Launch, Model
 from noctaya_core.engine.families._traits import (
     NAME_FLAG,

@@ -5,6 +5,7 @@ from dataclasses import replace
 from typing import Final
 
 from noctaya_api.v1alpha1.task import Task
+
 from noctaya_core.engine.description import Build, Choice, Device, Format, Launch, Model
 from noctaya_core.engine.families._chat_formats import template_features
 from noctaya_core.engine.families._traits import REVISION_FLAG, AtSigterm, EngineTraits, FilePath, Naming

@@ -11,6 +11,8 @@ from noctaya_api import names
 from noctaya_api.messages.standby import GUARD_MIDDLEWARE, Call
 from noctaya_api.v1alpha1.task import Task
 from noctaya_api.v1alpha1.vendor import Vendor
+from pydantic import JsonValue
+
 from noctaya_core.engine.description import Build, Choice, Device, Format, Launch, Model
 from noctaya_core.engine.families import _chat_formats, _pytorch
 from noctaya_core.engine.families._chat_formats import Parsers
@@ -32,7 +34,6 @@ from noctaya_core.engine.families._traits import (
 from noctaya_core.engine.memory import MemoryUse, torch_memory
 from noctaya_core.engine.settings import CommandLine, Option, Settings, Sizing
 from noctaya_core.standby.sleep import CHECK_PROMPT, SleepTraits
-from pydantic import JsonValue
 
 FALLBACK_TOOL_PARSER: Final = "hermes"
 """A model gets it if it has no parser of its own, and so also if it makes no tool calls."""

@@ -23,7 +23,7 @@ POLLING_INTERVAL = 5.0
 
 
 class Scaler(Protocol):
-    """The ExternalScaler of one service; noctaya_api's ExternalScalerClient is one."""
+    """The ExternalScaler of one service; noctaya_service's ExternalScalerClient is one."""
 
     def stream_is_active(self) -> AsyncGenerator[bool, None]:
         """Pushed states until the server ends the stream; raises grpc.aio.AioRpcError when it breaks."""

@@ -19,6 +19,8 @@ from noctaya_core.scaling.keep_warm import usual_stay, warm_stay
 from noctaya_core.scaling.schedules import ScheduleError, agenda_at, parse_schedules
 from noctaya_core.turns import Contender, Place, Replica, Turn
 from noctaya_core.turns.messages import turn_id
+from pydantic import ValidationError
+
 from noctaya_operator.decide.turns.room import ClusterRoom
 from noctaya_operator.decide.turns.room_requests import main_resource
 from noctaya_operator.kube.objects import (
@@ -38,7 +40,6 @@ from noctaya_operator.report.activation_record import device_seconds, records_of
 from noctaya_operator.report.autoscaling_state import paused_by_user
 from noctaya_operator.report.conditions import stored_status
 from noctaya_operator.report.replica_download import download_time
-from pydantic import ValidationError
 
 LOST_AFTER: Final = 30.0
 """Seconds after its grace period at which a Pod that is still there counts as being on a lost node."""

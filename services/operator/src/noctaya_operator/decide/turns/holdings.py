@@ -9,6 +9,8 @@ from typing import Final
 from noctaya_api import names
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus, TurnState
 from noctaya_api.v1alpha1.llmservice_usage import SpanState, UsageSpan
+from noctaya_service.usage.ledger import CPU, RESIDENT_STATES, AlwaysOn, Holding
+
 from noctaya_operator.decide.turns.room_claims import device_class_of
 from noctaya_operator.decide.turns.room_pods import accelerator_limit, amount_of
 from noctaya_operator.decide.turns.room_requests import reported_short
@@ -18,7 +20,6 @@ from noctaya_operator.kube.pods import is_ready, node_of, template_of
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.report.engine_failure import engine_started
 from noctaya_operator.snapshot import FrontendSnapshot, engines
-from noctaya_service.usage.ledger import CPU, RESIDENT_STATES, AlwaysOn, Holding
 
 ASSUMED_SHARES: Final = 2
 """Shares of a time-sliced device until its node says how many there are."""

@@ -12,6 +12,7 @@ from typing import Final
 from noctaya_api import names
 from noctaya_core.cluster.quotas import exceeded_quota
 from noctaya_core.turns import Option, Place
+
 from noctaya_operator.decide.turns.room_claims import Accounts, awaits_claim, device_class_of
 from noctaya_operator.decide.turns.room_nodes import Candidates, Fit, NodePools
 from noctaya_operator.decide.turns.room_pods import COMPUTE, amount_of, describe, placement_of

@@ -18,6 +18,7 @@ from noctaya_api import names
 from noctaya_core.cluster import dra
 from noctaya_core.cluster.dra import Device, SelectorError, amounts
 from noctaya_core.turns import Place
+
 from noctaya_operator.decide.placement import tolerated
 from noctaya_operator.decide.turns.room_pods import describe
 from noctaya_operator.decide.turns.room_quotas import Quota

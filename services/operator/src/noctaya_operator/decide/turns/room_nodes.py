@@ -9,6 +9,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Final, NamedTuple
 
 from noctaya_core.turns import Option, Place
+
 from noctaya_operator.decide.placement import can_run, repels, runs_like
 from noctaya_operator.decide.turns.room_claims import DevicePools, NoDevicesError
 from noctaya_operator.decide.turns.room_pods import (

@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from noctaya_core.turns import Place
+
 from noctaya_operator.decide.turns.room_pods import (
     COMPUTE,
     FOREIGN,

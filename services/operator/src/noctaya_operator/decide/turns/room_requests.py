@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from noctaya_api import names
 from noctaya_core.turns import Place
+
 from noctaya_operator.decide.turns.room_claims import DeviceRequest, Wanted, device_class_of
 from noctaya_operator.decide.turns.room_pods import (
     CPU,

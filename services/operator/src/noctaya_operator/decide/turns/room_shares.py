@@ -16,6 +16,7 @@ from typing import Final, NamedTuple
 
 from noctaya_core.cluster.sharing import registered_gpus
 from noctaya_core.turns import Place
+
 from noctaya_operator.decide.turns.room_pods import Amounts
 
 WHOLE: Final = 100

@@ -18,6 +18,7 @@ from noctaya_api.v1alpha1.llmservice_status import StopState, StopStatus
 from noctaya_core.scaling.stop import MAX_LENGTH, VALID_FOR, StopRequest, parse_stop
 from noctaya_core.turns import Turn
 from noctaya_core.turns.rules import REST
+
 from noctaya_operator.decide.turns.contenders import KEDA_SETTLE, NOTICE_DELAY, Observed, gone_by, has_drained
 from noctaya_operator.kube.objects import Object, annotations_of, key_of, metadata_of
 from noctaya_operator.kube.pods import active

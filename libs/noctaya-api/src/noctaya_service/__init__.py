@@ -1,0 +1,1 @@
+"""What a Noctaya process needs: start and stop, telemetry, the ExternalScaler, keys, usage and weights."""
