@@ -8,7 +8,7 @@ ARG PYTHON_IMAGE=python:3.11-slim-bookworm
 
 FROM ${PYTHON_IMAGE} AS tools
 # What a service runs on: this Python, its libraries, certificates.
-COPY services/image/runtime.py /
+COPY tools/images/steps/runtime.py /
 RUN python3 /runtime.py /runtime
 ENV PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_NO_INPUT=1 PIP_ROOT_USER_ACTION=ignore
 WORKDIR /src
@@ -36,12 +36,12 @@ FROM tools AS prewarm-agent-source
 ENV TITLE=noctaya-prewarm-agent FOLDER=services/prewarm-agent LIBRARY=libs/noctaya-api EXTRAS=huggingface,modelscope
 
 FROM tools AS model-stub-source
-ENV TITLE=noctaya-model-stub FOLDER=e2e/model_servers/stub LIBRARY=libs/noctaya-api
+ENV TITLE=noctaya-model-stub FOLDER=e2e/support/model_stub LIBRARY=libs/noctaya-api
 # A shell, as most engines have one.
 RUN rm -r /runtime && python3 /runtime.py /runtime sh cat sleep
 
 FROM tools AS model-hub-source
-ENV TITLE=noctaya-model-hub FOLDER=e2e/model_hub
+ENV TITLE=noctaya-model-hub FOLDER=e2e/support/model_hub
 
 FROM tools AS llamacpp-server-source
 ENV TITLE=noctaya-llamacpp-server FOLDER=e2e/model_servers/llamacpp
@@ -53,14 +53,14 @@ RUN apt-get update \
 
 # A stage of its own, so that a new version number doesn't install the same libraries again.
 FROM ${IMAGE}-source AS requirements
-COPY services/image/requirements.py services/image/
+COPY tools/images/steps/requirements.py tools/images/steps/
 COPY libs/noctaya-api/pyproject.toml libs/noctaya-api/
 COPY ${FOLDER}/pyproject.toml ${FOLDER}/
-RUN python3 services/image/requirements.py "$FOLDER[$EXTRAS]" $LIBRARY > /requirements.txt
+RUN python3 tools/images/steps/requirements.py "$FOLDER[$EXTRAS]" $LIBRARY > /requirements.txt
 
 FROM ${IMAGE}-source AS build
 # What the service needs, in a layer that only a change of its needs renews.
-COPY services/image/trim.py services/image/libraries.py services/image/
+COPY tools/images/steps/trim.py tools/images/steps/libraries.py tools/images/steps/
 COPY --from=requirements /requirements.txt /
 RUN --mount=type=secret,id=pip,target=/etc/pip.conf \
     --mount=type=secret,id=ca \
@@ -68,24 +68,24 @@ RUN --mount=type=secret,id=pip,target=/etc/pip.conf \
     --mount=type=cache,target=/root/.cache/pip \
     /tools/bin/pip --python /opt/noctaya/bin/python3 install --quiet --no-compile \
       --constraint constraints.txt --requirement /requirements.txt \
- && python3 services/image/trim.py /opt/noctaya/lib/python3*/site-packages \
- && python3 services/image/libraries.py /runtime /opt/noctaya \
+ && python3 tools/images/steps/trim.py /opt/noctaya/lib/python3*/site-packages \
+ && python3 tools/images/steps/libraries.py /runtime /opt/noctaya \
  && python3 -m compileall -q --invalidation-mode unchecked-hash /opt/noctaya/lib
 # The service itself, below /app, in a layer of its own.
 COPY --from=requirements /src /src
 COPY libs/noctaya-api/src libs/noctaya-api/src
 COPY ${FOLDER}/src ${FOLDER}/src
-COPY services/image/stoppable.py services/image/imports.py services/image/bill.py services/image/
+COPY tools/images/steps/stoppable.py tools/images/steps/imports.py tools/images/steps/bill.py tools/images/steps/
 COPY LICENSE /app/opt/noctaya/
 RUN touch libs/noctaya-api/README.md $FOLDER/README.md \
  && /tools/bin/pip wheel --quiet --no-deps --no-index --no-build-isolation --wheel-dir /wheels $LIBRARY $FOLDER \
  && /tools/bin/pip --python /opt/noctaya/bin/python3 install --quiet --no-deps --no-compile --no-index \
       --find-links /wheels --root /app $(ls /wheels | cut -d- -f1) \
- && python3 services/image/stoppable.py /app/opt/noctaya/bin/* \
+ && python3 tools/images/steps/stoppable.py /app/opt/noctaya/bin/* \
  && python3 -m compileall -q --invalidation-mode unchecked-hash -s /app -p / /app/opt/noctaya/lib \
  && PYTHONPATH=$(echo /app/opt/noctaya/lib/python3*/site-packages) \
-      /opt/noctaya/bin/python3 -B services/image/imports.py $(basename $FOLDER/src/noctaya_*/) \
- && python3 services/image/bill.py $TITLE /runtime /opt/noctaya /app > /app/opt/noctaya/bill.cdx.json
+      /opt/noctaya/bin/python3 -B tools/images/steps/imports.py $(basename $FOLDER/src/noctaya_*/) \
+ && python3 tools/images/steps/bill.py $TITLE /runtime /opt/noctaya /app > /app/opt/noctaya/bill.cdx.json
 
 FROM scratch AS files
 COPY --from=build /runtime /

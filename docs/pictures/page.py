@@ -14,7 +14,7 @@ import httpx
 import yaml
 from noctaya_browser.chromium import chromium
 from noctaya_browser.processes import served
-from noctaya_demo.weights import MODELS, ensure_weights, folder_of, models_directory
+from noctaya_small_models.weights import MODELS, ensure_weights, folder_of, models_directory
 from playwright.sync_api import expect
 
 ROOT = Path(__file__).parents[2]

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack
 
 import pytest
-from noctaya_docs.stage import Stage
+from noctaya_pages.stage import Stage
 
 
 def pytest_configure() -> None:

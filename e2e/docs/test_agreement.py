@@ -7,8 +7,8 @@ import re
 
 import pytest
 from noctaya_core.activation_timeline import PHASES, TOTAL
-from noctaya_docs.commands import PAGES, REPOSITORY
 from noctaya_gateway.services.inference import APIS
+from noctaya_pages.commands import PAGES, REPOSITORY
 
 EXPLAINED_BY_THEMSELVES = frozenset(
     {"bad_request", "model_required", "method_not_allowed", "request_head_too_large"}
@@ -101,7 +101,7 @@ def test_the_metrics_page_has_every_phase_of_an_activation() -> None:
 
 
 def test_reliability_s_rows_name_tests_of_scenarios() -> None:
-    tests = set(re.findall(r"/e2e/scenarios/tests/(test_\w+)\.py\)", text("reference/failures.md")))
+    tests = set(re.findall(r"/e2e/full_cluster/(test_\w+)\.py\)", text("reference/failures.md")))
     assert len(tests) >= 10
     told = (REPOSITORY / "e2e" / "scenarios" / "README.md").read_text(encoding="utf-8")
     assert [name for name in tests if name not in told] == []

@@ -4,7 +4,7 @@ import ast
 import re
 
 import pytest
-from noctaya_docs.commands import REPOSITORY
+from noctaya_pages.commands import REPOSITORY
 
 PAGE = REPOSITORY / "docs/internals/architecture-tests.md"
 LINK = re.compile(r'\]\(\.\./\.\./(?P<file>\S+) "(?P<function>\w+)"\)')

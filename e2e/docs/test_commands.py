@@ -8,13 +8,13 @@ import warnings
 from pathlib import Path
 
 import pytest
-from noctaya_demo.weights import WeightsUnavailable, ensure_weights, models_directory, stand_in
-from noctaya_docs.commands import NOT_RUN, PAGES, REPOSITORY, WITHOUT_CLUSTER, commands_of, fences
-from noctaya_docs.stage import Shell, Stage
 from noctaya_kit import Child, free_ports, until
+from noctaya_pages.commands import NOT_RUN, PAGES, REPOSITORY, WITHOUT_CLUSTER, commands_of, fences
+from noctaya_pages.stage import Shell, Stage
+from noctaya_small_models.weights import WeightsUnavailable, ensure_weights, models_directory, stand_in
 
 WITH_NODES = ("README.md", "docs/cluster.md", "docs/guides/offline.md")
-"""e2e/scenarios runs these pages. The README's cluster commands are on the second page too."""
+"""e2e/full_cluster runs these pages. The README's cluster commands are on the second page too."""
 ON_A_CLUSTER = {
     page: commands
     for page in PAGES

@@ -10,8 +10,8 @@ import pytest
 import yaml
 from noctaya_cli.main import app
 from noctaya_core.manifests.loading import load_manifests
-from noctaya_docs.commands import PAGES, REPOSITORY, fences
-from noctaya_docs.stage import Stage
+from noctaya_pages.commands import PAGES, REPOSITORY, fences
+from noctaya_pages.stage import Stage
 from typer.testing import CliRunner
 
 EXAMPLES = REPOSITORY / "examples"

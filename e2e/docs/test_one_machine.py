@@ -6,9 +6,9 @@ With `-s`, the tests print each command with its whole output, from which a page
 from pathlib import Path
 
 import pytest
-from noctaya_docs.commands import ON_ONE_MACHINE, WITH_THEIR_OWN_FILE, Example, examples_in, fences
-from noctaya_docs.machine import SKIPPED, new_machine
-from noctaya_docs.output import missing_lines
+from noctaya_pages.commands import ON_ONE_MACHINE, WITH_THEIR_OWN_FILE, Example, examples_in, fences
+from noctaya_pages.machine import SKIPPED, new_machine
+from noctaya_pages.output import missing_lines
 
 FIRST_GUIDE, ADD_MODELS, FROM_OLLAMA, FROM_LLAMA_SWAP, *OTHERS = ON_ONE_MACHINE
 WITH_THE_FIRST_RUN = [page for page in OTHERS if page not in WITH_THEIR_OWN_FILE]

@@ -12,8 +12,8 @@ import pytest
 import trustme
 from noctaya_apiserver.keda_stand_in import scale
 from noctaya_apiserver.world import World, runtime
-from noctaya_docs.stage import Stage
 from noctaya_kit import Object
+from noctaya_pages.stage import Stage
 
 """The first test also waits for the API server and for four faults to be seen."""
 NAMESPACE = "faults"

@@ -6,7 +6,7 @@ The build of the site checks the links between pages, and does not see these.
 import re
 import subprocess
 
-from noctaya_docs.commands import REPOSITORY
+from noctaya_pages.commands import REPOSITORY
 
 POINTER = re.compile(r'(?:"(?P<heading>[^"]+)" in )?(?P<page>\bdocs/[\w/-]+\.md)(?:#(?P<anchor>[\w-]+))?')
 """Matches `docs/PAGE.md`, `docs/PAGE.md#anchor` and `"Heading" in docs/PAGE.md`."""

@@ -6,7 +6,7 @@ import re
 import subprocess
 import sys
 
-from noctaya_docs.commands import REPOSITORY
+from noctaya_pages.commands import REPOSITORY
 
 
 def test_the_site_is_whole_and_loads_nothing_from_elsewhere() -> None:

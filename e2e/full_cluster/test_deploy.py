@@ -15,13 +15,13 @@ from pathlib import Path
 import pytest
 import yaml
 from noctaya_api import names
-from noctaya_demo import weights
-from noctaya_engine_contract.weights import EMBEDDER, GGUF, RERANKER, ensure_model
 from noctaya_kit import Child, free_ports
 from noctaya_scenarios.hub import Hub
 from noctaya_scenarios.lab import Lab
 from noctaya_scenarios.release import REPOSITORY
 from noctaya_scenarios.scene import READY_SECONDS, WAKE_SECONDS, Scene
+from noctaya_small_models import weights
+from noctaya_small_models.catalogue import EMBEDDER, GGUF, RERANKER, ensure_model
 
 # Both scenarios create and delete the same runtime, and the first begins with a cluster that lacks it.
 pytestmark = [pytest.mark.long, pytest.mark.release, pytest.mark.xdist_group("deploy")]

@@ -20,10 +20,10 @@ from noctaya_cluster import ClusterError
 from noctaya_cluster.choice import STATE
 from noctaya_cluster.host.cluster import HostCluster
 from noctaya_cluster.host.requirements import cache_folder, check_rights
-from noctaya_docs.commands import commands_of, printed_commands
-from noctaya_docs.stage import Shell
 from noctaya_engine.images import ensure
 from noctaya_kit import Child, Unavailable, until
+from noctaya_pages.commands import commands_of, printed_commands
+from noctaya_pages.stage import Shell
 from noctaya_parts.registry import PASSWORD, USER, running_registry
 from noctaya_release import images
 from noctaya_release.destination import Destination

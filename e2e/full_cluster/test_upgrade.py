@@ -6,10 +6,10 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from noctaya_docs.commands import commands_of
-from noctaya_docs.stage import Shell
 from noctaya_engine import released
 from noctaya_engine.catalogue import VERSION
+from noctaya_pages.commands import commands_of
+from noctaya_pages.stage import Shell
 from noctaya_scenarios.delivery import prewarmed
 from noctaya_scenarios.lab import Lab
 from noctaya_scenarios.manifests import LONG, SLOW, merged

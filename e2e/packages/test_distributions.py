@@ -24,7 +24,7 @@ def project(folder: str) -> dict[str, object]:
 
 def requirements(part: str) -> set[str]:
     """What a package needs from the index, as images ask for it."""
-    command = [sys.executable, "services/image/requirements.py", part, "libs/noctaya-api"]
+    command = [sys.executable, "tools/images/steps/requirements.py", part, "libs/noctaya-api"]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True)
     return set(done.stdout.splitlines())
 
@@ -44,7 +44,7 @@ def test_the_check_finds_an_import_that_only_another_requirement_brings(
     (tmp_path / "pyproject.toml").write_text(f'[project]\nname = "sample"\ndependencies = ["{required}"]\n')
     (tmp_path / "src/sample").mkdir(parents=True)
     (tmp_path / "src/sample/__init__.py").write_text("import json\ndef read():\n    import yaml\n")
-    command = [sys.executable, "e2e/checks/declared_imports.py", tmp_path]
+    command = [sys.executable, "tools/checks/declared_imports.py", tmp_path]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert (done.returncode == 0) == is_declared
     assert ("sample imports yaml" in done.stdout) != is_declared

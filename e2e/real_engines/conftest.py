@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 LOG_LINES = 80
-ROOT = Path(__file__).resolve().parents[3]
+ROOT = Path(__file__).resolve().parents[2]
 
 
 @pytest.fixture(scope="session")

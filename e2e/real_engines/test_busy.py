@@ -9,8 +9,8 @@ import httpx
 import pytest
 from noctaya_engine_contract.batch import Batch
 from noctaya_engine_contract.one_command import QUESTION, environment_of, serving
-from noctaya_engine_contract.weights import GGUF, MODELS, NEIGHBOUR, ensure_model
 from noctaya_kit import eventually
+from noctaya_small_models.catalogue import GGUF, MODELS, NEIGHBOUR, ensure_model
 
 pytestmark = [pytest.mark.xdist_group("others"), pytest.mark.timeout(900)]
 

@@ -30,8 +30,8 @@ from noctaya_engine_contract.ollama_suite.models import CHAT
 from noctaya_engine_contract.ollama_suite.servers import real_ollama
 from noctaya_engine_contract.run import Run
 from noctaya_engine_contract.usage import counted, post, reported, request_of, shape
-from noctaya_engine_contract.weights import MAIN, NEIGHBOUR
 from noctaya_kit import eventually, until
+from noctaya_small_models.catalogue import MAIN, NEIGHBOUR
 from prometheus_client.parser import text_string_to_metric_families
 
 pytestmark = pytest.mark.timeout(1500)

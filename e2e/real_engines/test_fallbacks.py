@@ -16,9 +16,9 @@ import pytest
 import trustme
 from noctaya_engine_contract.one_command import environment_of, serving
 from noctaya_engine_contract.tls_proxy import tls_proxy
-from noctaya_engine_contract.weights import GGUF, MAIN, MODELS, NEIGHBOUR, ensure_model
 from noctaya_kit import beside, json_lines, until
 from noctaya_parts import ensure
+from noctaya_small_models.catalogue import GGUF, MAIN, MODELS, NEIGHBOUR, ensure_model
 from openai import OpenAI
 from openai.types.chat import ChatCompletionMessageParam
 

@@ -19,8 +19,8 @@ import httpx
 import psutil
 import pytest
 from noctaya_engine_contract.one_command import QUESTION, ask, serving
-from noctaya_engine_contract.weights import GGUF, MAIN, MODELS, ensure_model
 from noctaya_kit import during, json_lines, until
+from noctaya_small_models.catalogue import GGUF, MAIN, MODELS, ensure_model
 
 pytestmark = [pytest.mark.xdist_group("others"), pytest.mark.timeout(900)]
 NOCTAYA = Path(sys.executable).with_name("noctaya")

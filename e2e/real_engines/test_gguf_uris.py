@@ -14,10 +14,10 @@ from noctaya_cli.weights.weights_cache import weights_directory
 from noctaya_engine_contract.clients import Call
 from noctaya_engine_contract.families import LLAMACPP, OLLAMA
 from noctaya_engine_contract.run import Run
-from noctaya_engine_contract.weights import GGUF, MAIN, MODELS, ensure_model
 from noctaya_kit import beside
 from noctaya_model_hub import Hub, running_hub
 from noctaya_parts import ensure
+from noctaya_small_models.catalogue import GGUF, MAIN, MODELS, ensure_model
 
 pytestmark = pytest.mark.xdist_group("others")
 URI = "hf://org/m-GGUF:q8_0"

@@ -19,8 +19,8 @@ from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_core.engine.description import Build, CacheKind, Choice, Device, Format, Layers, Model
 from noctaya_core.engine.families import FAMILIES, EngineTraits
 from noctaya_core.engine.settings import CommandLine
-from noctaya_engine_contract.weights import EMBEDDER, GGUF, MAIN, MODELS, ensure_model
 from noctaya_parts import ensure
+from noctaya_small_models.catalogue import EMBEDDER, GGUF, MAIN, MODELS, ensure_model
 
 pytestmark = pytest.mark.xdist_group("others")
 LLAMACPP, OLLAMA = FAMILIES[Family.LLAMACPP], FAMILIES[Family.OLLAMA]

@@ -8,8 +8,8 @@ import pytest
 from noctaya_engine_contract.clients import WHO, Call
 from noctaya_engine_contract.families import OLLAMA
 from noctaya_engine_contract.run import Run
-from noctaya_engine_contract.weights import GGUF, MAIN, NEIGHBOUR
 from noctaya_kit import until
+from noctaya_small_models.catalogue import GGUF, MAIN, NEIGHBOUR
 
 pytestmark = [pytest.mark.xdist_group("others"), pytest.mark.timeout(900)]
 

@@ -13,7 +13,7 @@ from noctaya_engine_contract.ollama_suite.differences import DIFFERENCES
 from noctaya_engine_contract.ollama_suite.models import SUITE_MODELS
 from noctaya_engine_contract.ollama_suite.servers import noctaya_run, real_ollama
 
-REFERENCE = Path(__file__).resolve().parents[3] / "docs/reference/ollama.md"
+REFERENCE = Path(__file__).resolve().parents[2] / "docs/reference/ollama.md"
 pytestmark = pytest.mark.timeout(1500)
 
 

@@ -10,15 +10,15 @@ from pathlib import Path
 import httpx
 import psutil
 import pytest
-from noctaya_docs.commands import printed_commands
 from noctaya_engine_contract.expectations import DOCUMENTS, QUERY, check_vectors
 from noctaya_engine_contract.families import TOOL
 from noctaya_engine_contract.one_command import QUESTION, ask, environment_of, serving
-from noctaya_engine_contract.weights import EMBEDDER, GGUF, MAIN, MODELS, NEIGHBOUR, RERANKER, ensure_model
 from noctaya_kit import beside, json_lines, load_objects, until
 from noctaya_model_hub import Hub, running_hub
+from noctaya_pages.commands import printed_commands
+from noctaya_small_models.catalogue import EMBEDDER, GGUF, MAIN, MODELS, NEIGHBOUR, RERANKER, ensure_model
 
-ROOT = Path(__file__).resolve().parents[3]
+ROOT = Path(__file__).resolve().parents[2]
 pytestmark = [pytest.mark.xdist_group("others"), pytest.mark.timeout(900)]
 
 

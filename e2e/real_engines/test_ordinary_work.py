@@ -15,9 +15,9 @@ from typing import Any
 import httpx
 import pytest
 from noctaya_engine_contract.one_command import environment_of, serving
-from noctaya_engine_contract.weights import EMBEDDER, GGUF, MODELS, NEIGHBOUR, ensure_model
 from noctaya_kit import json_lines, until
 from noctaya_parts import ensure
+from noctaya_small_models.catalogue import EMBEDDER, GGUF, MODELS, NEIGHBOUR, ensure_model
 
 pytestmark = [pytest.mark.xdist_group("others"), pytest.mark.timeout(900)]
 CONTEXT = 2048

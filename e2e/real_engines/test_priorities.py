@@ -7,7 +7,7 @@ from pathlib import Path
 import httpx
 import pytest
 from noctaya_engine_contract.one_command import QUESTION, ask, serving
-from noctaya_engine_contract.weights import MAIN, MODELS, ensure_model
+from noctaya_small_models.catalogue import MAIN, MODELS, ensure_model
 
 pytestmark = [pytest.mark.xdist_group("others"), pytest.mark.timeout(900), pytest.mark.release]
 BACKLOG = 24

@@ -21,7 +21,9 @@ from noctaya_engine_contract.conversations import (
     saving,
     write_model,
 )
-from noctaya_engine_contract.random_models import (
+from noctaya_kit import until
+from noctaya_parts import ensure
+from noctaya_small_models.random_models import (
     WIDTH,
     make_attentive,
     write_projector,
@@ -30,8 +32,6 @@ from noctaya_engine_contract.random_models import (
     write_shallow_model,
     write_sliding_window_model,
 )
-from noctaya_kit import until
-from noctaya_parts import ensure
 
 pytestmark = [pytest.mark.xdist_group("others"), pytest.mark.timeout(1800)]
 OLDER, NEWEST = BUILDS = ("llama-server", "newest-llama-server")

@@ -18,9 +18,9 @@ from noctaya_core.engine.settings import CommandLine
 from noctaya_engine_contract.expectations import check_vectors
 from noctaya_engine_contract.one_command import ask, serving
 from noctaya_engine_contract.releases import read_names
-from noctaya_engine_contract.weights import EMBEDDER, GGUF, MAIN, MODELS, ensure_model
 from noctaya_kit import WAIT_SECONDS
 from noctaya_parts import ensure, package_source
+from noctaya_small_models.catalogue import EMBEDDER, GGUF, MAIN, MODELS, ensure_model
 
 pytestmark = [pytest.mark.xdist_group("others"), pytest.mark.timeout(900)]
 CHAT = Model(format=Format.TRANSFORMERS, architecture="Qwen3ForCausalLM", model_type="qwen3")

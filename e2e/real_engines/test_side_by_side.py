@@ -8,9 +8,9 @@ from pathlib import Path
 import psutil
 import pytest
 from noctaya_engine_contract.one_command import ask, serving
-from noctaya_engine_contract.weights import GGUF, MAIN, MODELS, NEIGHBOUR, ensure_model
 from noctaya_kit import json_lines
 from noctaya_parts import ensure
+from noctaya_small_models.catalogue import GGUF, MAIN, MODELS, NEIGHBOUR, ensure_model
 
 NOCTAYA = Path(sys.executable).with_name("noctaya")
 SIZES = {"./large": "5Gi", "./small.gguf": "2Gi", "./third.gguf": "2Gi"}

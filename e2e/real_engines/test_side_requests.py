@@ -9,7 +9,7 @@ from threading import Event
 import httpx
 import pytest
 from noctaya_engine_contract.one_command import environment_of, serving
-from noctaya_engine_contract.weights import GGUF, MAIN, MODELS, NEIGHBOUR, ensure_model
+from noctaya_small_models.catalogue import GGUF, MAIN, MODELS, NEIGHBOUR, ensure_model
 
 pytestmark = [pytest.mark.xdist_group("others"), pytest.mark.timeout(900)]
 PATH = "/chat/completions"

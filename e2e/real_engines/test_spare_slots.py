@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 from noctaya_engine_contract.one_command import QUESTION, serving
-from noctaya_engine_contract.weights import GGUF, MODELS, NEIGHBOUR, ensure_model
+from noctaya_small_models.catalogue import GGUF, MODELS, NEIGHBOUR, ensure_model
 
 pytestmark = [pytest.mark.xdist_group("others"), pytest.mark.timeout(900)]
 

@@ -12,8 +12,8 @@ from noctaya_engine_contract.families import VLLM
 from noctaya_engine_contract.long_answer import long_answer
 from noctaya_engine_contract.manifests import standby_manifests
 from noctaya_engine_contract.run import TIMEOUT, Run
-from noctaya_engine_contract.weights import MAIN, NEIGHBOUR
 from noctaya_kit import until
+from noctaya_small_models.catalogue import MAIN, NEIGHBOUR
 
 pytestmark = pytest.mark.timeout(900)
 

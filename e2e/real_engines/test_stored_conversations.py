@@ -13,7 +13,7 @@ from noctaya_engine_contract.conversations import LONG, ROUNDING, begin, go_on, 
 pytestmark = pytest.mark.xdist_group("others")
 
 COMMIT = "7b2340cf"
-ARCHIVE = Path(__file__).parents[2] / f"promises/stored/{COMMIT}/conversations.tar.xz"
+ARCHIVE = Path(__file__).parents[1] / f"promises/stored/{COMMIT}/conversations.tar.xz"
 
 
 def write_released_command(home: Path) -> Path:

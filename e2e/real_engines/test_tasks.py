@@ -17,7 +17,6 @@ from noctaya_cli.fit.fitting import Constraints, Fit, fit
 from noctaya_cli.models.describe import describe
 from noctaya_cli.models.on_disk.local_listing import list_path
 from noctaya_core.engine.settings import CommandLine
-from noctaya_demo.bert_conversion import write_bert_gguf
 from noctaya_engine_contract.expectations import (
     DOCUMENTS,
     EMBEDDER_CONTEXT,
@@ -28,14 +27,15 @@ from noctaya_engine_contract.expectations import (
 )
 from noctaya_engine_contract.llama_log import logged_buffers
 from noctaya_engine_contract.one_command import QUESTION, ask, environment_of, serving
-from noctaya_engine_contract.random_models import (
+from noctaya_engine_contract.reference import Bert
+from noctaya_kit import json_lines, until
+from noctaya_small_models.bert_conversion import write_bert_gguf
+from noctaya_small_models.catalogue import EMBEDDER, GGUF, MAIN, MODELS, RERANKER, ensure_model
+from noctaya_small_models.random_models import (
     write_recurrent_model,
     write_shallow_model,
     write_sliding_window_model,
 )
-from noctaya_engine_contract.reference import Bert
-from noctaya_engine_contract.weights import EMBEDDER, GGUF, MAIN, MODELS, RERANKER, ensure_model
-from noctaya_kit import json_lines, until
 
 NOCTAYA = Path(sys.executable).with_name("noctaya")
 pytestmark = [pytest.mark.xdist_group("others"), pytest.mark.timeout(900)]

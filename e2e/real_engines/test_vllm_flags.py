@@ -14,8 +14,8 @@ from noctaya_core.engine.description import Choice, Device, Format, Model
 from noctaya_core.engine.families import FAMILIES
 from noctaya_core.engine.families._chat_formats import FORMATS, UNKNOWN
 from noctaya_core.engine.settings import CommandLine
-from noctaya_engine_contract.weights import MAIN, MODELS, ensure_model
 from noctaya_parts import ensure
+from noctaya_small_models.catalogue import MAIN, MODELS, ensure_model
 
 pytestmark = [pytest.mark.xdist_group("others"), pytest.mark.timeout(600)]
 VLLM = FAMILIES[Family.VLLM]

@@ -26,7 +26,7 @@ def declared(folder: Path) -> set[str]:
     """Return the names of the distributions that a project requires, with all its extras."""
     project = tomllib.loads((folder / "pyproject.toml").read_text())["project"]
     extras = ",".join(project.get("optional-dependencies", {}))
-    script = ROOT / "services/image/requirements.py"
+    script = ROOT / "tools/images/steps/requirements.py"
     lines = subprocess.check_output([sys.executable, script, f"{folder}[{extras}]", LIBRARY], text=True)
     return {canonicalize_name(Requirement(line).name) for line in lines.splitlines()}
 

@@ -5,7 +5,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-FOLDERS = ("docs/pictures", "e2e/checks", "e2e/docs", "proto", "services/image")
+FOLDERS = ("docs/pictures", "tools/checks", "e2e/docs", "proto", "tools/images/steps")
 LOCAL = ("libs/*/src/*.py", "services/gateway/src/*.py", "services/prewarm-agent/src/*.py")
 """What `noctaya run` loads or starts."""
 SYSTEM_IMPORT = (
@@ -33,6 +33,9 @@ def check_macos() -> int:
 argparse.ArgumentParser(description=__doc__).parse_args()
 roots = subprocess.check_output(["git", "ls-files", ":(glob)**/src/*/__init__.py"], text=True).splitlines()
 packages = [f"--package={Path(root).parent.name}" for root in roots]
-scripts = ["e2e/packages/wheels.py", *(str(file) for folder in FOLDERS for file in Path(folder).glob("*.py"))]
+scripts = [
+    "tools/release/wheels.py",
+    *(str(file) for folder in FOLDERS for file in Path(folder).glob("*.py")),
+]
 codes = [subprocess.call([sys.executable, "-m", "mypy", *targets]) for targets in (packages, scripts)]
 sys.exit(any([*codes, check_macos()]))

@@ -32,4 +32,4 @@ if __name__ == "__main__":
     if not parser.parse_args().check:
         FILE.write_text(render())
     elif FILE.read_text() != render():
-        sys.exit(f"{FILE.name} is out of date: run python e2e/checks/pod_fields.py")
+        sys.exit(f"{FILE.name} is out of date: run python tools/generators/pod_fields.py")

@@ -13,8 +13,8 @@ from docker.types import Ulimit
 from noctaya_engine import Built, images
 from noctaya_engine.catalogue import IMAGES
 from noctaya_engine.engine import Engine, opened, own_limits
-from noctaya_engine_contract.random_models import write_shallow_model
 from noctaya_kit import Child, until
+from noctaya_small_models.random_models import write_shallow_model
 from testcontainers.core.config import testcontainers_config
 from testcontainers.core.container import DockerContainer
 

@@ -14,7 +14,7 @@ linux = pytest.mark.skipif(sys.platform != "linux", reason="the scripts of a bui
 
 
 def run_script(name: str, *arguments: str | Path) -> subprocess.CompletedProcess[str]:
-    command = [sys.executable, ROOT / "services/image" / name, *arguments]
+    command = [sys.executable, ROOT / "tools/images/steps" / name, *arguments]
     return subprocess.run(command, capture_output=True, text=True, check=False)
 
 

@@ -19,9 +19,9 @@ from noctaya_engine.debian import ensure_debian_image
 from noctaya_engine.engine import Engine, limits, opened
 from noctaya_engine.package_index import machine_settings
 from noctaya_engine_contract.one_command import QUESTION
-from noctaya_engine_contract.weights import GGUF, MAIN, MODELS, ensure_model
 from noctaya_kit import Unavailable, until
 from noctaya_parts import ensure
+from noctaya_small_models.catalogue import GGUF, MAIN, MODELS, ensure_model
 
 from .trials import START_SECONDS
 

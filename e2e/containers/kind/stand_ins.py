@@ -9,14 +9,14 @@ from typing import Final
 
 import yaml
 from noctaya_cluster.docker import Docker
-from noctaya_demo import weights
-from noctaya_docs.commands import REPOSITORY
 from noctaya_engine.debian import ensure_python_image
 from noctaya_engine.engine import Engine
 from noctaya_kit import Child
+from noctaya_pages.commands import REPOSITORY
 from noctaya_parts.catalogue import PROGRAMS
 from noctaya_parts.commands import run
 from noctaya_parts.program import provide
+from noctaya_small_models import weights
 
 from .user import await_output
 

@@ -11,7 +11,7 @@ import yaml
 from noctaya_cluster import kind_node
 from noctaya_cluster.docker import Docker
 from noctaya_cluster.kind import NODE_IMAGE
-from noctaya_docs.commands import Example
+from noctaya_pages.commands import Example
 
 from .stand_ins import EXAMPLE, LLAMA_CPP
 from .user import User, await_output, examples_of

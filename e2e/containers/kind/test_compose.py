@@ -8,9 +8,9 @@ from collections.abc import Callable, Iterator
 from typing import Any, Final
 
 import pytest
-from noctaya_docs.commands import printed_commands
 from noctaya_engine.package_index import PIP_VARIABLE, machine_settings
 from noctaya_kit import until
+from noctaya_pages.commands import printed_commands
 
 from .user import LAG, User
 

@@ -12,9 +12,9 @@ from pathlib import Path
 from typing import Final
 
 from noctaya_cluster.choice import STATE
-from noctaya_docs.commands import REPOSITORY, Example, examples_in, fences
-from noctaya_docs.output import missing_lines
 from noctaya_kit import Child, ChildFailed, free_ports, until
+from noctaya_pages.commands import REPOSITORY, Example, examples_in, fences
+from noctaya_pages.output import missing_lines
 from noctaya_parts import ensure
 from noctaya_parts.commands import run
 

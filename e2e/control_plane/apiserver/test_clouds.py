@@ -13,8 +13,8 @@ import pytest
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_apiserver.control_plane import FILES
 from noctaya_apiserver.noctaya import REPOSITORY
-from noctaya_charts.helm import Helm
 from noctaya_cli.nodes.autoscaling import lasting_selector
+from noctaya_helm.helm import Helm
 from noctaya_kit import ApiClient, Object, Refused, load_objects, until
 from noctaya_kit.kubernetes import plural_of
 from noctaya_operator.decide.download_site import choose_site, needs_site

@@ -8,7 +8,7 @@ from noctaya_parts import go_source
 from noctaya_parts.versions import KARPENTER
 from noctaya_wake import have_programs
 
-EXAMPLES = Path(__file__).parents[2] / "examples/rented-gpus"
+EXAMPLES = Path(__file__).parents[3] / "examples/rented-gpus"
 
 
 def test_karpenter_takes_the_node_pool_of_each_cloud(tmp_path: Path) -> None:

@@ -8,7 +8,7 @@ import pytest
 from noctaya_apiserver import ControlPlane
 from noctaya_apiserver.installed import unchecked_kind
 from noctaya_apiserver.keda import keda_crds
-from noctaya_charts.helm import Helm
+from noctaya_helm.helm import Helm
 from noctaya_kit import ApiClient, until
 from noctaya_parts import ensure
 

@@ -10,9 +10,9 @@ import pytest
 import yaml
 from noctaya_apiserver.world import World
 from noctaya_charts.generated import CHARTS, NAMES
-from noctaya_charts.helm import Helm, HelmFault, Object
-from noctaya_charts.released import upgrade_cases
-from noctaya_charts.shapes import SHAPES
+from noctaya_helm.helm import Helm, HelmFault, Object
+from noctaya_helm.released import upgrade_cases
+from noctaya_helm.shapes import SHAPES
 from noctaya_kit import ApiClient, until
 
 BACKEND = {"name": "vllm", "selector": {"app": "vllm"}}

@@ -6,8 +6,8 @@ from typing import Final
 
 import pytest
 from noctaya_charts.generated import CHARTS
-from noctaya_charts.helm import Helm
-from noctaya_charts.shapes import CASES, SHAPES
+from noctaya_helm.helm import Helm
+from noctaya_helm.shapes import CASES, SHAPES
 from noctaya_kit import ApiClient
 
 NAMESPACE: Final = "dry-run"

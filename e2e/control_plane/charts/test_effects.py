@@ -10,9 +10,9 @@ from typing import Any, Final
 
 import pytest
 from noctaya_charts.generated import CHARTS, NAMES
-from noctaya_charts.helm import Helm
-from noctaya_charts.shapes import SHAPES, Values
 from noctaya_charts.values import DEFINITIONS, Value, parse_values
+from noctaya_helm.helm import Helm
+from noctaya_helm.shapes import SHAPES, Values
 
 BASE: Final[dict[str, Values]] = {
     "operator": SHAPES["operator"]["everything"],

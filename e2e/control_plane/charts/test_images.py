@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 from noctaya_charts.generated import CHARTS, NAMES
-from noctaya_charts.helm import Helm, HelmFault
-from noctaya_charts.released import released_charts, reused_values
-from noctaya_charts.shapes import SHAPES
+from noctaya_helm.helm import Helm, HelmFault
+from noctaya_helm.released import released_charts, reused_values
+from noctaya_helm.shapes import SHAPES
 
 NOWHERE = "noctaya.invalid/noctaya"
 SMALLEST = {name: next(iter(SHAPES[name].values())) for name in NAMES}

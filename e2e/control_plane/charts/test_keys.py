@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 from noctaya_api import names
 from noctaya_charts.generated import CHARTS
-from noctaya_charts.helm import Helm, HelmFault, Object
-from noctaya_charts.released import upgrade_cases
+from noctaya_helm.helm import Helm, HelmFault, Object
+from noctaya_helm.released import upgrade_cases
 from noctaya_kit import ApiClient
 
 CHART = CHARTS / "gateway"

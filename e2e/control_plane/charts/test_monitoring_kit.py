@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import yaml
 from noctaya_apiserver.noctaya import REPOSITORY
-from noctaya_charts.helm import Helm
+from noctaya_helm.helm import Helm
 
 MONITORS = REPOSITORY / "examples" / "observability" / "servicemonitors.yaml"
 

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 from noctaya_apiserver import ControlPlane
 from noctaya_charts.generated import CHARTS
-from noctaya_charts.helm import Helm
-from noctaya_charts.shapes import SHAPES
+from noctaya_helm.helm import Helm
+from noctaya_helm.shapes import SHAPES
 from noctaya_kit import ApiClient
 
 OPERATOR = SHAPES["operator"]

@@ -6,8 +6,8 @@ import json
 
 import pytest
 from noctaya_charts.generated import CHARTS, NAMES
-from noctaya_charts.helm import Helm
-from noctaya_charts.shapes import SHAPES
+from noctaya_helm.helm import Helm
+from noctaya_helm.shapes import SHAPES
 
 OPENSHIFT = ("--api-versions", "security.openshift.io/v1")
 

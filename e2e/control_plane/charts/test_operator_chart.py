@@ -11,8 +11,6 @@ import pytest
 import yaml
 from noctaya_api.quantity import parse_quantity
 from noctaya_charts.generated import CHARTS, NAMES
-from noctaya_charts.helm import Helm, Object
-from noctaya_charts.shapes import SHAPES
 from noctaya_core.cluster.operator_rights import (
     CLUSTER_SCOPED,
     DEMAND_SECRETS,
@@ -20,6 +18,8 @@ from noctaya_core.cluster.operator_rights import (
     LEADER_ELECTION,
     NAMESPACED,
 )
+from noctaya_helm.helm import Helm, Object
+from noctaya_helm.shapes import SHAPES
 from noctaya_kit import load_objects
 from noctaya_operator.defaults import Images
 from noctaya_operator.render.frontend import ACCELERATOR_NODE_LABELS

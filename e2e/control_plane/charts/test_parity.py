@@ -7,8 +7,8 @@ from typing import Any, Final
 
 import pytest
 from noctaya_charts.generated import CHARTS
-from noctaya_charts.helm import Helm, Object
-from noctaya_charts.parity import NAMESPACE, SERVICE, Objects, by_operator, comparable, without_operator
+from noctaya_helm.helm import Helm, Object
+from noctaya_helm.parity import NAMESPACE, SERVICE, Objects, by_operator, comparable, without_operator
 from noctaya_operator.render.prewarm import FAILURE_POLICY
 
 Spec = dict[str, Any]

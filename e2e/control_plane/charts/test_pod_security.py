@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from noctaya_apiserver.pod_security import security_levels
 from noctaya_charts.generated import CHARTS
-from noctaya_charts.helm import Helm
-from noctaya_charts.shapes import CASES, SHAPES
+from noctaya_helm.helm import Helm
+from noctaya_helm.shapes import CASES, SHAPES
 from noctaya_kit import ApiClient
 
 

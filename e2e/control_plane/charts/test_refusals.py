@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 from noctaya_charts.generated import CHARTS
-from noctaya_charts.helm import Helm, HelmFault
+from noctaya_helm.helm import Helm, HelmFault
 
 BACKEND = {"name": "vllm", "selector": {"app": "vllm"}}
 MODEL = {"source": {"uri": "hf://org/name"}, "claim": {"name": "models"}}

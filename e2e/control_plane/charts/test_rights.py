@@ -12,12 +12,12 @@ from noctaya_apiserver import ControlPlane
 from noctaya_apiserver.installed import SYSTEM, USER, installed_operator
 from noctaya_apiserver.world import World, runtime, stand_ins
 from noctaya_charts.generated import CHARTS
-from noctaya_charts.helm import Helm
-from noctaya_charts.shapes import SHAPES
 from noctaya_cli.cluster.access import connect
 from noctaya_cli.doctor.operator_checks import check_operator
 from noctaya_cli.doctor.rights_checks import check_rights
 from noctaya_cli.views.finding import Level
+from noctaya_helm.helm import Helm
+from noctaya_helm.shapes import SHAPES
 from noctaya_kit import ApiClient, Object, path_of, until
 
 VARIANTS: dict[str, dict[str, Any]] = {

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 from noctaya_charts.generated import CHARTS
-from noctaya_charts.helm import Helm, Object
-from noctaya_charts.shapes import CASES, SHAPES
+from noctaya_helm.helm import Helm, Object
+from noctaya_helm.shapes import CASES, SHAPES
 
 NAMESPACE = "models"
 CLUSTER_SCOPED = {"ClusterRole", "ClusterRoleBinding", "CustomResourceDefinition"}

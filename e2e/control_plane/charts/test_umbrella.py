@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 import yaml
 from noctaya_charts.generated import CHARTS, NAMES
-from noctaya_charts.helm import Helm, Object
-from noctaya_charts.shapes import SHAPES
+from noctaya_helm.helm import Helm, Object
+from noctaya_helm.shapes import SHAPES
 
 CHOSEN = {
     "operator": "defaults",

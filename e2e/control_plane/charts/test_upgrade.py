@@ -12,8 +12,8 @@ import yaml
 from noctaya_api import __version__
 from noctaya_apiserver.world import World, runtime
 from noctaya_charts.generated import CHARTS
-from noctaya_charts.helm import Helm, HelmFault
-from noctaya_charts.released import released_charts, upgrade_cases
+from noctaya_helm.helm import Helm, HelmFault
+from noctaya_helm.released import released_charts, upgrade_cases
 from noctaya_kit import ApiClient, Object, until
 
 CHART = CHARTS / "operator"

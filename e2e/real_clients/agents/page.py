@@ -3,7 +3,7 @@
 import re
 from pathlib import Path
 
-DOCS = Path(__file__).parents[2] / "docs"
+DOCS = Path(__file__).parents[3] / "docs"
 GUIDE, REFERENCE = DOCS / "guides/coding-agents.md", DOCS / "reference/clients.md"
 URLS = re.compile(r"http://(127\.0\.0\.1:8080|models\.default\.svc)")
 KEY = "sk-made-up-for-this-test"

@@ -220,7 +220,7 @@ def test_copilot(http: httpx.Client) -> None:
 
 
 def test_continue(http: httpx.Client) -> None:
-    """core/llm/llms/Ollama.ts. e2e/engines sends a `suffix` to a model that can take it."""
+    """core/llm/llms/Ollama.ts. e2e/real_engines sends a `suffix` to a model that can take it."""
     shown = whole(http.post("/api/show", json={"name": "home"}))
     parameters = dict(re.findall(r'^(\S+)\s+(".*"|\S+)$', shown["parameters"], re.MULTILINE))
     assert parameters["num_ctx"] == str(CONTEXT)

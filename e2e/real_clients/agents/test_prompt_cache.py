@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 import yaml
-from noctaya_docs.output import missing_lines
 from noctaya_kit import until
+from noctaya_pages.output import missing_lines
 from noctaya_parts import ensure
 
 from .noctaya import Noctaya

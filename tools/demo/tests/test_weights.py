@@ -9,9 +9,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from noctaya_demo.weights import MODEL, WeightsUnavailable, ensure_weights, folder_of
 from noctaya_kit import beside
 from noctaya_model_hub import Hub, running_hub
+from noctaya_small_models.weights import MODEL, WeightsUnavailable, ensure_weights, folder_of
 
 
 @pytest.fixture

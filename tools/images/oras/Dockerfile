@@ -5,9 +5,9 @@ ARG PYTHON_IMAGE=python:3.11-slim-bookworm
 FROM ${PYTHON_IMAGE} AS build
 WORKDIR /src
 COPY --from=parts oras /image/bin/oras
-COPY services/image/bill.py services/image/
+COPY tools/images/steps/bill.py tools/images/steps/
 RUN mkdir -p /image/opt/noctaya \
- && python3 services/image/bill.py oras /image > /bill.cdx.json \
+ && python3 tools/images/steps/bill.py oras /image > /bill.cdx.json \
  && mv /bill.cdx.json /image/opt/noctaya/
 
 FROM scratch

@@ -21,7 +21,7 @@ UNOWNED = re.compile(
 )
 ALLOWED = (
     "e2e/promises/stored/",  # what former releases left in clusters
-    "e2e/release/tests/test_names.py",
+    "tools/release/tests/test_names.py",
 )
 FORMER_DEFAULT = re.compile(r'eq \$registry "ghcr\.io/noctaya"|former default,? `ghcr\.io/noctaya`')
 """Where the charts recognise it in order to replace it, and where the docs say so."""

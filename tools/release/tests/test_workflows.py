@@ -7,9 +7,9 @@ import subprocess
 import noctaya_parts
 import yaml
 from noctaya_engine.catalogue import ROOT
-from noctaya_kit.run.__main__ import chosen
-from noctaya_kit.run.plan import GROUPS
 from noctaya_release.__main__ import parse
+from noctaya_test_runner.__main__ import chosen
+from noctaya_test_runner.plan import GROUPS
 
 WORKFLOWS = ROOT / ".github/workflows"
 RELEASE = WORKFLOWS / "release.yaml"

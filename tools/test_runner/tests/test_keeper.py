@@ -12,7 +12,7 @@ import psutil
 import pytest
 from noctaya_kit import until
 
-KEEPER = [sys.executable, "-m", "noctaya_kit.run.keeper"]
+KEEPER = [sys.executable, "-m", "noctaya_test_runner.keeper"]
 #: Starts a process that makes itself independent, notes its pid, then waits for it or ends at once.
 COMMAND = """
 import subprocess, sys, pathlib

@@ -11,9 +11,9 @@ from pathlib import Path
 import psutil
 import pytest
 from noctaya_kit import Child, until
-from noctaya_kit.run.__main__ import chosen
-from noctaya_kit.run.outcome import Outcome, closing_line, slowest_tests, table
-from noctaya_kit.run.plan import ALL, GROUPS, RELEASE, VERDICT, Step, builds_for
+from noctaya_test_runner.__main__ import chosen
+from noctaya_test_runner.outcome import Outcome, closing_line, slowest_tests, table
+from noctaya_test_runner.plan import ALL, GROUPS, RELEASE, VERDICT, Step, builds_for
 
 ROOT = Path(__file__).parents[3]
 
@@ -90,7 +90,7 @@ def runner(folder: Path, *, build: str, steps: list[Step]) -> Child:
     """Runs in `folder`. `build` is the code of KEDA's build, and a step's arguments go straight to Python."""
     code = f"""
 import os
-from noctaya_kit.run.__main__ import BUILDS, Step, main
+from noctaya_test_runner.__main__ import BUILDS, Step, main
 os.chdir({str(folder)!r})
 Step.tox = property(lambda step: step.arguments)
 BUILDS["KEDA"] = ("-c", {build!r})
@@ -134,7 +134,7 @@ def test_only_a_release_runs_the_tests_marked_for_it(tmp_path: Path, options: li
     )
     code = f"""
 import os, pytest
-from noctaya_kit.run.__main__ import chosen
+from noctaya_test_runner.__main__ import chosen
 os.environ.pop("NOCTAYA_TEST_RELEASE", None)
 chosen({options!r})
 pytest.main(["--disable-plugin-autoload", "-p", "noctaya_kit.plugin", {str(tmp_path)!r}])

@@ -8,7 +8,7 @@ import yaml
 from noctaya_monitoring.queries import EXAMPLE
 from noctaya_parts import ensure
 
-ROOT = Path(__file__).resolve().parents[3]
+ROOT = Path(__file__).resolve().parents[4]
 
 
 @pytest.fixture(scope="session")

@@ -1,5 +1,5 @@
 # What the API accepts and refuses. Each case sets fields of the smallest valid object of its kind. The same table is
-# judged by the Python models and, in e2e/apiserver, by a real API server; `at` is the field that the refusal names.
+# judged by the Python models and, in e2e/control_plane/apiserver, by a real API server; `at` is the field that the refusal names.
 
 LLMService:
   # commonMetadata

@@ -1,6 +1,6 @@
 """With NOCTAYA_REFUSE_WEB_PAGES, what needs no key serves programs and not the pages of other sites.
 
-The headers of pages are those that Chromium sends; `e2e/ui` tries the browser itself.
+The headers of pages are those that Chromium sends; `e2e/real_clients/ui` tries the browser itself.
 """
 
 from __future__ import annotations

@@ -5,7 +5,7 @@ What it does as the real one does: resourceVersions and a bounded history (410 w
 generations, the status subresource, server-side apply with managed fields and field removal, create-time
 defaults of the kinds the operator writes, quantities in canonical form, finalizers, delete preconditions.
 What it does not do: schemas, CEL, authorization, controllers, garbage collection. The real server of
-e2e/apiserver does.
+e2e/control_plane/apiserver does.
 
     async with FakeApiServer(resources=[*BUILT_IN, SCALED_OBJECTS]) as server:
         client = server.client()                        # KubeClient over HTTP; closed with the server

@@ -7,10 +7,10 @@ import time
 from pathlib import Path
 
 from noctaya_kit import ChildFailed
+from noctaya_small_models.weights import WeightsUnavailable
 
 from noctaya_demo import local
 from noctaya_demo.failure import describe
-from noctaya_demo.weights import WeightsUnavailable
 
 QUICKSTART = Path("examples/quickstart")
 LOCAL = (QUICKSTART, Path("examples/second-model"))

@@ -12,10 +12,10 @@ from noctaya_cluster import Cluster, ClusterError, Kubectl, choose_provider
 from noctaya_engine import images
 from noctaya_kit import Child, until
 from noctaya_parts.commands import probe, tail
+from noctaya_small_models.weights import MODEL, ensure_weights, folder_of, models_directory
 
 from noctaya_demo.failure import explain, explained
 from noctaya_demo.story import SERVICE, say, stay, step, wake_and_sleep
-from noctaya_demo.weights import MODEL, ensure_weights, folder_of, models_directory
 
 NAMESPACE = "noctaya-demo"
 SYSTEM = "noctaya-system"

@@ -15,8 +15,8 @@ from typing import Any
 import psutil
 from noctaya_core.manifests.loading import load_manifests
 from noctaya_kit import Child, json_lines, until
+from noctaya_small_models import weights
 
-from noctaya_demo import weights
 from noctaya_demo.failure import explained
 from noctaya_demo.picture import picture_data
 from noctaya_demo.story import say, stay, step, wake_and_sleep

@@ -74,9 +74,9 @@ IMAGES: Final = {
             "aggregate-scaler", f"{REGISTRY}/noctaya-aggregate-scaler:{VERSION}", "services/aggregate-scaler"
         ),
         Image("prewarm-agent", f"{REGISTRY}/noctaya-prewarm-agent:{VERSION}", "services/prewarm-agent"),
-        Image("model-stub", f"{REGISTRY}/model-stub:{VERSION}", "e2e/model_servers/stub"),
-        Image("model-hub", f"{REGISTRY}/model-hub:{VERSION}", "e2e/model_hub"),
+        Image("model-stub", f"{REGISTRY}/model-stub:{VERSION}", "e2e/support/model_stub"),
+        Image("model-hub", f"{REGISTRY}/model-hub:{VERSION}", "e2e/support/model_hub"),
         Image("llamacpp-server", f"{REGISTRY}/llamacpp-server:{VERSION}", "e2e/model_servers/llamacpp"),
-        Image("oras", "ghcr.io/oras-project/oras:v1.3.0", "e2e/images/oras", part="oras"),
+        Image("oras", "ghcr.io/oras-project/oras:v1.3.0", "tools/images/oras", part="oras"),
     )
 }

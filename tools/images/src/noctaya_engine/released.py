@@ -26,7 +26,7 @@ VERSIONS: Final = {
 """The version of each commit that a cluster is upgraded from."""
 VERSION: Final = VERSIONS[COMMIT]
 NAMES: Final = ("operator", "gateway", "aggregate-scaler", "prewarm-agent")
-RECIPE: Final = ("Dockerfile", "constraints.txt", "services/image/*.py")
+RECIPE: Final = ("Dockerfile", "constraints.txt", "tools/images/steps/*.py")
 """Built with today's copies of these, a release's images share the layers of their libraries with today's."""
 
 

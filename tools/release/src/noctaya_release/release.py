@@ -50,7 +50,7 @@ def make_files(folder: Path, repository: Repository, *, platforms: Iterable[Plat
         helm = noctaya_parts.ensure("helm")["helm"]
         for chart in OURS:
             run(helm, "package", sources / "charts" / chart, f"--destination={folder}")
-        run(sys.executable, sources / "e2e/packages/wheels.py", folder)
+        run(sys.executable, sources / "tools/release/wheels.py", folder)
         write_bundle(folder, sources, platforms=platforms)
     write_checksums(folder)
 

@@ -5,7 +5,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from noctaya_docs.commands import REPOSITORY
+from noctaya_pages.commands import REPOSITORY
 
 
 def main() -> int:

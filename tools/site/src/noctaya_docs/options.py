@@ -8,8 +8,7 @@ from typing import Any
 
 import typer
 from noctaya_cli.main import app
-
-from noctaya_docs.commands import REPOSITORY
+from noctaya_pages.commands import REPOSITORY
 
 PAGE = REPOSITORY / "docs" / "reference" / "options.md"
 INTRODUCTION = """\

@@ -17,7 +17,7 @@ from typing import IO, NamedTuple
 from .outcome import Outcome, closing_line, slowest_tests, table
 from .plan import ALL, BUILDS, GROUPS, PARTS, RELEASE, VERDICT, Step, builds_for
 
-KEEPER = (sys.executable, "-m", "noctaya_kit.run.keeper")
+KEEPER = (sys.executable, "-m", "noctaya_test_runner.keeper")
 PROGRESS_SECONDS = 30
 DURATIONS = Path(".tox/durations.txt")
 

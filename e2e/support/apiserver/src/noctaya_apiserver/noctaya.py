@@ -19,7 +19,7 @@ from .control_plane import FILES, ControlPlane
 from .keda import keda_crds
 from .users import User
 
-REPOSITORY: Final = Path(__file__).parents[4]
+REPOSITORY: Final = Path(__file__).parents[5]
 CRD_FOLDER: Final = REPOSITORY / "charts" / "operator" / "files" / "crds"
 OPERATOR: Final = "operator"
 """User with the rights of `noctaya_core.cluster.operator_rights` and no other."""

@@ -6,9 +6,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 from noctaya_parts import ensure
 from noctaya_parts.commands import exit_code, say
+from noctaya_small_models.catalogue import EMBEDDER, MODELS, RERANKER, ensure_model
 
 from .families import FAMILIES
-from .weights import EMBEDDER, MODELS, RERANKER, ensure_model
 
 
 def prepare() -> None:

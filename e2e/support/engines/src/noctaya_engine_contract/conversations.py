@@ -16,9 +16,9 @@ import psutil
 from noctaya_kit import Child, free_ports, json_lines
 from noctaya_kit.child import start_server
 from noctaya_parts import ensure
+from noctaya_small_models.random_models import make_attentive, write_shallow_model
 
 from .one_command import environment_of, serving
-from .random_models import make_attentive, write_shallow_model
 
 NOCTAYA: Final = Path(sys.executable).with_name("noctaya")
 LONG: Final = 1200

@@ -2,9 +2,9 @@
 
 import httpx
 import numpy as np
+from noctaya_small_models.catalogue import EMBEDDER, ensure_model
 
 from .reference import Bert
-from .weights import EMBEDDER, ensure_model
 
 QUERY = "How many people live in Berlin?"
 DOCUMENTS = [

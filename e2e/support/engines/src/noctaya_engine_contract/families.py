@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
-from .weights import ADAPTER_RANK, GGUF, MAIN
+from noctaya_small_models.catalogue import ADAPTER_RANK, GGUF, MAIN
 
 CONTEXT_LENGTH: Final = 2048
 SERVED_NAME: Final = "org/base"

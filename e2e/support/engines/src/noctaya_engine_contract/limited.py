@@ -12,10 +12,10 @@ from pathlib import Path
 import httpx
 from noctaya_api.messages.gateway_usage import KeyUsage, parse_gateway_usage
 from noctaya_kit import Child, free_ports, until
+from noctaya_small_models.catalogue import MAIN
 
 from .run import TIMEOUT, Run
 from .usage import request_of
-from .weights import MAIN
 
 KEY = "sk-with-a-limit-of-tokens"
 BATCH_KEY = "sk-of-a-batch-job"

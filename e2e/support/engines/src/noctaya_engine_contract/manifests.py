@@ -6,11 +6,11 @@ from pathlib import Path
 from typing import Final
 
 from noctaya_kit import Object, load_objects
+from noctaya_small_models.catalogue import MAIN, NEIGHBOUR
 
 from .families import VLLM, Family
-from .weights import MAIN, NEIGHBOUR
 
-EXAMPLES: Final = Path(__file__).parents[4] / "examples/engines"
+EXAMPLES: Final = Path(__file__).parents[5] / "examples/engines"
 ALIAS: Final = "gpt-4o"
 PATTERN: Final = "claude-*"
 LIST_ALIAS: Final = "either"

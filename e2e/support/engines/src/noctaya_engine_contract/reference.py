@@ -6,7 +6,7 @@ import re
 from pathlib import Path
 
 import numpy as np
-from noctaya_demo.bert_conversion import read_tensors
+from noctaya_small_models.bert_conversion import read_tensors
 
 
 class Bert:

@@ -12,10 +12,10 @@ import yaml
 from noctaya_kit import Child, Hold, json_lines, until
 from noctaya_parts import ensure
 from noctaya_parts.cache import user_cache
+from noctaya_small_models.catalogue import GGUF, MODELS, NEIGHBOUR, ensure_model, write_adapter
 
 from .families import Family
 from .manifests import manifests
-from .weights import GGUF, MODELS, NEIGHBOUR, ensure_model, write_adapter
 
 TIMEOUT = 600.0
 """Seconds for a request. The first start of vLLM on a busy machine takes minutes."""

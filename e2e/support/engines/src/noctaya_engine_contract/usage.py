@@ -6,10 +6,10 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from noctaya_api.messages.gateway_usage import parse_gateway_usage
+from noctaya_small_models.catalogue import MAIN
 
 from .clients import MESSAGES, QUESTION, TOKENS
 from .run import Run
-from .weights import MAIN
 
 _OLLAMA: Final = {"options": {"num_predict": TOKENS, "temperature": 0}}
 REQUESTS: Final[Mapping[str, tuple[str, Mapping[str, Any]]]] = {

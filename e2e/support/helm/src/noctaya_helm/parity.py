@@ -13,7 +13,7 @@ from noctaya_operator.defaults import Defaults, Images
 from noctaya_operator.plan.service import plan_service
 from noctaya_operator.render import render_all
 
-from noctaya_charts.helm import Object
+from noctaya_helm.helm import Object
 
 Objects = dict[tuple[str, str], Object]  # by kind and name
 

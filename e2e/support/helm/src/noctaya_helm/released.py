@@ -5,11 +5,11 @@ from pathlib import Path
 from typing import Any, Final
 
 import pytest
-
 from noctaya_charts.generated import REPOSITORY
-from noctaya_charts.helm import Helm
 
-RELEASED: Final = REPOSITORY / "e2e/charts/released"
+from noctaya_helm.helm import Helm
+
+RELEASED: Final = REPOSITORY / "e2e/control_plane/charts/released"
 _COMMITS: Final = ("70e6642a", "5886975e", "a277aef9", "b89481d3", "3134a243", "7b2340cf")
 FOLDERS: Final = (RELEASED, *(RELEASED / commit for commit in _COMMITS))
 """The folders of the archives, oldest first."""

@@ -9,7 +9,7 @@ from lupa.lua51 import LuaRuntime
 
 from .kubernetes import Object, conditions_of
 
-INSTALL_PAGE = Path(__file__).parents[4] / "docs" / "operate" / "install.md"
+INSTALL_PAGE = Path(__file__).parents[5] / "docs" / "operate" / "install.md"
 
 
 class Health(StrEnum):

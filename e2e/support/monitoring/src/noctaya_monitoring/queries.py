@@ -7,7 +7,7 @@ from typing import Final
 
 from noctaya_kit import Object
 
-EXAMPLE: Final = Path(__file__).resolve().parents[4] / "examples" / "observability"
+EXAMPLE: Final = Path(__file__).resolve().parents[5] / "examples" / "observability"
 NAMESPACE: Final = "models"
 SERVICE: Final = "chat"
 

@@ -8,7 +8,7 @@ from typing import Final
 from markdown_it import MarkdownIt
 from markdown_it.token import Token
 
-REPOSITORY: Final = Path(__file__).parents[4]
+REPOSITORY: Final = Path(__file__).parents[5]
 PATTERNS: Final = (
     "README.md",
     "SECURITY.md",
@@ -45,17 +45,17 @@ ON_ONE_MACHINE: Final = (
 NOT_RUN: Final = {
     "./dev demo": "`./dev test --all` has it as a step",
     "./dev test": "it runs this",
-    "./dev images ": "needs a registry or a cluster; e2e/release and e2e/scenarios run it",
+    "./dev images ": "needs a registry or a cluster; tools/release and e2e/full_cluster run it",
     "./dev bench": "needs the whole machine for many minutes",
-    "noctaya run hf://": "needs a real engine; e2e/engines runs it",
-    "noctaya add hf://": "needs a real engine; e2e/engines runs it",
-    "noctaya add https://": "would ask a provider; e2e/engines runs it",
+    "noctaya run hf://": "needs a real engine; e2e/real_engines runs it",
+    "noctaya add hf://": "needs a real engine; e2e/real_engines runs it",
+    "noctaya add https://": "would ask a provider; e2e/real_engines runs it",
     "noctaya add chat --fallback ": "needs the remote model of the line before it",
-    "noctaya chat ": "needs a real engine; test_one_machine and e2e/scenarios run it",
-    "noctaya deploy ~/": "needs nodes; e2e/scenarios deploys a models file",
-    "noctaya deploy hf://": "needs nodes; e2e/scenarios runs it",
+    "noctaya chat ": "needs a real engine; test_one_machine and e2e/full_cluster run it",
+    "noctaya deploy ~/": "needs nodes; e2e/full_cluster deploys a models file",
+    "noctaya deploy hf://": "needs nodes; e2e/full_cluster runs it",
     "noctaya check ": "needs nodes and an engine",
-    "noctaya doctor": "finds a problem where KEDA doesn't run; e2e/scenarios runs it",
+    "noctaya doctor": "finds a problem where KEDA doesn't run; e2e/full_cluster runs it",
     "kubectl apply -k examples/rented-gpus": "needs Karpenter; test_examples sends it as a dry run",
     "kubectl delete -k examples/rented-gpus": "needs Karpenter",
     "gcloud ": "needs an account with Google Cloud",

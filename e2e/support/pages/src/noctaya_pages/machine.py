@@ -24,13 +24,13 @@ from typing import Final
 
 import httpx
 import noctaya_parts
-from noctaya_engine_contract.weights import EMBEDDER, GGUF, MAIN, MODELS, NEIGHBOUR, ensure_model
 from noctaya_kit import Child, Hold, NotYet, beside, free_ports, json_lines, until
 from noctaya_model_hub import Hub, running_hub
 from noctaya_model_hub.content import Content
+from noctaya_small_models.catalogue import EMBEDDER, GGUF, MAIN, MODELS, NEIGHBOUR, ensure_model
 
-from noctaya_docs.commands import Example, examples_in, fences
-from noctaya_docs.output import missing_lines
+from noctaya_pages.commands import Example, examples_in, fences
+from noctaya_pages.output import missing_lines
 
 SECONDS: Final = 300
 ANSWER_TOKENS: Final = 7
@@ -55,7 +55,7 @@ SKIPPED: Final = {
     "./dev ": "`./dev test --all` has these as steps",
     "noctaya ui": "needs a browser; `./dev ui` tests the page",
     "seq 600 ": "the batch takes minutes; the gateway's conformance tests have its turns",
-    "docker compose ": "needs Docker; e2e/kind runs it",
+    "docker compose ": "needs Docker; e2e/containers/kind runs it",
     "systemctl ": "needs a user's systemd",
     "journalctl ": "needs a user's systemd",
     "loginctl ": "needs a user's systemd",

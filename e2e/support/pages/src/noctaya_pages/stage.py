@@ -17,7 +17,7 @@ from noctaya_apiserver.operator_process import OperatorProcess
 from noctaya_apiserver.world import stand_ins
 from noctaya_kit import until
 
-from noctaya_docs.commands import OUTPUT, REPOSITORY, fences
+from noctaya_pages.commands import OUTPUT, REPOSITORY, fences
 
 SECONDS: Final = 900.0
 """For one command; the slowest installs packages, which takes a busy machine more than five minutes."""

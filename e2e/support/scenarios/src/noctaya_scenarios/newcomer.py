@@ -28,11 +28,11 @@ from noctaya_api.gateway_services import ServiceState
 from noctaya_cluster import ClusterError
 from noctaya_cluster.choice import STATE
 from noctaya_cluster.host.cluster import HostCluster
-from noctaya_demo import weights
-from noctaya_docs.stage import Shell
 from noctaya_engine import images
 from noctaya_kit import free_ports, until
+from noctaya_pages.stage import Shell
 from noctaya_parts.commands import run
+from noctaya_small_models import weights
 
 from noctaya_scenarios.hub import Hub
 from noctaya_scenarios.lab import Lab

@@ -14,18 +14,18 @@ from typing import Final
 
 import noctaya_parts
 import yaml
-from noctaya_demo import weights
-from noctaya_docs.commands import fences, printed_commands
-from noctaya_docs.stage import Shell
 from noctaya_engine import images
 from noctaya_engine.catalogue import VERSION
-from noctaya_engine_contract.weights import GGUF, ensure_model
+from noctaya_pages.commands import fences, printed_commands
+from noctaya_pages.stage import Shell
 from noctaya_parts.commands import run
 from noctaya_release.bundle import BUNDLE, this_platform
 from noctaya_release.destination import OURS
 from noctaya_release.layout import Layout
 from noctaya_release.release import make_files
 from noctaya_release.repository import Repository
+from noctaya_small_models import weights
+from noctaya_small_models.catalogue import GGUF, ensure_model
 
 from noctaya_scenarios.newcomer import LLAMACPP_IMAGE
 

@@ -18,7 +18,7 @@ NAMESPACE: Final = "noctaya-system"
 OPERATOR: Final = "noctaya-controller-manager"
 OPERATOR_LABELS: Final = "app.kubernetes.io/name=noctaya,app.kubernetes.io/component=controller-manager"
 LEASE: Final = f"/apis/coordination.k8s.io/v1/namespaces/{NAMESPACE}/leases/6d7012cb.noctaya.io"
-REPOSITORY: Final = Path(__file__).parents[4]
+REPOSITORY: Final = Path(__file__).parents[5]
 CHART: Final = REPOSITORY / "charts" / "operator"
 PRODUCT_IMAGES: Final = ("operator", "gateway", "aggregate-scaler", "prewarm-agent")
 TEST_IMAGES: Final = ("oras", "model-hub", "model-stub", "llamacpp-server")

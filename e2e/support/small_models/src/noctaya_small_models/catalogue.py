@@ -7,11 +7,12 @@ from pathlib import Path
 from typing import Final
 
 import numpy as np
-from noctaya_demo import weights
-from noctaya_demo.bert_conversion import write_bert_gguf
-from noctaya_demo.conversion import write_gguf
 from noctaya_parts import ToolMissing
 from noctaya_parts.cache import locked
+
+from noctaya_small_models import weights
+from noctaya_small_models.bert_conversion import write_bert_gguf
+from noctaya_small_models.conversion import write_gguf
 
 MAIN: Final = "main"
 NEIGHBOUR: Final = "neighbour"

@@ -40,7 +40,7 @@ def ensure_weights(models: Path, model: str = MODEL) -> None:
     target = models / folder_of(model) / "model.gguf"
     if target.exists():
         return
-    from noctaya_demo.conversion import write_gguf  # noqa: PLC0415 - loads numpy
+    from noctaya_small_models.conversion import write_gguf  # noqa: PLC0415 - loads numpy
 
     print(f"fetching {model} from {os.environ.get('HF_ENDPOINT') or 'huggingface.co'}, 270 MB")
     target.parent.mkdir(parents=True, exist_ok=True)

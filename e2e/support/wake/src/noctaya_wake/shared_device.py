@@ -31,7 +31,7 @@ from noctaya_model_stub import Device
 
 from .programs import program_path, start_program
 
-EXAMPLES: Final = Path(__file__).parents[4] / "examples/engines"
+EXAMPLES: Final = Path(__file__).parents[5] / "examples/engines"
 TOKEN: Final = "only-the-gateways-have-this-token"
 ENGINE_KEY: Final = "the-key-of-the-engines"
 MAX_WAIT: Final = 0.2

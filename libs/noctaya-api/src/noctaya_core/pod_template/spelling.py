@@ -1,4 +1,4 @@
-"""Finds misspelt Pod fields without a cluster. `e2e/checks/pod_fields.py` generates the known names."""
+"""Finds misspelt Pod fields without a cluster. `tools/generators/pod_fields.py` generates the known names."""
 
 import difflib
 import json

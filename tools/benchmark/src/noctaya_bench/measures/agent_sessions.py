@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 import httpx
-from noctaya_engine_contract.random_models import write_shallow_model
+from noctaya_small_models.random_models import write_shallow_model
 
 from ..cached_run import CachedRun, drop_saved_pages
 from ..figures import written

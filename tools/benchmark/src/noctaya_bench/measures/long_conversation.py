@@ -8,7 +8,7 @@ from statistics import median
 from typing import Final, NamedTuple
 
 import httpx
-from noctaya_engine_contract.weights import GGUF, MAIN, MODELS, NEIGHBOUR, ensure_model
+from noctaya_small_models.catalogue import GGUF, MAIN, MODELS, NEIGHBOUR, ensure_model
 
 from ..cached_run import CachedRun, connect, drop_saved_pages
 from ..figures import written

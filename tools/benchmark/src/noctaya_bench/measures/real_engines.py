@@ -14,8 +14,8 @@ from typing import Final
 
 import httpx
 from noctaya_engine_contract.one_command import environment_of
-from noctaya_engine_contract.weights import GGUF, MAIN, MODELS, ensure_model
 from noctaya_kit import free_ports, until
+from noctaya_small_models.catalogue import GGUF, MAIN, MODELS, ensure_model
 
 from ..busy.clients import BATCH_TEAM, CHAT_TEAM, TEAM_KEYS
 from ..busy.replay import LEAST_THROUGHPUT, Outcome

@@ -13,7 +13,7 @@ import psutil
 from noctaya_engine_contract.families import VLLM
 from noctaya_engine_contract.manifests import standby_manifests
 from noctaya_engine_contract.run import Run
-from noctaya_engine_contract.weights import MAIN, NEIGHBOUR
+from noctaya_small_models.catalogue import MAIN, NEIGHBOUR
 
 from ..figures import milliseconds, written
 from ..finding import Headline

@@ -17,8 +17,8 @@ from typing import Final
 import httpx
 import psutil
 from noctaya_api import names
-from noctaya_demo.weights import MODELS, ensure_weights, folder_of, models_directory
 from noctaya_kit import Child, free_ports, json_lines, until
+from noctaya_small_models.weights import MODELS, ensure_weights, folder_of, models_directory
 
 from ..another import MESSAGES
 from ..figures import milliseconds, written

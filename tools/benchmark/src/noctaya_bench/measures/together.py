@@ -11,8 +11,8 @@ from statistics import median
 from typing import Final
 
 import httpx
-from noctaya_engine_contract.weights import EMBEDDER, GGUF, MAIN, MODELS, ensure_model
 from noctaya_kit import free_ports, until
+from noctaya_small_models.catalogue import EMBEDDER, GGUF, MAIN, MODELS, ensure_model
 
 from ..figures import milliseconds, written
 from ..finding import Headline

@@ -8,10 +8,10 @@ from pathlib import Path
 from typing import Final
 
 from gguf import GGUF_DEFAULT_ALIGNMENT, GGUFValueType
+from noctaya_small_models.catalogue import EMBEDDER, GGUF, MAIN, MODELS, ensure_model
+from noctaya_small_models.random_models import write_projector
 
 from ..families import CONTEXT_LENGTH, TOOL_TEMPLATE
-from ..random_models import write_projector
-from ..weights import EMBEDDER, GGUF, MAIN, MODELS, ensure_model
 
 CHAT: Final = MAIN
 """It has tools. Its name is that of the contract's service, whose start of vLLM the suite shares."""

@@ -16,7 +16,7 @@ from noctaya_apiserver.control_plane import API_SERVER, RUNNING_CONTROLLERS
 from noctaya_apiserver.follower import Follower
 from noctaya_apiserver.installed import SYSTEM, installed_operator
 from noctaya_apiserver.noctaya import REPOSITORY
-from noctaya_charts.helm import Helm
+from noctaya_helm.helm import Helm
 from noctaya_kit import Object, beside, free_ports, load_objects, until
 from noctaya_model_hub import Hub, running_hub
 from noctaya_model_hub.content import Hollow
