@@ -103,7 +103,7 @@ def test_the_metrics_page_has_every_phase_of_an_activation() -> None:
 def test_reliability_s_rows_name_tests_of_scenarios() -> None:
     tests = set(re.findall(r"/e2e/full_cluster/(test_\w+)\.py\)", text("reference/failures.md")))
     assert len(tests) >= 10
-    told = (REPOSITORY / "e2e" / "scenarios" / "README.md").read_text(encoding="utf-8")
+    told = (REPOSITORY / "e2e" / "full_cluster" / "README.md").read_text(encoding="utf-8")
     assert [name for name in tests if name not in told] == []
 
 
@@ -119,7 +119,8 @@ def test_every_rule_has_a_test_and_every_test_of_a_rule_its_rule() -> None:
     pages = text("reference/contracts.md") + text("internals/protocols.md")
     rules = re.findall(r"\*\*([GSOMTY]\d+)\. ", pages)
     assert sorted(rules) == sorted(set(rules))
-    files = (file for root in ("e2e", "libs", "services") for file in (REPOSITORY / root).rglob("test_*.py"))
+    roots = ("e2e", "libs", "services", "tools")
+    files = (file for root in roots for file in (REPOSITORY / root).rglob("test_*.py"))
     names = re.findall(r"def test_((?:[gsomty]\d+_)+)", "\n".join(file.read_text("utf-8") for file in files))
     assert set(rules) == {rule.upper() for name in names for rule in name.rstrip("_").split("_")}
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import runpy
 import subprocess
 import sys
 
@@ -26,3 +27,7 @@ def test_the_site_is_whole_and_loads_nothing_from_elsewhere() -> None:
     assert "../operate/install.html" in {link for _, link, _ in sidebar}
     assert [link for _, link, title in sidebar if "no title" in title] == []
     assert "docs/operate/install" in (site / "searchindex.js").read_text(encoding="utf-8")
+    for old, new in runpy.run_path(str(REPOSITORY / "tools/site/conf.py"))["MOVED"].items():
+        forward = re.search(r'url=([^"]+)"', (site / old / "README.html").read_text(encoding="utf-8"))
+        assert forward is not None, old
+        assert (site / old / forward[1]).samefile(site / new / "README.html")

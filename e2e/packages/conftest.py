@@ -11,5 +11,6 @@ import pytest
 def wheels(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A folder with the sdist and the wheel of every distribution."""
     out = tmp_path_factory.mktemp("wheels")
-    subprocess.run([sys.executable, Path(__file__).with_name("wheels.py"), out], check=True)
+    script = Path(__file__).parents[2] / "tools/release/wheels.py"
+    subprocess.run([sys.executable, script, out], check=True)
     return out

@@ -5,7 +5,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-FOLDERS = ("docs/pictures", "tools/checks", "e2e/docs", "proto", "tools/images/steps")
+FOLDERS = ("docs/pictures", "tools/checks", "tools/generators", "tools/site", "proto", "tools/images/steps")
 LOCAL = ("libs/*/src/*.py", "services/gateway/src/*.py", "services/prewarm-agent/src/*.py")
 """What `noctaya run` loads or starts."""
 SYSTEM_IMPORT = (

@@ -1,7 +1,7 @@
 """Sphinx: the pages of the repository as a site with search that needs no network.
 
-`python -m sphinx -W -c e2e/docs . build/docs`: a warning is an error, such as a link that leads nowhere or a
-page that is in no section of the navigation.
+`python -m sphinx -W -c tools/site . build/docs`: a warning is an error, such as a link that leads nowhere or
+a page that is in no section of the navigation.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ import gc
 import re
 from functools import cache
 from pathlib import Path
+from posixpath import relpath
 from typing import Any
 
 from sphinx.addnodes import toctree
@@ -19,7 +20,7 @@ REPOSITORY = Path(__file__).parents[2]
 
 project = html_title = "Noctaya"
 author = copyright = "The Noctaya authors"
-extensions = ["myst_parser"]
+extensions = ["myst_parser", "sphinx_reredirects"]
 root_doc = "README"
 exclude_patterns = [".*", "**/.*", "build", "**/node_modules"]
 html_theme = "furo"
@@ -42,9 +43,31 @@ NAVIGATION = {
     "Judge": "architecture comparison performance limits",
     "Reference": "reference/README reference/* /examples/** /charts/** /SECURITY /CHANGELOG",
     "Internals": "internals/README /CONTRIBUTING internals/* decisions/README decisions/0* "
-    "/services/** /libs/** /e2e/** /proto/**",
+    "/services/** /libs/** /e2e/** /tools/** /proto/**",
 }
 """Pages below docs, or below the root."""
+
+MOVED = {
+    "e2e/agents": "e2e/real_clients/agents",
+    "e2e/apiserver": "e2e/control_plane/apiserver",
+    "e2e/autoscalers": "e2e/control_plane/autoscalers",
+    "e2e/bench": "tools/benchmark",
+    "e2e/charts": "e2e/control_plane/charts",
+    "e2e/cluster": "e2e/support/cluster",
+    "e2e/engine": "tools/images",
+    "e2e/engines": "e2e/real_engines",
+    "e2e/kind": "e2e/containers/kind",
+    "e2e/model_hub": "e2e/support/model_hub",
+    "e2e/model_servers/stub": "e2e/support/model_stub",
+    "e2e/monitoring": "e2e/control_plane/monitoring",
+    "e2e/parts": "tools/programs",
+    "e2e/release": "tools/release",
+    "e2e/scenarios": "e2e/full_cluster",
+    "e2e/security": "e2e/control_plane/security",
+    "e2e/wake": "e2e/control_plane/wake",
+}
+"""Folders whose README had another address in a release. The former address leads to the new one."""
+redirects = {f"{old}/README": f"{relpath(new, old)}/README.html" for old, new in MOVED.items()}
 
 
 def setup(app: Sphinx) -> None:

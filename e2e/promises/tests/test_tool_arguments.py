@@ -10,14 +10,15 @@ import pytest
 ROOT = Path(__file__).parents[3]
 MODULES = [
     *(f"{file.parent.name}.__main__" for file in sorted(ROOT.glob("e2e/**/src/*/__main__.py"))),
+    *(f"{file.parent.name}.__main__" for file in sorted(ROOT.glob("tools/*/src/*/__main__.py"))),
     "noctaya_small_models.weights",
-    "noctaya_test_runner.__main__",
     "noctaya_llamacpp.main",
     "noctaya_release.images",
     "noctaya_scenarios.soak",
 ]
 SCRIPTS = [
     *(str(file.relative_to(ROOT)) for file in sorted(ROOT.glob("tools/checks/*.py"))),
+    *(str(file.relative_to(ROOT)) for file in sorted(ROOT.glob("tools/generators/*.py"))),
     "tools/release/wheels.py",
     "proto/generate.py",
 ]

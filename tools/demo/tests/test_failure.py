@@ -9,8 +9,9 @@ from pathlib import Path
 
 import pytest
 import yaml
-from noctaya_demo import cluster, weights
+from noctaya_demo import cluster
 from noctaya_demo.failure import describe, explained
+from noctaya_small_models import weights
 
 QUICKSTART = Path(__file__).parents[3] / "examples/quickstart"
 CAUSE = "libgomp.so.1: cannot open shared object file"

@@ -1,4 +1,4 @@
-"""The commands of developers: `./dev` and the modules below e2e."""
+"""The commands of developers: `./dev` and the modules below tools and e2e."""
 
 import runpy
 from collections.abc import Iterator

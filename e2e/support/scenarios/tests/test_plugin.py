@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from noctaya_scenarios.selection import FAULTS
 
-TESTS = Path(__file__).parents[1] / "tests"
+TESTS = Path(__file__).parents[3] / "full_cluster"
 PLUGINS = ("-pxdist.plugin", "-ppytest_timeout", "-ppytest_asyncio.plugin", "-pno:cacheprovider")
 
 

@@ -1,4 +1,4 @@
-"""One table of accepted and refused objects, judged by the models; in e2e/control_plane/apiserver by a real API server."""
+"""One table of accepted and refused objects, judged by the models here, and in e2e by a real API server."""
 
 from collections.abc import Iterator
 from typing import Any

@@ -1,4 +1,4 @@
-"""The server of `noctaya ui`, in this process, in front of a fake API server. e2e/real_clients/ui has the page."""
+"""The server of `noctaya ui`, in this process, in front of a fake API server. `./dev ui` tests the page."""
 
 import asyncio
 import json

@@ -1,4 +1,4 @@
-"""`deploy` says beforehand what GKE Autopilot will refuse. e2e/control_plane/apiserver holds the Pods against its rules."""
+"""`deploy` says beforehand what GKE Autopilot will refuse. `./dev apiserver` applies its rules."""
 
 import pytest
 

@@ -26,7 +26,7 @@ VERSIONS: Final = {
 """The version of each commit that a cluster is upgraded from."""
 VERSION: Final = VERSIONS[COMMIT]
 NAMES: Final = ("operator", "gateway", "aggregate-scaler", "prewarm-agent")
-RECIPE: Final = ("Dockerfile", "constraints.txt", "tools/images/steps/*.py")
+RECIPE: Final = ("Dockerfile", ".dockerignore", "constraints.txt", "tools/images/steps/*.py")
 """Built with today's copies of these, a release's images share the layers of their libraries with today's."""
 
 
@@ -55,7 +55,9 @@ def ensure(commit: str = COMMIT, *, report: Report = print) -> list[Path]:
         return list(archives.values())
     with opened(report=report) as engine:
         for file in chain.from_iterable(map(ROOT.glob, RECIPE)):
-            shutil.copy(file, folder / file.relative_to(ROOT))
+            copy = folder / file.relative_to(ROOT)
+            copy.parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(file, copy)
         index = machine_settings()
         options = [*base_options(engine, report=report), *index.options]
         for name, archive in archives.items():

@@ -1,1 +1,1 @@
-"""Documentation as something that is built and run: its commands, its links, its site."""
+"""Builds the documentation as a site, and writes its page of options."""

@@ -18,7 +18,7 @@ def main() -> int:
     commands.add_parser("links", help="only check the links").set_defaults(builder="dummy")
     options = parser.parse_args()
     sphinx = [sys.executable, "-m", "sphinx", "-b", options.builder, "-E", "-W", "--keep-going", "-q"]
-    places = ["-d", "build/doctrees", "-c", "e2e/docs", ".", options.output.absolute()]
+    places = ["-d", "build/doctrees", "-c", "tools/site", ".", options.output.absolute()]
     return subprocess.call([*sphinx, *places], cwd=REPOSITORY)
 
 

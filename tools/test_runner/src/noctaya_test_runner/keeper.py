@@ -1,4 +1,4 @@
-"""`python -m noctaya_test_runner.keeper COMMAND...` runs a command, and fails if that leaves processes behind.
+"""`python -m noctaya_test_runner.keeper COMMAND...` runs a command, and fails if it leaves processes behind.
 
 On Linux the keeper adopts the command's orphans. It kills them when the command or the keeper's parent ends.
 """

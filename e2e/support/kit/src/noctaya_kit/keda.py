@@ -1,4 +1,4 @@
-"""The library's ExternalScaler client, with a record of what the scaler pushes. Needs `noctaya-kit[grpc]`."""
+"""The library's ExternalScaler client, with a record of what the scaler pushes."""
 
 import asyncio
 import time
