@@ -22,6 +22,7 @@ jobs:
         with:
           python-version: "3.11"
       - run: ./dev test
+      - run: ./dev test apiserver wake
   kind:
     runs-on: ubuntu-24.04
     timeout-minutes: 60

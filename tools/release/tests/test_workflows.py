@@ -26,8 +26,9 @@ def test_a_pull_request_runs_the_quick_tests_and_kind_without_a_right_to_write()
     workflow = yaml.safe_load(PULL_REQUEST.read_text())
     assert "pull_request" in workflow[True]  # YAML reads `on` as true
     assert workflow["permissions"] == {"contents": "read"}
-    commands = [job["steps"][-1]["run"] for job in workflow["jobs"].values()]
-    assert commands == ["./dev test", "./dev test kind"]
+    commands = [step.get("run", "") for job in workflow["jobs"].values() for step in job["steps"]]
+    tests = [command for command in commands if "dev test" in command]
+    assert tests == ["./dev test", "./dev test apiserver wake", "./dev test kind"]
     assert [step.name for step in chosen(["kind"])] == ["kind"]
 
 
