@@ -40,6 +40,22 @@ def test_a_missing_program_is_named(ci: str, counts: str, tmp_path: Path) -> Non
     assert "catatonit is missing: it comes from Debian's package" in done.stdout
 
 
+@pytest.mark.parametrize(
+    ("markers", "counts"), [("", "3 passed"), ("not slow", "1 passed"), ("slow", "2 passed, 1 deselected")]
+)
+def test_slow_paths_leave_only_the_quick_tests(markers: str, counts: str, tmp_path: Path) -> None:
+    (tmp_path / "pytest.ini").write_text("[pytest]\nmarkers = slow\nslow_paths = test_long_*.py\n")
+    for name in ("short", "long_a", "long_b"):
+        (tmp_path / f"test_{name}.py").write_text("def test_it(): pass\n")
+    command = [sys.executable, "-m", "pytest", "--disable-plugin-autoload", "-p", "noctaya_kit.plugin"]
+    assert f" {counts} in " in subprocess.check_output([*command, "-m", markers], cwd=tmp_path, text=True)
+
+
+def test_every_slow_path_exists(pytestconfig: pytest.Config) -> None:
+    for pattern in pytestconfig.getini("slow_paths"):
+        assert any(pytestconfig.rootpath.glob(pattern)), pattern
+
+
 HANGS = {
     "after its timeout": """
 signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGALRM})

@@ -141,6 +141,7 @@ int cuDeviceGetUuid(char *uuid, int device) { memset(uuid, 0x11, 16); return dev
 """
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux" or not shutil.which("cc"), reason="needs Linux and a C compiler")
 def test_cuda_is_asked_which_card_a_number_means(machine: Machine) -> None:
     library = ["cc", "-shared", "-fPIC", "-xc", "-", "-o", str(machine.folder / "libcuda.so.1")]

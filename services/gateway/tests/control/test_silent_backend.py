@@ -13,13 +13,16 @@ import pytest
 from noctaya_gateway.backends import pool
 from noctaya_gateway.backends.balancer import Address
 from noctaya_gateway.backends.connection import UpstreamConnection, confirmed_bytes
-from noctaya_kit import eventually
+from noctaya_kit import Unavailable, eventually
 
 from .conftest import MakeBackend, MakeStage
 from .stage import ok, post, read_request
 from .test_arrival import Loser
 
-pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs Linux's TCP_INFO")
+pytestmark = [
+    pytest.mark.skipif(sys.platform != "linux", reason="needs Linux's TCP_INFO"),
+    pytest.mark.slow,  # the quick tests run as any user
+]
 
 SO_ATTACH_FILTER = 26
 BPF_RETURN = 6
@@ -40,6 +43,15 @@ def vanish(peer: socket.socket) -> None:
     """Make the kernel drop every packet for this socket."""
     program = ctypes.create_string_buffer(struct.pack("HBBI", BPF_RETURN, 0, 0, 0))
     peer.setsockopt(socket.SOL_SOCKET, SO_ATTACH_FILTER, struct.pack("HP", 1, ctypes.addressof(program)))
+
+
+@pytest.fixture(autouse=True)
+def right_to_filter() -> None:
+    with socket.socket() as trial:
+        try:
+            vanish(trial)
+        except PermissionError as error:
+            raise Unavailable("run as root: this kernel lets no other user filter a TCP socket") from error
 
 
 def send(connection: UpstreamConnection, request: bytes) -> Loser:

@@ -95,6 +95,7 @@ def somebody(group: int) -> Iterator[None]:
         os.setgroups(old)
 
 
+@needs_root
 @pytest.mark.parametrize("source", ["hf://org/model", "modelscope://org/model", "s3://weights/m"])
 def test_any_uid_with_the_volumes_group_can_download_and_has_no_home(
     served: Served, hub: Hub, tmp_path: Path, small_disk: Path, monkeypatch: pytest.MonkeyPatch, source: str

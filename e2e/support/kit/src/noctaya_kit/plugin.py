@@ -37,6 +37,7 @@ def share_cores() -> None:
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--shard", type=_shard, metavar="I/N", help="run every Nth test file, from the Ith on")
+    parser.addini("slow_paths", "patterns of files whose tests all count as marked `slow`", type="linelist")
 
 
 def _shard(text: str) -> tuple[int, int]:
@@ -96,6 +97,22 @@ def pytest_make_collect_report(collector: pytest.Collector) -> Generator[None, o
     with collector.path.open("rb") as file:
         fcntl.flock(file, fcntl.LOCK_EX)
         return (yield)
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """The quick tests don't import slow files, which would cost each worker seconds."""
+    if config.option.markexpr == "not slow" and _is_slow(collection_path, config):
+        return True
+    return None
+
+
+def pytest_collectstart(collector: pytest.Collector) -> None:
+    if isinstance(collector, pytest.Module) and _is_slow(collector.path, collector.config):
+        collector.add_marker("slow")
+
+
+def _is_slow(path: Path, config: pytest.Config) -> bool:
+    return any(path.match(pattern) for pattern in config.getini("slow_paths"))
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
