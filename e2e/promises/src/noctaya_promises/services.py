@@ -84,7 +84,7 @@ def _series(service: str, families: Iterable[Metric]) -> Iterator[str]:
 
 async def _gateway() -> tuple[FastAPI, list[Metric]]:
     with tempfile.NamedTemporaryFile(buffering=0) as file:
-        file.write(b"a-key name=somebody\n")
+        file.write(b"a-key-that-is-long-enough name=somebody\n")
         keys = Path(file.name)
         settings = GatewaySettings(backend_url="http://localhost:1", client_api_key_file=keys, standby_port=1)
         # Only a document may name a fallback, and the copy is not validated.
