@@ -30,6 +30,12 @@ def test_everything_is_what_tox_lists(tox: configparser.ConfigParser) -> None:
     assert {step.name for step in ALL} == listed
 
 
+def test_the_list_describes_every_environment() -> None:
+    """Tox reads a description that starts with `word:` as a condition, and lists the word instead."""
+    listing = subprocess.check_output([sys.executable, "-m", "tox", "list"], cwd=ROOT, text=True)
+    assert "[no description]" not in listing
+
+
 def test_the_name_of_the_record_passes_through_tox(tox: configparser.ConfigParser) -> None:
     assert "NOCTAYA_*" in tox["testenv"]["pass_env"].split()
 
