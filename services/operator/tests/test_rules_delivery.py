@@ -113,8 +113,10 @@ async def test_m6_nobody_is_asked_after_the_end() -> None:
         await cluster.prewarm_pod(RUNNING)
         await cluster.job_is("Complete")
         cluster.asked.clear()
+        cluster.forget_requests()
         await cluster.settle(120)
         assert cluster.asked == []
+        assert cluster.writes() == [], "the Pod still shows as running, which must start no pull of the image"
 
 
 async def test_o6_a_failure_is_told_in_the_agents_words_and_then_the_engine_helps_itself() -> None:

@@ -30,6 +30,8 @@ def downloading_node(snapshot: Snapshot) -> str:
     """
     if snapshot.plan.replicas_download:
         return ""  # the Job only pins the revision, and each replica's Pod pulls for itself
+    if job_state(snapshot.job) is not JobState.RUNNING:
+        return ""  # its Pod may still show as running
     pods = filter(active, pods_of(snapshot.job, snapshot.pods))
     return node_of(pod for pod in pods if any(container_runs(pod, name) for name in _TRANSFERS))
 
