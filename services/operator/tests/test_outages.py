@@ -428,8 +428,16 @@ async def test_a_lone_replica_gets_no_cost() -> None:
 
 @pytest.mark.parametrize(("least", "degraded"), [(0, "False"), (2, "True")])
 async def test_a_quota_that_refuses_only_a_further_replica_is_no_failure(least: int, degraded: str) -> None:
-    message = 'pods "chat-1" is forbidden: exceeded quota: small'
+    amounts = "requested: pods=1, used: pods=1, limited: pods=1"
+    message = f'pods "chat-1" is forbidden: exceeded quota: small, {amounts}'
+    quota = {
+        "apiVersion": "v1",
+        "kind": "ResourceQuota",
+        "metadata": {"name": "small", "namespace": NAMESPACE},
+        "spec": {"hard": {"pods": "1"}},
+    }
     refused = {"type": "ReplicaFailure", "status": "True", "reason": "FailedCreate", "message": message}
     async with serving(scaling={"min": least, "max": 2}) as cluster:
+        await cluster.user.create(quota, field_manager="user")
         await cluster.scale(2, ready=1, conditions=[refused])
         assert (cluster.status()["phase"], cluster.condition("Degraded")[0]) == ("Ready", degraded)
