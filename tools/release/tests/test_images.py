@@ -221,8 +221,21 @@ def test_without_the_tool_of_a_cluster_it_is_named(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("PATH", "/nowhere")
+    assert main(["load", "k3d-dev"]) == 1
+    assert "k3d is not installed" in capsys.readouterr().err
+
+
+@pytest.mark.usefixtures("home")
+def test_without_kind_the_one_that_makes_our_clusters_is_asked(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path
+) -> None:
+    kind = tmp_path / "our-kind"
+    kind.write_text("#!/bin/sh\necho ours\n")
+    kind.chmod(0o755)
+    monkeypatch.setattr("noctaya_cluster.loading.ensure", lambda *_, **__: {"kind": kind})
+    monkeypatch.setenv("PATH", "/nowhere")
     assert main(["load", "kind-dev"]) == 1
-    assert "kind is not installed" in capsys.readouterr().err
+    assert "kind has no cluster 'dev'; it has ours" in capsys.readouterr().err
 
 
 @pytest.mark.usefixtures("home", "tools")
