@@ -138,7 +138,9 @@ def test_a_run_without_an_engine_serves_remote_models_and_follows_their_keys(
         assert [each.name for each in run.state.remotes] == ["big-model"]
         for file in filter(Path.is_file, run.directory.rglob("*")):
             with suppress(FileNotFoundError):  # the run renames its drafts
-                assert b"Zq7" not in file.read_bytes(), file
+                # One file holds random bytes, in which three letters turn up by chance.
+                assert b"Zq7secret" not in file.read_bytes(), file
+                assert b"Zq7rotated" not in file.read_bytes(), file
     said = output.read_text()
     assert "hosted: note: a remote model: other at" in said
     assert "Zq7" not in said
