@@ -51,8 +51,7 @@ def ensure(
     }
     if all(image.tar.exists() for image in built.values()):
         return built
-    # Two at once, because a build waits for disk and network half of the time.
-    with opened(report=report) as engine, ThreadPoolExecutor(2) as pool:
+    with opened(report=report) as engine, ThreadPoolExecutor(_builds_at_once(engine)) as pool:
         options = base_options(engine, fresh=fresh, report=report, architecture=architecture)
         options += ["--no-cache"] if fresh else []
         build = partial(_build, engine, options=options, report=report, architecture=architecture)
@@ -60,6 +59,12 @@ def ensure(
         made = [build(image) for image in missing[:1]]  # the others share its layers
         made += pool.map(build, missing[1:])
     return built | {image.name: image for image in made}
+
+
+def _builds_at_once(engine: Engine) -> int:
+    if engine.program == "docker":
+        return 1  # builds that share a stage can fail with BuildKit's "inconsistent graph state"
+    return 2  # a build waits for disk and network half of the time
 
 
 def planned(image: Image, *, report: Report, architecture: str = NATIVE) -> Built:
