@@ -49,7 +49,7 @@ def user(docker: Docker | None, tmp_path_factory: pytest.TempPathFactory) -> Use
 
 
 def this_user(home: Path) -> User:
-    """Return whoever runs the tests, outside the tests' virtual environment."""
+    """Return the user who runs the tests, outside the tests' virtual environment."""
     env = {name: value for name, value in os.environ.items() if not name.startswith(FOR_OTHER_TESTS)}
     folders = [folder for folder in os.get_exec_path() if not Path(folder).is_relative_to(sys.prefix)]
     return User(home, env | {"PATH": os.pathsep.join(folders)})
