@@ -3,7 +3,7 @@
 import re
 from pathlib import Path
 
-from . import autoscalers, keda, kind, kube_router
+from . import autoscalers, keda, kind, kube_router, volcano
 from .commands import Report, ToolError, ToolMissing
 from .gomodule import GO, go_program, module_folder
 from .llamacpp import NEWEST_LLAMA_SERVER
@@ -65,6 +65,7 @@ PROGRAMS = {
         Program("opencode", npm_package("opencode-ai@1.19.5"), "node_modules/.bin/opencode", use_path=False),
         GO,
         *kind.PROGRAMS,
+        *volcano.PROGRAMS,
         go_program("keda-operator", KEDA_MODULE, KEDA, "./cmd/operator", "version.Version", keda.prune),
         go_program("keda-adapter", KEDA_MODULE, KEDA, "./cmd/adapter", "version.Version", keda.prune),
         go_program("keda-webhooks", KEDA_MODULE, KEDA, "./cmd/webhooks", "version.Version", keda.prune),

@@ -16,7 +16,9 @@ GO = Program("go", conda_forge("go-nocgo=1.26"), "bin/go", r"go1\.(2[6-9]|[3-9]\
 """KEDA's go.mod asks for this version."""
 QUICK_BUILD = "-gcflags=all=-l -dwarf=false"
 """Inlining and debug information take a third of the compiler's time, and tests need neither."""
-FLAGS = ("-v", QUICK_BUILD, "-mod=readonly", "-buildvcs=false", "-trimpath")
+UNOPTIMISED_BUILD = "-gcflags=all=-N -l -dwarf=false"
+"""Quicker still, for a program that shares no compiled library with the others."""
+FLAGS = ("-v", "-mod=readonly", "-buildvcs=false", "-trimpath")
 """With -trimpath, the programs of one module share its compiled packages."""
 STATIC_AND_NATIVE = {"CGO_ENABLED": "0", "GOWORK": "off", "GOGC": "400", "GOOS": None, "GOARCH": None}
 
@@ -30,6 +32,7 @@ def go_program(
     prune: Callable[[Path, Report], None] | None = None,
     *,
     variant: str = "",
+    compiler_flags: str = QUICK_BUILD,
 ) -> Program:
     """`package` is compiled in a copy of the module, which `prune` may change first.
 
@@ -45,7 +48,7 @@ def go_program(
             prune(source, report)
         build = [str(provide(GO, report)), "-C", str(source), "build", *FLAGS, "-o", str(folder / name)]
         stamp = f" -X {module}/{version_variable}={version}" if version_variable else ""
-        build += [f"-ldflags=-s -w{stamp}", package]
+        build += [compiler_flags, f"-ldflags=-s -w{stamp}", package]
         _wait_for(Child(name, build, log=folder / "build.log", env=STATIC_AND_NATIVE), report)
         shutil.rmtree(source)
 

@@ -12,3 +12,5 @@ KIND_NODE = "kindest/node:v1.37.0@sha256:a1ed56cfb0e7b93589bdf97c8cd566405a26593
 KARPENTER = "1.14.1"
 KWOK = "0.8.0"
 KUEUE = "0.17.0"
+VOLCANO = "1.14.1"
+VOLCANO_MODULE = "volcano.sh/volcano"
