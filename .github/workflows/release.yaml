@@ -24,6 +24,7 @@ jobs:
           - tools
           - images
           - kind
+          - neighbours
           - engines-1
           - engines-2
           - engines-3

@@ -44,10 +44,10 @@ def test_the_quick_verdict_is_part_of_everything() -> None:
     assert {step.name for step in VERDICT} < {step.name for step in ALL}
 
 
-def test_only_a_release_runs_the_autoscalers_and_kind(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_a_release_runs_the_autoscalers_neighbours_and_kind(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("NOCTAYA_TEST_RELEASE", "")  # `chosen` sets it
     further = set(chosen(["--release"])) - set(chosen(["--all"]))
-    assert {step.name for step in further} == {"autoscalers", "kind"}
+    assert {step.name for step in further} == {"autoscalers", "neighbours", "kind"}
 
 
 def collected(folder: Path, arguments: tuple[str, ...]) -> list[str]:

@@ -60,6 +60,7 @@ ALL = (
 RELEASE = (
     *ALL,
     Step("autoscalers", after=CLUSTER, beside=True),
+    Step("neighbours", after=KEDA, beside=True),
     # It waits for no build: with Docker and its registries, KEDA comes from its chart.
     Step("kind", beside=True, exclusive=True),
 )
@@ -88,6 +89,7 @@ GROUPS = {
     "tools": _whole("kit"),
     "images": _whole("images"),
     "kind": _whole("kind"),
+    "neighbours": _whole("neighbours"),
     **_shards("engines", PARTS["engines"], 3),
     "autoscalers-1": (Step("autoscalers", ("-k", "request"), after=CLUSTER),),
     "autoscalers-2": (Step("autoscalers", ("-k", "not request"), after=CLUSTER),),
