@@ -25,6 +25,9 @@
 - apiGroups: ["resource.k8s.io"]
   resources: [resourceslices, deviceclasses]
   verbs: [get, list]
+- apiGroups: ["scheduling.volcano.sh"]
+  resources: [queues]
+  verbs: [list, watch]
 {{- end -}}
 
 {{- define "noctaya.rights.namespaces" -}}
@@ -87,6 +90,9 @@
   verbs: [list, create, patch]
 - apiGroups: ["kueue.x-k8s.io"]
   resources: [workloads]
+  verbs: [list]
+- apiGroups: ["scheduling.volcano.sh"]
+  resources: [podgroups]
   verbs: [list]
 - apiGroups: ["resource.k8s.io"]
   resources: [resourceclaimtemplates]

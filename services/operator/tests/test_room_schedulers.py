@@ -144,6 +144,17 @@ async def test_hami_annotations_that_cannot_be_read_lead_to_no_turn(text: str) -
     assert f"of {CORES}" in (await world.read()).shortage(waiting)
 
 
+async def test_hami_no_model_stops_for_a_pod_that_the_webhook_has_missed() -> None:
+    world = World()
+    hami_node(world)
+    holder = hami_replica(world, "first", 0, 24000)
+    message = f"0/1 nodes are available: 1 Insufficient {MEMORY}."
+    waiting = world.add(engine("waiting", {GPU: "1", MEMORY: "8000"}, message=message))
+    room = await world.read()
+    assert not world.fits(room, waiting, holder)
+    assert "HAMi's webhook" in room.shortage(waiting)
+
+
 def volcano_waiting(world: World, limits: Object | None = None) -> Object:
     annotations = {names.ANNOTATION_VOLCANO_QUEUE: "research", "scheduling.k8s.io/group-name": "podgroup-1"}
     message = "pod group is not ready, 1 Pending, 1 minAvailable; Pending: 1 Unschedulable"

@@ -1,8 +1,9 @@
-"""The kinds the operator works with beyond Kubernetes' own: Noctaya's, KEDA's and Kueue's."""
+"""The kinds the operator works with beyond Kubernetes' own: Noctaya's, KEDA's, Kueue's and Volcano's."""
 
 from __future__ import annotations
 
 from noctaya_api import names
+from noctaya_core.cluster import queues
 
 from noctaya_operator.kube.resources import BUILT_IN, Resource
 
@@ -13,6 +14,8 @@ INFERENCE_RUNTIMES = Resource(
 )
 SCALED_OBJECTS = Resource("keda.sh", "v1alpha1", "scaledobjects", "ScaledObject")
 WORKLOADS = Resource("kueue.x-k8s.io", "v1beta2", "workloads", "Workload")
+QUEUES = Resource(queues.GROUP, queues.VERSION, "queues", "Queue", namespaced=False)
+POD_GROUPS = Resource(queues.GROUP, queues.VERSION, "podgroups", "PodGroup")
 
 ALL: tuple[Resource, ...] = (
     *BUILT_IN,
@@ -21,5 +24,7 @@ ALL: tuple[Resource, ...] = (
     INFERENCE_RUNTIMES,
     SCALED_OBJECTS,
     WORKLOADS,
+    QUEUES,
+    POD_GROUPS,
 )
 """Every kind the operator's client knows."""

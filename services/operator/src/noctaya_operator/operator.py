@@ -58,6 +58,7 @@ from noctaya_operator.observe.planner import Planner
 from noctaya_operator.observe.pod_waits import PodWaits
 from noctaya_operator.observe.poller import Fetch, fetch_from_pod
 from noctaya_operator.observe.progress_poller import ProgressPoller
+from noctaya_operator.observe.queues import QueueWatch
 from noctaya_operator.observe.shared_gateways import SharedGateways
 from noctaya_operator.observe.stops import Stops
 from noctaya_operator.reconciler import ServiceReconciler
@@ -154,7 +155,8 @@ class Operator:
         objects = ObjectWriter(client, live, metrics=metrics)
         gateway_catalog = GatewayCatalog(reflectors[LLM_GATEWAYS], reflectors[LLM_SERVICES])
         self._shared = SharedGateways(self.caches, live, gateway_catalog)
-        self._admission = Admission(client, self.caches, live)
+        self._volcano = QueueWatch(client)
+        self._admission = Admission(client, self.caches, live, self._volcano)
         self._gateways = GatewayReconciler(
             admission=self._admission,
             live=live,
@@ -232,6 +234,7 @@ class Operator:
         """Keep the caches and write Events until cancelled; a standby does this too."""
         keep = self._supervisor.keep
         async with asyncio.TaskGroup() as running:
+            running.create_task(keep("reflector", self._volcano.run))
             for reflector in self.caches.reflectors.values():
                 running.create_task(keep("reflector", reflector.run))
             running.create_task(keep("reflector", self._claim_templates.run))

@@ -15,6 +15,8 @@ from typing import Final
 
 from noctaya_api import names
 
+from noctaya_core.cluster import queues
+
 Verbs = tuple[str, ...]
 Right = tuple[str, str, str]
 """Group, resource with its subresource, verb."""
@@ -62,6 +64,8 @@ _CLUSTER_POLICIES: Final = (
         verbs=("list", "watch"),
     ),
 )
+_QUEUES: Final = Rule(group=queues.GROUP, resources=("queues",), verbs=("list", "watch"))
+_POD_GROUPS: Final = Rule(group=queues.GROUP, resources=("podgroups",), verbs=("list",))
 
 CLUSTER_SCOPED: Final = (
     Rule(group=names.GROUP, resources=("inferenceruntimes",), verbs=READ),
@@ -71,6 +75,7 @@ CLUSTER_SCOPED: Final = (
     Rule(group="", resources=("persistentvolumes",), verbs=("get",)),
     *_CLUSTER_POLICIES,
     DRA_CLUSTER_RULE,
+    _QUEUES,
 )
 """Always in a ClusterRole."""
 
@@ -101,6 +106,7 @@ NAMESPACED: Final = (
     Rule(group="autoscaling", resources=("horizontalpodautoscalers",), verbs=("list", "watch", "delete")),
     Rule(group="events.k8s.io", resources=("events",), verbs=("list", "create", "patch")),
     Rule(group="kueue.x-k8s.io", resources=("workloads",), verbs=("list",)),
+    _POD_GROUPS,
     *DRA_RULES,
     POD_DRY_RUNS,
     ENGINE_LOGS,
@@ -127,6 +133,7 @@ def _rights(*rules: Rule) -> list[Right]:
 
 SELDOM: Final[Mapping[Right, str]] = {
     **dict.fromkeys(_rights(*DRA_RULES, DRA_CLUSTER_RULE), "devices of dynamic resource allocation"),
+    **dict.fromkeys(_rights(_QUEUES, _POD_GROUPS), "turns within Volcano's queues, and a queue's troubles"),
     **dict.fromkeys(_rights(*KEPT_IMAGES), "runtimes with keepImage"),
     **dict.fromkeys(_rights(POD_DRY_RUNS, _NAMESPACE_LIMITS, *_CLUSTER_POLICIES), "to foresee refused Pods"),
     (names.GROUP, "llmservices/finalizers", "update"): (

@@ -205,9 +205,9 @@ REMEDIES: Final[dict[str, Remedy]] = {
         "Check the node in the message and its device plugin, or cordon the node.",
     ),
     ObservationReason.QUEUE_REFUSED: Remedy(
-        "Kueue will not admit the Pod until its queue or the service is changed.",
-        "Follow the message: correct the label `kueue.x-k8s.io/queue-name`, repair the queue, or raise its "
-        "quota.",
+        "Kueue or Volcano will not admit the Pod until its queue or the service is changed.",
+        "Follow the message: repair the queue, raise its quota, or correct its name. Kueue reads the label "
+        "`kueue.x-k8s.io/queue-name`, and Volcano the runtime's `accelerator.scheduler.queue`.",
     ),
     ObservationReason.REQUESTS_FAILING: Remedy(
         "The engine passes its health checks, but its last requests all ended with a server error.",
@@ -287,7 +287,7 @@ REMEDIES: Final[dict[str, Remedy]] = {
         "Restart the device plugin on the node in the message, or cordon the node.",
     ),
     WaitCause.RESOURCE_QUOTA: Remedy(
-        "A ResourceQuota, or the maximum of its Kueue queue, leaves no room for the Pod.",
+        "A ResourceQuota, or the maximum of its queue in Kueue or Volcano, leaves no room for the Pod.",
         "Raise the quota in the message, or lower `spec.resources`.",
     ),
     WaitCause.QUEUE_UNUSABLE: Remedy(

@@ -21,6 +21,7 @@ from noctaya_operator.decide.failing import failing_replacement
 from noctaya_operator.decide.image_pull import image_pull
 from noctaya_operator.decide.kueue import kueue_labels, kueue_notes
 from noctaya_operator.decide.lost_node import evictions, next_eviction
+from noctaya_operator.decide.missed_webhook import missed_replacements
 from noctaya_operator.decide.rollout import decide_rollout, unused_claim_templates
 from noctaya_operator.decide.source_check import check_source
 from noctaya_operator.decide.standby import (
@@ -257,6 +258,7 @@ def _writes(snapshot: Snapshot, objects: Sequence[Rendered], weights: WeightsDec
     yield from relabel_pods(objects, snapshot)
     yield from image_pull(snapshot)
     yield from evictions(snapshot)
+    yield from missed_replacements(snapshot)
     yield from failing_replacement(snapshot)
     yield from delete_if_ours(unused_claim_templates(snapshot), service, existing)
     yield from delete_if_ours(

@@ -12,7 +12,15 @@ from noctaya_api.v1alpha1.llmservice_status import PodWait
 from noctaya_operator.decide.autoscaler_events import MISMATCHES, NODE_TIME, Sign, signs_of
 from noctaya_operator.decide.placement import can_run
 from noctaya_operator.decide.turns.room_pods import describe
-from noctaya_operator.decide.turns.room_requests import KUEUE_QUEUE, accelerators_of, gates_of, reported_short
+from noctaya_operator.decide.turns.room_queues import QUEUE_POOL
+from noctaya_operator.decide.turns.room_requests import (
+    KUEUE_QUEUE,
+    MISSED_HAMI,
+    accelerators_of,
+    gates_of,
+    missed_hami,
+    reported_short,
+)
 from noctaya_operator.kube.objects import (
     Object,
     condition_of,
@@ -125,6 +133,8 @@ def signs_for(
 
 def scheduling_wait(pod: Object, sign: Sign | None, present: PodWait | None) -> PodWait:
     """Explain the wait of an unschedulable Pod by an autoscaler's sign, or by the `present` nodes."""
+    if missed_hami(pod):
+        return PodWait(cause=WaitCause.UNSCHEDULABLE, message=MISSED_HAMI, pod=key_of(pod).name)
     if sign is None:
         message = diagnose_pod(pod).message
         return present or PodWait(cause=WaitCause.UNSCHEDULABLE, message=message, pod=key_of(pod).name)
@@ -141,6 +151,8 @@ def of_present_nodes(
 
     `shortage` is what turns have found. They also know the sizes of shared and claimed devices.
     """
+    if QUEUE_POOL in shortage:
+        return explain(WaitCause.RESOURCE_QUOTA, shortage, pod)
     if any(words in shortage for words in _DEVICE_TOO_SMALL):
         return explain(WaitCause.TOO_LARGE, shortage, pod)
     spec, resource = pod["spec"], (accelerators_of(pod) or ("", 0))[0]

@@ -1,7 +1,8 @@
 """Asks the API server, by a dry run, whether it would admit the Pods of our Deployments and Jobs.
 
 An answer holds until the Pod template or a watched rule changes. A refusal is also checked at doubling
-intervals, because not every rule can be watched.
+intervals, because not every rule can be watched. No dry run shows that a Volcano queue would refuse a Pod,
+so that queue is checked here too.
 """
 
 from __future__ import annotations
@@ -32,6 +33,7 @@ from noctaya_operator.decide.admission import (
     policy_named,
     read_denial,
 )
+from noctaya_operator.decide.queue_refusal import named_queue, queue_refusal
 from noctaya_operator.kube import resources
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.errors import ApiError, BadRequest, Forbidden, Invalid
@@ -40,6 +42,7 @@ from noctaya_operator.kube.pods import template_of
 from noctaya_operator.object_names import GatewayNames, ObjectRef
 from noctaya_operator.observe.caches import Caches
 from noctaya_operator.observe.live_objects import LiveObjects
+from noctaya_operator.observe.queues import QueueWatch
 from noctaya_operator.plan.download import JobState, job_state
 from noctaya_operator.report import admission
 from noctaya_operator.report.pod_wait import created_at
@@ -85,7 +88,8 @@ def keep_rule(obj: Object) -> Object:
 class Admission:
     """The answers of admission, by workload."""
 
-    def __init__(self, client: KubeClient, caches: Caches, live: LiveObjects) -> None:
+    def __init__(self, client: KubeClient, caches: Caches, live: LiveObjects, volcano: QueueWatch) -> None:
+        self._volcano = volcano
         self._client = client
         self._caches = caches
         self._live = live
@@ -103,6 +107,7 @@ class Admission:
             caches.reflectors[kind].subscribe(self._rule_changed)
         for kind in (resources.DEPLOYMENTS, resources.JOBS):
             caches.reflectors[kind].subscribe(self._workload_changed)
+        volcano.reflector.subscribe(lambda _old, _new: self._queue(""))
 
     def subscribe(self, queue: Callable[[str], None]) -> None:
         """Call `queue` with each namespace whose answers may have changed; an empty name means all."""
@@ -120,7 +125,13 @@ class Admission:
         }
         met = {uid_of(snapshot.job): snapshot.job_denial} if snapshot.job else {}
         own, due = await self._check(parts, snapshot.pods, snapshot.now, met)
-        return gravest([own, self._of_gateways.get(Key(refs.namespace, shared or ""))]), due
+        of_gateway = self._of_gateways.get(Key(refs.namespace, shared or ""))
+        return gravest([own, await self._of_volcano(snapshot), of_gateway]), due
+
+    async def _of_volcano(self, snapshot: Snapshot) -> PodRefusal | None:
+        template = template_of(self._live.cached(snapshot.plan.names.backend))
+        queues = await self._volcano.queues() if named_queue(template) else None
+        return None if queues is None else queue_refusal(snapshot, template, queues)
 
     async def of_gateway(
         self, key: Key, refs: GatewayNames, pods: Sequence[Object], now: datetime

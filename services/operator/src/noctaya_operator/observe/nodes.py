@@ -36,6 +36,7 @@ from noctaya_operator.kube.resources import (
 from noctaya_operator.observe import pruning
 from noctaya_operator.observe.caches import Caches, service_of
 from noctaya_operator.observe.devices import DeviceReader
+from noctaya_operator.observe.queues import QueueReader
 from noctaya_operator.observe.read_cache import ReadCache
 
 log = logging.getLogger(__name__)
@@ -60,6 +61,7 @@ class RoomReader:
         self._caches = caches
         self._reads = ReadCache()
         self._devices = DeviceReader(client, caches, self._reads)
+        self._queues = QueueReader(client, self._reads, caches.namespaces)
         self._room = ClusterRoom()
         self._hosts: set[str] = set()
         """Nodes that have had replicas. A foreign Pod that leaves an emptied one unused gets no other."""
@@ -94,13 +96,15 @@ class RoomReader:
         recent = [pod for _, pod in self._seen.values()]
         every = bool(_claimants(waiting)) or not all(map(accelerators_of, waiting))
 
-        (nodes, unread), quotas, claims, accounts = await asyncio.gather(
+        (nodes, unread), quotas, claims, accounts, queues = await asyncio.gather(
             self._nodes(recent, max_age, every=every),
             self._quotas(waiting, max_age),
             self._claims(waiting, max_age),
             self._devices.read(waiting, replicas, self._seen, max_age),
+            self._queues.read(waiting, max_age),
         )
         requests = self._requests(waiting, recent, quotas, claims, accounts.wanted)
+        requests = {key_of(pod): queues.add_to(requests[key_of(pod)], pod) for pod in waiting}
         pools = self._room.nodes
         candidates = pools.candidates if nodes == pools.candidates.nodes else Candidates(nodes)
         self._hosts = (self._hosts & nodes.keys()) | {pod["spec"]["nodeName"] for pod in recent}
@@ -121,8 +125,9 @@ class RoomReader:
         ):
             pools = NodePools(candidates, loads, unread, accounts.pools)
         room = self._room
-        if (pools, quotas, requests, accounts) != (room.nodes, room.quotas, room.requests, room.accounts):
-            self._room = ClusterRoom(pools, quotas, requests, accounts)
+        facts = (pools, quotas, requests, accounts, queues)
+        if facts != (room.nodes, room.quotas, room.requests, room.accounts, room.queues):
+            self._room = ClusterRoom(*facts)
         self.again_in = min(FRESH, self._reads.min_age) if self._reads.predates(self._changed_at) else FRESH
         self._reads.forget_unwanted()
         self._waiting, self._replicas, self._read_at = waiting, replicas, now

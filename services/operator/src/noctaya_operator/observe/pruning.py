@@ -21,11 +21,13 @@ from noctaya_operator.decide.turns.room_pods import (
     is_replica,
     placement_of,
 )
+from noctaya_operator.decide.turns.room_queues import GROUP_NAME
 from noctaya_operator.decide.turns.room_shares import NODE_ANNOTATIONS, POD_ANNOTATIONS
 from noctaya_operator.kube.objects import Object, annotations_of, condition_of, labels_of
 from noctaya_operator.plan.keys import CLIENT_KEYS_VOLUME
 
 DEFAULT_CLASS: Final = "storageclass.kubernetes.io/is-default-class"
+_SCHEDULING: Final = (*POD_ANNOTATIONS, names.ANNOTATION_VOLCANO_QUEUE, GROUP_NAME)
 _IDENTITY: Final = (
     "name",
     "namespace",
@@ -89,7 +91,7 @@ def keep_pod(obj: Object) -> Object:
         kept["spec"]["schedulingGates"] = gates
     if placement := placement_of(obj):
         kept["spec"] |= placement
-        if scheduling := _picked(annotations, (*POD_ANNOTATIONS, names.ANNOTATION_VOLCANO_QUEUE)):
+        if scheduling := _picked(annotations, _SCHEDULING):
             kept["metadata"]["annotations"] = notices | scheduling
     fields = (
         "phase",
@@ -108,7 +110,7 @@ def keep_pod(obj: Object) -> Object:
 def keep_foreign_pod(obj: Object) -> Object:
     """A waiting Pod of another workload: all that decides where it fits."""
     kept = _identity(obj)
-    kept["metadata"]["annotations"] = _picked(annotations_of(obj), POD_ANNOTATIONS)
+    kept["metadata"]["annotations"] = _picked(annotations_of(obj), _SCHEDULING)
     kept["spec"] = {"nodeName": obj["spec"].get("nodeName"), **foreign_placement(obj)}
     kept["status"] = _picked(obj.get("status"), ("phase", "conditions", "resourceClaimStatuses"))
     return kept
@@ -126,13 +128,14 @@ def _container(entry: Object) -> Object:
 
 
 def keep_charges(obj: Object) -> Object | None:
-    """A Pod of another workload: what ResourceQuotas count of it. None for a replica of ours."""
+    """A Pod of another workload: what quotas and queues count of it. None for a replica of ours."""
     if is_replica(obj):
         return None
     spec = obj.get("spec") or {}
+    metadata = _picked(obj.get("metadata"), ("namespace", "deletionTimestamp"))
     return {
-        "metadata": {"annotations": _picked(annotations_of(obj), POD_ANNOTATIONS)},
-        "spec": {"nodeName": spec.get("nodeName"), **charges_of(spec)},
+        "metadata": metadata | {"annotations": _picked(annotations_of(obj), _SCHEDULING)},
+        "spec": _picked(spec, ("nodeName", "schedulerName")) | charges_of(spec),
         "status": _picked(obj.get("status"), ("phase",)),
     }
 
@@ -153,6 +156,12 @@ def keep_any_node(obj: Object) -> Object:
         "spec": _picked(obj.get("spec"), ("taints", "unschedulable")),
         "status": {"allocatable": allocatable, "conditions": [ready]},
     }
+
+
+def keep_queue(obj: Object) -> Object:
+    """A Queue of Volcano: its limits and its state, without the usage that changes with every Pod."""
+    spec = _picked(obj.get("spec"), ("parent", "capability"))
+    return _identity(obj) | {"spec": spec, "status": _picked(obj.get("status"), ("state",))}
 
 
 def keep_claim(obj: Object) -> Object:

@@ -14,6 +14,7 @@ from noctaya_api.quantity import canonical_quantity
 from noctaya_api.structural import format_path
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.cluster.queues import VOLCANO
 from noctaya_core.cluster.sharing import CLAIM_NAME, fraction_bytes, sharing_problems
 
 from noctaya_operator.kube.objects import Key, Object
@@ -22,7 +23,6 @@ from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.plan.error import PlanError
 from noctaya_operator.plan.hashes import spec_hash
 
-VOLCANO: Final = "volcano"
 HOST_MOUNTS: Final[Mapping[Vendor, Mapping[str, str]]] = {
     Vendor.NVIDIA: {},
     Vendor.ASCEND: {

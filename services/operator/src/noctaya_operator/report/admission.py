@@ -68,9 +68,14 @@ def describe_refusal(part: str, denial: str, *, is_real: bool) -> tuple[Observat
     reason, cause = refusal(_USED.sub("", denial))
     if part != ENGINE and reason is not ObservationReason.ADMISSION_DENIED and "hostPath" not in cause:
         cause = cause.partition("; set ")[0]  # these settings reach only the engine
-    return reason, f"the {part}'s Pod {'is' if is_real else 'would be'} refused: {cause}"
+    return reason, refusal_message(part, cause, is_real=is_real)
+
+
+def refusal_message(part: str, cause: str, *, is_real: bool) -> str:
+    """Say that a real Pod is refused, or that the next one would be."""
+    return f"the {part}'s Pod {'is' if is_real else 'would be'} refused: {cause}"
 
 
 def is_pod_refusal(message: str) -> bool:
-    """Tell whether a condition's message comes from `describe_refusal`."""
+    """Tell whether a condition's message comes from `refusal_message`."""
     return _MESSAGE.match(message) is not None

@@ -6,7 +6,6 @@ because those quotes name pools, queues and nodes.
 
 from __future__ import annotations
 
-import re
 from datetime import datetime, timedelta
 from typing import Final
 
@@ -15,6 +14,7 @@ from noctaya_api.conditions import ObservationReason, WaitCause
 from noctaya_api.v1alpha1.llmservice_status import PodWait
 from noctaya_service.text.log_text import safe_line
 
+from noctaya_operator.decide.turns.room_requests import insufficient
 from noctaya_operator.kube.objects import Object, condition_of, key_of, metadata_of, time_of
 from noctaya_operator.kube.pods import container_status, node_of, state_of
 from noctaya_operator.render.backend import BEFORE_START
@@ -37,7 +37,6 @@ SENTENCES: Final[dict[str, str]] = {
 }
 MAX_DETAIL: Final = 400
 """Characters that are quoted."""
-_INSUFFICIENT: Final = re.compile(r"Insufficient ([\w./-]*\w)")
 _KNOWN_BY_INSTANCE_TYPE: Final = frozenset({"cpu", "memory", "nvidia.com/gpu"})
 _BEFORE_THE_ENGINE: Final = frozenset({"ContainerCreating", "PodInitializing"})
 _FOR_LACK_OF_ROOM: Final = frozenset(
@@ -102,9 +101,7 @@ def explain(cause: WaitCause, detail: str, pod: Object | None = None) -> PodWait
 
 def _tag_advice(detail: str) -> str:
     """Name the tags from which the Cluster Autoscaler learns the resources that it finds lacking."""
-    lacking = (
-        set(_INSUFFICIENT.findall(detail.partition("Cluster Autoscaler: ")[2])) - _KNOWN_BY_INSTANCE_TYPE
-    )
+    lacking = insufficient(detail.partition("Cluster Autoscaler: ")[2]) - _KNOWN_BY_INSTANCE_TYPE
     tags = " and ".join(
         f"k8s.io/cluster-autoscaler/node-template/resources/{name}" for name in sorted(lacking)
     )

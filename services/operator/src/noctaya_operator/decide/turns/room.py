@@ -1,4 +1,4 @@
-"""Whether a turn would help a waiting Pod, decided from nodes, quotas and Pods. Pure.
+"""Whether a turn would help a waiting Pod, decided from nodes, quotas, queues and Pods. Pure.
 
 All Pods here are pruned, as the watch cache keeps them.
 """
@@ -16,6 +16,7 @@ from noctaya_core.turns import Option, Place
 from noctaya_operator.decide.turns.room_claims import Accounts, awaits_claim, device_class_of
 from noctaya_operator.decide.turns.room_nodes import Candidates, Fit, NodePools
 from noctaya_operator.decide.turns.room_pods import COMPUTE, amount_of, describe, placement_of
+from noctaya_operator.decide.turns.room_queues import QueuePools
 from noctaya_operator.decide.turns.room_quotas import REFUSED_BY, Quota, resource_of
 from noctaya_operator.decide.turns.room_requests import (
     KUEUE_GATE,
@@ -41,13 +42,14 @@ MAX_MESSAGE: Final = 300
 
 
 class ClusterRoom:
-    """The pools of nodes, shared GPUs and quotas, and what each Pod uses or needs of them.
+    """The pools of nodes, shared GPUs, quotas and queues, and what each Pod uses or needs of them.
 
     Args:
         nodes: the pools of nodes; None if none is known.
         quotas: by namespace, for those namespaces where a quota may hold a Pod back and could be read.
         requests: of the waiting Pods.
         accounts: of resource claims.
+        queues: those of Volcano.
     """
 
     def __init__(
@@ -56,13 +58,15 @@ class ClusterRoom:
         quotas: Mapping[str, Sequence[Quota]] | None = None,
         requests: Mapping[Key, Request] | None = None,
         accounts: Accounts | None = None,
+        queues: QueuePools | None = None,
     ) -> None:
+        self.queues = queues or QueuePools()
         self.accounts = accounts or Accounts()
         self.nodes = nodes or NodePools(Candidates({}), {}, {})
         self.quotas = quotas or {}
         self.requests = requests or {}
         pools = [quota.pools(quota.available) for found in self.quotas.values() for quota in found]
-        pools += filter(None, [dict(self.accounts.quotas)])
+        pools += filter(None, [dict(self.accounts.quotas), self.queues.capacity])
         self.capacity: Mapping[Place, int] = self.nodes.capacity
         """How much of each pool there is for all our replicas together."""
         if pools:
@@ -72,6 +76,7 @@ class ClusterRoom:
         """What a placed replica takes."""
         used = self.nodes.uses(pod)
         used.update(self.accounts.held.get(key_of(pod), {}))
+        used.update(self.queues.charge(pod))
         for quota in self.quotas.get(pod["metadata"]["namespace"], ()):
             used |= quota.pools(quota.charge(pod))
         return used

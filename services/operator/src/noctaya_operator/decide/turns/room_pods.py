@@ -15,6 +15,7 @@ from typing import Any, Final
 
 from noctaya_api import names
 from noctaya_api.quantity import parse_quantity
+from noctaya_core.cluster.queues import VOLCANO
 
 from noctaya_operator.kube.objects import Object, annotations_of, labels_of, metadata_of
 from noctaya_operator.kube.pods import devices_of
@@ -33,8 +34,8 @@ FOREIGN: Final = "foreign"
 """The field that marks the pruned spec of another workload's waiting Pod."""
 MAX_CLAIMS: Final = 16
 """Volume and resource claims of such a Pod. Each takes a read, and all turns share one rate of reads."""
-_PLAIN_SCHEDULERS: Final = frozenset({DEFAULT_SCHEDULER, HAMI_SCHEDULER})
-"""Schedulers without queues or gangs: they place any Pod that has room."""
+_KNOWN_SCHEDULERS: Final = frozenset({DEFAULT_SCHEDULER, HAMI_SCHEDULER, VOLCANO})
+"""Schedulers for which turns can tell whether room is all that a Pod waits for."""
 
 _ACCELERATOR: Final = re.compile(r"gpu|npu|tpu|/mig-|ascend|gaudi|neuron|accelerator", re.IGNORECASE)
 _SHARE: Final = re.compile(r"mem|core")
@@ -210,7 +211,7 @@ def foreign_placement(pod: Object) -> Object:
     doubts = {
         "its many claims": volumes + len(spec.get("resourceClaims") or ()) > MAX_CLAIMS,
         "a scheduling gate": spec.get("schedulingGates"),
-        "its scheduler": spec.get("schedulerName", DEFAULT_SCHEDULER) not in _PLAIN_SCHEDULERS,
+        "its scheduler": spec.get("schedulerName", DEFAULT_SCHEDULER) not in _KNOWN_SCHEDULERS,
         "its group of Pods": spec.get("workloadRef") or spec.get("schedulingGroup"),
         "a preemption": (pod.get("status") or {}).get("nominatedNodeName"),
         "an ephemeral volume": any("ephemeral" in volume for volume in spec.get("volumes") or ()),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
@@ -21,12 +22,17 @@ from noctaya_operator.decide.turns.room_pods import (
     likeliest_accelerator,
 )
 from noctaya_operator.decide.turns.room_quotas import GPU_MEMORY, REFUSED_BY, Quota
-from noctaya_operator.decide.turns.room_shares import FILTERS
+from noctaya_operator.decide.turns.room_shares import FILTERS, HAMI
 from noctaya_operator.kube.objects import Object, annotations_of, condition_of, labels_of, metadata_of
 from noctaya_operator.kube.pods import finished
 
 KUEUE_GATE: Final = "kueue.x-k8s.io/admission"
 KUEUE_QUEUE: Final = "kueue.x-k8s.io/queue-name"
+MISSED_HAMI: Final = (
+    "HAMi's webhook did not give the Pod to HAMi's scheduler, so the Pod is replaced until it does; "
+    "check that HAMi runs, and that its webhook covers this namespace"
+)
+_INSUFFICIENT: Final = re.compile(r"Insufficient ([\w./-]*\w)")
 _HOSTNAME: Final = "kubernetes.io/hostname"
 
 
@@ -46,7 +52,7 @@ class Request:
     """The nodes that anti-affinity to them rules out."""
     gpu_filters: tuple[tuple[str, str], ...]
     quota: tuple[tuple[Place, int], ...]
-    """What it needs of quotas, beyond what it is already charged."""
+    """What it needs of quotas and queues, beyond what it is already charged."""
     gpu_memory_quotas: tuple[tuple[Place, int], ...]
     """HAMi's quotas on memory, with their sizes. What a whole GPU takes of them depends on the GPU."""
     exists: bool
@@ -57,7 +63,7 @@ class Request:
     devices: tuple[DeviceRequest, ...]
     """What its resource claims have yet to be given."""
     obstacle: str
-    """Why its resource claims rule out a turn; empty if they don't."""
+    """Why its resource claims, its queue or its scheduler rule out a turn; empty if they don't."""
     undecided: bool
     """Whether the scheduler has yet to look at its resource claims."""
     foreign_labels: tuple[tuple[str, str], ...] | None
@@ -86,14 +92,30 @@ def amounts_on_node(pod: Object) -> dict[str, int]:
 
 def reported_short(pod: Object) -> bool:
     """Whether the scheduler says that nodes lack the main resource of a pruned Pod."""
-    words = "cannot allocate all claims" if device_class_of(pod) else f"Insufficient {main_resource(pod)[0]}"
-    return words in str(condition_of(pod, "PodScheduled").get("message"))
+    if device_class_of(pod):
+        return "cannot allocate all claims" in _scheduler_message(pod)
+    return main_resource(pod)[0] in insufficient(_scheduler_message(pod))
+
+
+def insufficient(message: str) -> set[str]:
+    """Read which resources a scheduler's message finds lacking."""
+    return set(_INSUFFICIENT.findall(message))
+
+
+def _scheduler_message(pod: Object) -> str:
+    return str(condition_of(pod, "PodScheduled").get("message"))
+
+
+def missed_hami(pod: Object) -> bool:
+    """Tell whether the default scheduler looks on the nodes for a share of a GPU that only HAMi counts."""
+    if pod["spec"].get("nodeName") or "schedulerName" in pod["spec"]:
+        return False
+    return not insufficient(_scheduler_message(pod)).isdisjoint(HAMI.per_gpu)
 
 
 def lacks_accelerators(pod: Object) -> bool:
     """Say whether a waiting Pod has accelerators, and the scheduler doesn't blame memory or CPUs instead."""
-    message = str(condition_of(pod, "PodScheduled").get("message"))
-    blamed = any(f"Insufficient {resource}" in message for resource in (MEMORY, CPU))
+    blamed = insufficient(_scheduler_message(pod)) & {MEMORY, CPU}
     return accelerators_of(pod) is not None and (reported_short(pod) or not blamed)
 
 
@@ -168,7 +190,7 @@ def request_of(
         reported=not foreign and reported_short(pod),
         unchecked=unchecked,
         devices=wanted.requests,
-        obstacle=wanted.obstacle,
+        obstacle=MISSED_HAMI if missed_hami(pod) else wanted.obstacle,
         undecided=claimed and not condition_of(pod, "PodScheduled"),
         foreign_labels=tuple(labels_of(pod).items()) if foreign else None,
     )

@@ -1,0 +1,142 @@
+"""Volcano's queues as pools that the replicas of all namespaces draw from. Pure.
+
+A queue's `status.allocated` is not read: it lags behind the Pods, so our replicas could not be told from the
+others. Volcano charges a Pod to its queue, and to that queue's ancestors, from its placement to its deletion.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from typing import Final
+
+from noctaya_api import names
+from noctaya_core.cluster.queues import DEFAULT_QUEUE, VOLCANO, Queue, lineage, queue_trouble
+from noctaya_core.turns import Place
+
+from noctaya_operator.decide.turns.room_pods import FOREIGN, POD_COUNT, Amounts, amounts_of, describe
+from noctaya_operator.decide.turns.room_requests import Request
+from noctaya_operator.kube.objects import Key, Object, annotations_of
+from noctaya_operator.kube.pods import active
+
+GROUP_NAME: Final = "scheduling.k8s.io/group-name"
+"""The annotation in which Volcano names a Pod's PodGroup."""
+QUEUE_POOL: Final = "Volcano queue"
+"""How the names of these pools begin, in messages too."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class PodGroup:
+    """The Pods of one workload, which Volcano admits to a queue together."""
+
+    queue: str
+    is_gang: bool
+    """Whether room for one of its Pods is not enough to start that Pod."""
+    reserved: Amounts
+    """What the queue keeps for it after admitting it, until its Pods have nodes."""
+
+
+def pod_group_of(obj: Object) -> PodGroup:
+    """Read a PodGroup object."""
+    spec = obj.get("spec") or {}
+    is_admitted = (obj.get("status") or {}).get("phase") == "Inqueue"
+    return PodGroup(
+        queue=spec.get("queue") or DEFAULT_QUEUE,
+        is_gang=spec.get("minMember", 1) > 1,
+        reserved=amounts_of(spec.get("minResources")) if is_admitted else {},
+    )
+
+
+def is_under_volcano(pod: Object) -> bool:
+    """Tell whether Volcano schedules a Pod, or the Pods of a template."""
+    return (pod.get("spec") or {}).get("schedulerName") == VOLCANO
+
+
+@dataclass(frozen=True)
+class QueuePools:
+    """The queues and PodGroups, and what other workloads take. It is empty if they can't be read."""
+
+    queues: Mapping[str, Queue] = field(default_factory=dict)
+    groups: Mapping[Key, PodGroup] = field(default_factory=dict)
+    taken: Mapping[Place, int] = field(default_factory=dict)
+
+    @cached_property
+    def capacity(self) -> dict[Place, int]:
+        """How much of each pool there is for all our replicas together."""
+        sizes = {
+            _place(queue, resource): amount
+            for queue in self.queues.values()
+            for resource, amount in amounts_of(queue.capability).items()
+        }
+        return {place: max(0, size - self.taken.get(place, 0)) for place, size in sizes.items()}
+
+    def rival_namespaces(self, waiting: Iterable[Object]) -> set[str]:
+        """Find the namespaces whose Pods may draw from a pool that these Pods need."""
+        needed = {place for pod in waiting for place in self.charge(pod)}
+        probe = {resource: 1 for resource, _ in needed}
+        rivals = {name for name in self.queues if not needed.isdisjoint(self._pools(name, probe))}
+        return {key.namespace for key, group in self.groups.items() if group.queue in rivals}
+
+    def without(self, others: Iterable[Object]) -> QueuePools:
+        """Take away what is charged for the pruned Pods of other workloads."""
+        taken = Counter[Place]()
+        admitted: dict[Key, PodGroup] = {}
+        for pod in filter(active, others):
+            group = self.groups.get(_group_key(pod))
+            if group is not None and group.reserved:
+                admitted[_group_key(pod)] = group
+            elif pod["spec"].get("nodeName"):
+                taken.update(self.charge(pod))
+        for group in admitted.values():
+            taken.update(self._pools(group.queue, group.reserved))
+        return replace(self, taken=taken)
+
+    def charge(self, pod: Object) -> dict[Place, int]:
+        """Work out what a pruned Pod takes once it has a node."""
+        if not is_under_volcano(pod):
+            return {}
+        return self._pools(self._queue_of(pod), {**pod["spec"].get("requests", {}), POD_COUNT: 1})
+
+    def add_to(self, request: Request, pod: Object) -> Request:
+        """Add what a waiting Pod needs of its queue, or the reason why no turn would start it."""
+        if not is_under_volcano(pod):
+            return request
+        name = self._queue_of(pod)
+        group = self.groups.get(_group_key(pod))
+        if name and self.queues and (trouble := queue_trouble(name, self.queues)):
+            return replace(request, obstacle=trouble)
+        if FOREIGN in pod["spec"]:
+            if group is None or group.is_gang:
+                return replace(request, obstacle="it may be waiting for the other Pods of its PodGroup")
+            if group.reserved:
+                return request
+        needs = self.charge(pod)
+        for (resource, pool), amount in needs.items():
+            if amount > (most := self.capacity[resource, pool]):
+                wanted = f"{describe(resource, amount, round_up=True)} of {resource}"
+                shortage = f"it needs {wanted}, and the {pool} has {describe(resource, most)} for models"
+                return replace(request, obstacle=shortage)
+        return replace(request, quota=(*request.quota, *needs.items()))
+
+    def _queue_of(self, pod: Object) -> str:
+        """The PodGroup has the last word, since a namespace or an owner can name the queue too."""
+        group = self.groups.get(_group_key(pod))
+        return group.queue if group else annotations_of(pod).get(names.ANNOTATION_VOLCANO_QUEUE, "")
+
+    def _pools(self, name: str, amounts: Amounts) -> dict[Place, int]:
+        return {
+            _place(queue, resource): amount
+            for queue in lineage(name, self.queues)
+            for resource, amount in amounts.items()
+            if resource in queue.capability
+        }
+
+
+def _group_key(pod: Object) -> Key:
+    return Key(pod["metadata"]["namespace"], annotations_of(pod).get(GROUP_NAME, ""))
+
+
+def _place(queue: Queue, resource: str) -> Place:
+    return resource, f"{QUEUE_POOL} {queue.name}"
