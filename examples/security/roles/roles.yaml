@@ -103,6 +103,9 @@ rules:
   - apiGroups: [resource.k8s.io]
     resources: [deviceclasses, resourceslices]
     verbs: [list]
+  - apiGroups: [scheduling.volcano.sh]
+    resources: [queues]
+    verbs: [list]
   - apiGroups: [karpenter.sh]
     resources: [nodepools]
     verbs: [list]
@@ -156,6 +159,10 @@ rules:
     verbs: [get]
   - apiGroups: [""]
     resources: [nodes]
+    verbs: [list]
+  # For services under Volcano: whether their queues would run them.
+  - apiGroups: [scheduling.volcano.sh]
+    resources: [queues]
     verbs: [list]
   # For rented nodes: which pools scale, and what keeps a node.
   - apiGroups: [karpenter.sh]

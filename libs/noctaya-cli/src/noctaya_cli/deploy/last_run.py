@@ -3,10 +3,11 @@
 import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import Any, Final
 
 from noctaya_api import names
 from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_core.cluster.queues import VOLCANO
 from noctaya_core.engine.families import FAMILIES
 from noctaya_core.engine.settings import CommandLine
 
@@ -21,6 +22,9 @@ from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Target, engine_args_of, value_at
 from noctaya_cli.text.sizes import size_text
 from noctaya_cli.views.objects import Object
+
+_OF_RUNTIME: Final = ("image", "node_selector", "toleration", "runtime_class", "scheduler", "queue")
+"""The settings that become a part of the runtime, and so contradict --runtime."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -60,15 +64,13 @@ def keeping(last: LastRun, new: ModelSpec) -> ModelSpec:
     """The last run's options and the new ones. A new one also wins over those that contradict it."""
     kept = last.spec.without(new.turned_off)
     if new.runtime:
-        kept = replace(kept, engine=None, image="", node_selector="", toleration="", runtime_class="")
-    if (
-        new.image
-        or new.node_selector
-        or new.toleration
-        or new.runtime_class
-        or new.engine not in {None, last.family}
-    ):
+        kept = kept.without(("engine", *_OF_RUNTIME))
+    if any(map(new.has, _OF_RUNTIME)) or new.engine not in {None, last.family}:
         kept = replace(kept, runtime="")
+    if new.queue and kept.scheduler != VOLCANO:
+        kept = replace(kept, scheduler="")
+    if new.scheduler not in {"", VOLCANO}:
+        kept = replace(kept, queue="")
     if new.engine not in {None, last.family or kept.engine}:
         kept = replace(kept, image="", engine_args=())
     family = last.family or kept.engine or Family.VLLM
@@ -134,7 +136,7 @@ def _without_effect(before: Object, planned: Object) -> dict[str, str]:
     old, new, texts = _choices(before), _choices(planned), dict[str, str]()
     if old["runtime"] == new["runtime"]:
         text = f"the model stays on the runtime {new['runtime']}, so nothing changes"
-        texts |= dict.fromkeys(("engine", "runtime", "node_selector", "toleration", "runtime_class"), text)
+        texts |= dict.fromkeys(("engine", "runtime", *_OF_RUNTIME), text)
         texts["image"] = f"the runtime {new['runtime']} keeps that image; to change it, give another --image"
     if old["accelerators"] == new["accelerators"]:
         texts["accelerators"] = "the number of accelerators stays the same"

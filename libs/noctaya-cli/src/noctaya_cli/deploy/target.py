@@ -19,6 +19,7 @@ from pydantic import ValidationError
 from noctaya_cli.cluster.access import SERVICES, Cluster, Reader, core_path
 from noctaya_cli.cluster.autoscalers import read_groups
 from noctaya_cli.cluster.node_keepers import CLUSTER_AUTOSCALER, Autoscalers
+from noctaya_cli.cluster.queues import list_queues
 from noctaya_cli.errors import ClusterError, NotAllowed, NotThere
 from noctaya_cli.nodes.autoscaling import Autoscaling
 from noctaya_cli.nodes.labels import INSTANCE_TYPE, NVIDIA_GPU, read_device
@@ -105,10 +106,12 @@ def read_target(cluster: Reader) -> Target:
 
 
 def with_rules(target: Target, cluster: Reader, namespace: str) -> Target:
-    """Add the rules of a namespace, as far as the user may read them."""
+    """Add the rules of a namespace and Volcano's queues, as far as the user may read them."""
     found = Object()
     with suppress(NotThere, NotAllowed):
         found = cluster.get(f"{core_path('namespaces')}/{namespace}")
+    with suppress(ClusterError):
+        target = replace(target, queues=list_queues(cluster))
     level = field(found, "metadata", "labels").get(ENFORCE_LABEL)
     return replace(
         target,

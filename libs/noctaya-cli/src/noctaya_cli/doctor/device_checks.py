@@ -49,16 +49,23 @@ def read_runtimes(cluster: Reader) -> dict[str, InferenceRuntime]:
     return found
 
 
-def demands_of(services: Sequence[Object], runtimes: dict[str, InferenceRuntime]) -> Iterator[Demand]:
-    """The demands of the valid services that take accelerators of a known runtime."""
+def with_runtimes(
+    services: Sequence[Object], runtimes: dict[str, InferenceRuntime]
+) -> Iterator[tuple[LLMService, InferenceRuntime]]:
+    """Pair each valid service with its runtime, if that is known."""
     for raw in services:
         named = field(raw, "spec", "runtime").get("name")
         if runtime := runtimes.get(named or field(raw, "status").get("resolvedRuntime", "")):
             with suppress(ValidationError):
-                service = LLMService.model_validate({**raw, "status": {}})
-                if count := service.spec.resources.accelerators:
-                    name = f"{service.namespace}/{service.name}"
-                    yield Demand(name, runtime.spec.accelerator, count, fraction_bytes(service))
+                yield LLMService.model_validate({**raw, "status": {}}), runtime
+
+
+def demands_of(services: Sequence[Object], runtimes: dict[str, InferenceRuntime]) -> Iterator[Demand]:
+    """The demands of the valid services that take accelerators of a known runtime."""
+    for service, runtime in with_runtimes(services, runtimes):
+        if count := service.spec.resources.accelerators:
+            name = f"{service.namespace}/{service.name}"
+            yield Demand(name, runtime.spec.accelerator, count, fraction_bytes(service))
 
 
 def check_devices(cluster: Reader, services: Sequence[Object]) -> Iterator[Finding]:

@@ -28,6 +28,7 @@ from noctaya_cli.doctor.platform_checks import (
     check_kubernetes,
     check_storage,
 )
+from noctaya_cli.doctor.queue_checks import check_queues
 from noctaya_cli.doctor.rights_checks import Reviewer, check_rights
 from noctaya_cli.doctor.standby_checks import check_standby
 from noctaya_cli.errors import ClusterError, NotThere
@@ -65,6 +66,7 @@ def examine(cluster: Reviewer, *, now: datetime) -> Iterator[Finding]:
         yield unknown("llmgateways", f"could not look: {error}")
     yield from look("storage", lambda: check_storage(cluster, services))
     yield from look("devices", lambda: check_devices(cluster, services))
+    yield from look("queues", lambda: check_queues(cluster, services))
     yield from look("nodes", lambda: check_nodes(cluster, services, now=now))
     yield from look("gateways", lambda: check_gateways(cluster, services))
     yield from look("llmgateways", lambda: check_shared_gateways(cluster, gateways, services))

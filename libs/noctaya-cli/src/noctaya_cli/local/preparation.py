@@ -18,7 +18,7 @@ from noctaya_core.manifests.loading import ManifestError, Manifests, load_manife
 from noctaya_cli.devices.host import host_memory
 from noctaya_cli.errors import PER_MODEL, OptionError
 from noctaya_cli.local.given.arguments import locate_arguments
-from noctaya_cli.local.given.lineup import Lineup, with_named_files
+from noctaya_cli.local.given.lineup import Lineup, warnings_here, with_named_files
 from noctaya_cli.local.given.target import MachineReader, capacity_of
 from noctaya_cli.local.options import RunOptions, check_key_file
 from noctaya_cli.local.plan.engine_environment import new_engine_key
@@ -80,7 +80,7 @@ def with_arguments(
         snapshot, file = take_snapshot([path]), read_models_file(path)
         options = replace(options, models_file=path, file_snapshot=snapshot)
         options = replace(
-            options, file_keys=file.keys, file_is_open=file.is_open, file_warnings=file.warnings
+            options, file_keys=file.keys, file_is_open=file.is_open, file_warnings=warnings_here(file)
         )
     check_key_file(options, file)
     # These two also apply to manifests.

@@ -154,7 +154,8 @@ def _staying_on_cpus(
     if before is None or before.resource or not any(each.resource for each in engines):
         return None
     wants_accelerator = spec.accelerator_memory or spec.standby or any(_devices_in_arguments(spec, engines))
-    if wants_accelerator or spec.accelerators is not None or not suits_options(before, spec):
+    is_suitable = suits_options(before, spec.without(("scheduler", "queue")))  # these ask for no other node
+    if wants_accelerator or spec.accelerators is not None or not is_suitable:
         return None
     on_cpus = [each for each in engines if not each.resource and each.family is before.family]
     best = _best(placements(spec, models, on_cpus, target), list(models))

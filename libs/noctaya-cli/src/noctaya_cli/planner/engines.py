@@ -31,6 +31,7 @@ from noctaya_cli.planner.families import either
 from noctaya_cli.planner.images import default_image
 from noctaya_cli.planner.namespace_rules import admitted_engines
 from noctaya_cli.planner.rented import blocking_labels
+from noctaya_cli.planner.schedulers import asked_scheduler, has_scheduler
 from noctaya_cli.planner.spec import NO_RUNTIME_CLASS, ModelSpec, short_digest
 from noctaya_cli.planner.target import START_SECONDS, Engine, Object, Target, image_engine, value_at
 from noctaya_cli.shipped import shipped
@@ -40,6 +41,8 @@ ENV_LABEL: Final = f"{names.GROUP}/deployed-env"
 """On a runtime with a model's own variables: their digest, so that no other model gets them."""
 SELECTOR_LABEL: Final = f"{names.GROUP}/deployed-selector"
 """On a runtime for the nodes that a user named: their labels' digest, so that no other model lands there."""
+SCHEDULER_LABEL: Final = f"{names.GROUP}/deployed-scheduler"
+"""On a runtime for a scheduler or queue that a user named: their digest, so that no other model joins it."""
 NVIDIA_CLASS: Final = "nvidia"
 _GPU_TAINT: Final = re.compile(r"(nvidia|amd)\.com/.*|sku=gpu")
 """Taints that only keep Pods without accelerators away. Others reserve a node for a purpose."""
@@ -164,6 +167,8 @@ def _named_engine(spec: ModelSpec, target: Target, families: Sequence[Family]) -
         )
     if not _has_selector(engine.runtime, spec):
         raise OptionError(f"the runtime {name} doesn't select {spec.node_selector}; leave --runtime out")
+    if not has_scheduler(engine.runtime, spec):
+        raise OptionError(f"the runtime {name} has another scheduler or queue; leave --runtime out")
     if spec.standby and not memory_flag(engine.family):
         raise OptionError(f"{spec.option('standby')} needs vLLM or SGLang, but {name} runs {engine.family}")
     if engine.family not in {*families, Family.CUSTOM}:
@@ -188,9 +193,10 @@ def _is_reusable(engine: Engine, spec: ModelSpec) -> bool:
         and engine.takes_flags
         and not any(each.status is ConditionStatus.FALSE for each in conditions)
         and not _lacking_variables(runtime, spec)
-        and (runtime.metadata.labels or {}).get(ENV_LABEL)
-        in {None, short_digest(_variables(spec, engine.family), 16)}
-        and (runtime.metadata.labels or {}).get(SELECTOR_LABEL) in {None, short_digest(spec.selector, 16)}
+        and all(
+            (runtime.metadata.labels or {}).get(label) in {None, short_digest(value, 16)}
+            for label, value in _own_settings(spec, engine.family).items()
+        )
     )
     if (model_option := engine.traits.model_option).flags:
         return is_suitable and not CommandLine(engine.words).has(model_option)
@@ -277,6 +283,15 @@ def _variables(spec: ModelSpec, family: Family) -> Mapping[str, str]:
     return spec.env
 
 
+def _own_settings(spec: ModelSpec, family: Family) -> dict[str, Mapping[str, str]]:
+    """Return what a model's runtime must not pass on to other models, by the label that marks it."""
+    return {
+        ENV_LABEL: _variables(spec, family),
+        SELECTOR_LABEL: spec.selector,
+        SCHEDULER_LABEL: asked_scheduler(spec),
+    }
+
+
 def _lacking_variables(runtime: InferenceRuntime, spec: ModelSpec) -> list[str]:
     own = {each.name: each.value or "" for each in runtime.spec.container.env}
     return [name for name, value in _variables(spec, runtime.spec.family).items() if own.get(name) != value]
@@ -301,7 +316,7 @@ def _new_runtimes(spec: ModelSpec, target: Target, families: Sequence[Family]) -
     hardware = _kinds(named) or [(absent, [])]
     for_cpus = named if selector and all(pool.taints for pool in named) else []
     for family in families:
-        own = {ENV_LABEL: _variables(spec, family), SELECTOR_LABEL: selector}
+        own = _own_settings(spec, family)
         digests = {key: short_digest(value, 16) for key, value in own.items() if value}
         labels = {"labels": digests} if digests else {}
         for accelerator, nodes in (*hardware, (None, for_cpus)):
@@ -319,6 +334,8 @@ def _new_runtimes(spec: ModelSpec, target: Target, families: Sequence[Family]) -
                 # The user's pool may scale although nothing on its nodes says so.
                 card = {} if len(hardware) == 1 and late_labels(card) else card
                 fields.setdefault("accelerator", {})["nodeSelector"] = {**card, **selector}
+            if scheduler := own[SCHEDULER_LABEL]:
+                fields.setdefault("accelerator", {})["scheduler"] = scheduler
             if tolerated := tolerations(spec, target, resource, nodes):
                 fields.setdefault("accelerator", {})["tolerations"] = tolerated
             if class_name := runtime_class(spec, target, resource, nodes):
@@ -467,10 +484,11 @@ def runtime_class(spec: ModelSpec, target: Target, resource: str, nodes: Sequenc
 
 
 def meets_options(runtime: InferenceRuntime, spec: ModelSpec) -> bool:
-    """Whether a runtime has what --node-selector, --toleration and --runtime-class ask for."""
+    """Whether a runtime has the nodes, scheduler, tolerations and runtime class that were asked for."""
     own = [each.manifest() for each in runtime.spec.accelerator.tolerations]
     return (
         _has_selector(runtime, spec)
+        and has_scheduler(runtime, spec)
         and spec.runtime_class in {"", _class_of(runtime) or NO_RUNTIME_CLASS}
         and all(any(tolerates(each, asked) for each in own) for asked in _asked_tolerations(spec))
     )

@@ -38,6 +38,7 @@ from noctaya_cli.planner.notes import (
 )
 from noctaya_cli.planner.placement import Placement, beside_sleepers
 from noctaya_cli.planner.replicas import NO_ROOM, cluster_minimum_warnings, machine_warnings, replica_notes
+from noctaya_cli.planner.schedulers import check_scheduler
 from noctaya_cli.planner.sizing import as_stored, size_models, stand_in, with_stated_size
 from noctaya_cli.planner.spare import with_spare_memory
 from noctaya_cli.planner.spec import ModelSpec, engine_settings, short_digest
@@ -309,6 +310,7 @@ def _write(
         if engine_args_of(manifest) != engine_args_of(planned):
             said = with_former_fit(said, placement)
         said = chain(said, replica_notes(spec, placement, manifest["spec"]))
+        said = chain(said, check_scheduler(spec, service, runtime, target))
         notes = sorted(said, key=lambda each: each.level is not Level.CHOICE)
         notes += (*recovery_notes(manifest, runtime), *fitted, *checked, *spec.notes)
         if not target.has_old_crds and _keeps_kernels(service, placement, stored):

@@ -9,6 +9,7 @@ from typing import Any, Final, TypeVar
 from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.inference_runtime import Family, SharingMethod
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.cluster.queues import Queue
 from noctaya_core.engine.description import Build
 from noctaya_core.engine.families import FAMILIES, EngineTraits
 from noctaya_core.engine.settings import CommandLine
@@ -219,6 +220,8 @@ class Target:
     """Whether the namespace enforces the Pod Security level restricted."""
     limit_ranges: tuple[Object, ...] = ()
     quotas: tuple[Object, ...] = ()
+    queues: Mapping[str, Queue] | None = None
+    """Volcano's queues; None if they could not be listed."""
 
     @property
     def defaults(self) -> Defaults:

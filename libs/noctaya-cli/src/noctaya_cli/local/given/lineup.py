@@ -78,7 +78,7 @@ class Lineup:
         if options.models_file is None:
             return options
         file, written = read_models_file(options.models_file), load_manifests(options.files)
-        options = replace(with_edited_keys(options, file), file_warnings=file.warnings)
+        options = replace(with_edited_keys(options, file), file_warnings=warnings_here(file))
         return self.planned(file, written, wait=EDIT_WAIT).applied_to(options)
 
     def has_news(self) -> bool:
@@ -299,3 +299,13 @@ def with_named_files(spec: ModelSpec) -> ModelSpec:
     config = config_arguments(spec.engine_args)
     companions = read_companions(CommandLine((*(config or ()), *spec.engine_args), spec.env))
     return replace(spec, config_args=config, companions=companions)
+
+
+def warnings_here(file: ModelsFile) -> tuple[str, ...]:
+    """List a file's warnings, and the fields whose owner may expect a limit that one machine doesn't have."""
+    warnings = list(file.warnings)
+    for name in ("scheduler", "queue"):
+        models = ", ".join(each.name for each in file.entries if each.settings.has(name))
+        if models:
+            warnings.append(f"`{name}` is for clusters, and is ignored for {models}")
+    return tuple(warnings)

@@ -332,6 +332,35 @@ class Settings:
         deploy=Flag("RuntimeClass of the engine, or none."),
         dropped="the runtime is chosen anew",
     )
+    scheduler: str = setting(
+        default="",
+        kind=kinds.CLUSTER_NAME,
+        restarts=True,
+        file=InFile(
+            "scheduler",
+            "On a cluster: the scheduler of the model's Pods, such as volcano.",
+            manual="the [scheduler](../guides/schedulers.md) of the model's Pods, such as `volcano`",
+            default="`--scheduler`, or that of the runtime",
+            is_cluster_only=True,
+        ),
+        deploy=Flag("Scheduler of its Pods, such as volcano."),
+        dropped="its Pods may get another scheduler",
+    )
+    queue: str = setting(
+        default="",
+        kind=kinds.CLUSTER_NAME,
+        restarts=True,
+        file=InFile(
+            "queue",
+            "On a cluster: the Volcano queue in which the model takes turns.",
+            manual="the [Volcano queue](../guides/schedulers.md) in which the model takes turns; it implies "
+            "the scheduler `volcano`",
+            default="`--queue`, or that of the runtime",
+            is_cluster_only=True,
+        ),
+        deploy=Flag("Volcano queue in which it takes turns."),
+        dropped="the model leaves that queue",
+    )
     keep_image: bool = setting(
         default=False,
         kind=kinds.SWITCH,

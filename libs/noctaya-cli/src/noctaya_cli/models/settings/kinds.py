@@ -84,6 +84,14 @@ def _path(value: Any) -> str:
     return value
 
 
+def _cluster_name(value: Any) -> str | None:
+    from noctaya_cli.views.naming import namespace_name
+
+    if isinstance(value, str):
+        return namespace_name(value)
+    raise ValueError("expected one name of lower-case letters, digits and dashes")
+
+
 def _switch(value: Any) -> bool:
     if (word := str(value).lower()) not in SWITCH_WORDS:
         raise ValueError("expected true or false")
@@ -249,6 +257,8 @@ REGISTRY: Final = Kind(_registry, "HOST")
 PATH: Final = Kind(_path, "PATH", _any_of("string", "null"))
 OBJECT_NAME: Final = Kind(str, "NAME")
 """The name of a Kubernetes object, which the command checks."""
+CLUSTER_NAME: Final[Kind[str]] = Kind(_cluster_name, "NAME", _any_of("string", "null"))
+"""Such a name that the models file may give too."""
 MODEL_NAME: Final = Kind(_one_fallback, "NAME", _any_of("string", "null"))
 ENGINE: Final = Kind(_engine, "NAME", choices=_engines)
 TASK: Final = Kind(_task, "NAME", choices=lambda: [*Task, *_TASK_WORDS])
