@@ -9,7 +9,8 @@ from noctaya_api import names
 from noctaya_apiserver.installed import USER
 from noctaya_kit import Object, during, until
 from noctaya_wake import MODELS
-from noctaya_wake.rented.fleet import LARGE, PLAIN, SMALL, RentedFleet
+from noctaya_wake.deployed import LARGE, SMALL
+from noctaya_wake.rented.fleet import PLAIN, RentedFleet
 from noctaya_wake.rented.karpenter import GENERAL, GPU_POOLS
 from noctaya_wake.rented.kueue import QUEUE_LABEL, WORKLOADS, running_kueue, set_quota
 

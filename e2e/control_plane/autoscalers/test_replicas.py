@@ -9,7 +9,8 @@ import pytest
 from noctaya_apiserver.operator_process import metric_in
 from noctaya_kit import during, until
 from noctaya_kit.repetition import repeating
-from noctaya_wake.rented.fleet import SMALL, RentedFleet
+from noctaya_wake.deployed import SMALL
+from noctaya_wake.rented.fleet import RentedFleet
 from noctaya_wake.rented.hpa import running_hpa
 
 pytestmark = pytest.mark.timeout(1200)

@@ -7,7 +7,8 @@ from typing import Final
 
 from noctaya_kit import until
 from noctaya_parts.versions import KARPENTER, KEDA, KUBERNETES
-from noctaya_wake.rented.fleet import PLAIN, SMALL, RentedFleet
+from noctaya_wake.deployed import SMALL
+from noctaya_wake.rented.fleet import PLAIN, RentedFleet
 
 from ..figures import written
 from ..lab import Lab, say

@@ -13,10 +13,11 @@ from noctaya_kit.child import start_server
 from noctaya_parts import ensure, go_source
 from noctaya_parts.versions import KARPENTER, KWOK
 
+from ..machines import ZONE
+
 FILES: Final = Path(__file__).parent
 API: Final = "/apis/karpenter.sh/v1"
 POOL: Final = "karpenter.sh/nodepool"
-ZONE: Final = "topology.kubernetes.io/zone"
 GENERAL: Final = "general"
 GPU_POOLS: Final = ("l4", "h100")
 PRICE_SHARES: Final = {"on-demand": 1.0, "spot": 0.3}

@@ -1,4 +1,4 @@
-"""Stand-ins for what kwok's nodes lack: kubelets and disks."""
+"""Stand-ins for what simulated nodes lack: kubelets and disks."""
 
 import json
 from typing import Final
@@ -7,9 +7,9 @@ import httpx
 from noctaya_api import names
 from noctaya_kit import ApiClient, Object
 
-from ..node import Node
-from .karpenter import ZONE
+from .node import Node
 
+ZONE: Final = "topology.kubernetes.io/zone"
 STALL: Final = "example.com/stall"
 """While an LLMService has this annotation, its engines go on loading and its downloads don't end."""
 SELECTED_NODE: Final = "volume.kubernetes.io/selected-node"
@@ -18,10 +18,10 @@ PINNED: Final = json.dumps({"code": 0, "revision": "1" * 40})
 
 
 class Kubelets(Node):
-    """Runs the Pods that kube-scheduler has bound, on whichever node."""
+    """Runs the Pods that a real scheduler has bound, on whichever node."""
 
     def register(self) -> None:
-        """Register no node, since kwok has them all."""
+        """Register no node, since the fleet makes them."""
 
     def _step(self, uid: str, pod: Object, http: httpx.Client) -> None:
         if not pod["spec"].get("nodeName"):
