@@ -6,13 +6,15 @@ from concurrent.futures import Future
 import pytest
 from noctaya_api import names
 from noctaya_apiserver.installed import USER
-from noctaya_kit import Object, until
+from noctaya_apiserver.noctaya import REPOSITORY
+from noctaya_kit import Object, load_objects, until
 from noctaya_wake import MODELS
 from noctaya_wake.deployed import SMALL
 from noctaya_wake.volcano import GPU, VolcanoFleet
 
 pytestmark = pytest.mark.timeout(1200)
 
+EXAMPLE = REPOSITORY / "examples/schedulers/volcano"
 LONG_SECONDS = 240
 MODEL = {"source": SMALL}
 """It stays for an idle hour, so only a turn frees its GPU during a test."""
@@ -22,7 +24,8 @@ TRAINING = "/api/v1/namespaces/default/pods/training"
 @pytest.fixture(scope="module")
 def shared_fleet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[VolcanoFleet]:
     with VolcanoFleet(tmp_path_factory.mktemp("volcano")) as running:
-        running.add_queue("team", gpus=1)
+        running.api.apply_all(load_objects(EXAMPLE / "queue.yaml"))
+        running.await_queue("team", "Open")
         running.add_queue("others", gpus=1)
         yield running
 
