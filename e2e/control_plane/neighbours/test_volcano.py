@@ -10,6 +10,7 @@ from noctaya_apiserver.noctaya import REPOSITORY
 from noctaya_kit import Object, load_objects, until
 from noctaya_wake import MODELS
 from noctaya_wake.deployed import SMALL
+from noctaya_wake.fleet import IMAGE
 from noctaya_wake.volcano import GPU, VolcanoFleet
 
 pytestmark = pytest.mark.timeout(1200)
@@ -148,3 +149,16 @@ def test_a_misspelt_or_closed_queue_is_named_while_the_model_sleeps(fleet: Volca
     fleet.operate_queue("night", "OpenQueue")
     await_sleep(fleet, "chat")
     assert_whole(fleet.ask("chat"))
+
+
+def test_the_guides_manifests_take_turns_with_a_deployed_model(fleet: VolcanoFleet) -> None:
+    fleet.deploy({"chat": MODEL}, "--queue=team")
+    runtime, service = load_objects(EXAMPLE / "runtime.yaml", EXAMPLE / "service.yaml")
+    runtime["spec"]["container"]["image"] = IMAGE
+    service["metadata"] |= {"namespace": MODELS, "labels": {"gateway": "models"}}
+    fleet.api.apply_all([runtime, service])
+    name = service["metadata"]["name"]
+    await_sleep(fleet, "chat", name)
+    assert_whole(fleet.ask(name))
+    assert_whole(fleet.ask("chat"))
+    assert fleet.engines(name) == []

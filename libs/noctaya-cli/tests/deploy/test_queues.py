@@ -28,7 +28,7 @@ def queue(name: str, *, state: str = "Open", **spec: object) -> Object:
 
 
 TROUBLES = {
-    "has no Volcano, and so no queue team": [],
+    "has no Volcano": [],
     "queue team does not exist": [queue("default")],
     "queue team is closed": [queue("team", state="Closed")],
     "queue team allows 0 of nvidia.com/gpu": [queue("team", capability={"nvidia.com/gpu": 0})],
@@ -101,6 +101,11 @@ def test_a_queue_that_would_run_nothing_is_named(
     assert words in apply(ONE, "--queue=team").output
     apply(ONE + "  code: hf://org/code", "--queue=team", code=1)
     assert list(specs(api)) == ["chat"]
+
+
+def test_the_scheduler_volcano_must_be_installed(api: Store, apply: Deploy) -> None:
+    del api.collections[QUEUES]
+    assert "has no Volcano" in apply(ONE, "--scheduler=volcano", code=1).output
 
 
 def test_a_parent_queue_gets_a_warning(api: Store, apply: Deploy, tmp_path: Path) -> None:

@@ -5,8 +5,9 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from noctaya_cli.cluster.access import Reader
-from noctaya_cli.cluster.queues import list_queues, parent_warning, queue_of, queue_problem
+from noctaya_cli.cluster.queues import list_queues
 from noctaya_cli.doctor.device_checks import read_runtimes, with_runtimes
+from noctaya_cli.nodes.queues import parent_warning, queue_of, queue_problem
 from noctaya_cli.text.words import listed
 from noctaya_cli.views.finding import Finding, good, problem, warning
 from noctaya_cli.views.objects import Object

@@ -8,8 +8,8 @@ from noctaya_api.v1alpha1.inference_runtime import SharingMethod
 from noctaya_core.cluster.queues import VOLCANO, Queue
 from pydantic import ValidationError
 
-from noctaya_cli.cluster.queues import parent_warning, queue_of, queue_problem
 from noctaya_cli.errors import OptionError
+from noctaya_cli.nodes.queues import NO_VOLCANO, parent_warning, queue_of, queue_problem
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Object, Target
 from noctaya_cli.text.notes import Level, Note, note, warning
@@ -41,6 +41,8 @@ def check_scheduler(
         yield from _sharing_warnings(runtime)
     name = queue_of(runtime)
     if not name:
+        if spec.scheduler == VOLCANO and target.queues == {}:
+            raise OptionError(NO_VOLCANO)
         if spec.scheduler:
             yield Note(Level.CHOICE, "scheduler", spec.scheduler)
         return
