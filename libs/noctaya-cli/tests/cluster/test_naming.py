@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 from noctaya_cli.main import app
-from noctaya_cli.views.naming import NotAName, namespace_name, service_name
+from noctaya_cli.text.naming import NotAName, namespace_name, service_name
 from typer.testing import CliRunner, Result
 
 from . import objects

@@ -17,7 +17,7 @@ from noctaya_cli.commands.options import service_or_model
 from noctaya_cli.control.file.following import runs_of
 from noctaya_cli.main import app
 from noctaya_cli.models.file.reading import default_path, read_models_file
-from noctaya_cli.views.naming import NotAName
+from noctaya_cli.text.naming import NotAName
 from noctaya_cli.weights.contents import read_contents
 from noctaya_cli.weights.weights_cache import release_others
 from noctaya_kit import WAIT_SECONDS, eventually

@@ -12,7 +12,7 @@ from noctaya_cli.commands import options
 from noctaya_cli.commands.completion import service_names
 from noctaya_cli.commands.output import can_ask, complain, exit_on_error, fail, note, show
 from noctaya_cli.errors import ClusterError
-from noctaya_cli.views.naming import NotAName
+from noctaya_cli.text.naming import NotAName
 
 if TYPE_CHECKING:
     from noctaya_cli.chat.conversation import Conversation

@@ -30,7 +30,7 @@ from noctaya_cli.commands.output import (
 )
 from noctaya_cli.commands.run import ENGINE_ARGUMENTS
 from noctaya_cli.errors import ClusterError, NoCluster
-from noctaya_cli.views.naming import NotAName
+from noctaya_cli.text.naming import NotAName
 
 if TYPE_CHECKING:
     from noctaya_cli.control.choice import Place

@@ -25,7 +25,7 @@ from noctaya_cli.commands.options import (
 )
 from noctaya_cli.commands.output import exit_on_error, note, show, show_json, terminal_width
 from noctaya_cli.errors import ClusterError, NoCluster
-from noctaya_cli.views.naming import NotAName, service_name
+from noctaya_cli.text.naming import NotAName, service_name
 
 if TYPE_CHECKING:
     from noctaya_cli.check.standby.report import Report

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import typer
 
-from noctaya_cli.views.naming import NotAName, service_name
+from noctaya_cli.text.naming import NotAName, service_name
 
 CLUSTER_TIMEOUT: Final = 2.0
 

@@ -27,8 +27,8 @@ from noctaya_cli.commands.run import RunCommand
 from noctaya_cli.commands.setting_options import Typed, read_settings, with_settings
 from noctaya_cli.errors import ClusterError, NoCluster
 from noctaya_cli.models.settings.declared import CLUSTER_SETTINGS, FILE_SETTINGS, SETTINGS, Settings
+from noctaya_cli.text.naming import namespace_name
 from noctaya_cli.views.hint import Target
-from noctaya_cli.views.naming import namespace_name
 
 if TYPE_CHECKING:
     from noctaya_cli.deploy.file.planning import FileRequest

@@ -12,8 +12,8 @@ import typer
 from noctaya_cli.cluster.access import connect
 from noctaya_cli.commands.options import Context, Format, Kubeconfig, Namespace, Output, named
 from noctaya_cli.commands.output import complain, exit_on_error, fail, note, show, show_json, terminal_width
+from noctaya_cli.text.naming import service_name
 from noctaya_cli.text.table import draw_table
-from noctaya_cli.views.naming import service_name
 
 if TYPE_CHECKING:
     from noctaya_cli.control.cluster_keys import ClusterKeys

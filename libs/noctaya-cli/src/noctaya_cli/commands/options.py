@@ -12,7 +12,7 @@ import typer
 from noctaya_service.text.labels import MAX_NAME_LENGTH
 
 from noctaya_cli.commands.completion import service_names
-from noctaya_cli.views.naming import NotAName, namespace_name, service_name
+from noctaya_cli.text.naming import NotAName, namespace_name, service_name
 
 if TYPE_CHECKING:
     from noctaya_cli.control.choice import Place

@@ -11,7 +11,7 @@ from noctaya_cli.commands.output import fail
 from noctaya_cli.models.settings import kinds
 from noctaya_cli.models.settings.declaration import Command, Setting
 from noctaya_cli.models.settings.declared import SETTINGS, GivenSettings
-from noctaya_cli.views.naming import namespace_name
+from noctaya_cli.text.naming import namespace_name
 
 Typed = Mapping[str, str | list[str]]
 """The text of each setting's option that was given."""

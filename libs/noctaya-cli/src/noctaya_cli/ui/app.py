@@ -20,13 +20,13 @@ from starlette.types import Send
 
 from noctaya_cli.control.interface import Control
 from noctaya_cli.errors import ClusterError, NotAllowed, NotThere
+from noctaya_cli.text.naming import service_name
 from noctaya_cli.ui import views
 from noctaya_cli.ui.answers import Answers, Question
 from noctaya_cli.ui.buttons import Button, Buttons
 from noctaya_cli.ui.guard import error_response, guarded
 from noctaya_cli.ui.places import CLUSTER, Places
 from noctaya_cli.ui.work import Busy, SharedReads, Threads
-from noctaya_cli.views.naming import service_name
 from noctaya_cli.views.usage import report
 from noctaya_cli.views.usage.spreadsheet import csv_of
 

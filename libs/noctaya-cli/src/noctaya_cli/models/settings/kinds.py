@@ -16,6 +16,7 @@ from noctaya_api.v1alpha1.task import Task
 
 from noctaya_cli.models.settings.declaration import Kind
 from noctaya_cli.text.amounts import YEAR, bytes_of, duration_text, idle_seconds_of, seconds_of, tokens_of
+from noctaya_cli.text.naming import namespace_name
 
 if TYPE_CHECKING:
     from noctaya_api.v1alpha1.inference_runtime import Family
@@ -85,8 +86,6 @@ def _path(value: Any) -> str:
 
 
 def _cluster_name(value: Any) -> str | None:
-    from noctaya_cli.views.naming import namespace_name
-
     if isinstance(value, str):
         return namespace_name(value)
     raise ValueError("expected one name of lower-case letters, digits and dashes")
