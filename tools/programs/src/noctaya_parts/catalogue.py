@@ -10,6 +10,7 @@ from .llamacpp import NEWEST_LLAMA_SERVER
 from .npm import npm_package
 from .packages import conda_forge, debian_package, python_package, wheel_sources
 from .program import Program, provide
+from .prometheus_operator import PROGRAM as PROMETHEUS_OPERATOR
 from .versions import KARPENTER, KEDA, KEDA_MODULE, KUBERNETES, KUEUE, KWOK
 from .vllm import VLLM
 
@@ -44,6 +45,7 @@ PROGRAMS = {
         # Debian's Prometheus can't discover targets in Kubernetes, conda-forge's comes without promtool.
         Program("prometheus", conda_forge("prometheus"), "bin/prometheus", use_path=False),
         Program("promtool", debian_package("prometheus"), "usr/bin/promtool"),
+        PROMETHEUS_OPERATOR,
         Program("actionlint", conda_forge("actionlint"), "bin/actionlint", use_path=False),
         Program("nginx", conda_forge("nginx"), "bin/nginx"),
         Program("wrk", conda_forge("wrk"), "bin/wrk"),
