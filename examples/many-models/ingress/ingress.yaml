@@ -1,14 +1,11 @@
-# The one URL from outside the cluster. Change the host name; the annotations are those of ingress-nginx.
+# The one URL from outside the cluster. Change the host name.
+# Traefik needs no settings: by default it neither buffers an answer nor limits the wait for it.
 apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:
   name: models
-  annotations:
-    nginx.ingress.kubernetes.io/proxy-buffering: "off"        # tokens and heartbeats go on at once
-    nginx.ingress.kubernetes.io/proxy-read-timeout: "900"     # longer than a cold start without a stream
-    nginx.ingress.kubernetes.io/proxy-body-size: 64m          # pictures
 spec:
-  ingressClassName: nginx
+  ingressClassName: traefik
   rules:
     - host: models.example.com
       http:
