@@ -105,6 +105,7 @@ spec:
             runbook_url: docs/operate/monitoring.md#noctayastandbyfails
             summary: "The engine of {{ $labels.namespace }}/{{ $labels.llmservice }} repeatedly fails to {{ $labels.kind }}"
             description: Each failure costs a full start. The engine's log has the cause; check its share of device memory, and spec.resources.memory.
+    # Other projects' controllers export the metrics without `noctaya_` too, so each rule picks ours.
     - name: noctaya-operator
       rules:
         - alert: NoctayaActivationSlowerThanUsual
@@ -143,7 +144,7 @@ spec:
         - alert: NoctayaOperatorNotReconciling
           expr: |
             (sum(workqueue_depth{name="llmservice"}) > 0 and sum(increase(controller_runtime_reconcile_total{controller="llmservice"}[5m])) == 0)
-            or sum(leader_election_master_status) < 1
+            or sum(leader_election_master_status and on (instance) noctaya_operator_services) < 1
             or absent(sum(workqueue_depth{name="llmservice"}))
           for: 5m
           labels: {severity: critical}
@@ -154,10 +155,10 @@ spec:
         - alert: NoctayaReconcileErrors
           # Many failures, or few that don't end: one service is tried again after 1000 s at the latest.
           expr: |
-            sum by (controller) (rate(controller_runtime_reconcile_errors_total[10m])) > 0.1
+            sum by (controller) (rate(controller_runtime_reconcile_errors_total{controller=~"llmservice|llmgateway|inferenceruntime"}[10m])) > 0.1
             or (
-              sum by (controller) (increase(controller_runtime_reconcile_errors_total[20m])) > 0
-              and sum by (controller) (increase(controller_runtime_reconcile_errors_total[20m] offset 20m)) > 0
+              sum by (controller) (increase(controller_runtime_reconcile_errors_total{controller=~"llmservice|llmgateway|inferenceruntime"}[20m])) > 0
+              and sum by (controller) (increase(controller_runtime_reconcile_errors_total{controller=~"llmservice|llmgateway|inferenceruntime"}[20m] offset 20m)) > 0
             )
           for: 15m
           labels: {severity: warning}

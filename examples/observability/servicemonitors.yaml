@@ -18,6 +18,13 @@ spec:
       path: /metrics
       interval: 15s
       relabelings:
+        # An engine that still loads, or that has no metrics, would count as a target that is down.
+        - action: drop
+          sourceLabels: [__meta_kubernetes_pod_labelpresent_serving_noctaya_io_runtime, __meta_kubernetes_pod_ready]
+          regex: true;false
+        - action: drop
+          sourceLabels: [__meta_kubernetes_pod_labelpresent_serving_noctaya_io_runtime, __meta_kubernetes_service_annotation_prometheus_io_scrape]
+          regex: true;false
         - sourceLabels: [__meta_kubernetes_service_label_serving_noctaya_io_llmservice]
           targetLabel: llmservice
         # A gateway with an operations port is scraped there.

@@ -40,6 +40,7 @@ spec:
   endpoints:
     - port: metrics
       path: /metrics
+      honorLabels: true # a series has the namespace of the service that it is about
       {{- with .interval }}
       interval: {{ . }}
       {{- end }}

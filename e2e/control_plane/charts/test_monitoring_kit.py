@@ -23,3 +23,11 @@ def test_the_shipped_monitor_selects_the_operators_service_and_its_port_alone(he
     assert [each["metadata"]["name"] for each in selected] == ["noctaya-metrics"]
     (endpoint,) = monitor["spec"]["endpoints"]
     assert endpoint["port"] in {port["name"] for port in selected[0]["spec"]["ports"]}
+
+
+def test_the_charts_monitor_keeps_the_namespace_that_a_series_names(helm: Helm) -> None:
+    values = {"metrics": {"serviceMonitor": {"enabled": True}}}
+    objects = helm.template(REPOSITORY / "charts" / "operator", values)
+    (monitor,) = (each for each in objects if each["kind"] == "ServiceMonitor")
+    (endpoint,) = monitor["spec"]["endpoints"]
+    assert endpoint.get("honorLabels") is True

@@ -10,13 +10,12 @@ import pytest
 import yaml
 from noctaya_kit import load_objects
 from noctaya_monitoring.day import record_day
+from noctaya_monitoring.faults import all_faults
 from noctaya_monitoring.pace import quickened
 from noctaya_monitoring.prometheus import Prometheus
 from noctaya_monitoring.queries import EXAMPLE
 from noctaya_monitoring.scrape import job, publish_operators
 from noctaya_wake import Fleet, ServiceProxy, have_programs
-
-from .faults import all_faults
 
 FACTOR = 60.0
 FACTORS = {"NoctayaActivationSlowerThanUsual": 240.0, "NoctayaActivationSlow": 30.0}

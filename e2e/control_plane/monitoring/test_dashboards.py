@@ -2,38 +2,22 @@
 
 from __future__ import annotations
 
-import math
 from collections import Counter
-from collections.abc import Iterator
 from datetime import UTC, datetime
 
 import httpx
 import pytest
 from noctaya_api.messages.gateway_usage import parse_gateway_usage
 from noctaya_api.v1alpha1.llmservice_usage import UsageStatus
-from noctaya_apiserver.world import runtime
 from noctaya_kit import until
-from noctaya_monitoring.clients import clients
+from noctaya_monitoring.faults import WITHIN
+from noctaya_monitoring.life import KEY, await_data, live
 from noctaya_monitoring.prometheus import Prometheus
-from noctaya_monitoring.queries import dashboard, filled, query
+from noctaya_monitoring.queries import filled, query
 from noctaya_service.usage.ledger import totals
 from noctaya_wake import MODELS, Fleet
-from noctaya_wake.fleet import DRAINS, HEALTH, IMAGE
 
-from .faults import WITHIN, cold_start, last_success, secret
-
-KEY = "sk-of-the-tests"
 CHAT = f"llmservice=chat,namespace={MODELS}"
-ROOM = "noctaya_gateway_room"
-"""Only a service that is awake has this metric, so `lived` checks its query."""
-
-
-def queries() -> Iterator[tuple[str, str]]:
-    """Title of the panel and expression. Without standby's: the fleet's node runs no supervisor."""
-    for name in ("overview", "service"):
-        for each in dashboard(name)["panels"]:
-            for target in each["targets"]:
-                yield each["title"], filled(target["expr"], step="1s")
 
 
 def panel(name: str, title: str) -> str:
@@ -42,55 +26,13 @@ def panel(name: str, title: str) -> str:
 
 @pytest.fixture(scope="module")
 def lived(fleet: Fleet, prometheus: Prometheus) -> None:
-    """Two cold starts of `chat`, with all that can happen to a client."""
-    secret(fleet, "keys", keys=f"{KEY} name=batch\n")
-    gpu = {"vendor": "nvidia", "accelerator": {"resourceName": "nvidia.com/gpu"}}
-    fleet.plane.client().apply(
-        runtime("gpu", image=IMAGE, health={"readiness": HEALTH}, lifecycle=DRAINS, **gpu)
-    )
-    keys = {"authentication": {"secretRef": {"name": "keys", "key": "keys"}}}
-    fleet.create("chat", runtime={"name": "gpu"}, endpoint=keys, scaling={"concurrency": 8})
-    (url,) = fleet.gateways("chat")
-    held = 'noctaya_operator_accelerator_seconds_total{llmservice="chat"}'
-    until(lambda: prometheus.values(held), within=WITHIN, what="a scrape before the first start")
-
-    def count(metric: str) -> float:
-        return prometheus.value(f'sum(noctaya_gateway_{metric}{{llmservice="chat"}})')
-
-    cold = httpx.get(f"{url}/favicon.ico", headers={"x-api-key": KEY}, trust_env=False, timeout=WITHIN)
-    assert cold.status_code == 503
-    with clients(url, 3, key=KEY), clients(url, 1, pause=0.5, timeout=0.2, key=KEY):
-        (engine,) = until(lambda: fleet.engines("chat"), within=WITHIN, what="an engine")
-
-        def control(**behaviour: int | bool) -> None:
-            where = f"http://{engine.address(8000)}/control"
-            httpx.post(where, json=behaviour, trust_env=False, timeout=WITHIN).raise_for_status()
-
-        until(lambda: last_success(fleet, "chat"), within=WITHIN, what="the record of the first start")
-        (room,) = (expression for _, expression in queries() if ROOM in expression)
-        until(lambda: prometheus.value(room) == 8, within=WITHIN, what="the room of the ready replica")
-        control(cutAfter=2)
-        until(lambda: count("upstream_errors_total"), within=WITHIN, what="a cut answer")
-        control(cutAfter=0, healthy=False)
-        until(lambda: count("control_reconnects_total"), within=WITHIN, what="a failed probe")
-        control(healthy=True)
-    cold_start(fleet, "chat", key=KEY)
+    live(fleet, prometheus)
 
 
 @pytest.mark.usefixtures("lived", "faults")
 def test_every_query_answers_with_data(prometheus: Prometheus) -> None:
     """Downloads are those of the service whose download stands still, and `faults` also uses a fallback."""
-    missing = [each for each in queries() if ROOM not in each[1]]
-
-    def empty() -> list[tuple[str, str]]:
-        missing[:] = [
-            (title, expression)
-            for title, expression in missing
-            if not any(map(math.isfinite, prometheus.values(expression).values()))
-        ]
-        return missing
-
-    until(lambda: not empty(), within=WITHIN, every=1.0, what="data for each query", seen=empty)
+    await_data(prometheus, "overview", "service")
 
 
 @pytest.mark.usefixtures("lived")

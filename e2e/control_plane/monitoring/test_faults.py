@@ -6,10 +6,9 @@ from collections.abc import Callable
 
 import pytest
 from noctaya_kit import NotYet, until
+from noctaya_monitoring.faults import WITHIN, slow_start
 from noctaya_monitoring.prometheus import Prometheus
 from noctaya_wake import PAIRS, Fleet
-
-from .faults import WITHIN, slow_start
 
 FIRED = {
     "NoctayaQueueFull": "llmservice=full,namespace=models",

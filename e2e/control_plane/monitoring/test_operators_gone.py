@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import Any
 
 from noctaya_kit import until
+from noctaya_monitoring.faults import WITHIN
 from noctaya_monitoring.prometheus import Prometheus
 from noctaya_wake import Fleet
 
-from .faults import WITHIN
 from .test_faults import FIRED
 
 LAST = "NoctayaOperatorNotReconciling"

@@ -339,6 +339,8 @@ tests:
     interval: 1m
     input_series:
       - {series: 'leader_election_master_status{name="noctaya",pod="a"}', values: 1x5 0x10 _x20}
+      - {series: 'noctaya_operator_services{phase="Ready",pod="a"}', values: 0x15 _x20}
+      - {series: 'leader_election_master_status{name="karpenter",instance="other"}', values: 1x36}
       - {series: 'workqueue_depth{name="llmservice",controller="llmservice"}', values: 0x15 _x20}
     alert_rule_test:
       - alertname: NoctayaOperatorNotReconciling
@@ -369,7 +371,7 @@ tests:
     input_series:
       # One fails every 17 minutes; the other one fails for three minutes.
       - {series: 'controller_runtime_reconcile_errors_total{controller="llmservice"}', values: 0x9 17x16 18x16 19x16 20x16 21x16}
-      - {series: 'controller_runtime_reconcile_errors_total{controller="runtime"}', values: 0x9 10 12 14x80}
+      - {series: 'controller_runtime_reconcile_errors_total{controller="inferenceruntime"}', values: 0x9 10 12 14x80}
     alert_rule_test:
       - alertname: NoctayaReconcileErrors
         eval_time: 25m
@@ -387,7 +389,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'controller_runtime_reconcile_errors_total{controller="llmservice"}', values: 0+12x40}
-      - {series: 'controller_runtime_reconcile_errors_total{controller="runtime"}', values: 0+1x40}
+      - {series: 'controller_runtime_reconcile_errors_total{controller="inferenceruntime"}', values: 0+1x40}
     alert_rule_test:
       - alertname: NoctayaReconcileErrors
         eval_time: 30m
@@ -397,3 +399,18 @@ tests:
               runbook_url: docs/operate/monitoring.md#noctayareconcileerrors
               summary: The API server refuses or fails the operator's requests
               description: Check the operator's log for missing permissions.
+
+  - name: another project's controller fails and has no leader, while ours works without an election
+    interval: 1m
+    input_series:
+      - {series: 'workqueue_depth{name="llmservice",controller="llmservice",instance="ours"}', values: 0x70}
+      - {series: 'noctaya_operator_services{phase="Ready",instance="ours"}', values: 1x70}
+      - {series: 'controller_runtime_reconcile_errors_total{controller="nodeclaim.lifecycle",instance="other"}', values: 0+60x70}
+      - {series: 'leader_election_master_status{name="karpenter",instance="other"}', values: 0x70}
+    alert_rule_test:
+      - alertname: NoctayaReconcileErrors
+        eval_time: 70m
+        exp_alerts: []
+      - alertname: NoctayaOperatorNotReconciling
+        eval_time: 70m
+        exp_alerts: []

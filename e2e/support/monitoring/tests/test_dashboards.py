@@ -88,3 +88,13 @@ def test_the_standby_dashboard_counts_a_model_with_two_gateways_once(promtool: s
         [promtool, "test", "rules", tmp_path / "test.yaml"], check=False, capture_output=True, text=True
     )
     assert done.returncode == 0, done.stdout + done.stderr
+
+
+def test_metrics_that_other_controllers_also_export_are_read_only_for_ours() -> None:
+    queries = "".join(file.read_text() for file in (*FILES, EXAMPLE / "rules.yaml")).replace("\\", "")
+    selectors = re.findall(r"(?:controller_runtime|workqueue|rest_client)_\w+(?:\{(.*?)\})?", queries)
+    assert set(selectors) == {
+        'name="llmservice"',
+        'controller="llmservice"',
+        'controller=~"llmservice|llmgateway|inferenceruntime"',
+    }

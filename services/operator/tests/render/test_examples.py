@@ -13,6 +13,7 @@ from noctaya_core.manifests.loading import Manifests, load_manifests
 from noctaya_operator.defaults import Defaults
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.service import ServicePlan, plan_service
+from noctaya_operator.render.backend import render_backend_service
 from samples import IMAGES, backend, engine, objects, plan, pod_of
 
 EXAMPLES = Path(__file__).parents[4] / "examples"
@@ -200,3 +201,27 @@ def test_the_models_of_an_example_for_cpus_fit_one_kind_node_with_two_cores(fold
     free = 2000 - 1250 - 100  # millicores, less those of Kubernetes with KEDA, and of Noctaya's own Pods
     services = load_manifests([EXAMPLES / folder for folder in folders.split()]).services
     assert 0 < sum(1000 * service.spec.resources.cpu.amount for service in services) <= free
+
+
+@pytest.mark.parametrize(
+    ("folder", "without", "fields", "scraped"),
+    [
+        ("quickstart", "", {}, True),
+        ("engines/vllm", "", {}, True),
+        ("engines/llamacpp", "", {}, True),
+        ("engines/llamacpp", "--metrics", {}, False),
+        ("engines/llamacpp", "--metrics", {"metrics": {"queueDepth": "waiting"}}, True),
+        ("engines/sglang", "", {}, True),
+        ("engines/sglang", "--enable-metrics", {}, False),
+        ("engines/ollama", "", {}, False),
+    ],
+)
+def test_prometheus_is_told_of_an_engine_without_metrics(
+    folder: str, without: str, fields: Object, scraped: bool
+) -> None:
+    runtime = load_manifests([EXAMPLES / folder]).runtimes[0].manifest()
+    runtime["spec"] |= fields
+    if without:
+        runtime["spec"]["container"]["args"].remove(without)
+    service = render_backend_service(planned(folder, among=(InferenceRuntime.model_validate(runtime),)))
+    assert service["metadata"].get("annotations") == (None if scraped else {"prometheus.io/scrape": "false"})

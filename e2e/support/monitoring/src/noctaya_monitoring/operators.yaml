@@ -6,6 +6,7 @@ metadata:
   namespace: noctaya-system
   labels:
     app.kubernetes.io/name: noctaya
+    app.kubernetes.io/instance: noctaya
     app.kubernetes.io/component: controller-manager
 spec:
   ports:

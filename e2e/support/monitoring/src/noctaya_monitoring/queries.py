@@ -1,6 +1,7 @@
 """The dashboards of examples/observability, and their queries as Grafana sends them."""
 
 import json
+from collections.abc import Iterator
 from pathlib import Path
 from string import Template
 from typing import Final
@@ -22,6 +23,14 @@ def query(name: str, title: str) -> str:
     (panel,) = (each for each in dashboard(name)["panels"] if each["title"] == title)
     (target,) = panel["targets"]
     return str(target["expr"])
+
+
+def queries(*names: str) -> Iterator[tuple[str, str]]:
+    """Yield the panel's title and the filled expression for each query of these dashboards."""
+    for name in names:
+        for panel in dashboard(name)["panels"]:
+            for target in panel["targets"]:
+                yield panel["title"], filled(target["expr"], step="1s")
 
 
 def filled(expression: str, *, span: str = "1h", step: str = "15s", rate_window: str = "1m") -> str:

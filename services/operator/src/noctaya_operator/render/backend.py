@@ -19,6 +19,7 @@ from noctaya_api.quantity import canonical_quantity
 from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_core.cluster.sharing import CLAIM_NAME
 from noctaya_core.engine.drain import NOTICE, Drain
+from noctaya_core.engine.families import FAMILIES
 from noctaya_core.engine.probes import engine_probes, startup_budget
 
 from noctaya_operator.defaults import MAX_INT32
@@ -113,7 +114,21 @@ def render_backend_service(plan: ServicePlan) -> Object:
         "selector": backend_selector(plan),
         "ports": [service_port(names.HTTP_PORT_NAME, names.SERVICE_PORT, target)],
     }
-    return manifest(plan.names.backend_service, labels=backend_selector(plan), spec=spec)
+    # Prometheus would report a healthy engine without metrics as a target that is down.
+    annotations = {"prometheus.io/scrape": "false"} if _lacks_metrics(plan) else None
+    return manifest(
+        plan.names.backend_service, labels=backend_selector(plan), annotations=annotations, spec=spec
+    )
+
+
+def _lacks_metrics(plan: ServicePlan) -> bool:
+    switches = FAMILIES[plan.runtime.spec.family].metrics_switches
+    if switches is None or plan.runtime.spec.metrics:
+        return False
+    variables = (entry["name"] for entry in plan.serving.env)
+    # Searched as text, because a flag may stand inside a shell's script.
+    given = " ".join((*plan.serving.command, *plan.serving.args, *variables))
+    return not any(switch in given for switch in switches)
 
 
 def render_backend_pods_service(plan: ServicePlan) -> Object:

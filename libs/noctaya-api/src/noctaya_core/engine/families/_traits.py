@@ -133,6 +133,8 @@ class EngineTraits:
     """Make it load another model than its arguments name, or answer elsewhere than where it is called."""
     allows_any_origin: bool = False
     """Whether any web page may call it, unless it asks for a key."""
+    metrics_switches: tuple[str, ...] | None = None
+    """The engine serves metrics with any of these flags, variables or programs; None if it always does."""
     device_memory_signs: tuple[str, ...] = ()
     """Its own words for an accelerator without enough free memory, in lower case."""
     killed_worker_signs: tuple[str, ...] = ()

@@ -444,6 +444,7 @@ def _may_name_model(command: Sequence[str], args: Sequence[str], text: str) -> b
 TRAITS: Final = EngineTraits(
     title="llama.cpp",
     command=("llama-server",),
+    metrics_switches=("--metrics", "LLAMA_ARG_ENDPOINT_METRICS", "noctaya-llamacpp"),
     other_command=("llama", "serve"),
     oldest_version=(_OLDEST,),
     devices_flag="--list-devices",

@@ -136,6 +136,7 @@ def _stated_room(line: CommandLine) -> int:
 TRAITS: Final = EngineTraits(
     title="Ollama",
     command=("ollama",),
+    metrics_switches=(),  # it has no metrics
     host_variable="OLLAMA_HOST",
     # By default it unloads a model after five idle minutes, while its Pod keeps the accelerator.
     env={"OLLAMA_HOST": "{address}", "OLLAMA_KEEP_ALIVE": "-1"},

@@ -234,6 +234,7 @@ _SLEEP: Final = SleepTraits(
 
 TRAITS: Final = EngineTraits(
     title="SGLang",
+    metrics_switches=("--enable-metrics", "--config"),  # the file may have the flag
     device_memory_signs=("not enough memory. please try to increase", "error: 2 (out of memory)"),
     killed_worker_signs=("exit code: -9", "exit code -9"),
     command=("sglang", "serve"),

@@ -13,9 +13,10 @@ import httpx
 import trustme
 from noctaya_api import names
 from noctaya_kit import Handler, LocalServer, Refused, path_of, until
-from noctaya_monitoring.clients import PATH, clients
-from noctaya_monitoring.download import stalled_download
 from noctaya_wake import MODELS, PAIRS, Fleet
+
+from .clients import PATH, clients
+from .download import stalled_download
 
 WITHIN = 240.0
 """Seconds that anything may take on a busy machine."""
