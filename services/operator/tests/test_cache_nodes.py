@@ -9,6 +9,7 @@ from datetime import timedelta
 from typing import Any
 
 import pytest
+import rooms
 from cluster import NAMESPACE, SECONDS, Cluster, pod, running
 from noctaya_api import names
 from noctaya_operator.decide.turns.room_pods import placement_of
@@ -36,6 +37,7 @@ def put_node(
     memory: str = "64Gi",
     ready: str = "True",
     labels: Object | None = None,
+    annotations: Object | None = None,
     **spec: Any,
 ) -> None:
     created = cluster.now().strftime(SECONDS)
@@ -46,6 +48,7 @@ def put_node(
             "metadata": {
                 "name": name,
                 "labels": {HOSTNAME: name} | (labels or {}),
+                "annotations": annotations or {},
                 "creationTimestamp": created,
             },
             "spec": spec,
@@ -55,6 +58,11 @@ def put_node(
             },
         }
     )
+
+
+def put_hami_node(cluster: Cluster, name: str, cards: int, *, mib: int = 23028, health: str = "true") -> None:
+    records = "".join(f"GPU-{index},10,{mib},100,NVIDIA,0,{health}:" for index in range(cards))
+    put_node(cluster, name, gpus=10 * cards, annotations={"hami.io/node-nvidia-register": records})
 
 
 def put_claim(cluster: Cluster, claim: Object) -> None:
@@ -99,12 +107,16 @@ async def finish_download(cluster: Cluster) -> None:
 
 
 @asynccontextmanager
-async def cached(*, key: str = HOSTNAME, bound: bool = True, **cache: Any) -> AsyncIterator[Cluster]:
+async def cached(
+    *, key: str = HOSTNAME, bound: bool = True, accelerators: int = 1, **cache: Any
+) -> AsyncIterator[Cluster]:
     """Yield a sleeping service whose volume needs the value `gpu` of the label `key`."""
     async with Cluster() as cluster:
         put_node(cluster, "small")
-        put_node(cluster, "gpu", gpus=1)
-        await cluster.idle_service(cache={"prewarm": True, "replaceStranded": True} | cache)
+        put_node(cluster, "gpu", gpus=accelerators)
+        await cluster.idle_service(
+            cache={"prewarm": True, "replaceStranded": True} | cache, resources={"accelerators": accelerators}
+        )
         term = {"matchExpressions": [{"key": key, "operator": "In", "values": ["gpu"]}]}
         spec = {"nodeAffinity": {"required": {"nodeSelectorTerms": [term]}}}
         volume = {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "v"}, "spec": spec}
@@ -139,6 +151,37 @@ async def test_a_download_runs_only_on_nodes_that_could_run_the_engine(strategy:
         resources = {"accelerators": 2, "memory": "32Gi"}
         await cluster.idle_service(cache={"prewarm": True, "strategy": strategy}, resources=resources)
         assert (named_nodes(cluster), reserved(cluster)) == (["right"], {})
+
+
+async def test_a_download_counts_cards_and_not_their_slots() -> None:
+    async with Cluster() as cluster:
+        put_hami_node(cluster, "one-card", 1)
+        put_hami_node(cluster, "small-cards", 4, mib=15360)
+        put_hami_node(cluster, "broken-cards", 4, health="false")
+        put_hami_node(cluster, "right", 4)
+        await cluster.change_runtime(accelerator={"sharing": {"method": "HAMi"}})
+        resources = {"accelerators": 2, "fraction": {"memory": "20Gi"}}
+        await cluster.idle_service(cache={"prewarm": True}, resources=resources)
+        assert named_nodes(cluster) == ["right"]
+
+
+@pytest.mark.parametrize("strategy", ["NodeLocalPVC", "HostPath"])
+@pytest.mark.parametrize(("cards", "is_named"), [(0, False), (1, True), (2, False)])
+async def test_a_cache_on_a_node_with_too_few_cards_is_named_and_kept(
+    strategy: str, cards: int, is_named: bool
+) -> None:
+    async with cached(strategy=strategy, accelerators=2) as cluster:
+        cluster.server.remove(NODES, "", "small")
+        put_hami_node(cluster, "gpu", cards)
+        put_hami_node(cluster, "large", 4)
+        await cluster.scale(1)
+        waiting = rooms.engine("chat-abc", {"nvidia.com/gpu": "2"})
+        waiting["metadata"]["creationTimestamp"] = cluster.now().strftime(SECONDS)
+        cluster.server.put(waiting)
+        await cluster.settle(30)
+        said = cluster.status()["podWait"]["message"]
+        assert ("on node gpu, which is too small for the engine; to use node large" in said) == is_named
+        assert not deleting(cluster.the(JOBS, JOB))
 
 
 async def test_karpenter_can_add_a_node_for_a_download_if_its_nodes_are_full() -> None:

@@ -90,6 +90,20 @@ async def test_hami_several_gpus_are_different_ones(gpus: int, count: int, optio
     assert len((await world.read()).options(waiting)) == options
 
 
+async def test_hami_an_ascend_card_is_taken_although_the_node_advertises_three_more() -> None:
+    world = World()
+    npu = "huawei.com/Ascend910B3"
+    card = {"id": "NPU-0", "count": 4, "devmem": 65536, "devcore": 20, "health": True}
+    world.node("one", {npu: "4"}, annotations={"hami.io/node-register-Ascend910B3": json.dumps([card])})
+    limits = {npu: "1", f"{npu}-memory": "65536"}
+    allocated = {"hami.io/Ascend910B3-devices-allocated": "NPU-0,Ascend910B3,65536,0:;"}
+    holder = world.add(engine("first", limits, node="one", annotations=allocated))
+    message = "0/1 nodes are available: 1 NodeUnfitPod."
+    waiting = world.add(engine("waiting", limits, message=message, schedulerName="hami-scheduler"))
+    room = await world.read()
+    assert (world.fits(room, waiting), world.fits(room, waiting, holder)) == (set(), {"one"})
+
+
 async def test_hami_a_share_larger_than_any_gpu_is_a_shortage() -> None:
     world = World()
     hami_node(world, 2)

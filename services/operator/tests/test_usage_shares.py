@@ -8,7 +8,7 @@ import math
 import pytest
 from cluster import NAMESPACE, raw_runtime
 from metering import GPU, Metered, metered
-from noctaya_operator.decide.turns.room_shares import HAMI, VOLCANO, Plugin
+from noctaya_core.cluster.cards import HAMI, VOLCANO, Plugin
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.resources import NODES, PODS
 from noctaya_operator.observe.pruning import keep_pod

@@ -95,6 +95,13 @@ spec:
                         x-kubernetes-validations:
                         - message: must be a quantity that is not negative, such as 500m or 16Gi
                           rule: isQuantity(string(self)) && !quantity(string(self)).isLessThan(quantity('0'))
+                      memoryFactor:
+                        description: MiB in one unit of the memory resource of HAMi or Volcano, such as
+                          the gpuMemoryFactor of Volcano's device plugin. Defaults to 1.
+                        format: int32
+                        maximum: 2147483647
+                        minimum: 1
+                        type: integer
                       method:
                         description: 'How a Pod requests a service''s resources.fraction: from HAMi, from
                           Volcano''s vGPU, or with DRA as consumable capacity of deviceClassName.'

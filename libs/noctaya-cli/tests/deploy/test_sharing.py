@@ -141,11 +141,11 @@ def test_one_model_on_dra_is_downloaded_to_the_devices_node(api: Store, deploy: 
     assert "fraction" not in specs(api)["qwen3-8b"]["resources"]
 
 
-@pytest.mark.parametrize("obstacle", ["old CRDs", "memory factor", "no right"])
+@pytest.mark.parametrize("obstacle", ["old CRDs", "unusual memory factor", "no right"])
 def test_whole_devices_where_sharing_is_out_of_reach(api: Store, apply: Deploy, obstacle: str) -> None:
     share(api, "HAMi")
-    if obstacle == "memory factor":
-        share(api, "Volcano", mib=MIB // 10)
+    if obstacle == "unusual memory factor":
+        share(api, "Volcano", mib=MIB // 7)
     if obstacle == "old CRDs":
         api.objects[f"/openapi/v3{SERVICES}"] = {"components": {}}
     if obstacle == "no right":

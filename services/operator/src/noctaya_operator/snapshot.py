@@ -255,6 +255,8 @@ class Snapshot(FrontendSnapshot):
     """Whether the node that held the weights has left the cluster, or has returned without them."""
     stranded_cache: str = ""
     """Why no node can reach the service's own claim any more; known only while a Pod waits for it."""
+    misplaced_cache: str = ""
+    """Why the engine can't run where its cache is, and what to do; known only while its Pod waits."""
     lost_nodes: Sequence[LostNode] = ()
     """In the order of their names."""
     namespace_labels: Mapping[str, str] = field(default_factory=dict)

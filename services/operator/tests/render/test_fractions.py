@@ -46,6 +46,13 @@ def test_limits_and_scheduler(on: InferenceRuntime, resources: Object, limits: O
     assert pod_of(backend(planned)).get("schedulerName") == ("volcano" if on is VOLCANO else None)
 
 
+def test_a_memory_factor_divides_the_limit_and_rounds_it_up() -> None:
+    sharing = {"method": "Volcano", "memoryFactor": 10}
+    on = runtime(accelerator={"resourceName": "volcano.sh/vgpu-number", "sharing": sharing})
+    limits = engine(plan(service(resources=SIZE), on=on))["resources"]["limits"]
+    assert limits["volcano.sh/vgpu-memory"] == "615"
+
+
 def test_on_cpus_a_fraction_is_the_memory_request() -> None:
     assert engine(plan(service(resources=SIZE), on=CPU))["resources"] == {"requests": {"memory": "6Gi"}}
 

@@ -98,6 +98,11 @@ class Sharing(KubeModel):
         "together. Defaults to the total that nvidia-smi reports. If the memory is unknown, "
         "only one service is awake at a time.",
     )
+    memory_factor: Annotated[Int32, Field(ge=1)] | None = Field(
+        default=None,
+        description="MiB in one unit of the memory resource of HAMi or Volcano, such as the "
+        "gpuMemoryFactor of Volcano's device plugin. Defaults to 1.",
+    )
 
 
 class Scheduler(KubeModel):

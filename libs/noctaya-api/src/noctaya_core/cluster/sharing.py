@@ -1,6 +1,5 @@
 """How a runtime shares its accelerator on a cluster, and what `resources.fraction` then means. Pure."""
 
-import json
 import math
 from collections.abc import Iterator
 from typing import Final
@@ -11,6 +10,8 @@ from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.inference_runtime import SharingMethod
 from noctaya_api.v1alpha1.vendor import Vendor
 
+from noctaya_core.cluster.cards import PLUGIN_BY_METHOD
+
 CLAIM_NAME: Final = "accelerator"
 """Of the claim in an engine's Pod, and of the claim's request."""
 _MAX_CLAIMED_DEVICES: Final = 32
@@ -18,10 +19,6 @@ _MIB: Final = 1 << 20
 _MAX_MEMORY: Final = 1 << 50
 """HAMi and Volcano keep MiB in 32 bits."""
 _FRACTION: Final = ("spec", "resources", "fraction")
-_MEMORY_AND_CORES: Final = {
-    SharingMethod.HAMI: ("nvidia.com/gpumem", "nvidia.com/gpucores"),
-    SharingMethod.VOLCANO: ("volcano.sh/vgpu-memory", "volcano.sh/vgpu-cores"),
-}
 
 
 def fraction_bytes(service: LLMService) -> int:
@@ -30,12 +27,20 @@ def fraction_bytes(service: LLMService) -> int:
     return math.ceil(fraction.memory.amount / _MIB) * _MIB if fraction and fraction.memory is not None else 0
 
 
+def memory_unit(runtime: InferenceRuntime) -> int:
+    """The bytes in one unit of the memory that a runtime's Pods ask of HAMi or Volcano."""
+    sharing = runtime.spec.accelerator.sharing
+    return _MIB * (sharing.memory_factor or 1) if sharing else _MIB
+
+
 def fraction_limits(service: LLMService, runtime: InferenceRuntime) -> dict[str, str]:
-    """The container's limits that ask HAMi or Volcano for the fraction: MiB and percent of each GPU."""
-    fraction, method = service.spec.resources.fraction, runtime.spec.accelerator.method
-    if fraction is None or method is None or method not in _MEMORY_AND_CORES:
+    """The container's limits that ask HAMi or Volcano for the fraction: memory and percent of each GPU."""
+    fraction = service.spec.resources.fraction
+    plugin = PLUGIN_BY_METHOD.get(runtime.spec.accelerator.method)
+    if fraction is None or plugin is None:
         return {}
-    amounts = zip(_MEMORY_AND_CORES[method], (fraction_bytes(service) // _MIB, fraction.cores), strict=True)
+    units = math.ceil(fraction_bytes(service) / memory_unit(runtime))
+    amounts = ((plugin.memory, units), (plugin.cores, fraction.cores))
     return {name: canonical_quantity(str(amount)) for name, amount in amounts if amount}
 
 
@@ -63,7 +68,7 @@ def sharing_problems(service: LLMService, runtime: InferenceRuntime) -> Iterator
     if resources.fraction is None:
         return
     yield from fraction_problems(service)
-    if resources.fraction.cores is not None and device.method not in _MEMORY_AND_CORES:
+    if resources.fraction.cores is not None and device.method not in PLUGIN_BY_METHOD:
         yield (*_FRACTION, "cores"), "only HAMi and Volcano divide an accelerator's cores; remove it"
     if runtime.spec.vendor is Vendor.CPU:
         size, limit = resources.fraction.memory, resources.memory
@@ -71,7 +76,7 @@ def sharing_problems(service: LLMService, runtime: InferenceRuntime) -> Iterator
             yield (*_FRACTION, "memory"), f"{size} is more than resources.memory ({limit}); raise that"
     elif not resources.accelerators:
         # With standby the Pod template names a shared claim, and the supervisors keep the sizes.
-        if service.spec.scaling.standby is None or device.method in _MEMORY_AND_CORES:
+        if service.spec.scaling.standby is None or device.method in PLUGIN_BY_METHOD:
             yield _FRACTION, "is a part of each accelerator, and resources.accelerators is 0; set that to 1"
     elif device.method is None and not device.time_sliced:
         ways = "method to HAMi or Volcano, or accelerator.sharing.timeSliced"
@@ -107,18 +112,3 @@ def sharing_warnings(service: LLMService, runtime: InferenceRuntime) -> Iterator
             f"the scheduler may take all {resources.accelerators} fractions from one device if they fit; "
             "remove the fraction to get whole devices"
         )
-
-
-def registered_gpus(text: str, *, volcano: bool) -> list[dict[str, str]]:
-    """Each GPU's fields, from JSON or from the comma-separated records of Volcano and of older HAMi.
-
-    Raises ValueError and TypeError.
-    """
-    if text.startswith("["):
-        return [dict(entry) for entry in json.loads(text)]
-    fields = (
-        ("id", "count", "devmem", "type", "health", "mode")
-        if volcano
-        else ("id", "count", "devmem", "devcore", "type", "numa", "health", "index", "mode")
-    )
-    return [dict(zip(fields, record.split(","), strict=False)) for record in text.split(":") if record]

@@ -10,9 +10,7 @@ from typing import Final
 from noctaya_api import names
 from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.inference_runtime import SharingMethod
-from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_core.cluster import dra
-from noctaya_core.cluster.sharing import registered_gpus
 from noctaya_core.standby.problems import ENFORCE_LABEL
 from pydantic import ValidationError
 
@@ -22,21 +20,18 @@ from noctaya_cli.cluster.node_keepers import CLUSTER_AUTOSCALER, Autoscalers
 from noctaya_cli.cluster.queues import list_queues
 from noctaya_cli.errors import ClusterError, NotAllowed, NotThere
 from noctaya_cli.nodes.autoscaling import Autoscaling
-from noctaya_cli.nodes.labels import INSTANCE_TYPE, NVIDIA_GPU, read_device
+from noctaya_cli.nodes.labels import INSTANCE_TYPE, NVIDIA_GPU
 from noctaya_cli.nodes.node_pools import NODE_POOLS, with_node_pools
 from noctaya_cli.nodes.offers import (
     HOSTNAME,
-    VOLCANO_GPU,
     Accelerator,
     Pool,
-    card_selector,
     read_nodes,
-    vendor_of,
+    whole_devices,
 )
 from noctaya_cli.nodes.storage import provisioning_problem
 from noctaya_cli.planner.target import DRA_DEVICES, KARPENTER_POOLS, Target, image_engine
 from noctaya_cli.shipped import operator_install
-from noctaya_cli.text.sizes import GIB, MIB
 from noctaya_cli.views.objects import Object, field, key_of
 
 RUNTIMES: Final = f"{SERVICES}/inferenceruntimes"
@@ -44,12 +39,6 @@ _DRA: Final = "/apis/resource.k8s.io/v1"
 _DEFAULT_CLASS: Final = "storageclass.kubernetes.io/is-default-class"
 _OPENSHIFT_USERS: Final = "openshift.io/sa.scc.uid-range"
 """On a namespace in which the platform itself makes Pods meet the Pod Security level."""
-_PLUGINS: Final = (
-    (SharingMethod.HAMI, NVIDIA_GPU, "hami.io/node-nvidia-register"),
-    (SharingMethod.VOLCANO, VOLCANO_GPU, "volcano.sh/node-vgpu-register"),
-)
-_SMALLEST_GPU: Final = 6 * GIB
-"""Assumed of an unknown product, to tell whether Volcano counts in MiB."""
 
 
 def without_cluster(reason: str) -> Target:
@@ -81,8 +70,10 @@ def read_target(cluster: Reader) -> Target:
     raw_nodes = listed("nodes", core_path("nodes"))
     nodes = _read_nodes(cluster, raw_nodes)
     schema = _published_schema(cluster)
+    if schema:
+        nodes = tuple(_within_schema(node, schema) for node in nodes)
     if not (has_old_crds := bool(schema) and '"keepWarm"' not in schema):
-        nodes = _with_dra(cluster, tuple(map(with_virtual_gpus, nodes)), unreadable)
+        nodes = _with_dra(cluster, nodes, unreadable)
     return Target(
         has_old_crds=has_old_crds,
         can_replace_caches=not schema or '"replaceStranded"' in schema,
@@ -213,30 +204,14 @@ def _runtime(raw: Object) -> InferenceRuntime | None:
     return None if runtime.metadata.deletion_timestamp else runtime
 
 
-def with_virtual_gpus(node: Pool) -> Pool:
-    """The node with the real GPUs behind the slots that HAMi or Volcano advertise."""
-    found = dict(node.accelerators)
-    for method, resource, annotation in _PLUGINS:
-        is_volcano, gpus = method is SharingMethod.VOLCANO, []
-        with suppress(ValueError, TypeError, KeyError, OverflowError):
-            gpus = [
-                (int(each["devmem"]) * MIB, str(each.get("type", "")), int(each["count"]))
-                for each in registered_gpus(node.annotations.get(annotation, ""), volcano=is_volcano)
-                if each.get("health") in {True, "true"} and each.get("mode") not in {"mig", "remote"}
-            ]
-        # The annotation outlives its plugin.
-        if not gpus or resource not in found or found[resource].pods < sum(each[2] for each in gpus):
-            continue
-        memory, product, slots = min(gpus)
-        own = _accelerator(node, resource, product.removeprefix("NVIDIA-"), len(gpus))
-        # With a gpuMemoryFactor, Volcano would multiply each size.
-        if memory > (0.6 * (own.memory or _SMALLEST_GPU) if is_volcano else 0):
-            # HAMi can be configured to advertise more memory than there is.
-            if not (own.memory_source.startswith("label") and own.memory < memory):
-                own = replace(own, memory=memory, memory_source=f"{method}'s annotation")
-            own = replace(own, method=method, slots=slots)
-        found[resource] = own
-    return replace(node, accelerators=found)
+def _within_schema(node: Pool, schema: str) -> Pool:
+    """Leave a node's cards whole if the cluster's CRDs are too old to say how they are shared."""
+    whole = {
+        name: replace(each, method=None, memory_factor=1, slots=0)
+        for name, each in node.accelerators.items()
+        if each.method and ('"memoryFactor"' if each.memory_factor > 1 else '"keepWarm"') not in schema
+    }
+    return replace(node, accelerators={**node.accelerators, **whole})
 
 
 def with_device_classes(
@@ -258,7 +233,7 @@ def with_device_classes(
 
 def _claimed(node: Pool, name: str, devices: Sequence[dra.Device]) -> Accelerator:
     least = min(devices, key=lambda each: each.memory or 0)
-    own = _accelerator(node, name, least.product, len(devices))
+    own = whole_devices(name, len(devices), node.labels, ram=node.memory, product=least.product)
     if least.memory:
         own = replace(own, memory=least.memory, memory_source="its ResourceSlice")
     method = SharingMethod.DRA if all(each.shareable for each in devices) else None
@@ -283,23 +258,3 @@ def _selectors(nodes: Sequence[Pool], own: Mapping[str, Accelerator]) -> Iterato
                 keys += [INSTANCE_TYPE, HOSTNAME]
             labels = [(key, node.labels[key]) for key in keys if key in node.labels]
             yield node.name, dict([each for each in labels if each not in elsewhere][:1])
-
-
-def _accelerator(node: Pool, resource: str, product: str, count: int) -> Accelerator:
-    vendor = vendor_of(resource) or Vendor.NVIDIA
-    prefix = f"{vendor}.com/gpu"
-    labels = {**node.labels, **({f"{prefix}.product": product} if product else {})}
-    device, source = read_device(prefix, vendor, labels, ram=node.memory)
-    return Accelerator(
-        resource=resource,
-        count=count,
-        pods=count,
-        memory=device.memory,
-        memory_source=source,
-        product=device.product,
-        shares_host_memory=device.shares_host_memory,
-        capability=device.capability,
-        gfx=device.gfx,
-        driver=device.driver,
-        selector=card_selector(prefix, node.labels),
-    )

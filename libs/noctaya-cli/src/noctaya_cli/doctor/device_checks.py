@@ -9,7 +9,8 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
-from noctaya_api.v1alpha1.inference_runtime import Accelerator, SharingMethod
+from noctaya_api.v1alpha1.inference_runtime import Accelerator
+from noctaya_core.cluster.cards import PLUGIN_BY_METHOD
 from noctaya_core.cluster.dra import MEMORY, Device, SelectorError, devices_of, of_class, whole_request
 from noctaya_core.cluster.sharing import CLAIM_NAME, fraction_bytes
 from pydantic import ValidationError
@@ -24,10 +25,6 @@ from noctaya_cli.views.objects import Object, field, key_of
 AREA: Final = "devices"
 _DRA: Final = "resource.k8s.io/v1"
 _INSTALL: Final = "Install the vendor's DRA driver, or correct accelerator.deviceClassName of the runtime."
-_REGISTERS: Final = {
-    SharingMethod.HAMI: "hami.io/node-nvidia-register",
-    SharingMethod.VOLCANO: "volcano.sh/node-vgpu-register",
-}
 
 
 class Demand(NamedTuple):
@@ -73,10 +70,12 @@ def check_devices(cluster: Reader, services: Sequence[Object]) -> Iterator[Findi
     demands = list(demands_of(services, read_runtimes(cluster))) if services else []
     if claiming := [each for each in demands if each.accelerator.device_class_name]:
         yield from look(AREA, lambda: _classes(cluster, claiming))
-    for method, annotation in _REGISTERS.items():
+    for method, plugin in PLUGIN_BY_METHOD.items():
         if using := [each for each in demands if each.memory and each.accelerator.method is method]:
             nodes = cluster.items(core_path("nodes"))
-            if count := sum(annotation in field(node, "metadata", "annotations") for node in nodes):
+            if count := sum(
+                plugin.node_annotation in field(node, "metadata", "annotations") for node in nodes
+            ):
                 yield good(AREA, f"{method} shares the GPUs of {count} of {len(nodes)} nodes")
             else:
                 remedy = "Install its device plugin, or correct accelerator.sharing.method of the runtime."

@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.cluster.cards import ASCEND_RESOURCE, GKE_PARTITION
 from noctaya_core.engine.description import Device
 
 from noctaya_cli.devices.products import find_product, memory_by_name, parse_version
@@ -12,7 +13,6 @@ from noctaya_cli.text.sizes import GIB, MIB
 
 NVIDIA_GPU: Final = "nvidia.com/gpu"
 INSTANCE_TYPE: Final = "node.kubernetes.io/instance-type"
-GKE_PARTITION: Final = "cloud.google.com/gke-gpu-partition-size"
 AWS_GROUPS: Final = ("karpenter.k8s.aws", "eks.amazonaws.com")
 """The prefixes of the labels of Karpenter on AWS, and of EKS Auto Mode."""
 AZURE_GROUP: Final = "karpenter.azure.com"
@@ -29,6 +29,8 @@ _CLOUD_MEMORY_LABELS: Final = (
     "karpenter.k8s.aws/instance-gpu-memory",
     "eks.amazonaws.com/instance-gpu-memory",
 )
+_ASCEND_PRODUCT_LABELS: Final = ("huawei.com/npu.chip.name", "node.kubernetes.io/npu.chip.name")
+ASCEND_MEMORY_LABELS: Final = ("huawei.com/npu.chip.memory", "mind-cluster/npu-chip-memory")
 _INSTANCE_TYPES: Final = {
     Vendor.NVIDIA: {
         # AWS
@@ -74,6 +76,8 @@ def product_label(resource: str, labels: Mapping[str, str]) -> dict[str, str]:
     names = [f"{resource}.product", f"{resource}.product-name"]
     if resource == NVIDIA_GPU:
         names += CLOUD_PRODUCT_LABELS
+    if ASCEND_RESOURCE.fullmatch(resource):
+        names += _ASCEND_PRODUCT_LABELS
     return next(({name: labels[name]} for name in names if labels.get(name)), {})
 
 
@@ -119,8 +123,9 @@ def _stated_memory(resource: str, labels: Mapping[str, str]) -> tuple[int, str]:
     for label in (f"{resource}.memory", *(_CLOUD_MEMORY_LABELS if resource == NVIDIA_GPU else ())):
         if re.fullmatch(r"[1-9][0-9]{2,6}", labels.get(label, "")):
             return int(labels[label]) * MIB, f"label {label}"
-    if found := re.fullmatch(r"([0-9]{1,4})G", labels.get(f"{resource}.vram", "")):
-        return int(found[1]) * GIB, f"label {resource}.vram"
+    for label in ASCEND_MEMORY_LABELS if ASCEND_RESOURCE.fullmatch(resource) else (f"{resource}.vram",):
+        if found := re.fullmatch(r"([0-9]{1,4})G", labels.get(label, "")):
+            return int(found[1]) * GIB, f"label {label}"
     return 0, ""
 
 

@@ -7,6 +7,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
+from noctaya_core.cluster.cards import read_cards
+
 from noctaya_cli.nodes.autoscaling import NODE_POOL, Autoscaling, admits
 from noctaya_cli.nodes.instances import find_instance, instances_of
 from noctaya_cli.nodes.labels import (
@@ -37,12 +39,13 @@ def described_node(labels: Labels, resource: str) -> Pool:
     ram = int(instance.gibibytes * GIB * _ALLOCATABLE) if instance else 0
     # A cloud's label states the advertised memory, of which the driver offers less.
     known = {key: value for key, value in labels.items() if not key.endswith("/instance-gpu-memory")}
+    cards = read_cards(resource, count, known, {})
     return Pool(
         name="",
         cpu=instance.cores if instance else 0,
         memory=ram,
         labels=labels,
-        accelerators={resource: read_accelerator(resource, count, known, ram=ram)} if resource else {},
+        accelerators={resource: read_accelerator(cards, known, ram=ram)} if resource else {},
         is_coming=True,
     )
 

@@ -1,36 +1,54 @@
 """What a cluster's nodes offer a model: accelerators with their memory, CPUs and RAM. Pure."""
 
 import re
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from noctaya_api.quantity import parse_quantity
 from noctaya_api.v1alpha1.inference_runtime import SharingMethod
 from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_core.cluster import dra
+from noctaya_core.cluster.cards import (
+    AMD_PARTITION_LABELS,
+    AMD_RESOURCE,
+    ASCEND_RESOURCE,
+    VOLCANO,
+    Cards,
+    label_prefix,
+    memory_factor,
+    read_cards,
+)
 from noctaya_core.engine.description import Device
 
+from noctaya_cli.devices.products import memory_by_name
 from noctaya_cli.nodes.autoscaling import Autoscaling, admits, autoscaling_of, lasting_selector
-from noctaya_cli.nodes.labels import GKE_PARTITION, product_label, read_device
+from noctaya_cli.nodes.labels import ASCEND_MEMORY_LABELS, INSTANCE_TYPE, product_label, read_device
+from noctaya_cli.text.sizes import MIB
 
 HOSTNAME: Final = "kubernetes.io/hostname"
-VOLCANO_GPU: Final = "volcano.sh/vgpu-number"
+VOLCANO_GPU: Final = VOLCANO.count
 _VENDORS: Final = {
     Vendor.NVIDIA: re.compile(
         r"nvidia\.com/(gpu|mig-[\w.+-]+?)(\.shared)?|volcano\.sh/vgpu-number|gpu\.nvidia\.com"
     ),
-    Vendor.AMD: re.compile(r"amd\.com/gpu|gpu\.amd\.com"),
+    Vendor.AMD: re.compile(rf"{AMD_RESOURCE.pattern}|gpu\.amd\.com"),
     Vendor.INTEL: re.compile(r"gpu\.intel\.com/(i915|xe)|habana\.ai/gaudi|gpu\.intel\.com"),
-    Vendor.ASCEND: re.compile(r"huawei\.com/Ascend\d+\w*"),
+    Vendor.ASCEND: ASCEND_RESOURCE,
 }
 _WELL_KNOWN: Final = re.compile(
     r"((topology|node)\.kubernetes\.io|karpenter\.[a-z0-9.]+|eks\.amazonaws\.com)/.*|kubernetes\.io/(arch|os)"
 )
 """Labels that Karpenter can give a node although its NodePool doesn't mention them."""
 _ROUNDING: Final = 1.15
-_GKE_SHARES_LABEL: Final = "cloud.google.com/gke-max-shared-clients-per-gpu"
-_GKE_STRATEGY_LABEL: Final = "cloud.google.com/gke-gpu-sharing-strategy"
+_SIZE_LABELS: Final = (
+    *AMD_PARTITION_LABELS,
+    "amd.com/gpu.vram",
+    *ASCEND_MEMORY_LABELS,
+    "nvidia.com/gpu.memory",
+    INSTANCE_TYPE,
+)
+"""Labels that may tell cards of different sizes apart where no product label does."""
 _DISTRIBUTIONS: Final = {"+k3s": "k3s", "+rke2": "RKE2", "+k0s": "k0s", "Talos": "Talos"}
 """Those that keep runc as the default beside NVIDIA's container runtime, by a part of the node's versions."""
 
@@ -54,6 +72,8 @@ class Accelerator:
     driver: tuple[int, ...] = ()
     selector: Mapping[str, str] = field(default_factory=dict)
     """Labels that tell nodes with this product from others."""
+    variant: str = ""
+    """What tells it from others of its product, such as a partition mode."""
     shares: int = 1
     """Among how many Pods each device is shared, by time-slicing or MPS."""
     mps: bool = False
@@ -62,6 +82,8 @@ class Accelerator:
     """How many whole cards are behind the shares; 0 if there are no shares, or the node doesn't say."""
     method: SharingMethod | None = None
     """What divides each device by memory."""
+    memory_factor: int = 1
+    """MiB in the unit by which `method` counts."""
     slots: int = 0
     """The most Pods on each device that is shared; 0 if no limit is known."""
     claimed: dra.Device | None = None
@@ -100,7 +122,6 @@ class Pool:
     cpu: float = 0
     memory: int = 0
     labels: Mapping[str, str] = field(default_factory=dict)
-    annotations: Mapping[str, str] = field(default_factory=dict)
     taints: tuple[Mapping[str, Any], ...] = ()
     """Those that keep Pods away."""
     accelerators: Mapping[str, Accelerator] = field(default_factory=dict)
@@ -144,12 +165,42 @@ def vendor_of(resource: str) -> Vendor | None:
 
 def read_nodes(objects: Iterable[Mapping[str, Any]]) -> tuple[Pool, ...]:
     """The nodes among raw Node objects, without cordoned ones."""
-    return tuple(_node(each) for each in objects if not (each.get("spec") or {}).get("unschedulable"))
+    nodes = [_node(each) for each in objects if not (each.get("spec") or {}).get("unschedulable")]
+    return tuple(_with_own_selectors(node, nodes) for node in nodes)
+
+
+def _with_own_selectors(node: Pool, nodes: Sequence[Pool]) -> Pool:
+    if node.autoscaling:
+        return node  # its selector must hold before a node exists
+    narrowed = {name: _narrowed(each, node, nodes) for name, each in node.accelerators.items() if each.memory}
+    return replace(node, accelerators={**node.accelerators, **narrowed})
+
+
+def _narrowed(own: Accelerator, node: Pool, nodes: Sequence[Pool]) -> Accelerator:
+    """Keep a selector from cards of another size, since a model is sized for the least that it may get."""
+    unlike = [
+        other
+        for other in nodes
+        if (card := other.accelerators.get(own.resource))
+        and card.memory != own.memory
+        and other.matches(own.selector)
+        and (card.is_smaller_than(own.memory) or own.is_smaller_than(card.memory))
+    ]
+    if not unlike:
+        return own
+    # A model for the smallest card runs on any, so it is not worth tying to one host.
+    is_hidden = any(other.accelerators[own.resource].memory < own.memory for other in unlike)
+    for key in (*_SIZE_LABELS, HOSTNAME) if is_hidden else _SIZE_LABELS:
+        value = node.labels.get(key)
+        if value and all(other.labels.get(key) != value for other in unlike):
+            return replace(own, selector={**own.selector, key: value}, variant=value)
+    return own
 
 
 def _node(raw: Mapping[str, Any]) -> Pool:
     metadata = raw.get("metadata") or {}
     labels = metadata.get("labels") or {}
+    annotations = metadata.get("annotations") or {}
     status = raw.get("status") or {}
     allocatable, info = status.get("allocatable") or {}, status.get("nodeInfo") or {}
     versions = f"{info.get('kubeletVersion')} {info.get('osImage')}"
@@ -162,10 +213,9 @@ def _node(raw: Mapping[str, Any]) -> Pool:
         cpu=amount_of(allocatable.get("cpu")),
         memory=ram,
         labels=labels,
-        annotations=metadata.get("annotations") or {},
         taints=tuple(taint for taint in taints if taint.get("effect") != "PreferNoSchedule"),
         accelerators={
-            name: read_accelerator(name, count, labels, ram=ram)
+            name: read_accelerator(read_cards(name, count, labels, annotations), labels, ram=ram)
             for name, count in counts.items()
             if count > 0
         },
@@ -184,18 +234,70 @@ def _has_optional_nvidia_handler(raw: Mapping[str, Any]) -> bool:
     )
 
 
-def read_accelerator(resource: str, count: int, labels: Mapping[str, str], *, ram: int) -> Accelerator:
-    """Describe the devices behind a resource of which a node with these labels has `count`."""
-    prefix = resource.removesuffix(".shared")
-    shares = max(1, *(int(amount_of(labels.get(name))) for name in (f"{prefix}.replicas", _GKE_SHARES_LABEL)))
-    cards = max(1, count // shares) if vendor_of(resource) is Vendor.AMD else 1
-    device, source = read_device(prefix, vendor_of(resource) or Vendor.CPU, labels, ram=ram // cards)
+def read_accelerator(cards: Cards, labels: Mapping[str, str], *, ram: int) -> Accelerator:
+    """Describe the devices behind a resource of a node with these labels."""
+    if cards.registered:
+        return _registered(cards, labels, ram=ram)
+    resource = cards.resource
+    devices = cards.offered // cards.shares
+    if vendor_of(resource) is Vendor.AMD:
+        own = _as_partition(whole_devices(resource, cards.offered, labels, ram=ram // max(1, devices)), cards)
+    else:
+        own = whole_devices(resource, cards.offered, labels, ram=ram)
+    is_shared = cards.shares > 1
     # A Pod gains nothing from a second share, and engines can't span MIG devices.
-    sliced = "mig-" in f"{resource} {device.product}".lower() or bool(labels.get(GKE_PARTITION))
-    single = shares > 1 or prefix != resource or sliced
+    is_single = is_shared or resource.endswith(".shared") or cards.is_mig
+    return replace(
+        own,
+        count=1 if is_single else cards.offered,
+        shares=cards.shares,
+        slots=cards.shares if is_shared else 0,
+        sliced_cards=devices if is_shared and not cards.is_mig else 0,
+        mps=cards.uses_mps,
+    )
+
+
+def _as_partition(own: Accelerator, cards: Cards) -> Accelerator:
+    """Give an AMD partition its part of the memory, unless a label has stated that part already."""
+    if own.resource != label_prefix(own.resource):
+        own = replace(own, variant=own.resource.partition("/")[2])
+    part = replace(own, memory=int(memory_by_name(own.product) * cards.part), memory_source="its partition")
+    return part if cards.part < 1 and part.is_smaller_than(own.memory) else own
+
+
+def _registered(cards: Cards, labels: Mapping[str, str], *, ram: int) -> Accelerator:
+    """Describe the cards behind the slots of HAMi or Volcano by the smallest that a Pod may get."""
+    working = [card for card in cards.registered if card.takes_pods] or cards.registered
+    usable = [card for card in working if card.is_divisible] or working
+    least = min(usable, key=lambda card: (card.memory, card.model, card.slots))
+    product = least.model.removeprefix("NVIDIA-")
+    own = whole_devices(cards.resource, len(usable), labels, ram=ram, product=product)
+    if not least.is_divisible:
+        own = replace(own, count=1)  # engines can't span MIG devices
+    factor = memory_factor(least, own.memory // MIB)
+    if factor is None or least.memory <= 0:
+        return own
+    memory = least.memory * factor * MIB
+    # HAMi can be configured to advertise more memory than there is.
+    if not (own.memory_source.startswith("label") and own.memory < memory):
+        own = replace(own, memory=memory, memory_source=f"{least.plugin.name}'s annotation")
+    if least.is_divisible and least.plugin.method:
+        own = replace(own, method=least.plugin.method, memory_factor=factor, slots=least.slots)
+    return own
+
+
+def whole_devices(
+    resource: str, count: int, labels: Mapping[str, str], *, ram: int, product: str = ""
+) -> Accelerator:
+    """Describe devices of a resource or DeviceClass. Their driver's `product` wins over the labels'."""
+    is_class = "/" not in resource
+    vendor = vendor_of(resource) or (Vendor.NVIDIA if is_class else Vendor.CPU)
+    prefix = f"{vendor}.com/gpu" if is_class else label_prefix(resource)
+    named = {f"{prefix}.product": product} if product else {}
+    device, source = read_device(prefix, vendor, {**labels, **named}, ram=ram)
     return Accelerator(
         resource=resource,
-        count=1 if single else count,
+        count=count,
         pods=count,
         memory=device.memory,
         memory_source=source,
@@ -205,10 +307,6 @@ def read_accelerator(resource: str, count: int, labels: Mapping[str, str], *, ra
         gfx=device.gfx,
         driver=device.driver,
         selector=card_selector(prefix, labels),
-        shares=shares,
-        slots=shares if shares > 1 else 0,
-        sliced_cards=count // shares if shares > 1 and not sliced else 0,
-        mps=any(labels.get(name) == "mps" for name in (f"{prefix}.sharing-strategy", _GKE_STRATEGY_LABEL)),
     )
 
 

@@ -1,7 +1,6 @@
 """The engines that could serve a model, existing or new, and what their Pods need to reach accelerators."""
 
 import re
-from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final
@@ -20,15 +19,17 @@ from noctaya_cli.errors import OptionError
 from noctaya_cli.machine.builds import build_problems, usable_cards
 from noctaya_cli.manifests.runtimes import health_of, installed_runtime, runtime_manifest
 from noctaya_cli.models.settings.selector import parse_toleration
-from noctaya_cli.nodes.autoscaling import NODE_POOL, late_labels
-from noctaya_cli.nodes.labels import CLOUD_PRODUCT_LABELS, INSTANCE_TYPE, NVIDIA_GPU, product_label
+from noctaya_cli.nodes.autoscaling import late_labels
+from noctaya_cli.nodes.labels import NVIDIA_GPU
 from noctaya_cli.nodes.node_pools import described_node
 from noctaya_cli.nodes.offers import HOSTNAME, VOLCANO_GPU, Accelerator, Pool, tolerates, vendor_of
 from noctaya_cli.planner.absent import with_absent_nodes
 from noctaya_cli.planner.arguments import without
+from noctaya_cli.planner.ascend import ascend_arguments, check_image, suits_hardware
 from noctaya_cli.planner.drivers import library_variables
 from noctaya_cli.planner.families import either
 from noctaya_cli.planner.images import default_image
+from noctaya_cli.planner.kinds import kinds_of, runtime_name
 from noctaya_cli.planner.namespace_rules import admitted_engines
 from noctaya_cli.planner.rented import blocking_labels
 from noctaya_cli.planner.schedulers import asked_scheduler, has_scheduler
@@ -93,6 +94,7 @@ def find_engines(
         manifests = _new_runtimes(spec, target, families)
         new = (image_engine(InferenceRuntime.model_validate(each), each) for each in manifests)
         engines = [_with_pools(each, target) for each in admitted_engines((*existing, *new), target)]
+        check_image(spec, engines)
         # A model that may be running is not moved unasked, and a group of a fixed size keeps its runtimes.
         engines = [
             each
@@ -261,10 +263,13 @@ def _shares_memory(engine: Engine, spec: ModelSpec, target: Target) -> bool:
         return False
     if spec.standby:
         return engine.runtime.spec.accelerator.time_sliced
-    # HAMi also divides devices of other vendors, whose annotations are not read.
-    is_trusted = engine.assumed or engine.method is SharingMethod.HAMI
-    methods = {node.accelerators[engine.resource].method for node in engine.pools}
-    return engine.method is not None and (is_trusted or methods == {engine.method})
+    sharing = engine.runtime.spec.accelerator.sharing
+    if sharing is None or sharing.method is None:
+        return False
+    # A runtime may know more than the nodes show: HAMi under other names, or an unusual memory factor.
+    is_trusted = engine.assumed or sharing.method is SharingMethod.HAMI or bool(sharing.memory_factor)
+    devices = (node.accelerators[engine.resource] for node in engine.pools)
+    return is_trusted or all(each.method is sharing.method and each.memory_factor == 1 for each in devices)
 
 
 def _for_standby(engine: Engine) -> Engine:
@@ -313,7 +318,7 @@ def _new_runtimes(spec: ModelSpec, target: Target, families: Sequence[Family]) -
     selector = spec.selector
     named = [pool for pool in target.pools if pool.matches(selector)]
     absent = replace(described_node(selector, assumed).accelerators[assumed], selector={})
-    hardware = _kinds(named) or [(absent, [])]
+    hardware = kinds_of(named) or [(absent, [])]
     for_cpus = named if selector and all(pool.taints for pool in named) else []
     for family in families:
         own = _own_settings(spec, family)
@@ -344,7 +349,7 @@ def _new_runtimes(spec: ModelSpec, target: Target, families: Sequence[Family]) -
             if spec.standby and spec.image:
                 # The supervisor takes the place of an entrypoint that only the image knows.
                 fields["container"].setdefault("command", list(FAMILIES[family].command))
-            name = _runtime_name(family, accelerator)
+            name = runtime_name(family, accelerator)
             if (
                 name in taken
                 or spec.image
@@ -363,62 +368,13 @@ def _new_runtimes(spec: ModelSpec, target: Target, families: Sequence[Family]) -
                 }
 
 
-def _runtime_name(family: Family, accelerator: Accelerator | None) -> str:
-    parts = ["cpu"]
-    if accelerator:
-        parts = [accelerator.product or accelerator.resource]
-        parts += [accelerator.selector.get(key, "") for key in (NODE_POOL, INSTANCE_TYPE)]
-    kind = " ".join(dict.fromkeys(part.lower() for part in parts)).replace(".com/", " ")
-    return "-".join(re.findall("[a-z0-9]+", f"{family} {kind}"))[:54].rstrip("-")
-
-
-def _kinds(nodes: Sequence[Pool]) -> list[tuple[Accelerator, list[Pool]]]:
-    """List each kind of accelerator with its nodes."""
-    found = [
-        (each, node) for node in nodes for each in node.accelerators.values() if vendor_of(each.resource)
-    ]
-    # A device plugin and a DRA driver on one node would hand out the same devices twice.
-    with_plugin = {node.name for each, node in found if not each.claimed}
-    found = [(each, node) for each, node in found if not (each.claimed and node.name in with_plugin)]
-    kinds: dict[tuple[str, ...], tuple[Accelerator, list[Pool]]] = {}
-    for each, node in _selected_by_card(found):
-        # A running node shows how the cards of its successors will be offered, such as time-sliced.
-        alike = [
-            pools for first, pools in kinds.values() if node.is_coming and first.selector == each.selector
-        ]
-        key = (each.resource, each.product, *each.selector.values())
-        for pools in alike or [kinds.setdefault(key, (each, []))[1]]:
-            pools.append(node)
-    return [*kinds.values()]
-
-
-def _selected_by_card(found: Sequence[tuple[Accelerator, Pool]]) -> Iterator[tuple[Accelerator, Pool]]:
-    """Select groups that may have a fixed size by their cards, unless each card has a group of its own.
-
-    Otherwise all models would crowd into one of several equal groups, or be sized for a group's least card.
-    """
-    kinds = {(each.resource, each.product, *each.selector.items()) for each, _ in found}
-    groups = Counter((resource, product) for resource, product, *_ in kinds)
-    cards = Counter((resource, *selector) for resource, _, *selector in kinds)
-    products = Counter(resource for resource, _ in groups)
-    for each, node in found:
-        differs = groups[each.resource, each.product] > 1 or cards[each.resource, *each.selector.items()] > 1
-        is_named = each.claimed or each.selector.keys() & set(CLOUD_PRODUCT_LABELS)
-        if not differs or is_named or node.scales or not node.autoscaling:
-            yield each, node
-            continue
-        selector = product_label(each.resource.removesuffix(".shared"), node.labels)
-        if not selector and products[each.resource] > 1 and INSTANCE_TYPE in node.labels:
-            selector = {INSTANCE_TYPE: node.labels[INSTANCE_TYPE]}
-        yield replace(each, selector=selector), node
-
-
 def _new_spec(family: Family, accelerator: Accelerator | None, image: str, registry: str) -> Object | None:
     """The family's example, adapted to the hardware; None if no image is known to run there."""
     fields: Object = runtime_manifest(family)["spec"]
     container, vendor = fields["container"], vendor_of(accelerator.resource) if accelerator else Vendor.CPU
-    if vendor is Vendor.ASCEND:
-        return None  # its images start differently
+    resource = accelerator.resource if accelerator else ""
+    if not suits_hardware(family, image, resource):
+        return None
     container["image"] = image or default_image(family, vendor, registry)
     if not container["image"]:
         return None
@@ -427,6 +383,8 @@ def _new_spec(family: Family, accelerator: Accelerator | None, image: str, regis
     # Each service sets its own context, and another image may not know the example's word for the longest.
     if FAMILIES[family].settings(CommandLine(args := container.get("args", []))).auto_context:
         container["args"] = list(without(args, FAMILIES[family].sizing.context.flags))
+    if vendor is Vendor.ASCEND:
+        container["args"] = ascend_arguments(container["args"], resource)
     fields["vendor"] = str(vendor)
     fields.pop("accelerator", None)
     if accelerator is not None:
@@ -436,7 +394,9 @@ def _new_spec(family: Family, accelerator: Accelerator | None, image: str, regis
 
 
 def _accelerator_spec(accelerator: Accelerator) -> Object:
-    method = {"method": str(accelerator.method)} if accelerator.method else {}
+    method: Object = {"method": str(accelerator.method)} if accelerator.method else {}
+    if accelerator.memory_factor > 1:
+        method["memoryFactor"] = accelerator.memory_factor
     fields = {
         "deviceClassName" if accelerator.claimed else "resourceName": accelerator.resource,
         "nodeSelector": dict(accelerator.selector),
@@ -518,8 +478,8 @@ def access_notes(engine: Engine, spec: ModelSpec, target: Target) -> Iterator[st
         )
     if new and not spec.node_selector and (host := own.node_selector.get(HOSTNAME)):
         yield (
-            f"no label marks the nodes with {resource}, so the new runtime keeps downloads and engines on "
-            f"{host}; to use others, change its spec.accelerator.nodeSelector"
+            f"no label marks the nodes with this {resource}, so the new runtime keeps downloads and engines "
+            f"on {host}; to use others, change its spec.accelerator.nodeSelector"
         )
     if own.device_class_name and not own.node_selector and len(nodes) < len(target.pools):
         yield (

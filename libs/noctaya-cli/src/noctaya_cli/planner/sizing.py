@@ -3,6 +3,7 @@
 Another size restarts an engine, so a model that has a size keeps it unless it is in a new model's way.
 """
 
+import math
 from bisect import bisect_left
 from collections import ChainMap, defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -12,6 +13,7 @@ from typing import Final
 
 from noctaya_api.quantity import parse_quantity
 from noctaya_api.v1alpha1.task import Task
+from noctaya_core.cluster.sharing import memory_unit
 from noctaya_core.standby.plan import host_memory
 
 from noctaya_cli.devices.visibility import interchangeable
@@ -302,6 +304,8 @@ def _with_size(placement: Placement, fit: Fit, size: Size, indices: Sequence[int
             return placement
         size = replace(size, device=int(counted.get("memory", size.device)))
     if placement.engine.is_virtual:
+        unit = memory_unit(placement.engine.runtime)
+        size = replace(size, device=math.ceil(size.device / unit) * unit)
         fit = on_virtual_device(fit, size.device)
     if placement.is_bound:
         return replace(placement, result=fit, size=size)

@@ -7,14 +7,16 @@ engine's resources, because an autoscaler chooses a node for the Pod that it see
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import Final
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+from typing import Final, NamedTuple
 
 from noctaya_api import names
 from noctaya_core.cluster.autopilot import is_autopilot_node
 
 from noctaya_operator.decide.placement import can_run
 from noctaya_operator.decide.turns.room_pods import amounts_of
+from noctaya_operator.decide.turns.room_shares import most_for_one_pod
 from noctaya_operator.kube.objects import Object, annotations_of, key_of, labels_of
 from noctaya_operator.kube.pods import devices_of, template_of
 from noctaya_operator.plan.accelerators import device_tolerations
@@ -27,7 +29,17 @@ from noctaya_operator.render.prewarm import INSTANCE_TYPE, render_prewarm_job
 MAX_NODES: Final = 100
 """Nodes that a Job names. Each one is a term of its affinity."""
 _NODE_POOL: Final = "karpenter.sh/nodepool"
+_HOSTNAME: Final = "kubernetes.io/hostname"
 _PLACEMENT: Final = frozenset({"nodeSelector", "nodeName", "affinity"})
+
+
+class _Needs(NamedTuple):
+    """What a replica asks of a node."""
+
+    amounts: dict[str, int]
+    """Of the resources that a node lists."""
+    limits: dict[str, int]
+    """Its container's, which include the memory that it takes of each shared card."""
 
 
 def needs_site(plan: ServicePlan) -> bool:
@@ -46,7 +58,7 @@ def choose_site(plan: ServicePlan, nodes: Sequence[Object], volumes: Sequence[Ob
     job = template_of(with_pod_templates(render_prewarm_job(plan, plan.prewarm), plan.pod_templates))["spec"]
     resources, devices = _engine_resources(plan), engine_devices(plan)
     needs = _engine_needs(plan)
-    if not needs or job.get("nodeName"):
+    if not needs.amounts or job.get("nodeName"):
         return None
     admitted = [node for node in nodes if can_run(job, node, volumes)]
     suited = [node for node in admitted if _is_large_enough(node, needs)]
@@ -89,6 +101,25 @@ def suits_engine(plan: ServicePlan, node: Object | None) -> bool:
     )
 
 
+def why_misplaced(plan: ServicePlan, homes: Collection[str], nodes: Sequence[Object]) -> str:
+    """Say that the cache's nodes are too small for the engine while another node suits; empty otherwise."""
+    needs = _engine_needs(plan)
+    own = [node for node in nodes if key_of(node).name in homes or labels_of(node).get(_HOSTNAME) in homes]
+    # A node offers no device while its plugin is down, which says nothing about its size.
+    is_down = any(not node["status"]["allocatable"].get(name) for node in own for name in needs.amounts)
+    if not own or is_down or any(_is_large_enough(node, needs) for node in own):
+        return ""
+    unpinned = replace(plan, node="")
+    larger = (node for node in nodes if _is_large_enough(node, needs))
+    if (better := next((node for node in larger if suits_engine(unpinned, node)), None)) is None:
+        return ""
+    cache = "the HostPath cache" if plan.node else f"the cache {plan.names.cache_claim.key.name}"
+    return (
+        f"{cache} is on node {key_of(own[0]).name}, which is too small for the engine; "
+        f"to use node {key_of(better).name}, delete the service and its cache, and create the service again"
+    )
+
+
 def engine_devices(plan: ServicePlan) -> Object:
     """Find the devices of a replica that a node lists. It doesn't list those for parts of a device."""
     devices = devices_of({"containers": [{"resources": _engine_resources(plan)}]})
@@ -104,8 +135,12 @@ def _engine_pod(plan: ServicePlan) -> Object:
     return pod
 
 
-def _engine_needs(plan: ServicePlan) -> dict[str, int]:
-    return amounts_of(_engine_resources(plan).get("requests", {}) | engine_devices(plan))
+def _engine_needs(plan: ServicePlan) -> _Needs:
+    resources = _engine_resources(plan)
+    return _Needs(
+        amounts=amounts_of(resources.get("requests", {}) | engine_devices(plan)),
+        limits=amounts_of(resources.get("limits")),
+    )
 
 
 def _engine_resources(plan: ServicePlan) -> Object:
@@ -113,5 +148,5 @@ def _engine_resources(plan: ServicePlan) -> Object:
     return {field: resources[field] for field in ("requests", "limits") if field in resources}
 
 
-def _is_large_enough(node: Object, needs: dict[str, int]) -> bool:
-    return all(node["status"]["allocatable"].get(name, 0) >= amount for name, amount in needs.items())
+def _is_large_enough(node: Object, needs: _Needs) -> bool:
+    return all(most_for_one_pod(node, name, needs.limits) >= amount for name, amount in needs.amounts.items())

@@ -21,6 +21,7 @@ from noctaya_operator.decide.turns.room_requests import (
     missed_hami,
     reported_short,
 )
+from noctaya_operator.decide.turns.room_shares import most_for_one_pod
 from noctaya_operator.kube.objects import (
     Object,
     condition_of,
@@ -181,7 +182,7 @@ def _shortage(spec: Object, node: Object) -> tuple[int, str] | None:
     """Find a resource of which even the empty node has too little: its amount, and the lack in words."""
     allocatable = node["status"]["allocatable"]
     for resource, amount in sorted(spec["requests"].items()):
-        if (has := allocatable.get(resource, amount)) < amount:
+        if resource in allocatable and (has := most_for_one_pod(node, resource, {})) < amount:
             needs = describe(resource, amount, round_up=True)
             return has, f"it needs {needs} of {resource}, and the node has {describe(resource, has)}"
     return None

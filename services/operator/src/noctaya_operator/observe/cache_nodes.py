@@ -14,6 +14,7 @@ from noctaya_operator.decide.download_site import (
     needs_site,
     site_of,
     suits_engine,
+    why_misplaced,
 )
 from noctaya_operator.decide.image_pull import downloading_node
 from noctaya_operator.decide.stranded import (
@@ -64,6 +65,8 @@ class CacheNodes:
         if claim and not backend.serving and (download_waits or _unschedulable(backend.pods)):
             stranded = await self._stranded(snapshot, claim)
             snapshot = _again_in(replace(snapshot, stranded_cache=stranded), RECHECK)
+        if not backend.serving and _unschedulable(backend.pods):
+            snapshot = replace(snapshot, misplaced_cache=await self._misplaced(snapshot, claim))
         if plan.node and not backend.serving and (devices := _unchecked_devices(snapshot)):
             node = await self._get(NODES, plan.node, keep_any_node)
             if node and never_had(node, devices, now=snapshot.now):
@@ -119,6 +122,14 @@ class CacheNodes:
             if uid_of(live) == uid_of(claim)
             else ""
         )
+
+    async def _misplaced(self, snapshot: Snapshot, claim: Object | None) -> str:
+        plan = snapshot.plan
+        homes = {plan.node} if plan.node else set()
+        if claim:
+            homes = homes_of(claim, await self._volumes(claim))
+        nodes = (await self._nodes(max_age=RECHECK)).value if homes else None
+        return why_misplaced(plan, homes, nodes) if nodes else ""
 
     async def _with_emptied_node(self, snapshot: Snapshot) -> Snapshot:
         """Mark the weights as lost if a replica misses them on a node that joined after their download."""

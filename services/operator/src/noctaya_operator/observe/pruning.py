@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from noctaya_api import names
 from noctaya_api.v1alpha1._common_metadata import RECORD
+from noctaya_core.cluster.cards import describes_cards
 
 from noctaya_operator.decide import marks
 from noctaya_operator.decide.drift import keep_own_fields
@@ -22,12 +23,12 @@ from noctaya_operator.decide.turns.room_pods import (
     placement_of,
 )
 from noctaya_operator.decide.turns.room_queues import GROUP_NAME
-from noctaya_operator.decide.turns.room_shares import NODE_ANNOTATIONS, POD_ANNOTATIONS
+from noctaya_operator.decide.turns.room_shares import share_annotations
 from noctaya_operator.kube.objects import Object, annotations_of, condition_of, labels_of
 from noctaya_operator.plan.keys import CLIENT_KEYS_VOLUME
 
 DEFAULT_CLASS: Final = "storageclass.kubernetes.io/is-default-class"
-_SCHEDULING: Final = (*POD_ANNOTATIONS, names.ANNOTATION_VOLCANO_QUEUE, GROUP_NAME)
+_SCHEDULING: Final = (names.ANNOTATION_VOLCANO_QUEUE, GROUP_NAME)
 _IDENTITY: Final = (
     "name",
     "namespace",
@@ -91,7 +92,7 @@ def keep_pod(obj: Object) -> Object:
         kept["spec"]["schedulingGates"] = gates
     if placement := placement_of(obj):
         kept["spec"] |= placement
-        if scheduling := _picked(annotations, _SCHEDULING):
+        if scheduling := _scheduling(obj):
             kept["metadata"]["annotations"] = notices | scheduling
     fields = (
         "phase",
@@ -110,10 +111,15 @@ def keep_pod(obj: Object) -> Object:
 def keep_foreign_pod(obj: Object) -> Object:
     """A waiting Pod of another workload: all that decides where it fits."""
     kept = _identity(obj)
-    kept["metadata"]["annotations"] = _picked(annotations_of(obj), _SCHEDULING)
+    kept["metadata"]["annotations"] = _scheduling(obj)
     kept["spec"] = {"nodeName": obj["spec"].get("nodeName"), **foreign_placement(obj)}
     kept["status"] = _picked(obj.get("status"), ("phase", "conditions", "resourceClaimStatuses"))
     return kept
+
+
+def _scheduling(pod: Object) -> Object:
+    """The annotations that name a Pod's cards and its queue."""
+    return share_annotations(pod) | _picked(annotations_of(pod), _SCHEDULING)
 
 
 def _container(entry: Object) -> Object:
@@ -134,7 +140,7 @@ def keep_charges(obj: Object) -> Object | None:
     spec = obj.get("spec") or {}
     metadata = _picked(obj.get("metadata"), ("namespace", "deletionTimestamp"))
     return {
-        "metadata": metadata | {"annotations": _picked(annotations_of(obj), _SCHEDULING)},
+        "metadata": metadata | {"annotations": _scheduling(obj)},
         "spec": _picked(spec, ("nodeName", "schedulerName")) | charges_of(spec),
         "status": _picked(obj.get("status"), ("phase",)),
     }
@@ -151,8 +157,9 @@ def keep_any_node(obj: Object) -> Object:
     allocatable = amounts_of((obj.get("status") or {}).get("allocatable"))
     metadata = _picked(obj.get("metadata"), ("name", "labels", "creationTimestamp", "deletionTimestamp"))
     ready = _picked(condition_of(obj, "Ready"), ("type", "status"))
+    annotations = {key: text for key, text in annotations_of(obj).items() if describes_cards(key)}
     return {
-        "metadata": metadata | {"annotations": _picked(annotations_of(obj), NODE_ANNOTATIONS)},
+        "metadata": metadata | {"annotations": annotations},
         "spec": _picked(obj.get("spec"), ("taints", "unschedulable")),
         "status": {"allocatable": allocatable, "conditions": [ready]},
     }

@@ -120,6 +120,8 @@ def cache_advice(snapshot: Snapshot) -> str:
 
 def with_cache_advice(wait: PodWait, snapshot: Snapshot) -> PodWait:
     """Add the cache's part in the wait of an engine's Pod."""
+    if snapshot.misplaced_cache and wait.cause in _FOR_LACK_OF_ROOM:
+        return wait.model_copy(update={"cause": WaitCause.TOO_LARGE, "message": snapshot.misplaced_cache})
     advice = cache_advice(snapshot)
     if snapshot.plan.replicas_download and "ephemeral-storage" in wait.message:
         advice = (

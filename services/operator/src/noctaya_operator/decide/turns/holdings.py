@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from noctaya_api import names
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus, TurnState
 from noctaya_api.v1alpha1.llmservice_usage import SpanState, UsageSpan
+from noctaya_core.cluster.cards import registered_cards
 from noctaya_service.usage.ledger import CPU, RESIDENT_STATES, AlwaysOn, Holding
 
 from noctaya_operator.decide.turns.room_claims import device_class_of
 from noctaya_operator.decide.turns.room_pods import accelerator_limit, amount_of
 from noctaya_operator.decide.turns.room_requests import reported_short
-from noctaya_operator.decide.turns.room_shares import gpus_of, shares_of
+from noctaya_operator.decide.turns.room_shares import cards_of, shares_of
 from noctaya_operator.kube.objects import Object, annotations_of, deleting, key_of, labels_of
 from noctaya_operator.kube.pods import is_ready, node_of, template_of
 from noctaya_operator.plan.service import ServicePlan
@@ -23,13 +23,8 @@ from noctaya_operator.snapshot import FrontendSnapshot, engines
 
 ASSUMED_SHARES: Final = 2
 """Shares of a time-sliced device until its node says how many there are."""
-MIG_SLICES: Final = 7
-"""Compute slices of the largest devices, so that the parts of any device sum to at most one."""
 
 _SHARED: Final = ".shared"
-_MIG: Final = re.compile(r"(?:mig-| )(?:\dc\.)?([1-7])g\.\d+gb")
-_GKE_SHARES: Final = "cloud.google.com/gke-max-shared-clients-per-gpu"
-_GKE_PARTITION: Final = "cloud.google.com/gke-gpu-partition-size"
 
 
 def placed(pods: Sequence[Object]) -> list[Object]:
@@ -134,7 +129,11 @@ def _parts(pod: Object, snapshot: FrontendSnapshot) -> Iterator[tuple[str | None
     facts, name = snapshot.usage, node_of([pod])
     node, neighbours = facts.nodes.get(name), facts.neighbours.get(sharing_group(pod), 1)
     if shares := shares_of(annotations_of(pod)):
-        memory = {gpu.id: gpu.memory for gpu in gpus_of(name, annotations_of(node or {}))}
+        memory = {
+            card.id: card.memory
+            for resource in pod["spec"].get("devices") or ()
+            for card in registered_cards(resource, annotations_of(node or {}))
+        }
         for share in shares:
             whole = memory.get(share.gpu)
             yield share.gpu, min(1.0, share.memory / whole) if whole else 1 / max(ASSUMED_SHARES, neighbours)
@@ -157,18 +156,13 @@ def _assumed_claim(snapshot: FrontendSnapshot) -> tuple[int, float]:
 
 def _part(resource: str, node: Object | None, *, sliced: bool, neighbours: int) -> float:
     """The part of a device that one unit of a resource is on a node; None stands for an unknown node."""
-    labels, prefix = labels_of(node or {}), resource.removesuffix(_SHARED)
-
-    def number(label: str) -> int:
-        return max(0, amount_of(label, labels.get(label, "0")))
-
-    shares = float(max(number(f"{prefix}.replicas"), number(_GKE_SHARES), 1))
-    if shares == 1 and (sliced or resource != prefix):
-        offered = (node or {}).get("status", {}).get("allocatable", {}).get(resource)
-        devices = number(f"{prefix}.count") or 1
-        shares = max(1.0, offered / devices) if offered else max(ASSUMED_SHARES, neighbours)
-    mig = _MIG.search(f"{prefix} {labels.get(f'{prefix}.product', '')} {labels.get(_GKE_PARTITION)}".lower())
-    return (int(mig[1]) / MIG_SLICES if mig else 1.0) / shares
+    cards = cards_of(node or {}, resource)
+    shares = float(cards.shares)
+    if shares == 1 and (sliced or resource.endswith(_SHARED)):
+        label = f"{resource.removesuffix(_SHARED)}.count"
+        devices = max(1, amount_of(label, labels_of(node or {}).get(label, "0")))
+        shares = max(1.0, cards.offered / devices) if cards.offered else max(ASSUMED_SHARES, neighbours)
+    return cards.part / shares
 
 
 def _count(devices: Mapping[str, str]) -> int:

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, NamedTuple
 
+from noctaya_core.cluster.cards import HAMI, plugin_of
 from noctaya_core.turns import Option, Place
 
 from noctaya_operator.decide.placement import can_run, repels, runs_like
@@ -23,8 +24,6 @@ from noctaya_operator.decide.turns.room_pods import (
 )
 from noctaya_operator.decide.turns.room_requests import Request, amounts_on_node
 from noctaya_operator.decide.turns.room_shares import (
-    HAMI,
-    PLUGINS,
     Gpu,
     Share,
     choices,
@@ -125,7 +124,7 @@ class NodePools:
             load = loads.get(name, Load())
             for resource, amount in node["status"]["allocatable"].items():
                 self.capacity[resource, name] = max(0, amount - load.amounts.get(resource, 0))
-            gpus = self._gpus[name] = gpus_of(name, annotations_of(node))
+            gpus = self._gpus[name] = gpus_of(node)
             taken = taken_by(load.shares, gpus)
             for gpu in gpus:
                 for place, amount in gpu.pools(gpu.slots, gpu.memory, gpu.cores).items():
@@ -215,7 +214,8 @@ class NodePools:
     def _sizes_of(self, accelerator: str, resource: str) -> Mapping[str, int]:
         """How much of a resource each node has for replicas, for the nodes that limit it as a whole."""
         if (accelerator, resource) not in self._sizes:
-            per_gpu = accelerator in PLUGINS and resource in PLUGINS[accelerator].per_gpu
+            plugin = plugin_of(accelerator)
+            per_gpu = plugin is not None and resource in plugin.per_gpu
             self._sizes[accelerator, resource] = {
                 node: self.capacity.get((resource, node), 0)
                 for node in self.candidates.nodes
@@ -250,10 +250,11 @@ class NodePools:
         return [gpu for gpu in self._shared(request.accelerator, node) if gpu.usable and gpu.passes(filters)]
 
     def _gpu_shortage(self, request: Request, nodes: Sequence[str]) -> str:
-        amounts, plugin = dict(request.amounts), PLUGINS[request.accelerator]
+        amounts = dict(request.amounts)
         gpus = [gpu for node in nodes for gpu in self._usable(request, node)]
         if not gpus:
             return "the shared GPUs of all suitable nodes are unhealthy, excluded, or in MIG mode"
+        plugin = gpus[0].plugin
         share = " and ".join(f"{amounts[name]} of {name}" for name in plugin.per_gpu if name in amounts)
         count = amounts[request.accelerator]
         least = count * min(gpu.needed(amounts)[plugin.memory, f"{gpu.node}/{gpu.id}"] for gpu in gpus)

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
+from noctaya_core.cluster.cards import HAMI, WHOLE
 from noctaya_core.turns import Place
 
 from noctaya_operator.decide.turns.room_pods import (
@@ -21,7 +22,7 @@ from noctaya_operator.decide.turns.room_pods import (
     Amounts,
     amount_of,
 )
-from noctaya_operator.decide.turns.room_shares import HAMI, WHOLE, shares_of
+from noctaya_operator.decide.turns.room_shares import shares_of
 from noctaya_operator.kube.objects import Object, annotations_of, key_of
 from noctaya_operator.kube.pods import finished
 

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from noctaya_api import names
+from noctaya_core.cluster.cards import HAMI
 from noctaya_core.turns import Place
 
 from noctaya_operator.decide.turns.room_claims import DeviceRequest, Wanted, device_class_of
@@ -22,7 +23,7 @@ from noctaya_operator.decide.turns.room_pods import (
     likeliest_accelerator,
 )
 from noctaya_operator.decide.turns.room_quotas import GPU_MEMORY, REFUSED_BY, Quota
-from noctaya_operator.decide.turns.room_shares import FILTERS, HAMI
+from noctaya_operator.decide.turns.room_shares import FILTERS
 from noctaya_operator.kube.objects import Object, annotations_of, condition_of, labels_of, metadata_of
 from noctaya_operator.kube.pods import finished
 

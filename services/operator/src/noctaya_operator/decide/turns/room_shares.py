@@ -14,61 +14,19 @@ from dataclasses import dataclass
 from itertools import combinations
 from typing import Final, NamedTuple
 
-from noctaya_core.cluster.sharing import registered_gpus
+from noctaya_core.cluster.cards import WHOLE, Card, Cards, lists_shares, read_cards
 from noctaya_core.turns import Place
 
 from noctaya_operator.decide.turns.room_pods import Amounts
+from noctaya_operator.kube.objects import Object, annotations_of, key_of, labels_of
 
-WHOLE: Final = 100
-"""The cores, and the percentage of memory, of a whole GPU."""
 MAX_COMBINATIONS: Final = 70
 """Sets of GPUs that are considered on one node: all that eight GPUs have."""
 
-
-@dataclass(frozen=True)
-class Plugin:
-    """The default names of one sharing plugin's resources and annotations."""
-
-    count: str
-    memory: str
-    percentage: str
-    cores: str
-    node_annotation: str
-    pod_annotation: str
-    ignored: tuple[str, ...] = ()
-
-    @property
-    def per_gpu(self) -> tuple[str, ...]:
-        """The resources that are not taken from the node as a whole."""
-        return self.memory, self.percentage, self.cores, *self.ignored
-
-
-HAMI: Final = Plugin(
-    count="nvidia.com/gpu",
-    memory="nvidia.com/gpumem",
-    percentage="nvidia.com/gpumem-percentage",
-    cores="nvidia.com/gpucores",
-    node_annotation="hami.io/node-nvidia-register",
-    pod_annotation="hami.io/vgpu-devices-allocated",
-    ignored=("nvidia.com/priority",),
-)
-VOLCANO: Final = Plugin(
-    count="volcano.sh/vgpu-number",
-    memory="volcano.sh/vgpu-memory",
-    percentage="volcano.sh/vgpu-memory-percentage",
-    cores="volcano.sh/vgpu-cores",
-    node_annotation="volcano.sh/node-vgpu-register",
-    pod_annotation="volcano.sh/vgpu-ids-new",
-)
-PLUGINS: Final = {plugin.count: plugin for plugin in (HAMI, VOLCANO)}
-
-_CORDON: Final = "hami.io/device-cordon"
 _USE_TYPE, _AVOID_TYPE = "nvidia.com/use-gputype", "nvidia.com/nouse-gputype"
 _USE_ID, _AVOID_ID = "nvidia.com/use-gpuuuid", "nvidia.com/nouse-gpuuuid"
 FILTERS: Final = (_USE_TYPE, _AVOID_TYPE, _USE_ID, _AVOID_ID)
 """Annotations by which a Pod chooses among GPUs."""
-POD_ANNOTATIONS: Final = (*FILTERS, HAMI.pod_annotation, VOLCANO.pod_annotation)
-NODE_ANNOTATIONS: Final = (_CORDON, HAMI.node_annotation, VOLCANO.node_annotation)
 
 
 class Share(NamedTuple):
@@ -80,18 +38,15 @@ class Share(NamedTuple):
 
 
 @dataclass(frozen=True, kw_only=True)
-class Gpu:
-    """One physical GPU."""
+class Gpu(Card):
+    """A registered card on its node."""
 
-    plugin: Plugin
     node: str
-    id: str
-    model: str
-    slots: int
-    memory: int
-    cores: int
-    usable: bool
-    """False if it is unhealthy, cordoned, or in a mode that pools can't describe, such as MIG."""
+
+    @property
+    def usable(self) -> bool:
+        """False if it is unhealthy, cordoned, or in a mode that pools can't describe, such as MIG."""
+        return self.takes_pods and self.is_divisible
 
     def pools(self, slots: int, memory: int, cores: int) -> dict[Place, int]:
         """Amounts of its three pools."""
@@ -121,40 +76,41 @@ class Gpu:
         )
 
 
-def gpus_of(node: str, annotations: Mapping[str, str]) -> list[Gpu]:
-    """The shared GPUs that a node's annotations list. An annotation that can't be read lists none."""
-    cordoned = _listed(annotations.get(_CORDON, ""))
-    found: list[Gpu] = []
-    for plugin in PLUGINS.values():
-        try:
-            found += [
-                Gpu(
-                    plugin=plugin,
-                    node=node,
-                    id=str(entry["id"]),
-                    model=str(entry.get("type", "")),
-                    slots=int(entry.get("count", 0)),
-                    memory=int(entry.get("devmem", 0)),
-                    cores=int(entry.get("devcore", WHOLE if plugin is VOLCANO else 0)),
-                    usable=entry.get("health") in {True, "true"}
-                    and entry.get("mode") not in {"mig", "remote"}
-                    and entry["id"] not in cordoned,
-                )
-                for entry in registered_gpus(
-                    annotations.get(plugin.node_annotation, ""), volcano=plugin is VOLCANO
-                )
-            ]
-        except (ValueError, TypeError, KeyError, OverflowError):
-            continue
-    return found
+def cards_of(node: Object, resource: str) -> Cards:
+    """Read what is behind a resource of a pruned node, which is empty if it is unknown."""
+    offered = node.get("status", {}).get("allocatable", {}).get(resource, 0)
+    return read_cards(resource, offered, labels_of(node), annotations_of(node))
+
+
+def most_for_one_pod(node: Object, resource: str, requests: Amounts) -> int:
+    """Find how much of a resource a Pod with these requests can get on a pruned node that is empty."""
+    if "/" in resource:
+        return cards_of(node, resource).most_for(requests)
+    return int(node["status"]["allocatable"].get(resource, 0))
+
+
+def gpus_of(node: Object) -> list[Gpu]:
+    """List the cards of a pruned node that a plugin shares."""
+    return [
+        Gpu(node=key_of(node).name, **vars(card))
+        for resource in node["status"]["allocatable"]
+        if "/" in resource
+        for card in cards_of(node, resource).registered
+    ]
+
+
+def share_annotations(pod: Object) -> dict[str, str]:
+    """Pick the annotations that say which cards a Pod wants, and which it was given."""
+    return {key: text for key, text in annotations_of(pod).items() if key in FILTERS or lists_shares(key)}
 
 
 def shares_of(annotations: Mapping[str, str]) -> list[Share]:
     """The shares that a Pod's annotations list."""
     records = (
         record.split(",")
-        for plugin in PLUGINS.values()
-        for record in annotations.get(plugin.pod_annotation, "").replace(";", ":").split(":")
+        for key, text in annotations.items()
+        if lists_shares(key)
+        for record in text.replace(";", ":").split(":")
     )
     return [
         Share(fields[0], int(fields[2]), int(fields[3]))
