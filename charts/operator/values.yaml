@@ -133,6 +133,11 @@ gateway:
   # @schema {minimum: 0, maximum: 65535}
   operationsPort: 0
 
+commonMetadata:
+  # Keys of `spec.commonMetadata` that reach objects, such as `team` or `example.com/*`. An empty list allows none.
+  # @schema {items: {type: string, pattern: "^([a-z0-9*]([-a-z0-9.*]*[a-z0-9*])?/)?[A-Za-z0-9*]([-A-Za-z0-9_.*]{0,61}[A-Za-z0-9*])?$"}}
+  allowedKeys: ["*"]
+
 podTemplates:
   # Who may use `spec.podTemplate`: nobody, InferenceRuntimes, or LLMServices too. With `all`, whoever writes an LLMService can run any Pod in its namespace.
   # @schema {enum: [none, runtimes, all]}

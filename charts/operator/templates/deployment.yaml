@@ -80,6 +80,10 @@ spec:
             {{- if include "noctaya.platformUsers" . }}
             - --platform-users
             {{- end }}
+            {{- $keys := (.Values.commonMetadata).allowedKeys }}
+            {{- if and (kindIs "slice" $keys) (not (has "*" $keys)) }}
+            - --allowed-metadata-keys={{ join "," $keys }}
+            {{- end }}
             {{- $templates := .Values.podTemplates | default dict }}
             - --allow-pod-templates={{ $templates.allow | default "runtimes" }}
             {{- range $pod := list "gateway" "scaler" "prewarm" }}

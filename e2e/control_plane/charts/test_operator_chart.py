@@ -366,3 +366,9 @@ def test_pod_templates_reach_the_operator_as_written(helm: Helm) -> None:
     assert found.allow == "all"
     assert {pod: getattr(found, pod)[0].template for pod in templates} == templates
     assert load_settings(container(helm)["args"]).allow_pod_templates == "runtimes"
+
+
+@pytest.mark.parametrize("keys", [["*"], [], ["team", "example.com/*"]])
+def test_the_allowed_metadata_keys_reach_the_operator(helm: Helm, keys: list[str]) -> None:
+    args = container(helm, {"commonMetadata": {"allowedKeys": keys}})["args"]
+    assert load_settings(args).defaults().allowed_metadata_keys == tuple(keys)

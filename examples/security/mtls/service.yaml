@@ -10,6 +10,7 @@ spec:
     selector:
       vendor: [nvidia]
   scaling:
+    # Behind an LLMGateway, set spec.externalScaler of the LLMGateway instead.
     externalScaler:
       tls:
         serverSecretName: noctaya-external-scaler-server

@@ -139,3 +139,40 @@ async def test_a_replicas_own_claim_gets_the_labels() -> None:
         volumes = template_of(cluster.the_deployment())["spec"]["volumes"]
         claims = [each["ephemeral"]["volumeClaimTemplate"] for each in volumes if "ephemeral" in each]
         assert teams(*claims) == {"ml"}
+
+
+ROUTED = COMMON | {"annotations": {"example.com/owner": "Ada L.", "getambassador.io/config": "a route"}}
+ALLOWED = ("team", "example.com/*")
+
+
+@pytest.mark.parametrize("shared", [False, True])
+async def test_only_allowed_keys_reach_objects(shared: bool) -> None:
+    async with Cluster() as cluster:
+        await cluster.restart(allowed_metadata_keys=ALLOWED)
+        if shared:
+            await shared_gateway(cluster, commonMetadata=ROUTED)
+            *_, ignored = cluster.the(LLM_GATEWAYS, "models")["status"]["conditions"]
+            assert ignored["reason"] == "MetadataNotAllowed"
+        await cluster.service(cache=DOWNLOAD, commonMetadata=ROUTED)
+        await cluster.settle(10)
+        assert "ambassador" not in str(made(cluster))
+        assert {annotations_of(each)["example.com/owner"] for each in made(cluster)} == {"Ada L."}
+        assert "without getambassador.io/config;" in cluster.message("SettingsApplied")
+
+        await cluster.change(runtime={"name": "missing"})
+        assert cluster.condition("Degraded") == ("True", "RuntimeResolution")
+        assert "ambassador" not in str(made(cluster))
+
+
+async def test_a_new_list_takes_keys_from_existing_objects_and_restarts_no_engine() -> None:
+    async with Cluster() as cluster:
+        await cluster.idle_service(commonMetadata=ROUTED)
+        await cluster.scale(1, ready=1)
+        await cluster.pod(running(ready=True), name="chat-1")
+        assert "getambassador.io/config" in annotations_of(cluster.the(SERVICES, "chat"))
+        assert cluster.condition("SettingsApplied") == ("", "")
+        template = template_of(cluster.the_deployment())
+
+        await cluster.restart(allowed_metadata_keys=ALLOWED)
+        assert "ambassador" not in str([annotations_of(each) for each in made(cluster)])
+        assert template_of(cluster.the_deployment()) == template

@@ -191,6 +191,7 @@ async def test_a_new_toleration_replaces_only_a_job_without_a_node(
 @pytest.mark.parametrize(
     ("flag", "expected"),
     [
+        ("--allowed-metadata-keys=team=ml", "must be keys such as"),
         ("--allow-pod-templates=some", "'none', 'runtimes' or 'all'"),
         ("--scaler-pod-template={", "not JSON"),
         ("--scaler-pod-template=[]", "podTemplates.scaler: must be an object"),

@@ -29,6 +29,8 @@ class ConditionType(StrEnum):
     PROTECTED = "Protected"
     # Whether gateways use `endpoint.fallback`; absent without that field
     FALLBACK = "Fallback"
+    # False while a setting that matters for security has no effect, and absent otherwise; also of LLMGateways
+    SETTINGS_APPLIED = "SettingsApplied"
     # True is what Flux and Helm take for a failure
     STALLED = "Stalled"
 
@@ -49,6 +51,13 @@ class FallbackReason(StrEnum):
 
     CONFIGURED = "FallbackConfigured"
     IGNORED = "FallbackIgnored"
+
+
+class SettingsReason(StrEnum):
+    """Reasons of `SettingsApplied`."""
+
+    SCALER_TLS_IGNORED = "ScalerTLSIgnored"
+    METADATA_NOT_ALLOWED = "MetadataNotAllowed"
 
 
 class RuntimeConditionType(StrEnum):

@@ -15,7 +15,12 @@ from noctaya_core.scaling.schedules import agenda_at, parse_schedules
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.plan.planning import local_command, plan_probes
-from noctaya_cli.manifests.gateway_validation import describe_gateway, gateway_problems, key_warnings
+from noctaya_cli.manifests.gateway_validation import (
+    describe_gateway,
+    gateway_problems,
+    key_warnings,
+    override_warnings,
+)
 from noctaya_cli.manifests.mistakes import likely_mistakes, one_node_notes, service_mistakes
 from noctaya_cli.manifests.pod_template import resolve_templates
 from noctaya_cli.manifests.rendering import (
@@ -137,6 +142,7 @@ def _validate_manifests(paths: list[Path], *, recursive: bool) -> Report:
     problems += [str(problem) for problem in gateway_problems(manifests)]
     summary += [describe_gateway(gateway, manifests) for gateway in manifests.gateways]
     summary += key_warnings(manifests)
+    summary += override_warnings(manifests)
     summary += [str(note) for note in manifests.notes]
     if not problems and not (manifests.services or manifests.runtimes or manifests.gateways):
         problems.append("no LLMService, LLMGateway or InferenceRuntime in " + ", ".join(map(str, paths)))

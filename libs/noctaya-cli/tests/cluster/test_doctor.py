@@ -324,3 +324,23 @@ def test_a_pod_without_an_address_is_not_asked(api: FakeApi, cluster: Cluster) -
     assert bad(cluster) == []
     starting["status"]["podIP"] = "10.0.0.7"
     assert [(level, area) for level, area, _ in bad(cluster)] == [("unknown", "demand")]
+
+
+def test_a_tenants_labels_make_no_operator_of_its_engine(api: FakeApi, cluster: Cluster) -> None:
+    labels = {
+        "app.kubernetes.io/managed-by": "noctaya",
+        "app.kubernetes.io/component": "controller-manager",
+        "app.kubernetes.io/part-of": "noctaya",
+        "app": "keda-operator",
+    }
+    deployments(objects.operator(), objects.deployment("team", "chat", labels, image="engine:1"))(api)
+    assert bad(cluster) == [("warning", "keda", "no Deployment of KEDA's operator was found")]
+
+
+def test_ignored_mtls_is_a_problem(api: FakeApi, cluster: Cluster) -> None:
+    service = objects.llm_service()
+    ignored = {"type": "SettingsApplied", "status": "False", "reason": "ScalerTLSIgnored"}
+    service["status"]["conditions"].append(ignored)
+    with_services(service)(api)
+    (found,) = (each for each in examine(cluster, now=NOW) if each.level is Level.PROBLEM)
+    assert "`spec.externalScaler.tls` of the LLMGateway" in found.remedy

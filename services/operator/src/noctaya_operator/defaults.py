@@ -86,6 +86,8 @@ class Defaults:
     """Whether all namespaces are one tenant when models on standby take turns."""
     namespace: str = DEFAULT_NAMESPACE
     """The operator's own, for objects that belong to a runtime."""
+    allowed_metadata_keys: tuple[str, ...] = ("*",)
+    """Patterns for the keys of `spec.commonMetadata` that reach objects."""
     pod_templates: PodTemplates = field(default_factory=PodTemplates)
 
     def __post_init__(self) -> None:

@@ -37,6 +37,7 @@ from noctaya_operator.observe.admission import Admission
 from noctaya_operator.observe.documents import Documents, loop_time
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.observe.shared_gateways import SharedGateways
+from noctaya_operator.plan.allowed_metadata import with_allowed_metadata
 from noctaya_operator.plan.error import PlanError, StepFailed
 from noctaya_operator.plan.frontend import Obsolete
 from noctaya_operator.render.common_metadata import with_common_metadata
@@ -46,6 +47,7 @@ from noctaya_operator.render.shards import REMOTE
 from noctaya_operator.render.shared_gateway import has_keys, keys_to_mount, render_gateway
 from noctaya_operator.report.conditions import stalls_in
 from noctaya_operator.report.gateway_status import gateway_status, refused_status
+from noctaya_operator.report.ignored_settings import ignored_metadata
 from noctaya_operator.report.model_names import shown
 from noctaya_operator.snapshot import PodRefusal, soonest
 
@@ -85,6 +87,7 @@ class GatewayReconciler:
             with suppress(PlanError, StepFailed):  # the next pass tries again
                 await documents.flush(partial(self.courier.write, stored))
             return await self._refused(stored, StepReason.INVALID_SPEC, why)
+        gateway = with_allowed_metadata(gateway, self.defaults.allowed_metadata_keys)
         try:
             if not self._may_be_deleted(stored):
                 stored = await self._set_finalizer(stored, wanted=True)
@@ -233,6 +236,7 @@ class GatewayReconciler:
             services=served - remote,
             remote_models=remote,
             refusal=refusal,
+            ignored=ignored_metadata(stored, self.defaults.allowed_metadata_keys),
             notes=[*self.gateways.catalog.overlaps(gateway), *(note if refused else ())],
             unreachable={**documents.unreachable_names(gateway.spec.aliases), **refused},
             now=self.now(),

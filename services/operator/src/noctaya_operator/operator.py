@@ -165,7 +165,7 @@ class Operator:
             writer=StatusWriter(client, reflectors[LLM_GATEWAYS], LLM_GATEWAYS, metrics=metrics),
             gateways=self._shared,
             bounds=self.caches.bounds,
-            courier=Courier(client, live, fetch, self._shared, metrics),
+            courier=Courier(client, live, fetch, self._shared, metrics, defaults.allowed_metadata_keys),
             defaults=defaults,
             now=now,
         )

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Annotated, Any, Final, Literal
 
 from noctaya_api.operations_port import HIGHEST, LOWEST, RESERVED, RESERVED_MESSAGE
+from noctaya_api.v1alpha1._common_metadata import is_key
 from noctaya_core.pod_template.engine import Allow
 from noctaya_service.process.listen import parse_listen
 from noctaya_service.process.settings import SETTINGS_CONFIG, GoDuration, explain
@@ -84,6 +85,12 @@ def _secret_names(value: tuple[str, ...]) -> tuple[str, ...]:
 def _secret_name(value: str) -> str:
     if value and (len(value) > SECRET_NAME_LIMIT or not SECRET_NAME.fullmatch(value)):
         raise ValueError("not a name that a Secret can have")
+    return value
+
+
+def _key_patterns(value: tuple[str, ...]) -> tuple[str, ...]:
+    if not all(is_key(pattern.replace("*", "x")) for pattern in value):
+        raise ValueError("must be keys such as team or example.com/*")
     return value
 
 
@@ -160,6 +167,12 @@ class OperatorSettings(BaseSettings):
     allow_pod_templates: Allow = Field(
         default=Allow.RUNTIMES, description="who may use spec.podTemplate: none, runtimes or all"
     )
+    allowed_metadata_keys: Annotated[
+        tuple[str, ...], NoDecode, BeforeValidator(_names), AfterValidator(_key_patterns)
+    ] = Field(
+        default=("*",),
+        description="keys of spec.commonMetadata that reach objects, separated by commas; * matches any text",
+    )
     gateway_pod_template: PodTemplateJson = Field(default="", description="Pod template of gateways, as JSON")
     scaler_pod_template: PodTemplateJson = Field(
         default="", description="Pod template of aggregate scalers, as JSON"
@@ -213,6 +226,7 @@ class OperatorSettings(BaseSettings):
             pull_secrets=self.image_pull_secrets,
             platform_users=self.platform_users,
             ipv6=":" in environ.get("KUBERNETES_SERVICE_HOST", ""),
+            allowed_metadata_keys=self.allowed_metadata_keys,
             pod_templates=PodTemplates(
                 allow=self.allow_pod_templates,
                 gateway=parse_chart_template(self.gateway_pod_template, "gateway"),

@@ -31,6 +31,18 @@ def container(deployment: Object) -> Object:
     return field(next(iter(field(deployment, "spec", "template", "spec").get("containers") or ()), None))
 
 
+def installed_deployments(cluster: Reader, labels: str) -> list[Object]:
+    """List the Deployments with these labels, except those that the operator has made.
+
+    A tenant can label those with `commonMetadata`, but can't change their label `managed-by` with it.
+    """
+    return [
+        deployment
+        for deployment in cluster.items(core_path("deployments", group="apps/v1"), labels=labels)
+        if field(deployment, "metadata", "labels").get(names.LABEL_MANAGED_BY) != names.MANAGED_BY
+    ]
+
+
 def read_engines(cluster: Reader) -> dict[str, Object]:
     """List the Pod template of each service's engine, by NAMESPACE/NAME."""
     found = cluster.items(core_path("deployments", group="apps/v1"), labels=f"{OURS},{names.LABEL_RUNTIME}")

@@ -17,7 +17,7 @@ from noctaya_core.cluster.pull_failure import (
 
 from noctaya_cli import __version__
 from noctaya_cli.cluster.access import Reader, core_path
-from noctaya_cli.cluster.objects import container
+from noctaya_cli.cluster.objects import container, installed_deployments
 from noctaya_cli.errors import ClusterError
 from noctaya_cli.shipped import operator_install
 from noctaya_cli.views.finding import (
@@ -42,7 +42,7 @@ _ELECTING: Final = warning(
 
 def find_operators(cluster: Reader) -> list[Object]:
     """The operators' Deployments. The chart value `nameOverride` changes their label `name`."""
-    found = cluster.items(core_path("deployments", group="apps/v1"), labels=_COMPONENT)
+    found = installed_deployments(cluster, _COMPONENT)
     return [
         each
         for each in found

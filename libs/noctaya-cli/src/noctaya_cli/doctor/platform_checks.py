@@ -14,6 +14,7 @@ from noctaya_cli.cluster.objects import (
     condition,
     container,
     find_condition,
+    installed_deployments,
     path_of,
     wanted_class,
 )
@@ -78,9 +79,8 @@ def check_keda(cluster: Reader) -> Iterator[Finding]:
             remedy=f"Install KEDA {_text(OLDEST_KEDA)} or newer; services recover within a minute.",
         )
         return
-    deployments = core_path("deployments", group="apps/v1")
-    operators = cluster.items(deployments, labels="app.kubernetes.io/name=keda-operator")
-    operators = operators or cluster.items(deployments, labels="app=keda-operator")
+    operators = installed_deployments(cluster, "app.kubernetes.io/name=keda-operator")
+    operators = operators or installed_deployments(cluster, "app=keda-operator")
     if not operators:
         yield warning(
             "keda",

@@ -8,6 +8,7 @@ from noctaya_api import names
 from noctaya_api.aliases import parse_aliases
 from noctaya_api.v1alpha1 import LLMGateway, LLMService
 from noctaya_core.engine.storage import cluster_storage
+from noctaya_core.gateway_overrides import missing_tls, overridden_settings
 from noctaya_core.manifests.loading import Manifests, Note
 from noctaya_core.remote_models import fallback_problem, remote_problems
 
@@ -42,6 +43,14 @@ def key_warnings(manifests: Manifests) -> Iterator[str]:
         ]
         if missed := missed_keys(service, near):
             yield f"LLMService/{service.name}: warning: {missed}"
+
+
+def override_warnings(manifests: Manifests) -> Iterator[str]:
+    """Warn of each service's settings that have no effect behind its LLMGateway."""
+    for service in manifests.services:
+        if gateway := gateway_of(service, manifests.gateways):
+            for text in filter(None, (missing_tls(service, gateway), *overridden_settings(service, gateway))):
+                yield f"LLMService/{service.name}: warning: {text}"
 
 
 def gateway_problems(manifests: Manifests) -> Iterator[Note]:

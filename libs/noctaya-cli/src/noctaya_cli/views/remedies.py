@@ -16,6 +16,7 @@ from noctaya_api.conditions import (
     ObservationReason,
     ProtectionReason,
     Reason,
+    SettingsReason,
     StepReason,
     WaitCause,
 )
@@ -112,6 +113,16 @@ REMEDIES: Final[dict[str, Remedy]] = {
         "The service still requires the API keys that it once inherited from an LLMGateway.",
         "Keep that Secret, set `spec.endpoint.authentication`, or open the service with "
         "`spec.endpoint.public: true`.",
+    ),
+    SettingsReason.SCALER_TLS_IGNORED: Remedy(
+        "The service asks for mTLS, but KEDA reaches the scaler of its LLMGateway without it.",
+        "Set `spec.externalScaler.tls` of the LLMGateway, with a certificate for "
+        "GATEWAY-llmgateway-scaler.NAMESPACE.svc.",
+    ),
+    SettingsReason.METADATA_NOT_ALLOWED: Remedy(
+        "The operator leaves out labels or annotations that its administrator has not allowed.",
+        "Remove them from `spec.commonMetadata`, or have them added to the chart value "
+        "`commonMetadata.allowedKeys`.",
     ),
     FallbackReason.IGNORED: Remedy(
         "The service can't use its fallback, so requests wait for the service itself.",
@@ -388,7 +399,7 @@ REMEDIES: Final[dict[str, Remedy]] = {
     ),
     CERTIFICATE: Remedy(
         "KEDA rejects the scaler's certificate, so no replica starts.",
-        "Renew the Secret in `spec.scaling.externalScaler.tls.serverSecretName`. No restart is needed.",
+        "Renew the Secret in `externalScaler.tls.serverSecretName`. No restart is needed.",
     ),
     NOT_AT_GATEWAY: Remedy(
         "The shared gateway does not know this service yet and returns 404 `model_not_found`.",

@@ -13,6 +13,7 @@ from noctaya_api.conditions import (
     ObservationReason,
     ProtectionReason,
     Reason,
+    SettingsReason,
     StepReason,
     WaitCause,
 )
@@ -95,6 +96,7 @@ SECTIONS = (
     ("Kept awake or asleep", KeepReason),
     ("API keys", ProtectionReason),
     ("Fallbacks", FallbackReason),
+    ("Ignored settings", SettingsReason),
     ("Reconcile errors", StepReason),
 )
 

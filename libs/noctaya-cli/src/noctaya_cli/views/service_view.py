@@ -430,6 +430,7 @@ _BAD: Final = (
     ("Kept", "False"),
     ("Protected", "False"),
     ("Fallback", "False"),
+    ("SettingsApplied", "False"),
 )
 """Conditions in the order they are told, and the status that is bad news."""
 

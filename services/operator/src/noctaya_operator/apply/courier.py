@@ -38,6 +38,7 @@ from noctaya_operator.observe.documents import loop_time
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.observe.poller import Fetch, Unanswered, pod_url
 from noctaya_operator.observe.shared_gateways import SharedGateways
+from noctaya_operator.plan.allowed_metadata import allowed_metadata
 from noctaya_operator.plan.error import StepFailed
 from noctaya_operator.render.common_metadata import asked_metadata, recorded_metadata, with_common_metadata
 from noctaya_operator.render.shards import REMOTE, SHARDS, digest_of
@@ -58,6 +59,7 @@ class Courier:
     fetch: Fetch
     gateways: SharedGateways
     metrics: OperatorMetrics
+    allowed_metadata_keys: tuple[str, ...]
     arrived: Callable[[Key], None] = lambda service: None
     """Called with a waiting service once all Pods have its document, or its fallback has come or gone."""
 
@@ -68,7 +70,8 @@ class Courier:
             check_gateway_ownership(live, gateway, ref=ref)
             owners = self._references(gateway, live)
             desired = owned(render_shard(ref, key_of(gateway).name, data), gateway, owners)
-            desired = with_common_metadata(desired, asked_metadata(gateway))
+            common = allowed_metadata(asked_metadata(gateway), self.allowed_metadata_keys)
+            desired = with_common_metadata(desired, common)
             if live is None:
                 answer = await self.client.create(desired, field_manager=names.FIELD_MANAGER)
             else:
@@ -82,7 +85,7 @@ class Courier:
 
     async def update_metadata(self, gateway: Object) -> None:
         """Write the ConfigMaps whose owners or commonMetadata have changed. Raises as `write`."""
-        common = asked_metadata(gateway)
+        common = allowed_metadata(asked_metadata(gateway), self.allowed_metadata_keys)
         for shard in range(SHARDS):
             live = self.live.cached(ref := documents_ref(key_of(gateway), shard))
             if live is None:

@@ -37,6 +37,7 @@ from noctaya_operator.kube.pods import MAIN, container_status, container_statuse
 from noctaya_operator.plan.autoscaling import (
     DNS_SCHEME,
     POLLING_SECONDS,
+    RECONNECTED,
     UID_QUERY,
     Autoscaling,
     ScalerConnection,
@@ -49,7 +50,7 @@ from noctaya_operator.plan.autoscaling import (
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.turns import TurnOrders, turn_text
 from noctaya_operator.render.autoscaling import render_triggers
-from noctaya_operator.report.autoscaling_state import paused_above_zero
+from noctaya_operator.report.autoscaling_state import SILENCE, paused_above_zero
 from noctaya_operator.report.engine_failure import failed_to_start
 from noctaya_operator.snapshot import FrontendSnapshot, soonest
 
@@ -92,10 +93,11 @@ def decide_autoscaling(
         wanted = _with_long_stay(wanted, snapshot, unfit=unfit_in == 0)
     wanted = replace(wanted, cooldown=safe_cooldown(plan, wanted, live, snapshot.now))
     wanted, requeue_after = slow_polling(wanted, snapshot)
+    wanted, recovered_in = _with_current_certificates(wanted, snapshot, replicas)
     if wanted.paused_at is not None and live is not None and paused_above_zero(live):
         # An apply would take the annotation over from its user, and remove it when our pause ends.
         wanted = replace(wanted, paused_at=None)
-    return wanted, soonest(requeue_after, unfit_in or None)
+    return wanted, soonest(requeue_after, unfit_in or None, recovered_in)
 
 
 def _with_long_stay(wanted: Autoscaling, snapshot: FrontendSnapshot, *, unfit: bool) -> Autoscaling:
@@ -182,6 +184,45 @@ def _service_uids(snapshot: FrontendSnapshot, replicas: int) -> dict[str, str]:
     own = snapshot.objects.get(snapshot.plan.names.scaler_service) if snapshot.scaler_answers else None
     shared = member.scaler_service if any(map(is_ready, member.scalers)) else None
     return uids | {key_of(service).name: uid_of(service) for service in (own, shared) if service}
+
+
+def _with_current_certificates(
+    wanted: Autoscaling, snapshot: FrontendSnapshot, replicas: int
+) -> tuple[Autoscaling, float | None]:
+    """Change a trigger with mTLS once after each restart of its scaler, and once after each outage.
+
+    KEDA's stream reconnects with the certificates of the ScaledObject's last change, even if they have
+    expired. Its polls read the renewed ones, so KEDA reports no error. See docs/decisions/0077.
+    Also returns the seconds until an outage counts as over.
+    """
+    live = snapshot.scaled_object
+    if live is None or not any(
+        "authenticationRef" in each for each in render_triggers(snapshot.plan, wanted)
+    ):
+        return wanted, None
+    written = max((str(each.get(RECONNECTED, "")) for each in trigger_metadata(live)), default="")
+    if replicas:
+        # An awake model needs no push, and a change could make KEDA take it for idle.
+        return replace(wanted, reconnected=written), None
+
+    created = metadata_of(live)["creationTimestamp"]
+    started = started_at(_scaler_pods(snapshot))
+    restarted = started if started > created else ""
+    recovered, remaining = _recovery(snapshot, created)
+    return replace(wanted, reconnected=max(written, restarted, recovered)), remaining
+
+
+def _recovery(snapshot: FrontendSnapshot, created: str) -> tuple[str, float | None]:
+    """Find when the last outage of autoscaling ended, or else the seconds after which to look again."""
+    autoscaling = condition_of(snapshot.service, ConditionType.AUTOSCALING_READY)
+    if autoscaling.get("status") != "True":
+        return "", QUIET_PERIOD  # this pass may turn it True, which causes no further pass
+    since = str(autoscaling["lastTransitionTime"])
+    if _remaining(SILENCE, created, datetime.fromisoformat(since)):
+        return "", None  # it has worked from the start
+    # A change makes KEDA report Ready until its next poll. The wait keeps that from causing another change.
+    remaining = _remaining(QUIET_PERIOD, since, snapshot.now)
+    return ("", remaining) if remaining else (since, None)
 
 
 def _scaler_pods(snapshot: FrontendSnapshot) -> list[Object]:

@@ -21,6 +21,8 @@ DNS_SCHEME: Final = "dns:///"
 """gRPC resolves an address in the same way with and without this prefix."""
 UID_QUERY: Final = "?uid="
 """gRPC ignores the query of an address."""
+RECONNECTED: Final = "reconnectedAt"
+"""The key of `Autoscaling.reconnected` in a trigger's metadata. KEDA and the scaler ignore it."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -65,6 +67,8 @@ class Autoscaling:
     scaler_started: str = ""
     """When the shared scaler started; set only during slow polling. A new value ends KEDA's reconnect
     backoff, which grows to a minute."""
+    reconnected: str = ""
+    """When KEDA last needed a new connection with mTLS. A new value makes it read its certificates again."""
 
 
 def usual_autoscaling(plan: FrontendPlan) -> Autoscaling:

@@ -7,7 +7,7 @@ from enum import Enum
 
 from noctaya_api import names
 from noctaya_api.v1alpha1 import LLMGateway, LLMService
-from noctaya_api.v1alpha1.llmservice_scaling import AccessLog
+from noctaya_core.gateway_overrides import overridden_settings
 
 from noctaya_operator.kube.objects import Object
 
@@ -68,24 +68,7 @@ class Placement:
         """Notes on the service's settings that the LLMGateway overrides."""
         if self.gateway is None or not self.selected:
             return ()
-        endpoint, scaling, shared = service.spec.endpoint, service.spec.scaling, self.gateway.spec
-        found = []
-        without_effect = {
-            "endpoint.resources": endpoint.resources is not None,
-            "endpoint.accessLog": endpoint.access_log not in {AccessLog.COLD, shared.access_log},
-            "scaling.externalScaler": scaling.external_scaler is not None,
-        }
-        if fields := [name for name, is_set in without_effect.items() if is_set]:
-            found.append(
-                f"LLMGateway {self.gateway.name} serves the clients, so its settings override "
-                f"{' and '.join(fields)}"
-            )
-        if scaling.drain_timeout.nanoseconds > shared.drain_timeout.nanoseconds:
-            found.append(
-                f"requests have {shared.drain_timeout} to finish when a Pod of {self.gateway.name} "
-                f"is replaced, and not scaling.drainTimeout ({scaling.drain_timeout}); set its drainTimeout"
-            )
-        return tuple(found)
+        return tuple(overridden_settings(service, self.gateway))
 
 
 UNPLACED = Placement()

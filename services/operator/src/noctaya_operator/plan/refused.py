@@ -32,6 +32,7 @@ from noctaya_operator.defaults import Defaults
 from noctaya_operator.kube.objects import Object, key_of, metadata_of
 from noctaya_operator.kube.pods import template_of
 from noctaya_operator.object_names import ObjectNames, ObjectRef
+from noctaya_operator.plan.allowed_metadata import with_allowed_metadata
 from noctaya_operator.plan.frontend import EngineInterface, FrontendPlan, override_of, too_long
 from noctaya_operator.plan.keys import (
     ENGINE_KEY_FIELD,
@@ -83,7 +84,7 @@ def plan_refused(
     parsed = LLMService.model_construct(metadata=ObjectMeta.model_validate(metadata_of(service)), spec=usable)
     settings = _own_settings(key.name, gateway) or document
     return FrontendPlan(
-        service=parsed,
+        service=with_allowed_metadata(parsed, defaults.allowed_metadata_keys),
         names=own,
         defaults=defaults,
         pod_templates=defaults.pod_templates,

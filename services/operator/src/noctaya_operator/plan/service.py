@@ -29,6 +29,7 @@ from noctaya_operator.kube.objects import Key
 from noctaya_operator.kube.resources import PVCS
 from noctaya_operator.object_names import ObjectNames, ObjectRef
 from noctaya_operator.plan.accelerators import DeviceClaim, check_vendor, plan_device_claim, plan_devices
+from noctaya_operator.plan.allowed_metadata import with_allowed_metadata
 from noctaya_operator.plan.cache import Cache, check_strategy, plan_cache
 from noctaya_operator.plan.error import MAX_PROBLEMS, PlanError
 from noctaya_operator.plan.frontend import (
@@ -152,6 +153,7 @@ def plan_service(
     override: Override = NO_OVERRIDE,
 ) -> ServicePlan:
     """The plan of one service. Raises PlanError with the step that refuses and what to change."""
+    service = with_allowed_metadata(service, defaults.allowed_metadata_keys)
     try:
         runtime = select_runtime(service, runtimes)
     except RuntimeSelectionError as error:

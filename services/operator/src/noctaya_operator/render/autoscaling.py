@@ -9,7 +9,7 @@ from noctaya_api.v1alpha1.llmservice_schedule import Schedule
 from noctaya_service.demand.need import scale_out_of
 
 from noctaya_operator.kube.objects import Object
-from noctaya_operator.plan.autoscaling import Autoscaling
+from noctaya_operator.plan.autoscaling import RECONNECTED, Autoscaling
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.render.metadata import backend_selector, manifest
 
@@ -73,6 +73,8 @@ def _push_triggers(plan: FrontendPlan, autoscaling: Autoscaling) -> Iterator[Obj
         if settings is not None and settings.tls is not None:
             reference = settings.tls.authentication_ref
             trigger["authenticationRef"] = {"name": reference.name, "kind": str(reference.kind)}
+            if autoscaling.reconnected:
+                metadata[RECONNECTED] = autoscaling.reconnected
         yield trigger
 
 

@@ -7,7 +7,7 @@ from datetime import datetime
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api.conditions import GatewayConditionType, GatewayReason, StepReason
+from noctaya_api.conditions import ConditionType, GatewayConditionType, GatewayReason, StepReason
 from noctaya_api.v1alpha1 import LLMGateway
 from noctaya_api.v1alpha1.base import Condition
 from noctaya_api.v1alpha1.llmgateway import LLMGatewayStatus
@@ -34,6 +34,7 @@ def gateway_status(
     now: datetime,
     remote_models: int = 0,
     refusal: PodRefusal | None = None,
+    ignored: Verdict | None = None,
 ) -> LLMGatewayStatus:
     """The status after a successful pass. `notes` are appended to the message of Ready."""
     ready = _ready(pods, scalers, services, remote_models)
@@ -45,13 +46,16 @@ def gateway_status(
     if problems := key_problems(gateway):
         ready = failure = Verdict(False, StepReason.INVALID_SPEC, problems)
     ready = ready._replace(message="; ".join((ready.message, *notes)))
+    conditions = _conditions(stored, ready, failure, now)
+    conditions = set_conditions(stored, conditions, {ConditionType.SETTINGS_APPLIED: ignored}, now)
+    conditions.sort(key=lambda condition: condition.type == ConditionType.SETTINGS_APPLIED)
     return LLMGatewayStatus(
         observed_generation=generation_of(stored),
         endpoint_url=names.endpoint_url(gateway.name, gateway.namespace),
         services=services,
         replicas=len(pods),
         ready_replicas=sum(map(is_ready, pods)),
-        conditions=_conditions(stored, ready, failure, now),
+        conditions=conditions,
         unreachable_names=dict(sorted(unreachable.items())[:MAX_UNREACHABLE_NAMES]),
     )
 

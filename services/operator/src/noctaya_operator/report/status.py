@@ -49,6 +49,7 @@ from noctaya_operator.report.conditions import (
 )
 from noctaya_operator.report.engine_failure import last_failure
 from noctaya_operator.report.failed_start import failed_start, in_force
+from noctaya_operator.report.ignored_settings import ignored_settings
 from noctaya_operator.report.pod_wait import is_passing
 from noctaya_operator.report.protection import protection
 from noctaya_operator.report.standby import describe, ready_phase, reason_of, waits_for_device
@@ -126,6 +127,7 @@ def with_frontend(
         ConditionType.KEPT: _kept(plan, state),
         ConditionType.PROTECTED: protected,
         ConditionType.FALLBACK: _fallback(snapshot),
+        ConditionType.SETTINGS_APPLIED: ignored_settings(snapshot),
     }
     ours = set_conditions(snapshot.service, before, verdicts, snapshot.now)
     ours.sort(key=lambda condition: condition.type in verdicts)
