@@ -58,6 +58,7 @@ OTHER: Final[dict[str, Any]] = {
     "source.endpoint": "",
     "job.stagingSize": "1Gi",
     "operator.extraArgs": ["--lease-duration=20s"],
+    "commonMetadata.allowedKeys": ["team"],
     "tracing.endpoint": "http://other:4318",
 }
 """Other values, where the type does not give one."""
