@@ -33,7 +33,8 @@ NAVIGATION = {
     "Start": "getting-started cluster",
     "Guides": "guides/add-models guides/from-ollama guides/from-llama-swap guides/clients "
     "guides/coding-agents guides/keys "
-    "guides/service guides/share-a-gpu guides/rented-gpus guides/eks guides/eks-auto-mode guides/gke "
+    "guides/service guides/share-a-gpu guides/schedulers "
+    "guides/rented-gpus guides/eks guides/eks-auto-mode guides/gke "
     "guides/aks guides/fallbacks guides/busy-models guides/many-models guides/other-platforms "
     "guides/cold-starts guides/usage guides/slow-or-failed guides/manifests guides/offline",
     "Concepts": "concepts/runs concepts/engine-choice concepts/states concepts/live-changes concepts/turns "

@@ -2,41 +2,20 @@
 
 from __future__ import annotations
 
-from functools import partial
-
 import pytest
-from noctaya_api.quantity import parse_quantity
+from noctaya_apiserver.hami import CORES, GPU, MEMORY, SCHEDULER, gpu_memory
 from noctaya_apiserver.keda_stand_in import scale
-from noctaya_apiserver.webhooks import patched, webhook
+from noctaya_apiserver.webhooks import hami_webhook, webhook
 from noctaya_apiserver.world import World, condition_of, runtime
 from noctaya_kit import Object, Refused, until
 
 pytestmark = pytest.mark.slow
 
-GPU = "nvidia.com/gpu"
-MEMORY = "nvidia.com/gpumem"
 QUOTA = 10_000
 
 
 def pods(world: World) -> list[Object]:
     return world.api.items(f"/api/v1/namespaces/{world.namespace}/pods")
-
-
-def gpu_memory(pod: Object) -> int:
-    limits = pod["spec"]["containers"][0]["resources"].get("limits", {})
-    return int(parse_quantity(limits.get(MEMORY, "0"))) * int(limits.get(GPU, 1))
-
-
-def hami(world: World, request: Object) -> Object:
-    """Count the Pods that are placed, and name neither the quota nor an amount."""
-    wanted = gpu_memory(request["object"])
-    if not wanted:
-        return {"allowed": True}
-    used = sum(gpu_memory(pod) for pod in pods(world) if pod["spec"].get("nodeName"))
-    if used + wanted > QUOTA:
-        status = {"code": 403, "reason": "Forbidden", "message": "exceeding resource quota"}
-        return {"allowed": False, "status": status}
-    return patched([{"op": "replace", "path": "/spec/schedulerName", "value": "hami-scheduler"}])
 
 
 def kyverno(request: Object) -> Object:
@@ -76,7 +55,7 @@ def test_hamis_full_quota_degrades_no_model_and_stalls_no_rollout(world: World, 
     accelerator = {"resourceName": GPU, "sharing": {"method": "HAMi"}}
     spec: Object = {"runtime": {"name": name}, "resources": {"fraction": {"memory": "8Gi"}}}
     world.api.apply(runtime(name, vendor="nvidia", accelerator=accelerator))
-    with webhook(world, partial(hami, world), kind="Mutating", name="vgpu.hami.io"):
+    with hami_webhook(world, quota=QUOTA):
         await_webhook(world)
         world.create("chat", **spec)
         wake(world, "chat")
@@ -89,6 +68,29 @@ def test_hamis_full_quota_degrades_no_model_and_stalls_no_rollout(world: World, 
             world.change(resources={"fraction": {"memory": "9Gi"}})
             until(lambda: 9 * 1024 in map(gpu_memory, pods(world)), within=120, what="the new replica")
         world.await_condition("Degraded", "False", "Healthy")
+
+
+@pytest.mark.release
+def test_a_model_that_wakes_while_hami_is_away_starts_once_hami_is_back(world: World) -> None:
+    name = f"engine-{world.namespace}"
+    accelerator = {"resourceName": GPU, "sharing": {"method": "HAMi"}}
+    world.api.apply(runtime(name, vendor="nvidia", accelerator=accelerator))
+    with hami_webhook(world, quota=QUOTA) as away:
+        await_webhook(world)
+        world.create("whole", runtime={"name": name})
+        world.create("chat", runtime={"name": name}, resources={"fraction": {"memory": "8Gi"}})
+        wake(world, "whole")
+        [running] = [pod for pod in pods(world) if pod["spec"]["schedulerName"] == SCHEDULER]
+        assert running["spec"]["containers"][0]["resources"]["limits"][CORES] == "100"
+        world.await_condition("AutoscalingReady", "True", "ScaledObjectApplied")
+
+        away.set()
+        scale(world.api, namespace=world.namespace, deployment="chat", replicas=1)
+        world.await_status(lambda status: "HAMi's webhook" in status.get("podWait", {}).get("message", ""))
+        away.clear()
+
+        world.await_condition("Ready", "True", "Available", within=120)
+        assert running in pods(world)
 
 
 def test_a_webhook_that_refuses_only_dry_runs_degrades_no_model(world: World) -> None:

@@ -10,8 +10,8 @@ from accelerators import Accelerators, Engine, sharing
 from cluster import Cluster, raw_runtime
 from noctaya_api import names
 from noctaya_operator.kinds import POD_GROUPS, QUEUES
-from noctaya_operator.kube.objects import Object, annotations_of
-from noctaya_operator.kube.resources import PODS, Resource
+from noctaya_operator.kube.objects import Object, annotations_of, deleting
+from noctaya_operator.kube.resources import JOBS, PODS, Resource
 from rooms import GPU, World, engine, pod
 
 pytestmark = pytest.mark.looptime
@@ -207,3 +207,14 @@ async def test_queues_are_read_only_for_volcano_and_a_missing_right_degrades_not
         await cluster.settle(5)
         assert QUEUES in {request.resource for request in cluster.server.requests}
         assert cluster.condition("Ready") == ("True", "ScaledToZero")
+
+
+async def test_a_download_that_waits_in_a_misspelt_queue_is_replaced_after_the_correction() -> None:
+    async with Cluster() as cluster:
+        cluster.server.put(queue())
+        cluster.server.put(raw_runtime(accelerator={"scheduler": {"name": "volcano", "queue": "taem"}}))
+        await cluster.idle_service(cache={"prewarm": True})
+        assert cluster.condition("Degraded") == ("True", "QueueRefused")
+        cluster.server.put(RUNTIME)
+        await cluster.settle(5)
+        assert deleting(cluster.the(JOBS, "chat-prewarm"))

@@ -103,6 +103,7 @@ def everything() -> Manifests:
 def test_r25_there_is_an_example_for_each_profile_and_no_other() -> None:
     folders = {str(file.parent.relative_to(EXAMPLES)) for file in EXAMPLES.rglob("service.yaml")}
     plain = {"quickstart", "second-model", "schedules", "pod-template", "fallback"}
+    plain |= {"schedulers/hami", "schedulers/volcano"}
     assert {name for name in folders if not name.startswith("security/")} == {*PROFILES, *ENGINES, *plain}
 
 

@@ -8,6 +8,7 @@ from typing import Final
 from noctaya_kit import Object, load_objects, path_of
 from noctaya_kit.kubernetes import MERGE
 
+from . import hami
 from .control_plane import FILES
 
 NODE: Final = "node-a"
@@ -35,9 +36,10 @@ class FakeNode:
                 self._request("DELETE", _path(pod), {"gracePeriodSeconds": 0})
             return
         fate = fate_of(pod)
-        if fate == "unschedulable":
+        shortage = "Insufficient gpu" if fate == "unschedulable" else hami.shortage(pod)
+        if shortage:
             if not pod["status"].get("conditions"):
-                self.find_no_node(pod, "0/1 nodes are available: 1 Insufficient gpu.")
+                self.find_no_node(pod, f"0/1 nodes are available: 1 {shortage}.")
         elif not spec.get("nodeName"):
             binding = {"metadata": {"name": metadata["name"]}, "target": {"kind": "Node", "name": NODE}}
             self._request("POST", f"{_path(pod)}/binding", binding)

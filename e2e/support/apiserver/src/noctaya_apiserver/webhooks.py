@@ -2,6 +2,7 @@
 
 import json
 import ssl
+import threading
 from base64 import b64encode
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -11,6 +12,7 @@ import trustme
 from noctaya_kit import Object
 from noctaya_kit.local_server import Handler, LocalServer
 
+from . import hami
 from .world import World
 
 ADMISSION: Final = "admissionregistration.k8s.io/v1"
@@ -31,12 +33,19 @@ def webhook(
     kind: Literal["Mutating", "Validating"],
     name: str,
     rule: Object = NEW_PODS,
+    away: threading.Event | None = None,
 ) -> Iterator[None]:
-    """Let `judge` answer each request for admission. The API server learns of it a moment late."""
+    """Let `judge` answer each request for admission. The API server learns of it a moment late.
+
+    With `away`, the webhook fails open, and it fails while that is set.
+    """
 
     class Reviewer(Handler):
         def do_POST(self) -> None:
             review = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+            if away is not None and away.is_set():
+                self.reply(503, b"{}")
+                return
             request = review.pop("request")
             review["response"] = {"uid": request["uid"], **judge(request)}
             self.reply(200, json.dumps(review).encode())
@@ -51,6 +60,7 @@ def webhook(
             "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": world.namespace}},
             "rules": [rule],
             "admissionReviewVersions": ["v1"],
+            "failurePolicy": "Fail" if away is None else "Ignore",
             "sideEffects": "None",
             "timeoutSeconds": 30,
         }
@@ -60,3 +70,19 @@ def webhook(
             yield
         finally:
             world.api.delete(f"{path}/{world.namespace}")
+
+
+@contextmanager
+def hami_webhook(world: World, *, quota: int) -> Iterator[threading.Event]:
+    """Answer as HAMi does, with a quota in MiB. HAMi is away while the yielded event is set."""
+
+    def judge(request: Object) -> Object:
+        others = world.api.items(f"/api/v1/namespaces/{world.namespace}/pods")
+        if hami.exceeds_quota(request["object"], others, quota):
+            status = {"code": 403, "reason": "Forbidden", "message": "exceeding resource quota"}
+            return {"allowed": False, "status": status}
+        return patched(hami.changes(request["object"]))
+
+    away = threading.Event()
+    with webhook(world, judge, kind="Mutating", name="vgpu.hami.io", away=away):
+        yield away

@@ -41,6 +41,7 @@ FOREIGN_KINDS: Final = (
     ("karpenter.sh", "NodePool", "nodepools"),
     ("karpenter.k8s.aws", "EC2NodeClass", "ec2nodeclasses"),
     ("karpenter.azure.com", "AKSNodeClass", "aksnodeclasses", "v1beta1"),
+    ("scheduling.volcano.sh", "Queue", "queues", "v1beta1"),
 )
 INSTALL: Final = "helm install noctaya charts/operator -n noctaya-system --create-namespace --wait"
 REMOVE: Final = (

@@ -1,0 +1,21 @@
+apiVersion: serving.noctaya.io/v1alpha1
+kind: LLMService
+metadata:
+  name: qwen3-hami
+spec:
+  model:
+    source:
+      uri: hf://Qwen/Qwen3-0.6B
+  runtime:
+    name: vllm-nvidia-hami
+  resources:
+    fraction: { memory: 8Gi }
+    cpu: "2"
+    memory: 8Gi
+  scaling:
+    activationTimeout: 20m
+  cache:
+    strategy: NodeLocalPVC
+    size: 5Gi
+    prewarm: true
+  endpoint: { stallTimeout: 10m }
