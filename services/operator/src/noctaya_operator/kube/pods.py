@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
@@ -9,6 +10,7 @@ from noctaya_operator.kube.objects import Object, condition_holds, deleting
 
 INIT: Final = "initContainerStatuses"
 MAIN: Final = "containerStatuses"
+_INSUFFICIENT: Final = re.compile(r"Insufficient ([\w./-]*\w)")
 
 
 def finished(pod: Object) -> bool:
@@ -53,6 +55,11 @@ def node_of(pods: Iterable[Object]) -> str:
     """The node of the first Pod that has one, and of a failed Pod only as the last; empty when none has."""
     pods = sorted(pods, key=lambda pod: (pod.get("status") or {}).get("phase") == "Failed")
     return next((str(node) for pod in pods if (node := (pod.get("spec") or {}).get("nodeName"))), "")
+
+
+def insufficient(message: str) -> set[str]:
+    """Read which resources a scheduler's message finds lacking."""
+    return set(_INSUFFICIENT.findall(message))
 
 
 def ip_of(pod: Object) -> str:

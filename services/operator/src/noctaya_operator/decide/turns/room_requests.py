@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
@@ -25,7 +24,7 @@ from noctaya_operator.decide.turns.room_pods import (
 from noctaya_operator.decide.turns.room_quotas import GPU_MEMORY, REFUSED_BY, Quota
 from noctaya_operator.decide.turns.room_shares import FILTERS
 from noctaya_operator.kube.objects import Object, annotations_of, condition_of, labels_of, metadata_of
-from noctaya_operator.kube.pods import finished
+from noctaya_operator.kube.pods import finished, insufficient
 
 KUEUE_GATE: Final = "kueue.x-k8s.io/admission"
 KUEUE_QUEUE: Final = "kueue.x-k8s.io/queue-name"
@@ -33,7 +32,6 @@ MISSED_HAMI: Final = (
     "HAMi's webhook did not give the Pod to HAMi's scheduler, so the Pod is replaced until it does; "
     "check that HAMi runs, and that its webhook covers this namespace"
 )
-_INSUFFICIENT: Final = re.compile(r"Insufficient ([\w./-]*\w)")
 _HOSTNAME: Final = "kubernetes.io/hostname"
 
 
@@ -96,11 +94,6 @@ def reported_short(pod: Object) -> bool:
     if device_class_of(pod):
         return "cannot allocate all claims" in _scheduler_message(pod)
     return main_resource(pod)[0] in insufficient(_scheduler_message(pod))
-
-
-def insufficient(message: str) -> set[str]:
-    """Read which resources a scheduler's message finds lacking."""
-    return set(_INSUFFICIENT.findall(message))
 
 
 def _scheduler_message(pod: Object) -> str:
