@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import pytest
 from cluster import SECONDS, Cluster
+from noctaya_operator.decide.turns.room_requests import missed_hami
 from noctaya_operator.kube.resources import PODS
+from noctaya_operator.observe.pruning import keep_pod
 from rooms import GPU, engine
 
 pytestmark = pytest.mark.looptime
@@ -37,3 +39,9 @@ async def test_only_a_pod_that_hami_does_not_see_is_replaced(
         assert cluster.found(PODS, "chat-abc")
         await cluster.settle(10)
         assert (cluster.found(PODS, "chat-abc") is None) is is_missed
+
+
+def test_the_webhook_can_miss_a_share_of_an_npu_too() -> None:
+    share = {"huawei.com/Ascend910B3": "1", "huawei.com/Ascend910B3-memory": "16384"}
+    message = "0/1 nodes are available: 1 Insufficient huawei.com/Ascend910B3-memory."
+    assert missed_hami(keep_pod(engine("chat", share, message=message)))

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_core.cluster.cards import HAMI
+from noctaya_core.cluster.cards import HAMI, plugin_of
 from noctaya_core.turns import Place
 
 from noctaya_operator.decide.turns.room_claims import DeviceRequest, Wanted, device_class_of
@@ -104,7 +104,10 @@ def missed_hami(pod: Object) -> bool:
     """Tell whether the default scheduler looks on the nodes for a share of a GPU that only HAMi counts."""
     if pod["spec"].get("nodeName") or "schedulerName" in pod["spec"]:
         return False
-    return not insufficient(_scheduler_message(pod)).isdisjoint(HAMI.per_gpu)
+    plugin = plugin_of(main_resource(pod)[0])
+    if plugin is None or plugin.name != HAMI.name:
+        return False
+    return not insufficient(_scheduler_message(pod)).isdisjoint(plugin.per_gpu)
 
 
 def lacks_accelerators(pod: Object) -> bool:
