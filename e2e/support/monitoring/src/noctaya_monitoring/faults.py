@@ -103,7 +103,7 @@ class Provider(Handler):
 def fallback_traffic(fleet: Fleet, folder: Path) -> Iterator[None]:
     """Let a remote model answer for a model that has no engine, at the LLMGateway that reads `folder`."""
     with LocalServer(Provider) as provider:
-        documents = {
+        documents: dict[str, dict[str, object]] = {
             "hosted": {"remoteUrl": f"{provider.url}/v1", "models": ["big"]},
             "stub": {"backendUrl": "http://stub-backend.models.svc", "fallback": "hosted"},
         }
