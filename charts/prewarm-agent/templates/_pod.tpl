@@ -158,6 +158,13 @@ volumes:
 
 {{/* Containers that pull an OCI artifact into the scratch volume. Takes the context. */}}
 {{- define "noctaya-prewarm-agent.pull" -}}
+{{- $proxies := list -}}
+{{- range .Values.job.extraEnv -}}
+{{- /* A proxy's URL may take its password from another variable. */ -}}
+{{- if or (hasSuffix "_PROXY" (upper .name)) (contains (printf "$(%s)" .name) (toJson $.Values.job.extraEnv)) -}}
+{{- $proxies = append $proxies . -}}
+{{- end -}}
+{{- end -}}
 {{- $source := .Values.source -}}
 {{- if $source.secretName -}}
 - name: registry-auth
@@ -203,10 +210,17 @@ volumes:
     {{- if $source.secretName }}
     - --config
     - /var/run/noctaya/registry-login/config.json
+    {{- end }}
+  {{- if or $source.secretName $proxies }}
   env:
+    {{- if $source.secretName }}
     - name: NOCTAYA_PREWARM_CA_FILE
       value: /var/run/noctaya/registry-ca/ca.crt
     {{- end }}
+    {{- with $proxies }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+  {{- end }}
   resources:
     requests: { cpu: 10m, memory: 48Mi }
     limits: { cpu: "1", memory: 128Mi }
@@ -267,6 +281,9 @@ volumes:
     # Trusted besides the system's authorities; a file that is missing does no harm.
     - name: SSL_CERT_FILE
       value: /var/run/noctaya/registry-ca/ca.crt
+    {{- end }}
+    {{- with $proxies }}
+    {{- toYaml . | nindent 4 }}
     {{- end }}
   terminationMessagePolicy: FallbackToLogsOnError
   securityContext:

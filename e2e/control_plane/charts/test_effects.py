@@ -155,3 +155,16 @@ def test_null_takes_out_every_list_and_mapping_as_helm_s_users_know_it(helm: Hel
         if owner == chart and leaf.name not in REQUIRED:
             put(emptied, leaf, None)
     assert rendered(helm, chart, emptied)
+
+
+def test_the_containers_that_talk_to_a_registry_get_the_proxy(helm: Helm) -> None:
+    proxy = {"name": "https_proxy", "value": "http://proxy:3128"}
+    values = {
+        "source": {"uri": f"oci://registry.example.com/chat@sha256:{'0' * 64}"},
+        "claim": {"name": "models"},
+        "job": {"extraEnv": [proxy]},
+    }
+    (job,) = (each for each in helm.template(CHARTS / "prewarm-agent", values) if each["kind"] == "Job")
+    steps = job["spec"]["template"]["spec"]["initContainers"]
+    with_proxy = [step["name"] for step in steps if proxy in step.get("env", ())]
+    assert with_proxy == ["fetch-oci-manifest", "pull-oci-model"]

@@ -136,3 +136,22 @@ async def test_only_our_ownerless_hpa_and_finished_pod_are_deleted(
         await cluster.idle_service()
         assert bool(cluster.names_of(HPAS)) == stays
         assert cluster.names_of(PODS) == (["running", "succeeded"] if stays else ["running"])
+
+
+async def test_only_the_ownerless_claims_of_replicas_are_deleted() -> None:
+    labels = {names.LABEL_MANAGED_BY: names.MANAGED_BY, names.LABEL_REPLICA_CACHE: "chat"}
+    wanted: dict[str, Object] = {
+        "chat-5d8f-owned-model-cache": {"ownerReferences": [OTHER_OWNER]},
+        "chat-5d8f-saved-model-cache": {"annotations": {names.ANNOTATION_RETAIN: "true"}},
+        "chat-5d8f-users-model-cache": {"labels": OURS},
+        "chat-5d8f-named-model-cache": {},
+        "chat-copy": {},
+    }
+    async with Cluster() as cluster:
+        source = {"uri": "pvc://chat-5d8f-named-model-cache/weights"}
+        await cluster.idle_service(model={"source": source}, cache={"strategy": "None"})
+        for name in (*wanted, "chat-5d8f-x7k2p-model-cache", "chat-5d8f-x7k2p-oci-staging"):
+            metadata = {"name": name, "namespace": NAMESPACE, "labels": labels} | wanted.get(name, {})
+            cluster.server.put({"apiVersion": "v1", "kind": PVCS.kind, "metadata": metadata, "spec": {}})
+        await cluster.settle()
+        assert set(cluster.names_of(PVCS)) == set(wanted)

@@ -1,5 +1,6 @@
 """Engines under NetworkPolicies, on IPv6 and with a private CA, and what an upgrade does to them."""
 
+import json
 import shlex
 import ssl
 import subprocess
@@ -13,10 +14,11 @@ from noctaya_api import names
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_operator.decide.adoption import keep_running_template
 from noctaya_operator.decide.drift import with_pod_hash
+from noctaya_operator.defaults import PodTemplates, parse_chart_template
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.service import ServicePlan, plan_service
 from noctaya_operator.settings import OperatorSettings
-from samples import backend, env_of, plan, pod_of, runtime, service
+from samples import OCI, backend, env_of, objects, plan, pod_of, runtime, service
 
 WITH_SECRET = service(model={"source": {"secretRef": {"name": "hub"}}})
 VLLM = {"image": "mirror.example.com/vllm/vllm-openai:v0.35.0"}
@@ -127,4 +129,109 @@ def test_llamacpp_on_a_gpu_logs_its_devices_from_its_next_start() -> None:
     planned = plan(on=runtime(family="llamacpp"))
     former = deepcopy(backend(planned))
     pod_of(former)["containers"][0]["env"].remove({"name": "LLAMA_ARG_LOG_VERBOSITY", "value": "4"})
+    assert_waits_for_zero(former, planned)
+
+
+PROXY = {"name": "HTTPS_PROXY", "value": "http://proxy:3128"}
+MIRROR = "http://mirror:8081/repository/ms"
+CLIENTS = (names.CONTAINER_FETCH_OCI_MANIFEST, names.CONTAINER_PULL_OCI_MODEL)
+FROM_REGISTRY: Object = {"source": {"uri": OCI, "secretRef": {"name": "login"}}}
+PER_REPLICA: Object = {"strategy": "PerReplica"}
+
+
+def steps_of(obj: Object) -> dict[str, Object]:
+    return {step["name"]: step for step in pod_of(obj)["initContainers"]}
+
+
+def of_chart(agent: Object, **pod: object) -> PodTemplates:
+    template = {"spec": {"containers": [{"name": "prewarm", **agent}], **pod}}
+    return PodTemplates(prewarm=parse_chart_template(json.dumps(template), "prewarm"))
+
+
+@pytest.mark.parametrize("place", ["runtime", "template", "chart"])
+def test_the_registrys_clients_get_the_proxy_and_no_token(place: str) -> None:
+    env = [PROXY, {"name": "HF_TOKEN", "value": "secret"}]
+    options: Object = {
+        "runtime": {"on": runtime(container={"env": env})},
+        "template": {"on": runtime(podTemplate={"spec": {"containers": [{"name": "serving", "env": env}]}})},
+        "chart": {"pod_templates": of_chart({"env": env})},
+    }
+    job = objects(plan(service(model=FROM_REGISTRY), **options[place]))["Job/chat-prewarm"]
+    planned = plan(service(model=FROM_REGISTRY, cache=PER_REPLICA), **options[place])
+    former = deepcopy(backend(planned))
+    for name in CLIENTS:
+        assert [entry for entry in steps_of(job)[name]["env"] if entry in env] == [PROXY]
+        steps_of(former)[name]["env"].remove(PROXY)
+    assert_waits_for_zero(former, planned)
+
+
+def test_the_registrys_clients_get_the_charts_ca_and_keep_their_own_proxy() -> None:
+    mounts = [{"name": name, "mountPath": f"/{name}"} for name in ("company", "other")]
+    templates = of_chart(
+        {"env": [PROXY, {"name": "SSL_CERT_FILE", "value": "/company/ca.crt"}], "volumeMounts": mounts},
+        volumes=[{"name": mount["name"], "configMap": {"name": "files"}} for mount in mounts],
+        initContainers=[{"name": CLIENTS[1], "env": [PROXY | {"value": "http://own"}]}],
+    )
+    steps = steps_of(objects(plan(service(model=FROM_REGISTRY), pod_templates=templates))["Job/chat-prewarm"])
+    check, pull = (steps[name] for name in CLIENTS)
+    assert env_of(check)["SSL_CERT_FILE"] == "/company/ca.crt"
+    assert env_of(pull)["SSL_CERT_DIR"] == "/etc/ssl/certs:/company"
+    assert env_of(pull)["HTTPS_PROXY"] == "http://own"
+    for step in (check, pull):
+        assert [mount for mount in step["volumeMounts"] if mount in mounts] == mounts[:1]
+
+
+def test_an_engine_gets_the_whole_url_of_a_modelscope_mirror_from_its_next_start() -> None:
+    planned = plan(service(model={"source": {"uri": "modelscope://org/name", "endpoint": MIRROR}}))
+    former = deepcopy(backend(planned))
+    env = pod_of(former)["containers"][0]["env"]
+    env.remove({"name": "MODELSCOPE_ENDPOINT", "value": MIRROR})
+    domain = env.index({"name": "MODELSCOPE_DOMAIN", "value": "mirror:8081/repository/ms"})
+    env[domain]["value"] = "mirror:8081"
+    assert_waits_for_zero(former, planned)
+
+
+def test_downloads_inherit_the_runtimes_modelscope_mirror() -> None:
+    mirror = {"name": "MODELSCOPE_ENDPOINT", "value": MIRROR}
+    given = service(model={"source": {"uri": "modelscope://org/name"}}, cache=PER_REPLICA)
+    planned = plan(given, on=runtime(container={"env": [mirror]}))
+    assert mirror in pod_of(objects(planned)["Job/chat-prewarm"])["containers"][0]["env"]
+    former = deepcopy(backend(planned))
+    steps_of(former)["prewarm"]["env"].remove(mirror)
+    assert_waits_for_zero(former, planned)
+
+
+@pytest.mark.parametrize("variable", ["HTTPS_PROXY", "MODELSCOPE_ENDPOINT"])
+def test_a_variable_that_the_user_adds_does_not_wait(variable: str) -> None:
+    given = service(model=FROM_REGISTRY, cache=PER_REPLICA)
+    planned = plan(given, on=runtime(container={"env": [{"name": variable, "value": MIRROR}]}))
+    live = with_pod_hash(backend(plan(given, on=runtime(container={"env": []}))))
+    assert keep_running_template(backend(planned), live, planned) == backend(planned)
+
+
+def test_the_step_that_joins_the_cas_sees_no_card_from_the_next_start() -> None:
+    planned = plan(WITH_SECRET, on=runtime(lifecycle={"shell": True}))
+    former = deepcopy(backend(planned))
+    assert steps_of(former)["hub-trust"].pop("env") == [{"name": "NVIDIA_VISIBLE_DEVICES", "value": "void"}]
+    assert_waits_for_zero(former, planned)
+
+
+def test_a_replicas_claims_are_labelled_from_its_next_start() -> None:
+    planned = plan(service(model=FROM_REGISTRY, cache=PER_REPLICA | {"storageClassName": "fast"}))
+    former = deepcopy(backend(planned))
+    claims = [each["ephemeral"] for each in pod_of(former)["volumes"] if "ephemeral" in each]
+    labels = [claim["volumeClaimTemplate"].pop("metadata")["labels"] for claim in claims]
+    assert [each[names.LABEL_REPLICA_CACHE] for each in labels] == ["chat", "chat"]
+    assert_waits_for_zero(former, planned)
+
+
+def test_an_engine_whose_template_named_the_mirror_already_keeps_running() -> None:
+    mirror = {"name": "MODELSCOPE_ENDPOINT", "value": "http://mirror"}
+    source = {"uri": "modelscope://org/name", "endpoint": mirror["value"]}
+    on = runtime(podTemplate={"spec": {"containers": [{"name": "serving", "env": [mirror]}]}})
+    planned = plan(service(model={"source": source}), on=on)
+    former = deepcopy(backend(planned))
+    env = pod_of(former)["containers"][0]["env"]
+    env.remove(mirror)
+    env.append(mirror)
     assert_waits_for_zero(former, planned)

@@ -283,7 +283,7 @@ def test_m3_an_engine_that_fetches_for_itself_knows_the_mirror() -> None:
     mirror = {"source": {"endpoint": "https://mirror.example.com/hub"}}
     assert env_of(engine(plan(service(model=mirror))))["HF_ENDPOINT"] == "https://mirror.example.com/hub"
     given = service(uri="modelscope://org/model", model=mirror)
-    assert env_of(engine(plan(given)))["MODELSCOPE_DOMAIN"] == "mirror.example.com"
+    assert env_of(engine(plan(given)))["MODELSCOPE_DOMAIN"] == "mirror.example.com/hub"
 
 
 def test_an_engine_with_a_plain_directory_asks_no_hub_and_keeps_the_models_name() -> None:

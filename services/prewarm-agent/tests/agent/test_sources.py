@@ -27,7 +27,12 @@ def test_modelscope_arrives_with_its_folders_and_sha256(served: Served, hub: Hub
 def test_m1_a_listing_that_the_server_cuts_short_is_completed_or_refused(
     served: Served, hub: Hub, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("modelscope_hub._legacy_api.REPO_FILES_TRUNCATION_LIMIT", 100)
+    def limit(name: str, value: int) -> None:
+        for module in ("constants", "_legacy_api"):
+            monkeypatch.setattr(f"modelscope_hub.{module}.{name}", value)
+
+    limit("REPO_FILES_TRUNCATION_LIMIT", 100)
+    limit("REPO_TREE_MAX_REQUESTS", 21)
     hub.truncate_at = 100
     hub.create("org/many", {f"{n % 20}/{n}.txt": str(n) for n in range(200)})
     source = open_source(parse_source("modelscope://org/many", settings(served)), settings(served))
@@ -36,6 +41,9 @@ def test_m1_a_listing_that_the_server_cuts_short_is_completed_or_refused(
     flat = open_source(parse_source("modelscope://org/flat", settings(served)), settings(served))
     with pytest.raises(IntegrityFault, match="does not list all files"):
         flat.list()
+    limit("REPO_TREE_MAX_REQUESTS", 2)
+    with pytest.raises(IntegrityFault, match="does not list all files"):
+        source.list()
 
 
 def test_m3_modelscopes_token_goes_to_the_hub_alone(

@@ -70,7 +70,7 @@ def test_a_layer_that_cannot_be_named_is_refused() -> None:
 
 @pytest.mark.parametrize(
     "title",
-    ["/etc/passwd", "../x", "a/../../x", "a//b", ".", "", "a\0b", "x" * 300, ".noctaya-ready", "a\\b"],
+    ["/etc/passwd", "../x", "a/../../x", "a//b", "./..", "", "a\0b", "x" * 300, ".noctaya-ready", "a\\b"],
 )
 @pytest.mark.parametrize("unpack", [False, True])
 def test_m4_a_title_that_is_not_harmless_is_refused(title: str, unpack: bool) -> None:
@@ -92,3 +92,10 @@ def test_an_unpacked_layer_with_another_algorithm_is_refused() -> None:
     layer["annotations"]["io.deis.oras.content.digest"] = "sha512:" + "a" * 128
     with pytest.raises(Refused, match="sha512"):
         plan(layer)
+
+
+def test_only_a_folder_may_have_a_dot_as_its_title() -> None:
+    assert plan(unpacked_layer(b"x", ".")[1]).archives[0].folder == PurePosixPath()
+    for file in (titled(b"x", "."), descriptor(b"x", media_type="application/x.raw", **{FILEPATH: "."})):
+        with pytest.raises(Refused, match="of layer 1"):
+            plan(file)

@@ -33,6 +33,7 @@ from oci_artifacts import (
     tar_of,
     titled,
     tree_of,
+    unpacked_layer,
     zstd_packed,
 )
 
@@ -126,17 +127,17 @@ def test_a_link_that_a_later_layer_replaced_does_no_harm(layout: LayoutWriter, s
 
 
 @pytest.mark.parametrize(
-    "files",
+    ("files", "links"),
     [
-        {"data/model.gguf": b"1"},
-        {"models/README": b"1", "llm/model.gguf": b"2"},
-        {"models/code.py": b"1", "config.json": b"{}", "model.safetensors": b"2"},
+        ({"data/model.gguf": b"1"}, {"model.gguf": b"1"}),
+        ({"models/README": b"1", "llm/model.gguf": b"2"}, {"model.gguf": b"2"}),
+        ({"models/code.py": b"1", "config.json": b"{}", "model.safetensors": b"2"}, {}),
     ],
 )
 def test_an_image_that_is_no_modelcar_is_taken_whole(
-    layout: LayoutWriter, staged: Staged, files: dict[str, bytes]
+    layout: LayoutWriter, staged: Staged, files: dict[str, bytes], links: dict[str, bytes]
 ) -> None:
-    assert staged(layout.image(files.items())) == files
+    assert staged(layout.image(files.items())) == files | links
 
 
 def test_paths_that_earlier_releases_gave_an_image_still_lead_to_its_files(
@@ -312,3 +313,37 @@ def test_an_index_without_one_model_is_refused(entries: Any, named: str) -> None
 def test_indexes_without_end_are_refused() -> None:
     with pytest.raises(Refused, match="lead to one another"):
         resolve(INNER, lambda _: INNER)
+
+
+@pytest.mark.parametrize("folder", [".", "qwen", "out/qwen"])
+def test_a_pushed_folder_is_served_from_the_top_and_under_its_name(
+    layout: LayoutWriter, staged: Staged, cache: Path, folder: str
+) -> None:
+    files = {"config.json": b"{}", "model.safetensors": b"weights", "pooling/config.json": b"[]"}
+    blob, pushed = unpacked_layer(
+        tar_of([(f"{folder}/{name}", data) for name, data in files.items()]), folder
+    )
+    layout.blob(blob)
+    digest = layout.manifest(manifest_of([pushed]))
+    staged(digest)
+    for path in (".", folder):
+        assert {name: (cache / f"sha256-{digest}" / path / name).read_bytes() for name in files} == files
+
+
+def test_a_cache_without_links_gets_them_and_needs_no_layer(
+    layout: LayoutWriter, staged: Staged, cache: Path
+) -> None:
+    files = {"qwen/a.gguf": b"weights", "qwen/README": b"inner", "README": b"outer"}
+    digest = layout.files(files)
+    staged(digest)
+    (cache / f"sha256-{digest}/a.gguf").unlink()
+    layout.blob(b"weights").unlink()
+    assert staged(digest) == files | {"a.gguf": b"weights"}
+
+
+@pytest.mark.parametrize("other", ["config.json", "draft/b.gguf"])
+def test_a_folder_with_a_part_of_the_model_gets_no_links(
+    layout: LayoutWriter, staged: Staged, other: str
+) -> None:
+    files = {"qwen/a.gguf": b"weights", other: b"other"}
+    assert staged(layout.files(files)) == files

@@ -18,13 +18,19 @@ _LISTENING: Final = re.compile(r"listening on (\d+\.\d+\.\d+\.\d+:\d+)")
 
 
 @contextmanager
-def running_registry(folder: Path, *, private: bool = False, address: str = "127.0.0.1") -> Iterator[str]:
-    """Yields its host and port. A `private` registry asks for `USER` and `PASSWORD`."""
+def running_registry(
+    folder: Path, *, private: bool = False, address: str = "127.0.0.1", certificate: Path | None = None
+) -> Iterator[str]:
+    """Yields its host and port. A `private` registry asks for `USER` and `PASSWORD`.
+
+    With `certificate`, a PEM file that also has the key, it speaks TLS.
+    """
+    tls = {"tls": {"certificate": str(certificate), "key": str(certificate)}} if certificate else {}
     settings: dict[str, object] = {
         "version": 0.1,
         "log": {"level": "info"},
         "storage": {"filesystem": {"rootdirectory": str(folder / "data")}},
-        "http": {"addr": f"{address}:0", "secret": "of a trial"},
+        "http": {"addr": f"{address}:0", "secret": "of a trial", **tls},
     }
     if private:
         (folder / "htpasswd").write_text(f"{USER}:{_BCRYPT}\n")

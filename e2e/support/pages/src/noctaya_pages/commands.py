@@ -58,6 +58,7 @@ NOT_RUN: Final = {
     "noctaya doctor": "finds a problem where KEDA doesn't run; e2e/full_cluster runs it",
     "kubectl apply -k examples/rented-gpus": "needs Karpenter; test_examples sends it as a dry run",
     "kubectl delete -k examples/rented-gpus": "needs Karpenter",
+    "oras ": "needs a registry; `./dev test neighbours` pushes to one",
     "gcloud ": "needs an account with Google Cloud",
     "aws ": "needs an account with AWS",
     "eksctl ": "needs an account with AWS",

@@ -30,6 +30,18 @@ def write_shallow_model(target: Path) -> None:
     _write(writer, [ATTENTION])
 
 
+def write_adapter(target: Path) -> None:
+    """A LoRA adapter for the shallow model."""
+    rank = 8
+    writer = GGUFWriter(target, "llama")
+    writer.add_type("adapter")
+    writer.add_string("adapter.type", "lora")
+    writer.add_float32("adapter.lora.alpha", rank)
+    name = "blk.0.ffn_down.weight"
+    _write_tensors(writer, {f"{name}.lora_a": (rank, FEED_FORWARD), f"{name}.lora_b": (WIDTH, rank)})
+    _finish(writer)
+
+
 def write_sliding_window_model(target: Path) -> None:
     """A Gemma 3: five layers in six attend to the last 1,024 tokens only."""
     writer = GGUFWriter(target, "gemma3")

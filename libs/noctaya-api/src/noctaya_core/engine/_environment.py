@@ -108,7 +108,12 @@ def _endpoint_env(source: ModelSource) -> dict[str, str]:
         return {}
     if source.scheme is Scheme.HF:
         return {names.ENV_HF_ENDPOINT: source.endpoint}
-    return {names.ENV_MODELSCOPE_DOMAIN: urlsplit(source.endpoint).netloc}
+    url = urlsplit(source.endpoint)
+    return {
+        names.ENV_MODELSCOPE_ENDPOINT: source.endpoint,
+        # Older clients know only this variable, and put https:// before it.
+        names.ENV_MODELSCOPE_DOMAIN: url.netloc + url.path.rstrip("/"),
+    }
 
 
 def _without(env: Mapping[str, str], *dropped: str) -> dict[str, str]:

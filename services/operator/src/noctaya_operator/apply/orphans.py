@@ -7,9 +7,10 @@ from collections.abc import Iterable
 from noctaya_api.conditions import StepReason
 
 from noctaya_operator.apply.writer import ObjectWriter
-from noctaya_operator.decide.restore import adoption, leftovers
+from noctaya_operator.decide.restore import adoption, leftover_claims, leftovers
+from noctaya_operator.kinds import LLM_SERVICES
 from noctaya_operator.kube.objects import Key, Object, key_of
-from noctaya_operator.kube.resources import HPAS, PODS
+from noctaya_operator.kube.resources import HPAS, PODS, PVCS
 from noctaya_operator.object_names import GatewayNames, ObjectNames, ObjectRef
 from noctaya_operator.observe.caches import Caches
 from noctaya_operator.observe.live_objects import LiveObjects
@@ -22,6 +23,9 @@ async def adopt_for_service(service: Object, caches: Caches, live: LiveObjects, 
     named = ObjectNames(service=key.name, namespace=key.namespace)
     hpa = caches.get(HPAS, Key(key.namespace, named.hpa_name))
     await writer.write(leftovers(service, hpa, caches.of_service(PODS, key)))
+    claims = caches.reflectors[PVCS].cache.list(key.namespace)
+    services = caches.reflectors[LLM_SERVICES].cache.list(key.namespace)
+    await writer.write(leftover_claims(service, claims, services))
     later = {named.cache_claim, named.prewarm_job, named.scaled_object}
     refs = [ref for ref in named.all() if ref not in later]
     await _adopt(service, refs, StepReason.APPLY_DEPLOYMENT, live, writer)

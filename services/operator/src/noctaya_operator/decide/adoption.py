@@ -12,6 +12,7 @@ import re
 from collections.abc import Mapping
 from copy import deepcopy
 from typing import Any, Final
+from urllib.parse import urlsplit
 
 from noctaya_api import names
 from noctaya_api.quantity import canonical_quantity
@@ -26,8 +27,10 @@ from noctaya_operator.kube.objects import Object, condition_of
 from noctaya_operator.kube.pods import template_of
 from noctaya_operator.plan.prewarm import mentions
 from noctaya_operator.plan.service import ServicePlan
-from noctaya_operator.render.engine_trust import restore_no_hub_trust
+from noctaya_operator.render.engine_trust import restore_no_hub_trust, restore_visible_cards
 from noctaya_operator.render.pod_parts import compile_cache_mount, non_empty
+from noctaya_operator.render.registry_network import restore_no_registry_network
+from noctaya_operator.render.replica_download import restore_no_claim_labels
 from noctaya_operator.render.standby import restore_running_settings
 
 _SCRIPT: Final = ["python3", "-c"]
@@ -48,6 +51,7 @@ _PROBE_DEFAULTS: Final = {
     "successThreshold": 1,
     "failureThreshold": 3,
 }
+_NEWLY_SET: Final = {names.ENV_MODELSCOPE_ENDPOINT, "NVIDIA_VISIBLE_DEVICES"}
 _PROBES: Final = ("readinessProbe", "livenessProbe", "startupProbe")
 
 
@@ -60,6 +64,11 @@ def keep_running_template(desired: Object, live: Object | None, plan: ServicePla
     _restore_longer_grace(kept["spec"], template["spec"], plan)
     _restore_fewer_variables(kept["spec"], template["spec"], plan)
     restore_no_hub_trust(kept["spec"], template["spec"])
+    restore_visible_cards(kept["spec"], template["spec"])
+    restore_no_registry_network(kept["spec"], template["spec"])
+    restore_no_claim_labels(kept["spec"], template["spec"])
+    _restore_mirror_host(kept["spec"], template["spec"], plan)
+    _restore_order(kept["spec"], template["spec"])
     restore_running_settings(kept["spec"], template["spec"])
     _restore_ipv4_host(kept["spec"], template, plan)
     running = {**desired, "spec": {**desired["spec"], "template": kept}}
@@ -143,6 +152,49 @@ def _restore_fewer_variables(pod: Object, running: Object, plan: ServicePlan) ->
         serving["env"] = env
 
 
+def _restore_mirror_host(pod: Object, running: Object, plan: ServicePlan) -> None:
+    """Name a ModelScope mirror only by its host, in the containers that run so."""
+    stated = [[each.name for each in plan.runtime.spec.container.env]]
+    stated += [_variables_of(layer.template) for layer in plan.pod_templates.engine]
+    host = {"name": names.ENV_MODELSCOPE_DOMAIN, "value": urlsplit(plan.source.endpoint).netloc}
+    former = _env_by_container(running)
+    downloads = [each for each in pod.get("initContainers", ()) if each["name"] == names.CONTAINER_PREWARM]
+    for container in (*downloads, pod["containers"][0]):
+        before = former.get(container["name"], [])
+        env = container.pop("env", [])
+        if host in before and not mentions(stated, names.ENV_MODELSCOPE_DOMAIN):
+            env = [host if entry["name"] == host["name"] else entry for entry in env]
+        # A variable that the user adds to the engine is an edit, and takes effect at once.
+        is_ours = container in downloads or not mentions(stated, names.ENV_MODELSCOPE_ENDPOINT)
+        if is_ours and all(entry["name"] != names.ENV_MODELSCOPE_ENDPOINT for entry in before):
+            env = [entry for entry in env if entry["name"] != names.ENV_MODELSCOPE_ENDPOINT]
+        elif container in downloads:
+            # The chart has named the download's mirror, which now yields to that of the engine.
+            own = next(entry for entry in before if entry["name"] == names.ENV_MODELSCOPE_ENDPOINT)
+            of_engine = pod["containers"][0].get("env", ())
+            env = [own if entry["name"] == own["name"] and entry in of_engine else entry for entry in env]
+        container.update(non_empty(env=env))
+
+
+def _restore_order(pod: Object, running: Object) -> None:
+    """Keep the order of variables. One from a Pod template moves up when a new version sets it too."""
+    former = _env_by_container(running)
+    for container in (*pod.get("initContainers", ()), *pod["containers"]):
+        order = [entry["name"] for entry in former.get(container["name"], ())]
+        entries = {entry["name"]: entry for entry in container.get("env", ())}
+        if entries.keys() & _NEWLY_SET and entries.keys() <= set(order):
+            container["env"] = [entries[name] for name in order if name in entries]
+
+
+def _env_by_container(pod: Object) -> dict[str, list[Object]]:
+    containers = (each for kind in ("initContainers", "containers") for each in pod.get(kind) or ())
+    return {each["name"]: each.get("env") or [] for each in containers}
+
+
+def _variables_of(template: Mapping[str, Any]) -> list[str]:
+    return [entry.get("name") for entry in container_of(template, names.CONTAINER_SERVING).get("env") or ()]
+
+
 def _restore_ipv4_host(pod: Object, running: Object, plan: ServicePlan) -> None:
     """Keep the running engine's host, which a proxy in its Pod may reach."""
     if not plan.defaults.ipv6:
@@ -177,10 +229,12 @@ def _restore_0_5_drain(pod: Object, running: Object) -> None:
 def _remove_family_defaults(pod: Object, running: Object, plan: ServicePlan) -> None:
     """Give the Pod the environment, probes, mounts and flags of release 0.5.0, the same for every family."""
     serving, engine = pod["containers"][0], plan.serving
-    if all(entry in engine.env for entry in serving.get("env", ())):
+    variables = [entry for entry in serving.get("env", ()) if entry["name"] != names.ENV_MODELSCOPE_DOMAIN]
+    if all(entry in engine.env for entry in variables):
         serving.pop("env", None)
         if engine.generic_env:
             serving["env"] = [dict(entry) for entry in engine.generic_env]
+            _restore_mirror_host(pod, running, plan)
     serving["volumeMounts"] = [mount for mount in serving["volumeMounts"] if mount != compile_cache_mount()]
     own_probes = (plan.runtime.spec.health or Health()).manifest()
     for kind in ("startup", "readiness", "liveness"):

@@ -6,7 +6,8 @@ their labels, and the operator adopts its objects likewise. KEDA and the Job con
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+import re
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from noctaya_api import names
@@ -14,11 +15,14 @@ from noctaya_api.conditions import StepReason
 
 from noctaya_operator.decide.drift import managers, owned_fields
 from noctaya_operator.decide.writes import Verb, Write
-from noctaya_operator.kube.objects import Object, key_of, labels_of, owner_reference
+from noctaya_operator.kube.objects import Object, annotations_of, key_of, labels_of, owner_reference
 from noctaya_operator.kube.pods import finished
-from noctaya_operator.kube.resources import HPAS, JOBS, PODS
+from noctaya_operator.kube.resources import HPAS, JOBS, PODS, PVCS
 from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.ownership import is_orphan_of, is_ownerless, merge_patch
+from noctaya_operator.plan.prewarm import mentions
+from noctaya_operator.render.agent_containers import STAGING
+from noctaya_operator.render.pod_parts import CACHE_VOLUME
 
 _JOB_NAME: Final = "batch.kubernetes.io/job-name"
 _OUR_KEYS: Final = (
@@ -76,3 +80,20 @@ def leftovers(service: Object, hpa: Object | None, pods: Iterable[Object]) -> It
         if labels_of(pod).get(_JOB_NAME) in jobs and finished(pod) and is_orphan_of(pod, service):
             ref = ObjectRef(PODS, key_of(pod))
             yield Write(Verb.DELETE, ref, StepReason.APPLY_PREWARM_JOB, pod, optional=True)
+
+
+def leftover_claims(service: Object, claims: Iterable[Object], services: Sequence[Object]) -> Iterator[Write]:
+    """Yield the deletions of restored claims that were to go with a replica's Pod.
+
+    Kubernetes gives a Pod no such claim that the Pod doesn't own, and creates a new one once the name is
+    free. A claim stays if it is a copy under another name, is retained, or is named by one of `services`.
+    """
+    name = key_of(service).name
+    for claim in claims:
+        if labels_of(claim).get(names.LABEL_REPLICA_CACHE) != name or not is_ownerless(claim):
+            continue
+        key = key_of(claim)
+        is_of_a_pod = re.fullmatch(rf"{re.escape(name)}-[a-z0-9-]{{5,}}-({CACHE_VOLUME}|{STAGING})", key.name)
+        is_named = any(mentions(each.get("spec"), key.name) for each in services)
+        if is_of_a_pod and not is_named and names.ANNOTATION_RETAIN not in annotations_of(claim):
+            yield Write(Verb.DELETE, ObjectRef(PVCS, key), StepReason.APPLY_CACHE_PVC, claim, optional=True)

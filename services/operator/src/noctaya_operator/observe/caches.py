@@ -157,7 +157,7 @@ class Caches:
 def service_of(obj: Object) -> Key | None:
     """The service that an object belongs to by its labels."""
     labels, namespace = labels_of(obj), metadata_of(obj).get("namespace")
-    for label in (names.LABEL_LLMSERVICE, names.LABEL_GATEWAY, names.LABEL_SCALER):
+    for label in (names.LABEL_LLMSERVICE, names.LABEL_GATEWAY, names.LABEL_SCALER, names.LABEL_REPLICA_CACHE):
         if labels.get(label) and namespace:
             return Key(str(namespace), labels[label])
     scaled_object = labels.get(names.LABEL_KEDA_SCALED_OBJECT)

@@ -38,9 +38,9 @@ from noctaya_operator.render.pod_parts import (
 
 SCRATCH: Final = "tmp"
 _HUB_ENV: Final = ("HF_TOKEN", "HUGGING_FACE_HUB_TOKEN", "HF_ENDPOINT")
-_MODELSCOPE_ENV: Final = ("MODELSCOPE_API_TOKEN", "MODELSCOPE_DOMAIN")
-_PROXY_ENV: Final = ("HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "ALL_PROXY")
-DOWNLOAD_ENV: Final = frozenset({*_HUB_ENV, *_MODELSCOPE_ENV, *_PROXY_ENV, *map(str.lower, _PROXY_ENV)})
+_MODELSCOPE_ENV: Final = ("MODELSCOPE_API_TOKEN", names.ENV_MODELSCOPE_DOMAIN, names.ENV_MODELSCOPE_ENDPOINT)
+PROXY_ENV: Final = ("HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "ALL_PROXY")
+DOWNLOAD_ENV: Final = frozenset({*_HUB_ENV, *_MODELSCOPE_ENV, *PROXY_ENV, *map(str.lower, PROXY_ENV)})
 """The runtime's variables that say how to reach a hub: a download needs it as the engine does."""
 _FROM_ELSEWHERE: Final = frozenset({"secretKeyRef", "configMapKeyRef"})
 

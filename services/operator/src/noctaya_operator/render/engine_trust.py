@@ -23,6 +23,8 @@ _NAME: Final = names.CONTAINER_HUB_TRUST
 _DIR: Final = f"/var/run/noctaya/{_NAME}"
 _BUNDLE: Final = f"{_DIR}/bundle.crt"
 _ENV: Final = env_list({"SSL_CERT_FILE": _BUNDLE, "REQUESTS_CA_BUNDLE": _BUNDLE})
+_NO_CARDS: Final = env_list({"NVIDIA_VISIBLE_DEVICES": "void"})
+"""CUDA images set this to `all`, which gives every card to a container that asks for none."""
 _OWN_TRUST: Final = re.compile("SSL_CERT_|_CA_BUNDLE|/etc/ssl|/etc/pki|envFrom")
 _SCRIPT: Final = f"""\
 for file in "$SSL_CERT_FILE" "$REQUESTS_CA_BUNDLE" "$CURL_CA_BUNDLE" "`python3 -m certifi 2>/dev/null`" \\
@@ -45,6 +47,7 @@ def with_hub_trust(pod: Object, plan: ServicePlan) -> Object:
         "image": serving["image"],
         "imagePullPolicy": "IfNotPresent",
         "command": ["/bin/sh", "-c", _SCRIPT],
+        "env": [*_NO_CARDS],
         "resources": own_resources("trust"),
         "securityContext": security.OUR_USER | security.RESTRICTED_CONTAINER,
         "volumeMounts": [
@@ -69,6 +72,16 @@ def restore_no_hub_trust(pod: Object, running: Object) -> None:
     for owner, field in ((serving, "volumeMounts"), (pod, "volumes"), (pod, "initContainers")):
         if others := [entry for entry in owner.pop(field, ()) if entry["name"] != _NAME]:
             owner[field] = others
+
+
+def restore_visible_cards(pod: Object, running: Object) -> None:
+    """Leave out the variable that hides the cards from the init container, if the running Pods lack it."""
+    former = [step.get("env") for step in running.get("initContainers") or () if step["name"] == _NAME]
+    if mentions(former, _NO_CARDS[0]["name"]):
+        return
+    for step in pod.get("initContainers", ()):
+        if step["name"] == _NAME and (env := [each for each in step.pop("env", ()) if each not in _NO_CARDS]):
+            step["env"] = env
 
 
 def _surely_has_shell(runtime: InferenceRuntime) -> bool:

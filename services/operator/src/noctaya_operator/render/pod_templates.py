@@ -18,6 +18,7 @@ from noctaya_operator.plan.prewarm import has_download, only_resolves
 from noctaya_operator.render.agent_containers import reaches_hub
 from noctaya_operator.render.backend import REPLACE
 from noctaya_operator.render.limits import within_limits
+from noctaya_operator.render.registry_network import with_registry_network
 
 _INHERITED: Final = (
     "nodeSelector",
@@ -42,7 +43,7 @@ def with_pod_templates(obj: Object, templates: PodTemplates) -> Object:
     """The object with the templates for its kind of Pod; the same object when there are none."""
     if "template" not in obj.get("spec", ()):
         return obj
-    return within_limits(_with_layers(obj, templates), templates.bounds)
+    return within_limits(with_registry_network(_with_layers(obj, templates)), templates.bounds)
 
 
 def _with_layers(obj: Object, templates: PodTemplates) -> Object:

@@ -12,14 +12,14 @@ from typing import Final
 from noctaya_api import names
 from noctaya_api.quantity import canonical_quantity, parse_quantity
 
-from noctaya_operator.kube.objects import Object
+from noctaya_operator.kube.objects import Object, labels_of
 from noctaya_operator.plan.cache import Cache
 from noctaya_operator.plan.prewarm import SIDECAR_ARG, Prewarm
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import security
 from noctaya_operator.render.agent_containers import STAGING, agent, pull_containers, secret_volumes
 from noctaya_operator.render.image_holder import install_and_run
-from noctaya_operator.render.pod_parts import cache_volume, env_list, own_resources
+from noctaya_operator.render.pod_parts import cache_volume, env_list, non_empty, own_resources
 
 _SCRATCH: Final = "prewarm-tmp"
 
@@ -43,8 +43,35 @@ def with_download(pod: Object, plan: ServicePlan, prewarm: Prewarm, cache: Cache
     return pod | {
         "initContainers": [*(step | {"securityContext": context} for step in steps), *pod["initContainers"]],
         "containers": [serving],
-        "volumes": volumes,
+        "volumes": [_with_claim_labels(volume, plan) for volume in volumes],
     }
+
+
+def _with_claim_labels(volume: Object, plan: ServicePlan) -> Object:
+    """Label a replica's own claim, so that the operator finds it after a restore."""
+    if "ephemeral" not in volume:
+        return volume
+    labels = {names.LABEL_MANAGED_BY: names.MANAGED_BY, names.LABEL_REPLICA_CACHE: plan.names.service}
+    claim = volume["ephemeral"]["volumeClaimTemplate"] | {"metadata": {"labels": labels}}
+    return volume | {"ephemeral": {"volumeClaimTemplate": claim}}
+
+
+def restore_no_claim_labels(pod: Object, running: Object) -> None:
+    """Leave out our labels of the replica's claims, if the running Pods lack them."""
+    former = _claims(running)
+    for name, claim in _claims(pod).items():
+        if names.LABEL_REPLICA_CACHE not in labels_of(claim):
+            continue
+        ours = {names.LABEL_MANAGED_BY, names.LABEL_REPLICA_CACHE}
+        metadata = claim.pop("metadata")
+        labels = {key: value for key, value in metadata.pop("labels").items() if key not in ours}
+        labels |= {key: value for key, value in labels_of(former.get(name, {})).items() if key in ours}
+        claim.update(non_empty(metadata=metadata | non_empty(labels=labels)))
+
+
+def _claims(pod: Object) -> dict[str, Object]:
+    volumes = [volume for volume in pod.get("volumes") or () if volume.get("ephemeral")]
+    return {volume["name"]: volume["ephemeral"].get("volumeClaimTemplate") or {} for volume in volumes}
 
 
 def _sidecar(plan: ServicePlan, prewarm: Prewarm) -> Object:

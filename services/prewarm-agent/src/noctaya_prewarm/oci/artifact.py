@@ -151,7 +151,8 @@ def _plan_layer(layer: Layer, default_name: str | None) -> PlainFile | Archive |
     title = layer.annotations.get(ANNOTATION_TITLE)
     packed = layer.media_type.endswith(_ARCHIVES)
     if title is not None and layer.annotations.get(ANNOTATION_UNPACK) == "true":
-        path = safe_path(title, what=f"title of layer {layer.number}")
+        # `oras push REFERENCE .` gives its folder the title ".".
+        path = PurePosixPath() if title == "." else safe_path(title, what=f"title of layer {layer.number}")
         digest = layer.annotations.get(ANNOTATION_TAR_DIGEST)
         tar_digest = "" if digest is None else parse_digest(digest, f"the unpacked layer {layer.number}")
         return Archive(layer=layer, folder=path, tar_digest=tar_digest)

@@ -22,7 +22,7 @@ MODELS: Final = PurePosixPath("models")
 ROOT: Final = PurePosixPath()
 _WHITEOUT: Final = ".wh."
 _OPAQUE: Final = ".wh..wh..opq"
-_WEIGHTS: Final = (".gguf", ".safetensors", ".bin", ".onnx", ".pt", ".pth")
+WEIGHTS: Final = (".gguf", ".safetensors", ".bin", ".onnx", ".pt", ".pth")
 _KINDS: Final = {
     tarfile.LNKTYPE: "a hard link",
     tarfile.SYMTYPE: "a symbolic link",
@@ -122,7 +122,7 @@ class ImageMembers(ArtifactMembers):
         self.only_files &= member.isreg() or member.isdir()
         if not self._concerns_model(name):
             self._pass_over()
-            if member.isreg() and "/" not in name and name.endswith(_WEIGHTS):
+            if member.isreg() and "/" not in name and name.endswith(WEIGHTS):
                 self._note_weights_at_root(name)
             elif member.isreg() and name.endswith((".gguf", ".safetensors")):  # a base has .bin and .pth too
                 self.has_weights_elsewhere = True
@@ -138,7 +138,7 @@ class ImageMembers(ArtifactMembers):
             self._current.replaced.add(path)
         elif path != ROOT or not member.isdir():
             self._current.note_member(path, is_folder=member.isdir())
-            self.has_weights |= name.endswith(_WEIGHTS)
+            self.has_weights |= name.endswith(WEIGHTS)
             return self._admit(path.relative_to(self._root), member, archive)
         return None
 

@@ -31,6 +31,7 @@ from noctaya_prewarm.cache.verify import list_problems
 from noctaya_prewarm.cache.workspace import STATE, Workspace
 from noctaya_prewarm.errors import BadSettings, IntegrityFault, NoSpace, Refused
 from noctaya_prewarm.oci.artifact import Content, plan_content
+from noctaya_prewarm.oci.inner_folder import link_inner_folder, remove_links
 from noctaya_prewarm.oci.layout import Layout
 from noctaya_prewarm.oci.members import MODELS
 from noctaya_prewarm.oci.source import parse_oci_source
@@ -77,6 +78,7 @@ def stage(*, layout: Path, source: str, target: str, marker: str, prune: bool, r
         marker=_filled_in(marker, digest),
     )
     if not prune and staging.is_done() and not staging.is_untidy():
+        staging.add_links()
         return
     others = OtherModels(run, staging.target) if prune else None
     with hold(run, staging.target) as lease:
@@ -122,15 +124,22 @@ class _Staging:
         """Whether a run was killed after the marker and before it had put away its notes and its lease."""
         return (self.target / STATE).exists() or is_held(self.target)
 
+    def add_links(self) -> None:
+        """Give a complete model the links that an older agent did not make, or that a copy has lost."""
+        if isinstance(found := self._read_marker(), Marker):
+            link_inner_folder(Tree(self.target), found.files)
+
     def perform(self, lease: Lease, others: OtherModels | None) -> None:
         """Do what is still to be done, whatever an earlier run or another agent has left."""
         workspace = Workspace(self._run, self.target)
         if self.is_done():
+            self.add_links()
             workspace.tidy()
             return
         content = self._plan()
         found = self._read_marker()
         if isinstance(found, AlphaMarker) and self._adopt(content):
+            self.add_links()
             return
         is_marked = isinstance(found, Marker) and self.target.is_dir()
         is_another = isinstance(found, Marker) and found.revision != self._run.revision
@@ -197,6 +206,7 @@ class _Staging:
         return self._unpack(content, lease, workspace)
 
     def _unpack(self, content: Content, lease: Lease, workspace: Workspace) -> list[MarkedFile]:
+        remove_links(workspace.partial)
         wanted = {file.path: _remote(file.path, file.layer.size, file.layer.digest) for file in content.files}
         workspace.sweep(Listing(revision=self._run.revision, files=tuple(wanted.values())))
         self._run.progress.enter(State.VERIFYING)
@@ -215,6 +225,7 @@ class _Staging:
             # courtesy: the model may have a directory of that name, or the file system no links.
             with suppress(OSError):
                 (workspace.partial.root / MODELS).symlink_to(".")
+        link_inner_folder(workspace.partial, files)
         return files
 
     def _adopt(self, content: Content) -> bool:

@@ -5,10 +5,12 @@ SHA-256 values in it, and every file is held to its own SHA-256; one that is lis
 """
 
 import os
-from pathlib import Path
+from collections import Counter
+from collections.abc import Sequence
+from pathlib import Path, PurePosixPath
 
 import requests
-from modelscope_hub import HubApi, HubConfig
+from modelscope_hub import HubApi, HubConfig, constants
 from modelscope_hub.errors import (
     APIError,
     AuthenticationError,
@@ -65,12 +67,12 @@ class ModelScope:
             raise Retryable(f"ModelScope can't be reached: {error}") from error
         except UNREADABLE as error:
             raise self._unreadable(error) from error
-        # The hub ends a long listing without a word; its client walks the folders then, and may get stuck.
-        if getattr(api.legacy._read_state, "listing_incomplete", False):
-            raise IntegrityFault(
-                f"ModelScope does not list all files of {self._repository}: a folder has more than it shows"
-            )
         try:
+            if _is_cut_short(entries):
+                raise IntegrityFault(
+                    f"ModelScope does not list all files of {self._repository}: "
+                    "a folder has more than it shows"
+                )
             files = tuple(_file(entry) for entry in entries if not entry.is_dir)
         except UNREADABLE as error:
             raise self._unreadable(error) from error
@@ -129,6 +131,24 @@ class ModelScope:
             after = getattr(error, "retry_after", None)
             return Retryable(text, after=float(after) if after is not None else None)
         return NetworkFault(text)
+
+
+def _is_cut_short(entries: Sequence[FileInfo]) -> bool:
+    """Tell whether a listing may lack files.
+
+    The hub ends a long listing without a word. Its client then asks for each large folder and its subfolders.
+    That fails if one folder alone fills a listing, or if the client runs out of requests.
+    """
+    limit = constants.REPO_FILES_TRUNCATION_LIMIT
+    if len(entries) < limit:
+        return False
+    paths = [PurePosixPath(entry.path) for entry in entries]
+    if max(Counter(path.parent for path in paths).values()) >= limit:
+        return True
+    sizes = Counter(folder for path in paths for folder in path.parents)
+    large = {folder for folder, size in sizes.items() if size >= limit}
+    subfolders = [entry for entry in entries if entry.is_dir and PurePosixPath(entry.path).parent in large]
+    return len(large) + len(subfolders) > constants.REPO_TREE_MAX_REQUESTS
 
 
 def _file(entry: FileInfo) -> RemoteFile:

@@ -1,0 +1,94 @@
+"""Gives the containers that talk to a registry the proxy and the CAs of the agent in their Pod.
+
+Runtimes and Pod templates set these for the container `prewarm`, which only unpacks an OCI artifact.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from copy import deepcopy
+from pathlib import PurePosixPath
+from typing import Final
+
+from noctaya_api import names
+
+from noctaya_operator.kube.objects import Object
+from noctaya_operator.kube.pods import template_of
+from noctaya_operator.plan.prewarm import mentions
+from noctaya_operator.render.agent_containers import PROXY_ENV
+from noctaya_operator.render.pod_parts import env_list
+
+_CLIENTS: Final = (names.CONTAINER_FETCH_OCI_MANIFEST, names.CONTAINER_PULL_OCI_MODEL)
+_CA_FILES: Final = ("SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE", names.ENV_PREWARM_CA_FILE)
+_CA_FOLDERS: Final = "SSL_CERT_DIR"
+_SYSTEM_CAS: Final = "/etc/ssl/certs"
+
+
+def with_registry_network(obj: Object) -> Object:
+    """Complete a Job or Deployment whose Pod templates are merged. A container's own settings win."""
+    if not any(_inherited(template_of(obj)["spec"])):
+        return obj
+    completed = deepcopy(obj)
+    for client, field, entry in _inherited(template_of(completed)["spec"]):
+        if not _has(client, field, entry):
+            client[field] = [*client.get(field, ()), deepcopy(entry)]
+    return completed
+
+
+def restore_no_registry_network(pod: Object, running: Object) -> None:
+    """Leave out what the registry's clients inherit, if those of the running Pods lack it."""
+    former = _containers(running)
+    for client, field, entry in _inherited(pod):
+        if _has(former.get(client["name"], {}), field, entry):
+            continue
+        if others := [each for each in client.pop(field, ()) if each != entry]:
+            client[field] = others
+
+
+def _inherited(pod: Object) -> Iterator[tuple[Object, str, Object]]:
+    """Yield each client with a list field, and an entry for that field."""
+    containers = _containers(pod)
+    agent = containers.get(names.CONTAINER_PREWARM, {})
+    for name in _CLIENTS:
+        if name in containers:
+            for field, entries in _network(agent, is_oras=name == names.CONTAINER_PULL_OCI_MODEL).items():
+                yield from ((containers[name], field, entry) for entry in entries)
+
+
+def _network(agent: Object, *, is_oras: bool) -> dict[str, list[Object]]:
+    """Select the agent's variables and mounts for a proxy and for CAs."""
+    variables = agent.get("env") or []
+    proxies = [entry for entry in variables if entry["name"].upper() in PROXY_ENV]
+    # A proxy's URL may take its password from another variable.
+    env = [entry for entry in variables if entry in proxies or mentions(proxies, f"$({entry['name']})")]
+    values = {entry["name"]: entry["value"] for entry in variables if entry.get("value")}
+    trust = {name: values[name] for name in (*_CA_FILES, _CA_FOLDERS) if name in values}
+    folders = trust.get(_CA_FOLDERS, _SYSTEM_CAS).split(":")
+    files = [trust[name] for name in _CA_FILES if name in trust]
+    if is_oras and trust:
+        # Go takes a single file, which is the Secret's, but it reads all files in a list of folders.
+        parents = [str(PurePosixPath(file).parent) for file in files]
+        trust = {_CA_FOLDERS: ":".join([*folders, *parents])}
+    mounts = [
+        mount
+        for mount in agent.get("volumeMounts") or ()
+        if any(_overlap(mount["mountPath"], path) for path in (*folders, *files))
+    ]
+    return {"env": [*env, *env_list(trust)], "envFrom": agent.get("envFrom") or [], "volumeMounts": mounts}
+
+
+def _overlap(one: str, other: str) -> bool:
+    return PurePosixPath(one).is_relative_to(other) or PurePosixPath(other).is_relative_to(one)
+
+
+def _has(container: Object, field: str, entry: Object) -> bool:
+    """Tell whether a container has this variable, mount path or source of variables."""
+    entries = container.get(field) or ()
+    if field == "envFrom":
+        return entry in entries
+    key = "name" if field == "env" else "mountPath"
+    return any(each[key] == entry[key] for each in entries)
+
+
+def _containers(pod: Object) -> dict[str, Object]:
+    return {each["name"]: each for kind in ("initContainers", "containers") for each in pod.get(kind) or ()}
