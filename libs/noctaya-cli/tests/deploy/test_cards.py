@@ -63,6 +63,8 @@ def runtime_of(api: Store, service: str = "qwen3-8b") -> Object:
         pytest.param(hami("a", A100, 81920, mode="mig"), 1, 80 * GIB, id="MIG mode"),
         pytest.param(hami("a", A100, 81920, units=2), 2, 0, id="HAMi was removed"),
         pytest.param(annotated("a", GPU, 2, {"hami.io/node-nvidia-register": "[1"}), 2, 0, id="unreadable"),
+        pytest.param(annotated("a", GPU, 2, {"hami.io/node-nvidia-register": "[" * 10**5}), 2, 0, id="deep"),
+        pytest.param(hami("a", A100, 10**400), 10, 0, id="absurd memory"),
         (hami_ascend("Ascend910B3"), 1, 64 * GIB),
         (hami_ascend("Ascend910B4-1"), 1, 64 * GIB),
         (ascend(), 8, 64 * GIB),

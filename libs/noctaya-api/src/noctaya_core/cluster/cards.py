@@ -192,17 +192,17 @@ def registered_cards(resource: str, annotations: Mapping[str, str]) -> tuple[Car
                 plugin=plugin,
                 id=str(entry["id"]),
                 model=str(entry.get("type", "")),
-                slots=int(entry.get("count", 0)),
-                memory=int(entry.get("devmem", 0)),
+                slots=_amount(entry, "count"),
+                memory=_amount(entry, "devmem"),
                 # Volcano registers no cores, and Ascend's figure is no percentage.
-                cores=int(entry.get("devcore", 0)) if plugin is HAMI else WHOLE,
+                cores=_amount(entry, "devcore") if plugin is HAMI else WHOLE,
                 is_healthy=entry.get("health") in {True, "true"},
                 is_cordoned=entry["id"] in cordoned,
                 is_divisible=entry.get("mode") not in {"mig", "remote"},
             )
             for entry in _entries(plugin, annotations.get(plugin.node_annotation, ""))
         )
-    except (ValueError, TypeError, KeyError, OverflowError):
+    except (ValueError, TypeError, KeyError, OverflowError, RecursionError):
         return ()
 
 
@@ -229,6 +229,14 @@ def _entries(plugin: Plugin, text: str) -> list[dict[str, Any]]:
         else ("id", "count", "devmem", "devcore", "type", "numa", "health", "index", "mode")
     )
     return [dict(zip(fields, record.split(","), strict=False)) for record in text.split(":") if record]
+
+
+def _amount(entry: Mapping[str, Any], field: str) -> int:
+    """Read a card's number, which the plugins keep in 32 bits. Raises ValueError for any other."""
+    amount = int(entry.get(field, 0))
+    if not 0 <= amount < 2**31:
+        raise ValueError(f"{field} is out of range")
+    return amount
 
 
 def _amd_partitions(resource: str, labels: Mapping[str, str]) -> int:
