@@ -166,13 +166,16 @@ async def test_a_download_counts_cards_and_not_their_slots() -> None:
 
 
 @pytest.mark.parametrize("strategy", ["NodeLocalPVC", "HostPath"])
-@pytest.mark.parametrize(("cards", "is_named"), [(0, False), (1, True), (2, False)])
+@pytest.mark.parametrize(
+    ("cards", "health", "is_named"),
+    [(0, "true", False), (1, "true", True), (2, "true", False), (2, "false", False)],
+)
 async def test_a_cache_on_a_node_with_too_few_cards_is_named_and_kept(
-    strategy: str, cards: int, is_named: bool
+    strategy: str, cards: int, health: str, is_named: bool
 ) -> None:
     async with cached(strategy=strategy, accelerators=2) as cluster:
         cluster.server.remove(NODES, "", "small")
-        put_hami_node(cluster, "gpu", cards)
+        put_hami_node(cluster, "gpu", cards, health=health)
         put_hami_node(cluster, "large", 4)
         await cluster.scale(1)
         waiting = rooms.engine("chat-abc", {"nvidia.com/gpu": "2"})

@@ -16,7 +16,7 @@ from noctaya_core.cluster.autopilot import is_autopilot_node
 
 from noctaya_operator.decide.placement import can_run
 from noctaya_operator.decide.turns.room_pods import amounts_of
-from noctaya_operator.decide.turns.room_shares import most_for_one_pod
+from noctaya_operator.decide.turns.room_shares import gpus_of, most_for_one_pod
 from noctaya_operator.kube.objects import Object, annotations_of, key_of, labels_of
 from noctaya_operator.kube.pods import devices_of, template_of
 from noctaya_operator.plan.accelerators import device_tolerations
@@ -107,7 +107,9 @@ def why_misplaced(plan: ServicePlan, homes: Collection[str], nodes: Sequence[Obj
     own = [node for node in nodes if key_of(node).name in homes or labels_of(node).get(_HOSTNAME) in homes]
     # A node offers no device while its plugin is down, which says nothing about its size.
     is_down = any(not node["status"]["allocatable"].get(name) for node in own for name in needs.amounts)
-    if not own or is_down or any(_is_large_enough(node, needs) for node in own):
+    # A card that is unhealthy or cordoned may return too.
+    lacks_card = any(not gpu.takes_pods for node in own for gpu in gpus_of(node))
+    if not own or is_down or lacks_card or any(_is_large_enough(node, needs) for node in own):
         return ""
     unpinned = replace(plan, node="")
     larger = (node for node in nodes if _is_large_enough(node, needs))
