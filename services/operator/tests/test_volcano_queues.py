@@ -97,7 +97,7 @@ async def test_no_turn_frees_what_another_workload_has_of_the_queue(
     world = eight_gpus(queue(gpus=2))
     world.add(grouped(world, pod("training", {GPU: "1"}, namespace="other", **state), phase=phase))
     waiting = world.add(grouped(world, engine("waiting", {GPU: "2"})))
-    shortage = f"it needs 2 of {GPU}, and the Volcano queue team has 1 for models"
+    shortage = f"other Pods fill the Volcano queue team, which has 1 of {GPU} for models, and it needs 2"
     assert (await world.read()).shortage(waiting) == (shortage if counts else "")
 
 
@@ -144,6 +144,33 @@ async def test_three_models_answer_in_turn_in_a_queue_of_one_gpu(monkeypatch: py
         await shared.answered(*requests, within=40)
         assert [request.outcome for request in requests] == ["whole"] * 3
         assert sum(len(model.stops) for model in models) == 2
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("holder", ["model", "training"])
+async def test_a_full_queue_is_named_and_is_no_failure(holder: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(accelerators, "Accelerators", QueueOfOne)
+    async with sharing({"one": 8}) as (cluster, shared):
+        cluster.server.put(queue())
+        cluster.server.put(RUNTIME)
+        if holder == "model":
+            await shared.answered(shared.ask(await shared.add("kept", turns=False)))
+        else:
+            cluster.server.put(grouped(cluster, pod(holder, {GPU: "1"}, node="one")))
+            monkeypatch.setattr(QueueOfOne, "_lacking", lambda *_: [GPU])
+        shared.ask(await shared.add("chat"))
+        await cluster.settle(15)
+        assert cluster.condition("Degraded") == ("False", "Progressing")
+        assert cluster.status()["podWait"]["cause"] == "QueueInUse"
+        assert "Volcano queue team" in cluster.status()["podWait"]["message"]
+
+
+async def test_a_queue_with_room_is_not_blamed_for_a_full_node() -> None:
+    world = eight_gpus(queue(gpus=9))
+    holder = world.add(grouped(world, engine("holder", {GPU: "8"}, node="one")))
+    waiting = world.add(grouped(world, engine("waiting")))
+    queues = (await world.read()).queues
+    assert queues.why_full(waiting, queues.used_by([holder])) == ""
 
 
 @pytest.mark.slow

@@ -193,6 +193,7 @@ class WaitCause(StrEnum):
     DEVICE_PLUGIN_DOWN = "DevicePluginDown"
     REJECTED_BY_KUBELET = "RejectedByKubelet"
     RESOURCE_QUOTA = "ResourceQuota"
+    QUEUE_IN_USE = "QueueInUse"
     QUEUE_UNUSABLE = "QueueUnusable"
     UNSCHEDULABLE = "Unschedulable"
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
+from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace
@@ -17,7 +18,7 @@ from typing import Any, Final
 
 from noctaya_api.turn_limits import RENEW_SECONDS
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus, TurnState
-from noctaya_core.turns import Decision, Obstacle, Turn, Wait
+from noctaya_core.turns import Decision, Obstacle, Place, Turn, Wait
 from noctaya_core.turns.history import History
 from noctaya_core.turns.messages import ACCELERATORS, HOPELESS, HOST_ROOM
 
@@ -268,6 +269,7 @@ class Referee:
         blockers = {
             name for wait in decision.waits if wait.obstacle is Obstacle.PROTECTED for name in wait.blockers
         }
+        in_queues = room.queues.used_by(pod for pods in self._contenders.placed.values() for pod in pods)
         orders = {}
         for key, each in observed.items():
             turn, wait = self._history.turns.get(each.name), self._history.waits.get(each.name)
@@ -277,7 +279,7 @@ class Referee:
             orders[key] = TurnOrders(
                 turn=turn,
                 wait=wait,
-                cause=self._cause(wait, pod, room) if wait is not None and pod is not None else "",
+                cause=self._cause(wait, pod, room, in_queues) if wait is not None and pod is not None else "",
                 room=_room_name(turn, pod if wait else None),
                 deserted=pod is not None and not each.asked,
                 held_since=_held_since(each, turn, self.orders(key).held_since, now),
@@ -287,12 +289,12 @@ class Referee:
             )
         return orders
 
-    def _cause(self, wait: Wait, pod: Object, room: ClusterRoom) -> str:
+    def _cause(self, wait: Wait, pod: Object, room: ClusterRoom, in_queues: Counter[Place]) -> str:
         if wait.obstacle is Obstacle.UNPLACED:
             return why_unplaced(pod)
         if wait.obstacle is Obstacle.TOO_FEW:
             return "; ".join(filter(None, (room.shortage(pod), HIDDEN if self._room.hidden else "")))
-        return ""
+        return room.queues.why_full(pod, in_queues)
 
     def _publish(self, orders: dict[Key, TurnOrders]) -> None:
         """Queue the services whose orders change; deferred ones first, before the room comes free."""

@@ -301,6 +301,10 @@ REMEDIES: Final[dict[str, Remedy]] = {
         "A ResourceQuota, or the maximum of its queue in Kueue or Volcano, leaves no room for the Pod.",
         "Raise the quota in the message, or lower `spec.resources`.",
     ),
+    WaitCause.QUEUE_IN_USE: Remedy(
+        "Other Pods fill the Volcano queue, so a new node would not help.",
+        "Wait for them, stop or unpin one of them, or raise the queue's `capability`.",
+    ),
     WaitCause.QUEUE_UNUSABLE: Remedy(
         "The service's Kueue queue is missing or misconfigured.",
         "Compare the queue in the message with `kubectl get localqueues`, and check its settings with "

@@ -7,26 +7,39 @@ new Pod helps. Naming the scheduler in the template would restart running engine
 from __future__ import annotations
 
 from collections.abc import Iterator
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Final
 
-from noctaya_api.conditions import StepReason
+from noctaya_api.conditions import ConditionType, StepReason
 
-from noctaya_operator.decide.turns.room_requests import missed_hami
+from noctaya_operator.decide.turns.room_requests import MISSED_HAMI
 from noctaya_operator.decide.writes import Verb, Write
-from noctaya_operator.kube.objects import key_of
+from noctaya_operator.kube.objects import Object, condition_of, key_of, time_of
 from noctaya_operator.kube.pods import active
 from noctaya_operator.kube.resources import PODS
 from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.report.pod_wait import created_at
 from noctaya_operator.snapshot import Snapshot, engines
 
-REPLACE_AFTER: Final = timedelta(seconds=15)
-"""Limits how many Pods are created while HAMi stays away. Passes repeat anyway while a Pod has no node."""
+SHORTEST_PAUSE: Final = timedelta(seconds=15)
+LONGEST_PAUSE: Final = timedelta(minutes=2)
+"""How long a missed Pod stays. Passes repeat anyway while a Pod has no node."""
 
 
 def missed_replacements(snapshot: Snapshot) -> Iterator[Write]:
-    """Yield the deletions of the engine's Pods that no scheduler will ever place."""
+    """Yield the deletion of the engine's Pod whose wait shows that no scheduler will ever place it."""
+    wait = snapshot.pod_wait
+    if wait is None or MISSED_HAMI not in wait.message:
+        return
     for pod in filter(active, engines(snapshot.pods)):
-        if missed_hami(pod) and snapshot.now >= created_at(pod, snapshot.now) + REPLACE_AFTER:
+        if key_of(pod).name == wait.pod and snapshot.now >= _replace_at(pod, snapshot):
             yield Write(Verb.DELETE, ObjectRef(PODS, key_of(pod)), StepReason.DELETE_FAILING_POD, pod)
+
+
+def _replace_at(pod: Object, snapshot: Snapshot) -> datetime:
+    """Back off without a counter: a Pod stays half as long as the service's readiness had been unchanged."""
+    created = created_at(pod, snapshot.now)
+    ready = condition_of(snapshot.service, ConditionType.READY)
+    since = time_of(ready.get("lastTransitionTime")) or created
+    pause = max(SHORTEST_PAUSE, (created - since) / 2)
+    return created + min(pause, LONGEST_PAUSE)

@@ -12,7 +12,7 @@ from noctaya_api.v1alpha1.llmservice_status import PodWait
 from noctaya_operator.decide.autoscaler_events import MISMATCHES, NODE_TIME, Sign, signs_of
 from noctaya_operator.decide.placement import can_run
 from noctaya_operator.decide.turns.room_pods import describe
-from noctaya_operator.decide.turns.room_queues import QUEUE_POOL
+from noctaya_operator.decide.turns.room_queues import FILLED, QUEUE_POOL
 from noctaya_operator.decide.turns.room_requests import (
     KUEUE_QUEUE,
     MISSED_HAMI,
@@ -134,8 +134,8 @@ def signs_for(
 
 def scheduling_wait(pod: Object, sign: Sign | None, present: PodWait | None) -> PodWait:
     """Explain the wait of an unschedulable Pod by an autoscaler's sign, or by the `present` nodes."""
-    if missed_hami(pod):
-        return PodWait(cause=WaitCause.UNSCHEDULABLE, message=MISSED_HAMI, pod=key_of(pod).name)
+    if present is not None and present.message == MISSED_HAMI:
+        return present  # a new node would not take this Pod either
     if sign is None:
         message = diagnose_pod(pod).message
         return present or PodWait(cause=WaitCause.UNSCHEDULABLE, message=message, pod=key_of(pod).name)
@@ -152,10 +152,10 @@ def of_present_nodes(
 
     `shortage` is what turns have found. They also know the sizes of shared and claimed devices.
     """
-    if QUEUE_POOL in shortage:
-        return explain(WaitCause.RESOURCE_QUOTA, shortage, pod)
-    if any(words in shortage for words in _DEVICE_TOO_SMALL):
-        return explain(WaitCause.TOO_LARGE, shortage, pod)
+    if missed_hami(pod, nodes):
+        return PodWait(cause=WaitCause.UNSCHEDULABLE, message=MISSED_HAMI, pod=key_of(pod).name)
+    if cause := _cause_in(shortage):
+        return explain(cause, shortage, pod)
     spec, resource = pod["spec"], (accelerators_of(pod) or ("", 0))[0]
     if not spec.get("requests"):
         return None  # the cache has not kept what the Pod asks of a node
@@ -172,6 +172,17 @@ def of_present_nodes(
     if broken := sorted(key_of(node).name for node in _without_plugin(spec, old, labels)):
         return explain(WaitCause.DEVICE_PLUGIN_DOWN, f"node {broken[0]} has no allocatable {resource}", pod)
     return explain(WaitCause.TOO_LARGE, max(filter(None, shortages))[1], pod) if suitable else None
+
+
+def _cause_in(shortage: str) -> WaitCause | None:
+    """Read the causes that only turns can find."""
+    if shortage.startswith(FILLED):
+        return WaitCause.QUEUE_IN_USE
+    if QUEUE_POOL in shortage:
+        return WaitCause.RESOURCE_QUOTA
+    if any(words in shortage for words in _DEVICE_TOO_SMALL):
+        return WaitCause.TOO_LARGE
+    return None
 
 
 def _is_old(node: Object, now: datetime) -> bool:

@@ -31,6 +31,7 @@ SENTENCES: Final[dict[str, str]] = {
     WaitCause.DEVICE_PLUGIN_DOWN: "a node has the accelerator, but its device plugin offers none",
     WaitCause.REJECTED_BY_KUBELET: "the kubelet rejects the Pods",
     WaitCause.RESOURCE_QUOTA: "a quota leaves no room for the Pod",
+    WaitCause.QUEUE_IN_USE: "the Pod's queue has too little left",
     WaitCause.QUEUE_UNUSABLE: "Kueue can't admit the Pod: its queue is missing or misconfigured",
     WaitCause.UNSCHEDULABLE: "no node has room for the Pod",
 }

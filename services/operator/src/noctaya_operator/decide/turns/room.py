@@ -21,8 +21,10 @@ from noctaya_operator.decide.turns.room_quotas import REFUSED_BY, Quota, resourc
 from noctaya_operator.decide.turns.room_requests import (
     KUEUE_GATE,
     KUEUE_QUEUE,
+    MISSED_HAMI,
     Request,
     gates_of,
+    missed_hami,
     request_of,
 )
 from noctaya_operator.kube.objects import (
@@ -90,6 +92,8 @@ class ClusterRoom:
         return self._fit(pod).shortage
 
     def _fit(self, pod: Object) -> Fit:
+        if missed_hami(pod, self.nodes.candidates.nodes.values()):
+            return Fit((), MISSED_HAMI)
         key = key_of(pod)
         quotas = self.quotas.get(key.namespace)
         if REFUSED_BY in pod["spec"] and quotas is None:

@@ -25,6 +25,8 @@ GROUP_NAME: Final = "scheduling.k8s.io/group-name"
 """The annotation in which Volcano names a Pod's PodGroup."""
 QUEUE_POOL: Final = "Volcano queue"
 """How the names of these pools begin, in messages too."""
+FILLED: Final = "other Pods fill"
+"""How a message begins if a queue is large enough for a Pod, but has too little left."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -63,14 +65,17 @@ class QueuePools:
     taken: Mapping[Place, int] = field(default_factory=dict)
 
     @cached_property
-    def capacity(self) -> dict[Place, int]:
-        """How much of each pool there is for all our replicas together."""
-        sizes = {
+    def _sizes(self) -> dict[Place, int]:
+        return {
             _place(queue, resource): amount
             for queue in self.queues.values()
             for resource, amount in amounts_of(queue.capability).items()
         }
-        return {place: max(0, size - self.taken.get(place, 0)) for place, size in sizes.items()}
+
+    @cached_property
+    def capacity(self) -> dict[Place, int]:
+        """How much of each pool there is for all our replicas together."""
+        return {place: max(0, size - self.taken.get(place, 0)) for place, size in self._sizes.items()}
 
     def rival_namespaces(self, waiting: Iterable[Object]) -> set[str]:
         """Find the namespaces whose Pods may draw from a pool that these Pods need."""
@@ -113,12 +118,36 @@ class QueuePools:
             if group.reserved:
                 return request
         needs = self.charge(pod)
-        for (resource, pool), amount in needs.items():
-            if amount > (most := self.capacity[resource, pool]):
-                wanted = f"{describe(resource, amount, round_up=True)} of {resource}"
-                shortage = f"it needs {wanted}, and the {pool} has {describe(resource, most)} for models"
-                return replace(request, obstacle=shortage)
+        if shortage := self._shortage(needs):
+            return replace(request, obstacle=shortage)
         return replace(request, quota=(*request.quota, *needs.items()))
+
+    def used_by(self, replicas: Iterable[Object]) -> Counter[Place]:
+        """Add up what placed replicas take."""
+        used = Counter[Place]()
+        for pod in filter(is_under_volcano, replicas):
+            used.update(self.charge(pod))
+        return used
+
+    def why_full(self, pod: Object, used: Counter[Place]) -> str:
+        """Name the queue of which our replicas leave too little for a waiting Pod; empty for none."""
+        for (resource, pool), amount in self.charge(pod).items():
+            if used[resource, pool] + amount > self.capacity[resource, pool]:
+                return f"{FILLED} the {pool}"
+        return ""
+
+    def _shortage(self, needs: Mapping[Place, int]) -> str:
+        """Say what a queue would lack even if all our replicas stopped; empty for nothing."""
+        for place, amount in needs.items():
+            if amount <= self.capacity[place]:
+                continue
+            resource, pool = place
+            wanted = describe(resource, amount, round_up=True)
+            left = describe(resource, self.capacity[place])
+            if amount > self._sizes[place]:
+                return f"it needs {wanted} of {resource}, and the {pool} has {left} for models"
+            return f"{FILLED} the {pool}, which has {left} of {resource} for models, and it needs {wanted}"
+        return ""
 
     def _queue_of(self, pod: Object) -> str:
         """The PodGroup has the last word, since a namespace or an owner can name the queue too."""

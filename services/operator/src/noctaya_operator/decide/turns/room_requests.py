@@ -62,7 +62,7 @@ class Request:
     devices: tuple[DeviceRequest, ...]
     """What its resource claims have yet to be given."""
     obstacle: str
-    """Why its resource claims, its queue or its scheduler rule out a turn; empty if they don't."""
+    """Why its resource claims or its queue rule out a turn; empty if they don't."""
     undecided: bool
     """Whether the scheduler has yet to look at its resource claims."""
     foreign_labels: tuple[tuple[str, str], ...] | None
@@ -100,14 +100,16 @@ def _scheduler_message(pod: Object) -> str:
     return str(condition_of(pod, "PodScheduled").get("message"))
 
 
-def missed_hami(pod: Object) -> bool:
+def missed_hami(pod: Object, nodes: Iterable[Object]) -> bool:
     """Tell whether the default scheduler looks on the nodes for a share of a GPU that only HAMi counts."""
     if pod["spec"].get("nodeName") or "schedulerName" in pod["spec"]:
         return False
     plugin = plugin_of(main_resource(pod)[0])
     if plugin is None or plugin.name != HAMI.name:
         return False
-    return not insufficient(_scheduler_message(pod)).isdisjoint(plugin.per_gpu)
+    lacking = insufficient(_scheduler_message(pod)).intersection(plugin.per_gpu)
+    # What a device plugin advertises can really run out, and a new Pod would fare no better.
+    return bool(lacking) and bool(lacking.difference(*(node["status"]["allocatable"] for node in nodes)))
 
 
 def lacks_accelerators(pod: Object) -> bool:
@@ -187,7 +189,7 @@ def request_of(
         reported=not foreign and reported_short(pod),
         unchecked=unchecked,
         devices=wanted.requests,
-        obstacle=MISSED_HAMI if missed_hami(pod) else wanted.obstacle,
+        obstacle=wanted.obstacle,
         undecided=claimed and not condition_of(pod, "PodScheduled"),
         foreign_labels=tuple(labels_of(pod).items()) if foreign else None,
     )
