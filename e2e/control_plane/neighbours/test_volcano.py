@@ -9,6 +9,7 @@ from noctaya_apiserver.installed import USER
 from noctaya_apiserver.noctaya import REPOSITORY
 from noctaya_kit import Object, load_objects, until
 from noctaya_wake import MODELS
+from noctaya_wake.container import Container
 from noctaya_wake.deployed import SMALL
 from noctaya_wake.fleet import IMAGE
 from noctaya_wake.volcano import GPU, VolcanoFleet
@@ -146,8 +147,9 @@ def test_a_misspelt_or_closed_queue_is_named_while_the_model_sleeps(fleet: Volca
     fleet.operate_queue("night", "CloseQueue")
     await_refusal(fleet, "night is closed")
     assert "queue night is closed" in fleet.deploy({"chat": MODEL}, "--queue=night")
+    assert "queue night is closed" in fleet.ask("chat").result(LONG_SECONDS)
     fleet.operate_queue("night", "OpenQueue")
-    await_sleep(fleet, "chat")
+    fleet.world().await_condition("Degraded", "False", "Healthy")
     assert_whole(fleet.ask("chat"))
 
 
@@ -162,3 +164,25 @@ def test_the_guides_manifests_take_turns_with_a_deployed_model(fleet: VolcanoFle
     assert_whole(fleet.ask(name))
     assert_whole(fleet.ask("chat"))
     assert fleet.engines(name) == []
+
+
+def await_new_engine(fleet: VolcanoFleet, old: Container) -> Container:
+    """Wait until another engine of `chat` has replaced this one."""
+
+    def look() -> Container | None:
+        engines = fleet.engines("chat")
+        return engines[0] if engines and old not in engines else None
+
+    return until(look, within=LONG_SECONDS, what="a new engine", seen=fleet.world().status, every=1)
+
+
+def test_an_awake_model_joins_a_queue_and_is_updated_although_it_fills_it(fleet: VolcanoFleet) -> None:
+    fleet.deploy({"chat": MODEL})
+    await_sleep(fleet, "chat")
+    assert_whole(fleet.ask("chat"))
+    (engine,) = fleet.engines("chat")
+    for model in (MODEL, MODEL | {"context": 4096}):
+        fleet.deploy({"chat": model}, "--queue=team")
+        engine = await_new_engine(fleet, engine)
+        until(lambda: held(fleet, "team").get(GPU) == "1", what="Volcano counts the GPU", every=1)
+        assert_whole(fleet.ask("chat"))

@@ -41,6 +41,8 @@ CLUSTER_SCOPED: Final = {
     "kwoknodeclasses",
     "clusterqueues",
     "resourceflavors",
+    "queues",
+    "csinodes",
 }
 
 

@@ -105,7 +105,9 @@ class DeployedFleet(Fleet):
 
     def noctaya(self, *words: str, code: int = 0) -> str:
         """Run the command as the cluster's administrator, check its exit code, and return its output."""
-        argv = [program_path("noctaya"), *words, "-n", MODELS, f"--kubeconfig={self.plane.kubeconfig()}"]
+        argv = [program_path("noctaya"), *words, f"--kubeconfig={self.plane.kubeconfig()}"]
+        if words[0] != "doctor":  # which checks the whole cluster
+            argv += ["-n", MODELS]
         env = {"PATH": os.defpath, "HOME": str(self._folder), "HF_ENDPOINT": self._hub_url}
         env |= {name: value for name, value in os.environ.items() if name.startswith("PYTHON")}
         done = subprocess.run(argv, env=env, capture_output=True, text=True, check=False)

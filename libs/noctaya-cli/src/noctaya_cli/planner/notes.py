@@ -134,7 +134,7 @@ def unshared_notes(placements: Mapping[str, Placement]) -> Iterator[Note]:
         yield note(
             "together",
             "  to divide a GPU by memory, a runtime needs accelerator.sharing.method (HAMi, Volcano's vGPU "
-            "with a memory factor of 1, or DRA with consumable capacity), or time-slicing with `standby`",
+            "or DRA with consumable capacity), or time-slicing with `standby`",
         )
 
 
