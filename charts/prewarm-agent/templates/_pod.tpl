@@ -158,14 +158,23 @@ volumes:
 
 {{/* Containers that pull an OCI artifact into the scratch volume. Takes the context. */}}
 {{- define "noctaya-prewarm-agent.pull" -}}
+{{- $source := .Values.source -}}
+{{- /* A proxy to the internet would not reach a registry without TLS or a public name. */ -}}
+{{- $localSource := `oci://([^./]+|[0-9.]+|[^/]+\.(svc|local|internal))(:[0-9]+)?/` -}}
+{{- $isLocal := or $source.endpoint (regexMatch $localSource $source.uri) -}}
+{{- $settings := list -}}
+{{- range .Values.job.extraEnv -}}
+{{- if and (not $isLocal) (hasSuffix "_PROXY" (upper .name)) -}}
+{{- $settings = append $settings . -}}
+{{- end -}}
+{{- end -}}
 {{- $proxies := list -}}
 {{- range .Values.job.extraEnv -}}
 {{- /* A proxy's URL may take its password from another variable. */ -}}
-{{- if or (hasSuffix "_PROXY" (upper .name)) (contains (printf "$(%s)" .name) (toJson $.Values.job.extraEnv)) -}}
+{{- if or (has . $settings) (contains (printf "$(%s)" .name) (toJson $settings)) -}}
 {{- $proxies = append $proxies . -}}
 {{- end -}}
 {{- end -}}
-{{- $source := .Values.source -}}
 {{- if $source.secretName -}}
 - name: registry-auth
   {{- include "noctaya-prewarm-agent.containerImage" (dict "root" . "name" .Values.image.prewarmAgent) | nindent 2 }}

@@ -157,14 +157,26 @@ def test_null_takes_out_every_list_and_mapping_as_helm_s_users_know_it(helm: Hel
     assert rendered(helm, chart, emptied)
 
 
-def test_the_containers_that_talk_to_a_registry_get_the_proxy(helm: Helm) -> None:
-    proxy = {"name": "https_proxy", "value": "http://proxy:3128"}
+@pytest.mark.parametrize(
+    ("host", "endpoint", "is_direct"),
+    [
+        ("registry.example.com", "", False),
+        ("registry.example.com", "http://registry.example.com", True),
+        ("registry.models.svc:5000", "", True),
+    ],
+)
+def test_the_clients_of_a_remote_registry_get_the_proxy_and_no_token(
+    helm: Helm, host: str, endpoint: str, is_direct: bool
+) -> None:
+    proxy = {"PASSWORD": "secret", "https_proxy": "http://user:$(PASSWORD)@proxy:3128"}
+    env = proxy | {"TOKEN": "secret", "HF_TOKEN": "$(TOKEN)"}
     values = {
-        "source": {"uri": f"oci://registry.example.com/chat@sha256:{'0' * 64}"},
+        "source": {"uri": f"oci://{host}/chat@sha256:{'0' * 64}", "endpoint": endpoint},
         "claim": {"name": "models"},
-        "job": {"extraEnv": [proxy]},
+        "job": {"extraEnv": [{"name": name, "value": value} for name, value in env.items()]},
     }
     (job,) = (each for each in helm.template(CHARTS / "prewarm-agent", values) if each["kind"] == "Job")
-    steps = job["spec"]["template"]["spec"]["initContainers"]
-    with_proxy = [step["name"] for step in steps if proxy in step.get("env", ())]
-    assert with_proxy == ["fetch-oci-manifest", "pull-oci-model"]
+    steps = {step["name"]: step for step in job["spec"]["template"]["spec"]["initContainers"]}
+    for client in ("fetch-oci-manifest", "pull-oci-model"):
+        inherited = [entry["name"] for entry in steps[client].get("env", ()) if entry["name"] in env]
+        assert inherited == ([] if is_direct else list(proxy))

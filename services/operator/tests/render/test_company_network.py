@@ -181,6 +181,55 @@ def test_the_registrys_clients_get_the_charts_ca_and_keep_their_own_proxy() -> N
         assert [mount for mount in step["volumeMounts"] if mount in mounts] == mounts[:1]
 
 
+def clients_with(templates: PodTemplates, **source: str) -> list[Object]:
+    given = service(model={"source": {"uri": OCI} | source})
+    steps = steps_of(objects(plan(given, pod_templates=templates))["Job/chat-prewarm"])
+    return [steps[name] for name in CLIENTS]
+
+
+@pytest.mark.parametrize(
+    ("url", "is_direct"),
+    [
+        ("https://registry:5000", True),
+        ("https://registry.models.svc", True),
+        ("https://registry.models.svc.cluster.local:5000", True),
+        ("https://harbor.company.internal", True),
+        ("https://10.96.0.20:5000", True),
+        ("http://registry.example.com", True),
+        ("https://registry.example.com", False),
+        ("https://registry.local.example.com", False),
+    ],
+)
+def test_a_local_registry_is_reached_without_the_proxy(url: str, is_direct: bool) -> None:
+    scheme, host = url.split("://")
+    source = {"uri": f"oci://{host}/chat@sha256:{'0' * 64}"}
+    if scheme == "http":
+        source["endpoint"] = url
+    env = [PROXY, {"name": "SSL_CERT_DIR", "value": "/company"}]
+    templates = of_chart({"env": env, "envFrom": [{"configMapRef": {"name": "proxy"}}]})
+    for client in clients_with(templates, **source):
+        assert (PROXY not in client["env"]) == is_direct
+        assert ("envFrom" not in client) == is_direct
+        assert "/company" in env_of(client)["SSL_CERT_DIR"]
+
+
+def test_the_registrys_clients_get_no_whole_secret() -> None:
+    settings = {"configMapRef": {"name": "proxy"}}
+    for client in clients_with(of_chart({"envFrom": [settings, {"secretRef": {"name": "hub-tokens"}}]})):
+        assert client["envFrom"] == [settings]
+
+
+def test_oras_keeps_the_public_cas_beside_the_agents_folder() -> None:
+    _, pull = clients_with(of_chart({"env": [{"name": "SSL_CERT_DIR", "value": "/company"}]}))
+    assert env_of(pull)["SSL_CERT_DIR"] == "/etc/ssl/certs:/company"
+
+
+def test_a_clients_own_proxy_wins_in_either_spelling() -> None:
+    own = {"name": CLIENTS[1], "env": [{"name": "https_proxy", "value": "http://own"}]}
+    _, pull = clients_with(of_chart({"env": [PROXY]}, initContainers=[own]))
+    assert "HTTPS_PROXY" not in env_of(pull)
+
+
 def test_an_engine_gets_the_whole_url_of_a_modelscope_mirror_from_its_next_start() -> None:
     planned = plan(service(model={"source": {"uri": "modelscope://org/name", "endpoint": MIRROR}}))
     former = deepcopy(backend(planned))

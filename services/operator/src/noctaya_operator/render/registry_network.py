@@ -5,6 +5,7 @@ Runtimes and Pod templates set these for the container `prewarm`, which only unp
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from copy import deepcopy
 from pathlib import PurePosixPath
@@ -22,6 +23,8 @@ _CLIENTS: Final = (names.CONTAINER_FETCH_OCI_MANIFEST, names.CONTAINER_PULL_OCI_
 _CA_FILES: Final = ("SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE", names.ENV_PREWARM_CA_FILE)
 _CA_FOLDERS: Final = "SSL_CERT_DIR"
 _SYSTEM_CAS: Final = "/etc/ssl/certs"
+_LOCAL_SOURCE: Final = re.compile(r"oci://([^./]+|[0-9.]+|[^/]+\.(svc|local|internal))(:[0-9]+)?/")
+"""A registry without a public name. The chart of the prewarm agent has the same pattern."""
 
 
 def with_registry_network(obj: Object) -> Object:
@@ -29,8 +32,9 @@ def with_registry_network(obj: Object) -> Object:
     if not any(_inherited(template_of(obj)["spec"])):
         return obj
     completed = deepcopy(obj)
+    given = _containers(template_of(obj)["spec"])
     for client, field, entry in _inherited(template_of(completed)["spec"]):
-        if not _has(client, field, entry):
+        if not _has(given[client["name"]], field, entry):
             client[field] = [*client.get(field, ()), deepcopy(entry)]
     return completed
 
@@ -49,18 +53,34 @@ def _inherited(pod: Object) -> Iterator[tuple[Object, str, Object]]:
     """Yield each client with a list field, and an entry for that field."""
     containers = _containers(pod)
     agent = containers.get(names.CONTAINER_PREWARM, {})
+    proxy = {} if _is_local(containers.get(names.CONTAINER_FETCH_OCI_MANIFEST, {})) else _proxy(agent)
     for name in _CLIENTS:
         if name in containers:
-            for field, entries in _network(agent, is_oras=name == names.CONTAINER_PULL_OCI_MODEL).items():
+            trust = _trust(agent, is_oras=name == names.CONTAINER_PULL_OCI_MODEL)
+            for field, entries in (*proxy.items(), *trust.items()):
                 yield from ((containers[name], field, entry) for entry in entries)
 
 
-def _network(agent: Object, *, is_oras: bool) -> dict[str, list[Object]]:
-    """Select the agent's variables and mounts for a proxy and for CAs."""
+def _is_local(manifest_check: Object) -> bool:
+    """Tell whether the registry lacks TLS or a public name. A proxy to the internet would not reach it."""
+    args = manifest_check.get("args") or []
+    return "--plain-http" in args or mentions(args, _LOCAL_SOURCE)
+
+
+def _proxy(agent: Object) -> dict[str, list[Object]]:
+    """Select the agent's variables for a proxy, and the ConfigMaps that may hold more of them."""
     variables = agent.get("env") or []
     proxies = [entry for entry in variables if entry["name"].upper() in PROXY_ENV]
     # A proxy's URL may take its password from another variable.
     env = [entry for entry in variables if entry in proxies or mentions(proxies, f"$({entry['name']})")]
+    # A whole Secret may hold the keys to hubs and buckets too.
+    sources = [source for source in agent.get("envFrom") or () if "configMapRef" in source]
+    return {"env": env, "envFrom": sources}
+
+
+def _trust(agent: Object, *, is_oras: bool) -> dict[str, list[Object]]:
+    """Select the agent's variables and mounts for CAs."""
+    variables = agent.get("env") or []
     values = {entry["name"]: entry["value"] for entry in variables if entry.get("value")}
     trust = {name: values[name] for name in (*_CA_FILES, _CA_FOLDERS) if name in values}
     folders = trust.get(_CA_FOLDERS, _SYSTEM_CAS).split(":")
@@ -68,13 +88,14 @@ def _network(agent: Object, *, is_oras: bool) -> dict[str, list[Object]]:
     if is_oras and trust:
         # Go takes a single file, which is the Secret's, but it reads all files in a list of folders.
         parents = [str(PurePosixPath(file).parent) for file in files]
-        trust = {_CA_FOLDERS: ":".join([*folders, *parents])}
+        searched = dict.fromkeys([_SYSTEM_CAS, *folders, *parents])
+        trust = {_CA_FOLDERS: ":".join(searched)}
     mounts = [
         mount
         for mount in agent.get("volumeMounts") or ()
         if any(_overlap(mount["mountPath"], path) for path in (*folders, *files))
     ]
-    return {"env": [*env, *env_list(trust)], "envFrom": agent.get("envFrom") or [], "volumeMounts": mounts}
+    return {"env": env_list(trust), "volumeMounts": mounts}
 
 
 def _overlap(one: str, other: str) -> bool:
@@ -86,8 +107,10 @@ def _has(container: Object, field: str, entry: Object) -> bool:
     entries = container.get(field) or ()
     if field == "envFrom":
         return entry in entries
-    key = "name" if field == "env" else "mountPath"
-    return any(each[key] == entry[key] for each in entries)
+    if field == "env":
+        # HTTPS_PROXY and https_proxy are one setting.
+        return any(each["name"].upper() == entry["name"].upper() for each in entries)
+    return any(each["mountPath"] == entry["mountPath"] for each in entries)
 
 
 def _containers(pod: Object) -> dict[str, Object]:
