@@ -25,6 +25,10 @@ spec:
         - action: drop
           sourceLabels: [__meta_kubernetes_pod_labelpresent_serving_noctaya_io_runtime, __meta_kubernetes_service_annotation_prometheus_io_scrape]
           regex: true;false
+        # The operator's annotation counts only if you have not set prometheus.io/scrape.
+        - action: drop
+          sourceLabels: [__meta_kubernetes_service_annotation_serving_noctaya_io_metrics, __meta_kubernetes_service_annotation_prometheus_io_scrape]
+          regex: false;
         - sourceLabels: [__meta_kubernetes_service_label_serving_noctaya_io_llmservice]
           targetLabel: llmservice
         # A gateway with an operations port is scraped there.

@@ -15,7 +15,8 @@ ANNOTATION = "__meta_kubernetes_pod_annotation_serving_noctaya_io_operations_por
 ENGINE = {"__meta_kubernetes_pod_labelpresent_serving_noctaya_io_runtime": "true"}
 READY = {"__meta_kubernetes_pod_ready": "true"}
 NOT_READY = {"__meta_kubernetes_pod_ready": "false"}
-NO_METRICS = {"__meta_kubernetes_service_annotation_prometheus_io_scrape": "false"}
+NO_METRICS = {"__meta_kubernetes_service_annotation_serving_noctaya_io_metrics": "false"}
+SCRAPE = "__meta_kubernetes_service_annotation_prometheus_io_scrape"
 
 
 def scraped(promtool: str, folder: Path, name: str, discovered: list[Object]) -> set[str]:
@@ -50,6 +51,9 @@ def test_an_engine_that_loads_or_has_no_metrics_is_no_target(promtool: str, tmp_
         {"targets": ["serving:8000"], "labels": ENGINE | READY},
         {"targets": ["loading:8000"], "labels": ENGINE | NOT_READY},
         {"targets": ["ollama:8000"], "labels": ENGINE | READY | NO_METRICS},
-        {"targets": ["gateway:8080"], "labels": NOT_READY | NO_METRICS},
+        {"targets": ["wanted:8000"], "labels": ENGINE | READY | NO_METRICS | {SCRAPE: "true"}},
+        {"targets": ["unwanted:8000"], "labels": ENGINE | READY | {SCRAPE: "false"}},
+        {"targets": ["gateway:8080"], "labels": NOT_READY | {SCRAPE: "false"}},
     ]
-    assert scraped(promtool, tmp_path, "noctaya-llmservices", discovered) == {"serving:8000", "gateway:8080"}
+    targets = scraped(promtool, tmp_path, "noctaya-llmservices", discovered)
+    assert targets == {"serving:8000", "wanted:8000", "gateway:8080"}

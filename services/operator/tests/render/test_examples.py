@@ -204,6 +204,13 @@ def test_the_models_of_an_example_for_cpus_fit_one_kind_node_with_two_cores(fold
     assert 0 < sum(1000 * service.spec.resources.cpu.amount for service in services) <= free
 
 
+METRICS_ON = {"name": "LLAMA_ARG_ENDPOINT_METRICS", "value": "1"}
+
+
+def with_template(**serving: object) -> Object:
+    return {"podTemplate": {"spec": {"containers": [{"name": "serving", **serving}]}}}
+
+
 @pytest.mark.parametrize(
     ("folder", "without", "fields", "scraped"),
     [
@@ -212,6 +219,9 @@ def test_the_models_of_an_example_for_cpus_fit_one_kind_node_with_two_cores(fold
         ("engines/llamacpp", "", {}, True),
         ("engines/llamacpp", "--metrics", {}, False),
         ("engines/llamacpp", "--metrics", {"metrics": {"queueDepth": "waiting"}}, True),
+        ("engines/llamacpp", "--metrics", with_template(env=[METRICS_ON]), True),
+        ("engines/llamacpp", "--metrics", with_template(envFrom=[{"configMapRef": {"name": "env"}}]), True),
+        ("engines/ollama", "", with_template(envFrom=[{"configMapRef": {"name": "env"}}]), False),
         ("engines/sglang", "", {}, True),
         ("engines/sglang", "--enable-metrics", {}, False),
         ("engines/ollama", "", {}, False),
@@ -225,4 +235,5 @@ def test_prometheus_is_told_of_an_engine_without_metrics(
     if without:
         runtime["spec"]["container"]["args"].remove(without)
     service = render_backend_service(planned(folder, among=(InferenceRuntime.model_validate(runtime),)))
-    assert service["metadata"].get("annotations") == (None if scraped else {"prometheus.io/scrape": "false"})
+    expected = None if scraped else {"serving.noctaya.io/metrics": "false"}
+    assert service["metadata"].get("annotations") == expected

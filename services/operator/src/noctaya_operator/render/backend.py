@@ -21,13 +21,14 @@ from noctaya_core.cluster.sharing import CLAIM_NAME
 from noctaya_core.engine.drain import NOTICE, Drain
 from noctaya_core.engine.families import FAMILIES
 from noctaya_core.engine.probes import engine_probes, startup_budget
+from noctaya_core.pod_template.merge import container_of
 
 from noctaya_operator.defaults import MAX_INT32
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.accelerators import HOST_MOUNTS, DeviceClaim, device_tolerations
 from noctaya_operator.plan.cache import Cache
 from noctaya_operator.plan.hashes import spec_hash
-from noctaya_operator.plan.prewarm import Prewarm, Way
+from noctaya_operator.plan.prewarm import Prewarm, Way, mentions
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import security
 from noctaya_operator.render.engine_trust import with_hub_trust
@@ -58,6 +59,8 @@ SHARED_MEMORY: Final = "dshm"
 WAIT_TIMEOUT: Final = "10m"
 """After this the init container fails, so that the status reports the missing weights."""
 
+_HAS_METRICS: Final = f"{names.GROUP}/metrics"
+"""An annotation for monitors. `prometheus.io/scrape` is left to the user."""
 _ADDRESS: Final = "?" * 8
 _IDLE_SCRIPT: Final = """\
 connected() {{
@@ -115,7 +118,7 @@ def render_backend_service(plan: ServicePlan) -> Object:
         "ports": [service_port(names.HTTP_PORT_NAME, names.SERVICE_PORT, target)],
     }
     # Prometheus would report a healthy engine without metrics as a target that is down.
-    annotations = {"prometheus.io/scrape": "false"} if _lacks_metrics(plan) else None
+    annotations = {_HAS_METRICS: "false"} if _lacks_metrics(plan) else None
     return manifest(
         plan.names.backend_service, labels=backend_selector(plan), annotations=annotations, spec=spec
     )
@@ -125,10 +128,13 @@ def _lacks_metrics(plan: ServicePlan) -> bool:
     switches = FAMILIES[plan.runtime.spec.family].metrics_switches
     if switches is None or plan.runtime.spec.metrics:
         return False
+    patches = [container_of(layer.template, names.CONTAINER_SERVING) for layer in plan.pod_templates.engine]
+    if switches and any(patch.get("envFrom") for patch in patches):
+        return False  # the operator can't see these variables
     variables = (entry["name"] for entry in plan.serving.env)
     # Searched as text, because a flag may stand inside a shell's script.
-    given = " ".join((*plan.serving.command, *plan.serving.args, *variables))
-    return not any(switch in given for switch in switches)
+    given = [*plan.serving.command, *plan.serving.args, *variables, *patches]
+    return not any(mentions(given, switch) for switch in switches)
 
 
 def render_backend_pods_service(plan: ServicePlan) -> Object:
