@@ -4,8 +4,12 @@ apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:
   name: models
+  annotations:                                                # only ingress-nginx needs these
+    nginx.ingress.kubernetes.io/proxy-buffering: "off"        # tokens and heartbeats go on at once
+    nginx.ingress.kubernetes.io/proxy-read-timeout: "900"     # longer than a cold start without a stream
+    nginx.ingress.kubernetes.io/proxy-body-size: 64m          # pictures
 spec:
-  ingressClassName: traefik
+  ingressClassName: traefik                                   # or nginx
   rules:
     - host: models.example.com
       http:
