@@ -8,6 +8,8 @@ metadata:
     app.kubernetes.io/name: chat
     app.kubernetes.io/managed-by: noctaya
     serving.noctaya.io/llmservice: chat
+  annotations:
+    serving.noctaya.io/metrics: 'false'
 spec:
   selector:
     app.kubernetes.io/name: chat
