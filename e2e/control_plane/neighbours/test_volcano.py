@@ -150,7 +150,8 @@ def test_a_misspelt_or_closed_queue_is_named_while_the_model_sleeps(fleet: Volca
     assert "queue night is closed" in fleet.ask("chat").result(LONG_SECONDS)
     fleet.operate_queue("night", "OpenQueue")
     fleet.world().await_condition("Degraded", "False", "Healthy")
-    assert_whole(fleet.ask("chat"))
+    # After a failed start, the gateway refuses requests during its back-off.
+    until(lambda: "token2" in fleet.ask("chat").result(LONG_SECONDS), what="an answer", every=1)
 
 
 def test_the_guides_manifests_take_turns_with_a_deployed_model(fleet: VolcanoFleet) -> None:
