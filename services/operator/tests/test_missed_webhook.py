@@ -88,3 +88,14 @@ def test_the_webhook_can_miss_a_share_of_an_npu_too() -> None:
     share = {"huawei.com/Ascend910B3": "1", "huawei.com/Ascend910B3-memory": "16384"}
     message = "0/1 nodes are available: 1 Insufficient huawei.com/Ascend910B3-memory."
     assert missed_hami(keep_pod(engine("chat", share, message=message)), nodes=())
+
+
+@pytest.mark.slow
+async def test_a_long_sleep_does_not_lengthen_the_first_pause() -> None:
+    async with Cluster() as cluster:
+        await cluster.idle_service()
+        await cluster.settle(600)
+        await cluster.scale(1)
+        put_pod(cluster)
+        await cluster.settle(40)
+        assert not cluster.found(PODS, "chat-abc")

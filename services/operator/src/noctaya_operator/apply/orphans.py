@@ -23,9 +23,9 @@ async def adopt_for_service(service: Object, caches: Caches, live: LiveObjects, 
     named = ObjectNames(service=key.name, namespace=key.namespace)
     hpa = caches.get(HPAS, Key(key.namespace, named.hpa_name))
     await writer.write(leftovers(service, hpa, caches.of_service(PODS, key)))
-    claims = caches.reflectors[PVCS].cache.list(key.namespace)
-    services = caches.reflectors[LLM_SERVICES].cache.list(key.namespace)
-    await writer.write(leftover_claims(service, claims, services))
+    if claims := [claim for claim in caches.of_service(PVCS, key) if key_of(claim) != named.cache_claim.key]:
+        services = caches.reflectors[LLM_SERVICES].cache.list(key.namespace)
+        await writer.write(leftover_claims(service, claims, services))
     later = {named.cache_claim, named.prewarm_job, named.scaled_object}
     refs = [ref for ref in named.all() if ref not in later]
     await _adopt(service, refs, StepReason.APPLY_DEPLOYMENT, live, writer)

@@ -10,11 +10,11 @@ from collections.abc import Iterator
 from datetime import datetime, timedelta
 from typing import Final
 
-from noctaya_api.conditions import ConditionType, StepReason
+from noctaya_api.conditions import StepReason
 
 from noctaya_operator.decide.turns.room_requests import MISSED_HAMI
 from noctaya_operator.decide.writes import Verb, Write
-from noctaya_operator.kube.objects import Object, condition_of, key_of, time_of
+from noctaya_operator.kube.objects import Object, key_of
 from noctaya_operator.kube.pods import active
 from noctaya_operator.kube.resources import PODS
 from noctaya_operator.object_names import ObjectRef
@@ -37,9 +37,9 @@ def missed_replacements(snapshot: Snapshot) -> Iterator[Write]:
 
 
 def _replace_at(pod: Object, snapshot: Snapshot) -> datetime:
-    """Back off without a counter: a Pod stays half as long as the service's readiness had been unchanged."""
+    """Back off without a counter: a Pod stays half as long as the start had lasted before it."""
     created = created_at(pod, snapshot.now)
-    ready = condition_of(snapshot.service, ConditionType.READY)
-    since = time_of(ready.get("lastTransitionTime")) or created
+    start = snapshot.status.last_activation
+    since = datetime.fromisoformat(start.requested) if start and not start.ended else created
     pause = max(SHORTEST_PAUSE, (created - since) / 2)
     return created + min(pause, LONGEST_PAUSE)

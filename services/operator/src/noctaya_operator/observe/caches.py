@@ -96,7 +96,7 @@ class Caches:
             for resource, kind in kinds.items()
         }
         self._required = [resource for resource, kind in kinds.items() if not kind.optional]
-        for resource in (PODS, ENDPOINT_SLICES):
+        for resource in (PODS, ENDPOINT_SLICES, PVCS):
             self.reflectors[resource].add_index(BY_SERVICE, _index(service_of))
         self.reflectors[PODS].add_index(BY_GATEWAY, _index(gateway_of))
         self.reflectors[PODS].add_index(BY_SHARED_DEVICE, _index(sharing_group))
@@ -122,7 +122,7 @@ class Caches:
         return self.reflectors[resource].cache.get(key)
 
     def of_service(self, resource: Resource, key: Key) -> Sequence[Object]:
-        """Pods or EndpointSlices of a service."""
+        """Pods, EndpointSlices or claims of a service."""
         return self.reflectors[resource].cache.by_index(BY_SERVICE, str(key))
 
     def of_gateway(self, resource: Resource, key: Key, *, label: str) -> Sequence[Object]:
