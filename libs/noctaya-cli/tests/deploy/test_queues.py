@@ -8,6 +8,7 @@ from noctaya_cli.cluster.queues import QUEUES
 from noctaya_cli.doctor.queue_checks import check_queues
 from noctaya_cli.local.given.lineup import warnings_here
 from noctaya_cli.models.file.reading import read_models_file
+from noctaya_cli.views.remedies import remedy
 
 from .conftest import Deploy
 from .samples import Object
@@ -148,3 +149,15 @@ def test_one_machine_says_that_a_queue_does_not_apply(tmp_path: Path) -> None:
     file = tmp_path / "models.yaml"
     file.write_text(ONE + "defaults: {queue: team}")
     assert warnings_here(read_models_file(file)) == ("`queue` is for clusters, and is ignored for chat",)
+
+
+@pytest.mark.parametrize("name", ["volcan", "volcano", "default-scheduler"])
+def test_a_scheduler_that_may_not_exist_is_called_unchecked(apply: Deploy, name: str) -> None:
+    said = apply(ONE, f"--scheduler={name}").output
+    assert (f"the scheduler {name} was not checked" in said) is (name == "volcan")
+
+
+def test_the_advice_on_a_pod_that_volcano_holds_back_includes_its_queue() -> None:
+    message = "pod group is not ready, 1 Pending, 1 minAvailable; Pending: 1 Unschedulable"
+    assert "`capability`" in str(remedy("Unschedulable", message))
+    assert "`capability`" not in str(remedy("Unschedulable", "0/1 nodes are available"))

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from typing import Final
 
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.inference_runtime import SharingMethod
@@ -13,6 +14,8 @@ from noctaya_cli.nodes.queues import NO_VOLCANO, parent_warning, queue_of, queue
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Object, Target
 from noctaya_cli.text.notes import Level, Note, note, warning
+
+_DEFAULT: Final = "default-scheduler"
 
 
 def asked_scheduler(spec: ModelSpec) -> dict[str, str]:
@@ -29,7 +32,7 @@ def asked_scheduler(spec: ModelSpec) -> dict[str, str]:
 
 def has_scheduler(runtime: InferenceRuntime, spec: ModelSpec) -> bool:
     """Tell whether a runtime has the scheduler and the queue that a model asks for. Raises OptionError."""
-    name = runtime.spec.accelerator.scheduler_name or "default-scheduler"
+    name = runtime.spec.accelerator.scheduler_name or _DEFAULT
     return asked_scheduler(spec).items() <= {"name": name, "queue": queue_of(runtime)}.items()
 
 
@@ -45,6 +48,12 @@ def check_scheduler(
             raise OptionError(NO_VOLCANO)
         if spec.scheduler:
             yield Note(Level.CHOICE, "scheduler", spec.scheduler)
+        if spec.scheduler not in {"", _DEFAULT, VOLCANO}:
+            yield note(
+                "unchecked",
+                f"the scheduler {spec.scheduler} was not checked, since a cluster has no list of them; "
+                "if none has that name, the model's Pods stay Pending without an error",
+            )
         return
     yield Note(Level.CHOICE, "queue", _queue_text(name, target.queues or {}))
     if target.queues is None:

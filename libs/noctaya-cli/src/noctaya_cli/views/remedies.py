@@ -460,12 +460,19 @@ REMEDIES: Final[dict[str, Remedy]] = {
         "Delete the Secret SERVICE-demand-auth; the operator recreates it.",
     ),
 }
+_HELD_BY_VOLCANO: Final = Remedy(
+    "Volcano has found no room for the Pod, in its queue or on the nodes.",
+    "`kubectl describe podgroups` says which. If the queue is full, raise its `capability`, or stop one of "
+    "its models.",
+)
 
 
 def remedy(reason: str, message: str = "") -> Remedy | None:
     """Advice on a reason, which its message may narrow down; None when nothing has to be done."""
     if reason == WaitCause.UNSCHEDULABLE and (shortage := _shortage(message)):
         return shortage
+    if reason == WaitCause.UNSCHEDULABLE and "pod group is not ready" in message:
+        return _HELD_BY_VOLCANO
     found = REMEDIES.get(reason)
     if found is None and reason in _WRITING:
         return _WRITE
