@@ -142,6 +142,7 @@ class ObservationReason(StrEnum):
     PROGRESS_DEADLINE_EXCEEDED = "ProgressDeadlineExceeded"
     IMAGE_PULL_FAILED = "ImagePullFailed"
     OOM_KILLED = "OOMKilled"
+    UPDATE_FAILED = "UpdateFailed"
     CRASH_LOOP_BACK_OFF = "CrashLoopBackOff"
     CONTAINER_RESTARTING = "ContainerRestarting"
     # Not in the v0.4 alpha: failures outside the serving container

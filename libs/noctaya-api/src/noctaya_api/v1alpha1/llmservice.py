@@ -13,6 +13,7 @@ from noctaya_api.v1alpha1.core import LocalObjectReference
 from noctaya_api.v1alpha1.llmservice_delivery import Cache, Model
 from noctaya_api.v1alpha1.llmservice_scaling import Endpoint, Scaling
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
+from noctaya_api.v1alpha1.llmservice_update import UpdatePolicy
 from noctaya_api.v1alpha1.pod_template import PodTemplate
 from noctaya_api.v1alpha1.scalars import Int32, Quantity
 from noctaya_api.v1alpha1.service_names import name_rules
@@ -121,6 +122,12 @@ class LLMServiceSpec(KubeModel):
         default=None,
         description="A PodTemplateSpec that is merged over the engine's Pod, after that of the runtime. The "
         "engine's container is `serving`. Needs podTemplates.allow=all in the operator's chart.",
+    )
+    update_policy: UpdatePolicy | None = Field(
+        default=None,
+        description="What happens when the engine or its weights change, here or in the runtime. Replace, or "
+        "absent: the change applies. Rollback: if its first start fails, the last revision that served "
+        "starts instead. Verify: as Rollback, and a sleeping model is started once to find out.",
     )
 
 

@@ -10,9 +10,11 @@ from pydantic import Field
 from noctaya_api.conditions import Phase, WaitCause
 from noctaya_api.keep import KeepState
 from noctaya_api.names import ACTIVATION_ID
+from noctaya_api.v1alpha1._engine_failure import EngineFailure as EngineFailure  # noqa: PLC0414
 from noctaya_api.v1alpha1.base import LIST_MAP_KEYS, LIST_TYPE, Condition, KubeModel
 from noctaya_api.v1alpha1.llmservice_scaling import Authentication
 from noctaya_api.v1alpha1.llmservice_schedule import ScheduleStatus
+from noctaya_api.v1alpha1.llmservice_update import UpdateStatus
 from noctaya_api.v1alpha1.llmservice_usage import UsageStatus
 from noctaya_api.v1alpha1.scalars import GoDuration, Int32, Int64, Timestamp
 
@@ -277,19 +279,6 @@ class StandbyStatus(KubeModel):
     )
 
 
-class EngineFailure(KubeModel):
-    """An engine that ended by itself. Its text is cut to a limit, with control characters escaped and known
-    forms of secrets masked."""
-
-    time: Timestamp = Field(description="When this replica first failed in this way.")
-    pod: str | None = Field(default=None, description="The replica, which may be gone.")
-    exit_code: Int32 | None = Field(default=None, description="The engine's exit code.")
-    message: str = Field(description="The engine's own error line, or why there is none.")
-    cause: str | None = Field(default=None, description="The name of a common cause, in CamelCase.")
-    remedy: str | None = Field(default=None, description="What to do about that cause.")
-    log: str | None = Field(default=None, description="The lines before the error, and the end of the log.")
-
-
 class FailedStart(KubeModel):
     """A start that ended without a replica that serves."""
 
@@ -369,6 +358,9 @@ class LLMServiceStatus(KubeModel):
     pod_wait: PodWait | None = Field(default=None, description="Present while a Pod has no node.")
     failed_start: FailedStart | None = Field(
         default=None, description="The last start, if it failed; it stays until a replica serves."
+    )
+    update: UpdateStatus | None = Field(
+        default=None, description="Present if spec.updatePolicy is Rollback or Verify."
     )
     last_activation: ActivationRecord | None = Field(
         default=None, description="Timeline of the current or last cold start or wake."

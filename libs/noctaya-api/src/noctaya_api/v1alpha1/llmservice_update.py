@@ -1,0 +1,67 @@
+"""How a change of the engine or its weights is applied, and what became of the last one."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Annotated, Final
+
+from pydantic import Field
+
+from noctaya_api.v1alpha1._engine_failure import EngineFailure
+from noctaya_api.v1alpha1.base import KubeModel
+from noctaya_api.v1alpha1.scalars import Timestamp
+
+MAX_INPUTS_LENGTH: Final = 32_768
+
+
+class UpdatePolicy(StrEnum):
+    """What happens when the engine or its weights change."""
+
+    REPLACE = "Replace"
+    ROLLBACK = "Rollback"
+    VERIFY = "Verify"
+
+
+class UpdateState(StrEnum):
+    """What is known of the revision that the spec asks for."""
+
+    UNPROVEN = "Unproven"
+    VERIFIED = "Verified"
+    DOWNLOADING = "Downloading"
+    UNTRIED = "Untried"
+    TRYING = "Trying"
+    ROLLED_BACK = "RolledBack"
+    FAILED = "Failed"
+
+
+class GoodRevision(KubeModel):
+    """A revision that has served."""
+
+    revision: str = Field(description="Identifies the revision.")
+    source: str | None = Field(default=None, description="URI of its weights.")
+    runtime: str = Field(description="Name of its InferenceRuntime.")
+    image: str = Field(description="Image of its engine.")
+    served_at: Timestamp = Field(description="When it was first known to have served.")
+    inputs: Annotated[str, Field(max_length=MAX_INPUTS_LENGTH)] = Field(
+        description="What the operator needs to start it again. The format is internal."
+    )
+
+
+class UpdateStatus(KubeModel):
+    """What became of the last change of the engine or its weights."""
+
+    state: UpdateState = Field(
+        description="Unproven: no revision has served yet. Verified: this one has. Downloading: lastGood "
+        "runs until the new weights are there. Untried: the next start tries it. Trying: it is starting. "
+        "RolledBack: it failed, and lastGood runs. Failed: it failed, and lastGood cannot run."
+    )
+    revision: str = Field(description="Identifies the revision that the service and its runtime ask for.")
+    since: Timestamp = Field(description="When this state began.")
+    message: str = Field(description="The state in words.")
+    reason: str | None = Field(default=None, description="Why the revision failed, in CamelCase.")
+    failure: EngineFailure | None = Field(default=None, description="What its engine said when it failed.")
+    retry_at: Timestamp | None = Field(
+        default=None, description="The earliest time of another try, after a failure that may pass."
+    )
+    limitation: str | None = Field(default=None, description="What cannot be rolled back, and why.")
+    last_good: GoodRevision | None = Field(default=None, description="The last revision that served.")
