@@ -851,6 +851,16 @@ spec:
                 - message: min of a schedule must not be greater than max, which is 1 unless given
                   rule: '!has(self.schedules) || !has(self.max) || self.schedules.all(s, !has(s.min) ||
                     s.min <= self.max)'
+              updatePolicy:
+                description: 'What happens when the engine or its weights change, here or in the runtime.
+                  Replace, or absent: the change applies. Rollback: if its first start fails, the last
+                  revision that served starts instead. Verify: as Rollback, and a sleeping model is started
+                  once to find out.'
+                enum:
+                - Replace
+                - Rollback
+                - Verify
+                type: string
             required:
             - model
             - runtime
@@ -1173,7 +1183,7 @@ spec:
                     description: When this replica first failed in this way.
                     format: date-time
                     type: string
-                required:
+                required: &id010
                 - time
                 - message
                 type: object
@@ -1608,6 +1618,109 @@ spec:
                     type: string
                 required:
                 - state
+                - since
+                - message
+                type: object
+              update:
+                description: Present if spec.updatePolicy is Rollback or Verify.
+                properties:
+                  failure:
+                    description: What its engine said when it failed.
+                    properties:
+                      cause:
+                        description: The name of a common cause, in CamelCase.
+                        type: string
+                      exitCode:
+                        description: The engine's exit code.
+                        format: int32
+                        maximum: 2147483647
+                        minimum: -2147483648
+                        type: integer
+                      log:
+                        description: The lines before the error, and the end of the log.
+                        type: string
+                      message:
+                        description: The engine's own error line, or why there is none.
+                        type: string
+                      pod:
+                        description: The replica, which may be gone.
+                        type: string
+                      remedy:
+                        description: What to do about that cause.
+                        type: string
+                      time:
+                        description: When this replica first failed in this way.
+                        format: date-time
+                        type: string
+                    required: *id010
+                    type: object
+                  lastGood:
+                    description: The last revision that served.
+                    properties:
+                      image:
+                        description: Image of its engine.
+                        type: string
+                      inputs:
+                        description: What the operator needs to start it again. The format is internal.
+                        maxLength: 32768
+                        type: string
+                      revision:
+                        description: Identifies the revision.
+                        type: string
+                      runtime:
+                        description: Name of its InferenceRuntime.
+                        type: string
+                      servedAt:
+                        description: When it was first known to have served.
+                        format: date-time
+                        type: string
+                      source:
+                        description: URI of its weights.
+                        type: string
+                    required:
+                    - revision
+                    - runtime
+                    - image
+                    - servedAt
+                    - inputs
+                    type: object
+                  limitation:
+                    description: What cannot be rolled back, and why.
+                    type: string
+                  message:
+                    description: The state in words.
+                    type: string
+                  reason:
+                    description: Why the revision failed, in CamelCase.
+                    type: string
+                  retryAt:
+                    description: The earliest time of another try, after a failure that may pass.
+                    format: date-time
+                    type: string
+                  revision:
+                    description: Identifies the revision that the service and its runtime ask for.
+                    type: string
+                  since:
+                    description: When this state began.
+                    format: date-time
+                    type: string
+                  state:
+                    description: 'Unproven: no revision has served yet. Verified: this one has. Downloading:
+                      lastGood runs until the new weights are there. Untried: the next start tries it.
+                      Trying: it is starting. RolledBack: it failed, and lastGood runs. Failed: it failed,
+                      and lastGood cannot run.'
+                    enum:
+                    - Unproven
+                    - Verified
+                    - Downloading
+                    - Untried
+                    - Trying
+                    - RolledBack
+                    - Failed
+                    type: string
+                required:
+                - state
+                - revision
                 - since
                 - message
                 type: object
