@@ -141,6 +141,19 @@ spec:
             runbook_url: docs/operate/monitoring.md#noctayaservicedegraded
             summary: "{{ $value }} services are degraded"
             description: noctaya status -A lists them first.
+        - alert: NoctayaUpdateFailed
+          # A service that was rolled back answers, so its phase is not Degraded, and the rule above is silent.
+          expr: |
+            max by (namespace, llmservice, state) (
+              noctaya_operator_update_state{state=~"RolledBack|Failed"}
+              unless on (instance) leader_election_master_status == 0
+            )
+          for: 1m
+          labels: {severity: warning}
+          annotations:
+            runbook_url: docs/operate/monitoring.md#noctayaupdatefailed
+            summary: 'The update of {{ $labels.namespace }}/{{ $labels.llmservice }} failed, and was {{ if eq $labels.state "Failed" }}not {{ end }}rolled back'
+            description: noctaya explain names the cause. Correct the change, or undo it.
         - alert: NoctayaOperatorNotReconciling
           expr: |
             (sum(workqueue_depth{name="llmservice"}) > 0 and sum(increase(controller_runtime_reconcile_total{controller="llmservice"}[5m])) == 0)

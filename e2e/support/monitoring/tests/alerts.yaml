@@ -316,6 +316,36 @@ tests:
               summary: 2 services are degraded
               description: noctaya status -A lists them first.
 
+  - name: failed updates, until they are corrected
+    interval: 1m
+    input_series:
+      - {series: 'noctaya_operator_update_state{namespace="models",llmservice="chat",state="RolledBack",instance="leader"}', values: _x5 1x10 stale}
+      - {series: 'noctaya_operator_update_state{namespace="models",llmservice="chat",state="RolledBack",instance="follower"}', values: _x5 1x20}
+      - {series: 'noctaya_operator_update_state{namespace="models",llmservice="coder",state="Failed",instance="leader"}', values: _x5 1x10 stale}
+      - {series: 'noctaya_operator_update_state{namespace="models",llmservice="embed",state="Untried",instance="leader"}', values: 1x25}
+      - {series: 'leader_election_master_status{instance="leader"}', values: 1x25}
+      - {series: 'leader_election_master_status{instance="follower"}', values: 0x25}
+    alert_rule_test:
+      - alertname: NoctayaUpdateFailed
+        eval_time: 4m
+        exp_alerts: []
+      - alertname: NoctayaUpdateFailed
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: models, llmservice: chat, state: RolledBack}
+            exp_annotations:
+              runbook_url: docs/operate/monitoring.md#noctayaupdatefailed
+              summary: The update of models/chat failed, and was rolled back
+              description: noctaya explain names the cause. Correct the change, or undo it.
+          - exp_labels: {severity: warning, namespace: models, llmservice: coder, state: Failed}
+            exp_annotations:
+              runbook_url: docs/operate/monitoring.md#noctayaupdatefailed
+              summary: The update of models/coder failed, and was not rolled back
+              description: noctaya explain names the cause. Correct the change, or undo it.
+      - alertname: NoctayaUpdateFailed
+        eval_time: 18m
+        exp_alerts: []
+
   - name: an operator that leads and does nothing
     interval: 1m
     input_series:

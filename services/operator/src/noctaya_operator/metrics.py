@@ -188,11 +188,12 @@ class _Services(Collector):
         self._services = services
 
     def describe(self) -> Iterable[Metric]:
-        return [self._phases(), *self._bytes(), self._waiting()]
+        return [self._phases(), *self._bytes(), self._waiting(), self._updates()]
 
     def collect(self) -> Iterable[Metric]:
         phases, done, total = self._phases(), *self._bytes()
         waiting = self._waiting()
+        updates = self._updates()
         counts = dict.fromkeys([*map(str, Phase), ""], 0)
         for service in self._services:
             status = service.get("status")
@@ -203,6 +204,9 @@ class _Services(Collector):
             turn = status.get("turn")
             if isinstance(turn, Mapping) and turn.get("state") == TurnState.WAITING:
                 waiting.add_metric(labels, 1)
+            update = status.get("update")
+            if isinstance(update, Mapping):
+                updates.add_metric([*labels, str(update.get("state"))], 1)
             prewarm = status.get("prewarm")
             if isinstance(prewarm, Mapping):
                 for family, field in ((done, "bytesDone"), (total, "bytesTotal")):
@@ -210,7 +214,11 @@ class _Services(Collector):
                         family.add_metric(labels, prewarm[field])
         for phase, count in counts.items():
             phases.add_metric([phase], count)
-        return [phases, done, total, waiting]
+        return [phases, done, total, waiting, updates]
+
+    def _updates(self) -> GaugeMetricFamily:
+        text = "1 for the state of the last update of each service whose policy is Rollback or Verify."
+        return GaugeMetricFamily("noctaya_operator_update_state", text, labels=[*_SERVICE, "state"])
 
     def _waiting(self) -> GaugeMetricFamily:
         text = "1 for each service that waits for accelerators that others have."
