@@ -13,8 +13,9 @@ from noctaya_cli.state import state_directory
 from noctaya_cli.ui import views
 from noctaya_cli.views.demand import GatewayNumbers
 from noctaya_cli.views.explain import Explanation, draw_explanation
+from noctaya_cli.views.gateway_problems import with_numbers
 from noctaya_cli.views.hint import Target
-from noctaya_cli.views.service_view import view_of, with_numbers
+from noctaya_cli.views.service_view import view_of
 from noctaya_service.usage.database import FALLBACKS, FILE_NAME, RowKey, day_of
 from noctaya_service.usage.writer import Batch, write_batch
 

@@ -11,9 +11,10 @@ from noctaya_cli.cluster.status import numbers_of
 from noctaya_cli.gateway_client import Metrics
 from noctaya_cli.views.demand import GatewayNumbers, Line
 from noctaya_cli.views.explain import Explanation, draw_explanation, json_of
+from noctaya_cli.views.gateway_problems import with_numbers
 from noctaya_cli.views.origin import DEPLOYED
 from noctaya_cli.views.replica_limit import DEFAULT_CACHE, DEFAULT_SCALE_UP, DEFAULT_TARGET
-from noctaya_cli.views.service_view import view_of, with_numbers
+from noctaya_cli.views.service_view import view_of
 from noctaya_service.demand.need import DEFAULT_SCALE_UP_SECONDS
 
 BY_LOAD = {"max": 3, "metric": "load"}

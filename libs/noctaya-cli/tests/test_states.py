@@ -19,9 +19,10 @@ from noctaya_cli.text.sizes import GIB, MIB
 from noctaya_cli.ui import views
 from noctaya_cli.views.demand import GatewayNumbers
 from noctaya_cli.views.explain import Explanation, draw_explanation, json_of
+from noctaya_cli.views.gateway_problems import with_numbers
 from noctaya_cli.views.hint import DEFAULT
 from noctaya_cli.views.memory import DeviceMemory, Holder
-from noctaya_cli.views.service_view import view_of, with_numbers
+from noctaya_cli.views.service_view import view_of
 from noctaya_cli.views.state import STATE_OF_PHASE
 
 from .cluster import objects

@@ -313,7 +313,7 @@ class Check:
             return refused.published("the request needs a valid key", swaps.GIVE_KEY)
         with suppress(ClusterError):
             view = self._control.explain(self._name).service
-            problem = view.failure or view.problem
+            problem = view.failure or next(iter(view.obstacles), None)
             if problem and problem.reason != CommandReason.RUNS_ON_CPU:
                 return self._problem(problem, after=f"{error}; ")
         # The check's own run has ended when the report is read, and only its logs stay.

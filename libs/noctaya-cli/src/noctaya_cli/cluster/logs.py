@@ -66,6 +66,8 @@ def read_logs(
     failure = status.get("lastFailure")
     query = {} if tail is None else {"tailLines": str(tail)}
     if failed:
+        # `lastFailure` is cleared once the last good revision serves again.
+        failure = failure or (status.get("update") or {}).get("failure")
         if not failure:
             raise ClusterError(f"{namespace}/{name} has no failed start on record")
         yield from _failure_log(cluster, namespace, name, failure, tail=tail, remark=remark)

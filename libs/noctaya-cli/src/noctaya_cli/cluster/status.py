@@ -23,10 +23,11 @@ from noctaya_cli.cluster.pods import ask_each, gateway_of, gateway_pods, gateway
 from noctaya_cli.errors import ClusterError, NotAllowed, NotThere, Unreachable
 from noctaya_cli.gateway_client import ACTIVITY, METRICS, SERVICES, Metrics, Page
 from noctaya_cli.views.demand import GatewayNumbers, LastRequest, Line, last_request
+from noctaya_cli.views.gateway_problems import with_numbers
 from noctaya_cli.views.gateway_view import gateway_view_of
 from noctaya_cli.views.objects import Object
 from noctaya_cli.views.remote import remotes_of
-from noctaya_cli.views.service_view import ServiceView, view_of, with_numbers
+from noctaya_cli.views.service_view import ServiceView, view_of
 from noctaya_cli.views.status import Fleet, problems_first
 
 T = TypeVar("T")

@@ -21,11 +21,12 @@ from noctaya_cli.local.reserve import disk_problem
 from noctaya_cli.local.runs import Run, RunningService, RunState, read_run
 from noctaya_cli.text.words import listed
 from noctaya_cli.views.demand import GatewayNumbers, last_request
+from noctaya_cli.views.gateway_problems import with_numbers
 from noctaya_cli.views.hint import Target
 from noctaya_cli.views.memory import parts_by_service
 from noctaya_cli.views.objects import Object
 from noctaya_cli.views.remote import no_engine
-from noctaya_cli.views.service_view import ServiceView, with_numbers
+from noctaya_cli.views.service_view import ServiceView
 from noctaya_cli.views.state import State
 from noctaya_cli.views.status import Fleet
 

@@ -8,6 +8,7 @@ from typing import Final
 
 from noctaya_api import names
 from noctaya_api.conditions import ConditionType
+from noctaya_api.v1alpha1.llmservice_update import UpdateState
 
 from noctaya_cli.cluster.access import Reader
 from noctaya_cli.cluster.objects import path_of
@@ -28,18 +29,13 @@ from noctaya_cli.errors import ClusterError, NotAllowed
 from noctaya_cli.gateway_client import METRICS, SERVICES
 from noctaya_cli.text.words import counted, listed
 from noctaya_cli.views.finding import Finding, Level, good, problem, unknown, warning
+from noctaya_cli.views.gateway_problems import failed_fallback, key_file_problem, remote_problem
 from noctaya_cli.views.gateway_view import NAMES, GatewayView, gateway_view_of
 from noctaya_cli.views.objects import Object, field, key_of
 from noctaya_cli.views.remedies import QUEUE_FULL, REMEDIES, remedy
 from noctaya_cli.views.remote import remotes_of
 from noctaya_cli.views.service_advice import advice_for
-from noctaya_cli.views.service_view import (
-    ServiceView,
-    failed_fallback,
-    key_file_problem,
-    remote_problem,
-    view_of,
-)
+from noctaya_cli.views.service_view import ServiceView, view_of
 
 UNDELIVERED: Final = 5.0
 """Seconds a cold request's demand may be on its way; the gateway retries every 2 s."""
@@ -71,10 +67,30 @@ def check_services(services: list[Object]) -> Iterator[Finding]:
                 f"{where}: its latest spec has not been reconciled",
                 remedy="Look at the operator's findings above.",
             )
+        yield from _update_warnings(view)
         if not problems:
             well += 1
     if well:
         yield good("services", f"{well} of {len(services)} without a problem")
+
+
+def _update_warnings(view: ServiceView) -> Iterator[Finding]:
+    """Warn of a change that no start has tried, and of what a rollback would not cover."""
+    if view.update is None:
+        return
+    where = f"{view.namespace}/{view.name}"
+    if view.update.state == UpdateState.UNTRIED:
+        yield warning(
+            "services",
+            f"{where}: its last change is still untried",
+            remedy=f"`noctaya wake {view.name} -n {view.namespace}` tries it now.",
+        )
+    if view.update.limitation:
+        yield warning(
+            "services",
+            f"{where}: {view.update.limitation}",
+            remedy="Try such a change on a copy of the service first.",
+        )
 
 
 def check_streams(cluster: Reader, services: list[Object]) -> Iterator[Finding]:

@@ -16,7 +16,7 @@ from noctaya_cli.local.replicas.replica import Replica
 from noctaya_cli.local.sentences import describe_wake
 from noctaya_cli.local.timeline import TimelineRecorder
 from noctaya_cli.local.trouble import Failure, Trouble, find_trouble, gateway_trouble
-from noctaya_cli.views.service_view import failed_fallback
+from noctaya_cli.views.gateway_problems import failed_fallback
 
 STATS_INTERVAL = 0.5
 DRAIN_SETTLE = 1.0

@@ -15,12 +15,13 @@ from noctaya_cli.fit.size import Capacity, Size
 from noctaya_cli.local.machine import is_running
 from noctaya_cli.state import state_directory
 from noctaya_cli.views.demand import GatewayNumbers, Line
+from noctaya_cli.views.gateway_problems import with_numbers
 from noctaya_cli.views.memory import DeviceMemory
 from noctaya_cli.views.origin import Origin
 from noctaya_cli.views.processor import with_cpu_problem
 from noctaya_cli.views.prompt_cache import PromptCacheView
 from noctaya_cli.views.remote import remote_object
-from noctaya_cli.views.service_view import Happening, ServiceView, view_of, with_numbers
+from noctaya_cli.views.service_view import Happening, ServiceView, view_of
 
 FILE: Final = "status.json"
 

@@ -92,7 +92,10 @@ def _note(view: ServiceView, now: datetime) -> str:
     """Say the one thing that matters most about a service, beside its state."""
     if view.problem is not None:
         return view.failure.message if view.failure else view.problem.text
-    if notes := view.notes(now):
+    notes = view.notes(now)
+    if view.update and view.update.is_pending:
+        notes.append(f"update: {view.update.message}")
+    if notes:
         return "; ".join(notes)
     if (kept := view.kept(now)) != "-":
         return f"kept {kept}"

@@ -132,6 +132,7 @@ def facts_of(found: Explanation) -> dict[str, str]:
         "Model": f"{service.remote.get('model')} at {service.model}" if service.remote else service.model,
         "Task": service.task,
         "Runtime": service.runtime,
+        **(service.update.facts if service.update else {}),
         "URL": service.url,
         "Gateway": _gateway_line(found.gateway) if found.gateway else service.gateway,
         "Fallback": service.fallback and _fallback_line(service),
@@ -297,7 +298,7 @@ def wake_command(service: ServiceView, target: Target) -> str:
 
 
 def _verdict(found: Explanation) -> str:
-    """Say of a service without a problem whether a request would be answered."""
+    """Say of a service with no problem, or only a rollback, whether a request would be answered."""
     service, obstacle = found.service, str(found.service.turn.get("reason"))
     wake = wake_command(service, found.target)
     # With a fallback, requests neither wait nor are refused.
@@ -327,6 +328,8 @@ def _verdict(found: Explanation) -> str:
     )
     but = next((text for applies, text in cases if applies), "") or found.hindrance
     but = but or _busy_verdict(found)
+    if service.update and service.update.is_rolled_back:
+        return f"It was rolled back, and {but}." if but else "It answers with its last good revision."
     if service.remote and not but:
         return "Nothing is known to be wrong. Only a request shows whether its server answers."
     return f"Nothing has failed, but {but}." if but else "Nothing is wrong."
@@ -337,7 +340,7 @@ def _problems(found: Explanation, *, width: int) -> Iterator[str]:
     if service.standby.get("state") == StandbyState.DOWN:
         why = service.standby.get("message") or "a sleep failed"
         yield from folded(f"The engine was ended, because {why}.", width=width, first="", rest="")
-    elif not service.problems:
+    elif not service.obstacles:
         yield from folded(_verdict(found), width=width, first="", rest="")
     for each in local_findings(service) if found.target.local else service.problems:
         elapsed = _age_of(each.since, found.now)
@@ -350,7 +353,7 @@ def _problems(found: Explanation, *, width: int) -> Iterator[str]:
             yield from folded(advice.meaning, width=width, first="  ", rest="  ")
             yield from folded(f"→ {advice.action}", width=width, first="  ", rest="    ")
     # A full queue has had this remedy already.
-    reasons = {each.reason for each in service.problems}
+    reasons = {each.reason for each in service.obstacles}
     if reasons and QUEUE_FULL not in reasons and (limit := found.limit) and limit.remedy:
         yield from folded(f"Besides, {limit.message}. {limit.remedy}", width=width, first="", rest="")
     if service.working_fallback and service.state is not State.AWAKE and service.phase != DELETING:

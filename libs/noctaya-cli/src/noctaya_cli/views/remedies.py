@@ -177,6 +177,10 @@ REMEDIES: Final[dict[str, Remedy]] = {
         "The engine used more memory than `spec.resources.memory` and was killed.",
         "Raise `spec.resources.memory`, or lower the engine's context length or batch size.",
     ),
+    ObservationReason.UPDATE_FAILED: Remedy(
+        "A change of the service or of its InferenceRuntime could not start.",
+        "Correct the change, or undo it. If the engine crashed, read `noctaya logs SERVICE --failed`.",
+    ),
     ObservationReason.CRASH_LOOP_BACK_OFF: Remedy(
         "The engine keeps crashing.",
         "Read `noctaya logs SERVICE --failed`. Look for a wrong argument, an unsupported model or a missing "

@@ -10,7 +10,7 @@ from noctaya_api.conditions import ObservationReason
 from noctaya_cli.views.hint import Target
 from noctaya_cli.views.remedies import LOCAL_REMEDIES, QUEUE_FULL, REPLICA_FAILED, Remedy, remedy
 from noctaya_cli.views.replica_limit import replica_limit
-from noctaya_cli.views.service_view import ENGINE_FAILED, Problem, ServiceView
+from noctaya_cli.views.service_view import Problem, ServiceView
 
 _COMMAND: Final = re.compile(r"`((?:kubectl|noctaya) [^`]*\bSERVICE\b[^`]*)`")
 
@@ -31,9 +31,7 @@ def advice_on(problem: Problem, service: ServiceView, target: Target) -> Remedy 
     """The remedy of a service's problem, with commands that lead to `target`; None if there is none."""
     local = LOCAL_REMEDIES.get(problem.reason) if target.local else None
     found = local or remedy(problem.reason, problem.message)
-    known = ""
-    if problem.reason == ENGINE_FAILED:
-        known = f"{problem.remedy[:1].upper()}{problem.remedy[1:]}. " if problem.remedy else ""
+    known = f"{problem.remedy[:1].upper()}{problem.remedy[1:]}. " if problem.remedy else ""
     if found is None:
         return None
     limit = replica_limit(service, local=target.local) if problem.reason == QUEUE_FULL else None

@@ -6,7 +6,7 @@ Read leniently from the raw object: a status written by another version must sti
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final
 
@@ -49,6 +49,7 @@ from noctaya_cli.views.origin import Origin, origin_of
 from noctaya_cli.views.prompt_cache import PromptCacheView
 from noctaya_cli.views.remedies import CommandReason
 from noctaya_cli.views.state import REMOTE_PHASE, STATE_OF_PHASE, State
+from noctaya_cli.views.update import UPDATE, UpdateView, update_of
 from noctaya_cli.views.waterfall import age
 
 QUIET = frozenset(
@@ -64,10 +65,8 @@ ENGINE_FAILED: Final = "EngineFailed"
 _HOLD_UP_A_START: Final = frozenset({ObservationReason.SCHEDULING_DELAYED, CommandReason.KEDA_NOT_LISTENING})
 DELETING: Final = "Deleting"
 """In place of the phase of an object that is being deleted."""
-_GATEWAY: Final = "Gateway"
+GATEWAY: Final = "Gateway"
 """In place of a condition's type."""
-_NOT_UP_TO_KEDA: Final = frozenset({ObservationReason.NODE_LOST, ObservationReason.ENGINE_UNRESPONSIVE})
-"""Reasons for which no replica is ready although KEDA has asked for one."""
 _PASSING_CAUSES: Final = frozenset(cause for cause in WaitCause if cause.passing)
 _EFFECTS_OF_A_WAIT: Final = frozenset(
     {
@@ -125,6 +124,7 @@ class ServiceView:
     phase: str
     runtime: str
     model: str
+    """The source of the weights that answer. After a rollback, it may differ from the spec's."""
     ready: int
     wanted: int | None
     """`status.desiredReplicas`; None at zero, and for a model that may have only one replica."""
@@ -169,6 +169,8 @@ class ServiceView:
     """The `url` of a remote model, and its name there as `model`; empty for any other model."""
     fallback: str
     """The model that answers while this model can't; empty if there is none, or it can't be used."""
+    update: UpdateView | None = None
+    """None under the policy Replace, and on this machine."""
     numbers: GatewayNumbers | None = None
     """None if no gateway was asked, or none has answered."""
     last_request: LastRequest = LastRequest()  # noqa: RUF009 - it is frozen
@@ -247,7 +249,7 @@ class ServiceView:
 
     @property
     def degraded(self) -> Problem | None:
-        """The problem of its condition Degraded, unless that is only a forecast."""
+        """The problem of its condition Degraded, unless that is only a forecast or a rollback."""
         return None if self.forecast else self._degraded
 
     @property
@@ -309,9 +311,14 @@ class ServiceView:
         )
 
     @property
+    def obstacles(self) -> tuple[Problem, ...]:
+        """Its problems except for a rollback, which keeps no request from its answer."""
+        return tuple(each for each in self.problems if each.condition != UPDATE)
+
+    @property
     def problem(self) -> Problem | None:
         """The first thing to look at."""
-        return self.problems[0] if self.problems else None
+        return next(iter(self.obstacles or self.problems), None)
 
     def cold_start(self, now: datetime) -> str:
         """The last cold start in short: `12.3s`, `12.3s so far`, `failed`, `called off`, `-`."""
@@ -350,6 +357,8 @@ def view_of(service: Mapping[str, Any]) -> ServiceView:
     generation, going = metadata.get("generation"), bool(metadata.get("deletionTimestamp"))
     messages = {str(each.get("reason")): str(each.get("message") or "") for each in _conditions(status)}
     namespace, name = key_of(service)
+    update = update_of(status)
+    old_source = update.old_source if update else ""
     return ServiceView(
         stored=service,
         memory={},
@@ -359,7 +368,8 @@ def view_of(service: Mapping[str, Any]) -> ServiceView:
         name=name,
         phase=DELETING if going else str(status.get("phase") or "Unknown"),
         runtime=str(status.get("resolvedRuntime") or "-"),
-        model=str(source.get("uri") or "-"),
+        model=old_source or str(source.get("uri") or "-"),
+        update=update,
         task=str(field(spec, "model").get("task") or ""),
         ready=integer_of(status.get("replicas")),
         wanted=integer_of(status.get("desiredReplicas")) or None,
@@ -449,6 +459,7 @@ def _duration_text(record: ActivationRecord | None, now: datetime) -> str:
 def _all_problems(status: Mapping[str, Any]) -> tuple[Problem, ...]:
     """List the problems of a status, beginning with the cause for which no Pod gets a node."""
     found = (*problems_of(status), *_engine_failure(status), *_stalled_turn(status), *_refusal(status))
+    found = _with_rollback(found, status)
     wait = field(status, "podWait")
     cause = str(wait.get("cause"))
     if not wait or cause in _PASSING_CAUSES or status.get("replicas"):
@@ -457,6 +468,24 @@ def _all_problems(status: Mapping[str, Any]) -> tuple[Problem, ...]:
         return found
     reason = cause if cause in set(WaitCause) else WaitCause.UNSCHEDULABLE
     return (Problem(condition="Scheduling", reason=reason, message=_wait_text(wait)), *found)
+
+
+def _with_rollback(problems: tuple[Problem, ...], status: Mapping[str, Any]) -> tuple[Problem, ...]:
+    """Tell a rollback as one last problem, so that it isn't taken for a failure of the revision that runs."""
+    update = update_of(status)
+    if update is None or not update.is_rolled_back:
+        return problems
+    replaced: set[str] = {ObservationReason.UPDATE_FAILED}
+    if field(status, "lastFailure").get("pod") == update.failure.get("pod"):
+        replaced.add(ENGINE_FAILED)
+    rollback = Problem(
+        condition=UPDATE,
+        reason=ObservationReason.UPDATE_FAILED,
+        message=update.cause,
+        since=update.since,
+        remedy=str(update.failure.get("remedy") or ""),
+    )
+    return (*(each for each in problems if each.reason not in replaced), rollback)
 
 
 def _wait_text(wait: Mapping[str, Any]) -> str:
@@ -488,7 +517,7 @@ def _stalled_turn(status: Mapping[str, Any]) -> tuple[Problem, ...]:
 def _refusal(status: Mapping[str, Any]) -> tuple[Problem, ...]:
     if not (message := status.get("refusal")):
         return ()
-    return (Problem(condition=_GATEWAY, reason=CommandReason.REMOTE_REFUSED, message=str(message)),)
+    return (Problem(condition=GATEWAY, reason=CommandReason.REMOTE_REFUSED, message=str(message)),)
 
 
 def _former(status: Mapping[str, Any]) -> tuple[ActivationRecord, ...]:
@@ -509,88 +538,3 @@ def _activation(raw: object) -> ActivationRecord | None:
 def _conditions(status: Mapping[str, Any]) -> Sequence[Mapping[str, Any]]:
     raw = status.get("conditions")
     return [each for each in raw if isinstance(each, Mapping)] if isinstance(raw, list) else []
-
-
-def with_numbers(
-    service: ServiceView, numbers: GatewayNumbers | None, streams: int | None = None
-) -> ServiceView:
-    """Add the numbers of a service's gateways, and the problems that they show.
-
-    `streams` are those that KEDA has open to the service. Both are None where they are not known.
-    """
-    if numbers is None:
-        return service
-    signs = (
-        key_file_problem(numbers.unreadable_keys, malformed=numbers.malformed_keys),
-        _full(service, numbers),
-        _unaware(service, numbers),
-        _unheard(service, numbers, streams),
-        remote_problem(numbers.remote_failure),
-        failed_fallback(service.fallback, numbers.fallback_failure),
-    )
-    problems, missing = (*service.problems, *filter(None, signs)), numbers.fallback_problem
-    if service.fallback and missing:
-        unused = Problem(condition=_GATEWAY, reason=FallbackReason.IGNORED, message=missing)
-        return replace(service, numbers=numbers, problems=(*problems, unused), fallback="")
-    return replace(service, numbers=numbers, problems=problems)
-
-
-def key_file_problem(unreadable: str, *, malformed: bool) -> Problem | None:
-    """What is wrong with a service's key file, given why a gateway can't read it, if it can't."""
-    if unreadable:
-        message = f"requests get 503: {unreadable}"
-        return Problem(condition=_GATEWAY, reason=CommandReason.KEY_FILE_UNREADABLE, message=message)
-    if malformed:
-        message = "the key file has an invalid line; the other lines apply"
-        return Problem(condition=_GATEWAY, reason=CommandReason.KEY_FILE_MALFORMED, message=message)
-    return None
-
-
-def remote_problem(failure: str) -> Problem | None:
-    """Turn the reason why the last request to a remote model has failed, if it has, into a problem."""
-    if not failure:
-        return None
-    message = f"its last request failed: {failure}"
-    return Problem(condition=_GATEWAY, reason=CommandReason.REMOTE_FAILED, message=message)
-
-
-def failed_fallback(fallback: str, failure: str) -> Problem | None:
-    """Turn the reason why a model's fallback gives no answer, if there is one, into a problem."""
-    if not (fallback and failure):
-        return None
-    message = f"its fallback {fallback} has failed: {failure}"
-    return Problem(condition=_GATEWAY, reason=CommandReason.FALLBACK_FAILED, message=message)
-
-
-def _full(service: ServiceView, numbers: GatewayNumbers) -> Problem | None:
-    if service.remote or numbers.fullest < service.slots:  # a remote model's limit is not known here
-        return None
-    refused = f", {numbers.refused} requests refused so far" if numbers.refused else ""
-    where = "" if numbers.gateways == 1 else " at one of its gateways"
-    message = f"all {service.slots} slots for requests are taken{where}{refused}"
-    return Problem(condition=_GATEWAY, reason=CommandReason.QUEUE_FULL, message=message)
-
-
-def _unaware(service: ServiceView, numbers: GatewayNumbers) -> Problem | None:
-    """A shared gateway learns of a service from the operator; until then it knows no such model."""
-    if not numbers.unaware or _refusal(field(service.stored, "status")):
-        return None
-    pods = "1 Pod" if numbers.unaware == 1 else f"{numbers.unaware} Pods"
-    message = f"{pods} of the LLMGateway {service.gateway} did not get this service yet"
-    return Problem(condition=_GATEWAY, reason=CommandReason.NOT_AT_GATEWAY, message=message)
-
-
-def _unheard(service: ServiceView, numbers: GatewayNumbers, streams: int | None) -> Problem | None:
-    if service.ready or streams is None or streams or service.paused:
-        return None
-    if any(each.reason in _NOT_UP_TO_KEDA for each in service.problems):
-        return None
-    if numbers.demand:
-        message = (
-            f"demand is {numbers.demand}, no replica is there, and KEDA has no stream open to this service"
-        )
-    elif service.phase == Phase.SCALED_TO_ZERO and not service.problems:
-        message = "KEDA has no stream open to this service: the next cold request would wait"
-    else:
-        return None
-    return Problem(condition=_GATEWAY, reason=CommandReason.KEDA_NOT_LISTENING, message=message)

@@ -17,14 +17,15 @@ from noctaya_cli.views.memory import DeviceMemory, draw_memory, memory_json, ser
 from noctaya_cli.views.next_sleep import next_sleep, sleep_json, sleep_text
 from noctaya_cli.views.service_advice import advice_on
 from noctaya_cli.views.service_view import ENGINE_FAILED, Problem, ServiceView
+from noctaya_cli.views.update import UPDATE
 
 WIDE: Final = 110
 """Columns from which a run with an address for all models also shows each model's own."""
-OPTIONAL: Final = frozenset({"KEPT", "LAST WAKE", "SLEEPS", "FALLBACK", "GATEWAY"})
+OPTIONAL: Final = frozenset({"KEPT", "LAST WAKE", "SLEEPS", "FALLBACK", "GATEWAY", "UPDATE"})
 """Columns that are left out while they have only dashes."""
 SPARE: Final = (
     *("LAST COLD START", "QUEUE", "LAST WAKE", "KEPT", "GATEWAY", "FALLBACK"),
-    *("DEMAND", "REQUESTS", "SLEEPS", "REPLICAS", "URL"),
+    *("DEMAND", "REQUESTS", "SLEEPS", "REPLICAS", "UPDATE", "URL"),
 )
 """Columns that a narrow terminal does without, the first one first."""
 
@@ -110,6 +111,7 @@ def _draw_services(fleet: Fleet, *, now: datetime, everywhere: bool, width: int 
         "SLEEPS": lambda each: sleep_text(next_sleep(each, now), now),
         "FALLBACK": lambda each: each.fallback or "-",
         "GATEWAY": lambda each: each.gateway or "-",
+        "UPDATE": lambda each: each.update.word if each.update else "-",
         "URL": lambda each: each.url,
     }
     wanted = {
@@ -186,8 +188,10 @@ def _table_with_problems(
 
 def _draw_problem(name: str, problem: Problem, *, width: int | None) -> list[str]:
     line = f"✖ {name}: {problem.text}"
+    # A rollback's message ends with the engine's error line.
+    max_lines = None if problem.condition == UPDATE else 3
     return textwrap.wrap(
-        line, width=width or len(line), subsequent_indent="  ", max_lines=3, placeholder=" …"
+        line, width=width or len(line), subsequent_indent="  ", max_lines=max_lines, placeholder=" …"
     )
 
 
@@ -221,6 +225,7 @@ def service_json(service: ServiceView, now: datetime) -> dict[str, Any]:
         **({"podWait": dict(service.pod_wait)} if service.pod_wait else {}),
         **({"remote": dict(service.remote)} if service.remote else {}),
         **({"fallback": service.fallback} if service.fallback else {}),
+        **({"update": service.update.json} if service.update else {}),
         "gateway": service.gateway or None,
         **({"standby": dict(service.standby) or None} if service.standby_period else {}),
     }

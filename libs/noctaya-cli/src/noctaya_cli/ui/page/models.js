@@ -14,7 +14,8 @@ const UNREACHED = "the numbers can't be read";
 export const badge = ({ state }) => h(`span.badge.${state}`, state);
 
 export function matches(service, filter) {
-  const text = `${idOf(service)} ${service.task ?? ""} ${service.state} ${service.problems.map((each) => each.reason)}`;
+  const reasons = service.problems.map((each) => each.reason);
+  const text = [idOf(service), service.task, service.state, service.update?.state, ...reasons].join(" ");
   return filter.toLowerCase().split(/\s+/).every((word) => text.toLowerCase().includes(word));
 }
 

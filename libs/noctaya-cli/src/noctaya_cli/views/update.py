@@ -1,0 +1,114 @@
+"""What the views say of `status.update`. Pure, and lenient with a status of another version."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any, Final
+
+from noctaya_api.v1alpha1.llmservice_update import UpdateState
+
+from noctaya_cli.views.objects import field
+
+UPDATE: Final = "Update"
+"""In place of a condition's type, for a failed update in spite of which the model answers."""
+
+
+@dataclass(frozen=True)
+class UpdateView:
+    """What became of the last change of a service's engine or weights."""
+
+    stored: Mapping[str, Any]
+    """`status.update`."""
+
+    @property
+    def state(self) -> str:
+        """An `UpdateState`, unless a newer operator has written it."""
+        return self._text("state")
+
+    @property
+    def word(self) -> str:
+        """The state for people."""
+        return "rolled back" if self.is_rolled_back else self.state.lower()
+
+    @property
+    def message(self) -> str:
+        """The operator's words for the state."""
+        return self._text("message")
+
+    @property
+    def since(self) -> str:
+        """When the state began."""
+        return self._text("since")
+
+    @property
+    def limitation(self) -> str:
+        """What can't be rolled back; empty if everything can."""
+        return self._text("limitation")
+
+    @property
+    def failure(self) -> Mapping[str, Any]:
+        """What the new revision's engine said when it failed; empty if it said nothing."""
+        return field(self.stored, "failure")
+
+    @property
+    def last_good(self) -> Mapping[str, Any]:
+        """The last revision that served; empty if none has."""
+        return field(self.stored, "lastGood")
+
+    @property
+    def is_rolled_back(self) -> bool:
+        """Whether the change has failed, and the last good revision has taken its place."""
+        return self.state == UpdateState.ROLLED_BACK
+
+    @property
+    def is_pending(self) -> bool:
+        """Whether there is a change that has neither served nor failed."""
+        return self.state in {UpdateState.DOWNLOADING, UpdateState.UNTRIED, UpdateState.TRYING}
+
+    @property
+    def old_source(self) -> str:
+        """The weights that answer in place of the spec's; empty while the spec's revision is in use."""
+        is_old = self.is_rolled_back or self.state == UpdateState.DOWNLOADING
+        return str(self.last_good.get("source") or "") if is_old else ""
+
+    @property
+    def cause(self) -> str:
+        """The message, with the engine's own error line if there is one."""
+        line = self.failure.get("message")
+        return f"{self.message.removesuffix('.')}. The new engine said: {line}" if line else self.message
+
+    @property
+    def facts(self) -> dict[str, str]:
+        """The lines of `explain` and of the page, under their labels."""
+        has_failed = self.is_rolled_back or self.state == UpdateState.FAILED
+        # The message of a failure is shown among the problems.
+        summary = self.word if has_failed else f"{self.word}: {self.message}"
+        if retry_at := self._text("retryAt"):
+            summary += f"; it is tried again after {retry_at}"
+        return {"Update": summary, "Served": self._served, "Caution": self.limitation}
+
+    @property
+    def json(self) -> dict[str, Any]:
+        """The same for programs, without the operator's internal record and the engine's log."""
+        shown = dict(self.stored)
+        for part, left_out in (("lastGood", "inputs"), ("failure", "log")):
+            if values := field(self.stored, part):
+                shown[part] = {name: value for name, value in values.items() if name != left_out}
+        return shown
+
+    @property
+    def _served(self) -> str:
+        if not (good := self.last_good):
+            return ""
+        weights = f" with {good['source']}" if good.get("source") else ""
+        return f"{good.get('image')}{weights}, first at {good.get('servedAt')}"
+
+    def _text(self, name: str) -> str:
+        return str(self.stored.get(name) or "")
+
+
+def update_of(status: Mapping[str, Any]) -> UpdateView | None:
+    """Read the update of a service's status; None under the policy Replace."""
+    stored = field(status, "update")
+    return UpdateView(stored) if stored else None
