@@ -278,6 +278,7 @@ class EventReason(StrEnum):
     WOKEN = "Woken"
     WAKE_FAILED = "WakeFailed"
     SLEEP_FAILED = "SleepFailed"
+    UPDATE_VERIFIED = "UpdateVerified"
     CACHE_REPLACED = "CacheReplaced"
 
 

@@ -48,6 +48,10 @@ ANNOTATION_VOLCANO_QUEUE: Final = "scheduling.volcano.sh/queue-name"
 ANNOTATION_MODEL_SOURCE: Final = f"{GROUP}/model-source"
 # On a Deployment or Job: the Pod templates that were merged into it, and the hash of its Pod as last written.
 ANNOTATION_POD_TEMPLATES: Final = f"{GROUP}/pod-templates"
+ANNOTATION_REVISION: Final = f"{GROUP}/revision"
+"""On an engine's Pod under an update policy: the revision for which its template was made."""
+ANNOTATION_RETRY_UPDATE: Final = f"{GROUP}/retry-update"
+"""On an LLMService: each new value has a failed update tried again."""
 ANNOTATION_POD_HASH: Final = f"{GROUP}/pod-hash"
 # On a prewarm Job: the nodes that it may run on. Empty if it asks for the engine's resources instead.
 ANNOTATION_DOWNLOAD_NODES: Final = f"{GROUP}/download-nodes"

@@ -16,16 +16,18 @@ from noctaya_api.conditions import ConditionType, StepReason
 
 from noctaya_operator.apply.executor import Executor
 from noctaya_operator.apply.orphans import adopt_for_service
-from noctaya_operator.decide.decision import Decision, decide, decide_frontend, refuse
+from noctaya_operator.decide.decision import Decision, decide, decide_frontend, refuse, with_refused_update
 from noctaya_operator.decide.move import decide_move
 from noctaya_operator.decide.standby import turning_on
+from noctaya_operator.decide.update.choice import UpdateRefused
 from noctaya_operator.kinds import SCALED_OBJECTS
 from noctaya_operator.kube.controller import DONE, Result
-from noctaya_operator.kube.errors import AlreadyExists, ApiError
+from noctaya_operator.kube.errors import AlreadyExists, ApiError, BadRequest, Forbidden, Invalid
 from noctaya_operator.kube.objects import Key, Object, condition_of, deleting, key_of
 from noctaya_operator.observe.admission import Admission
 from noctaya_operator.observe.observer import Observer
 from noctaya_operator.plan.error import PlanError, StepFailed
+from noctaya_operator.plan.revision import Update
 from noctaya_operator.report.conditions import stalls_in
 from noctaya_operator.report.status import unforeseen
 from noctaya_operator.snapshot import FrontendSnapshot, Snapshot, soonest
@@ -62,11 +64,13 @@ class ServiceReconciler:
 
     async def _pass(self, service: Object) -> Result:
         held = None
+        update = None
         try:
             await adopt_for_service(
                 service, self._observer.caches, self._observer.live, self._executor.writer
             )
             cached = self._moved(self._observer.from_caches(service))
+            update = cached.update
             snapshot = await self._observer.complete(cached)
             decision = decide(snapshot)
             held = decision.held
@@ -75,11 +79,12 @@ class ServiceReconciler:
                 decision = await self._with_admission(snapshot, decision)
                 await self._executor.carry_out(decision)
         except PlanError as error:
+            update = error.update if isinstance(error, UpdateRefused) else update
             decision = self._refusal(service, error.reason, error.message, held=held)
         except StepFailed as failure:
-            return await self._step_failed(service, failure, held=held)
+            return await self._step_failed(service, failure, update, held=held)
         if decision.refused:
-            decision = await self._keep_frontend(decision)
+            decision = await self._keep_frontend(decision, update)
         del self._failures[key_of(service)]
         return Result(requeue_after=soonest(decision.requeue_after, self._stalls_in(decision)))
 
@@ -109,12 +114,16 @@ class ServiceReconciler:
             )
         return move.snapshot
 
-    async def _step_failed(self, service: Object, failure: StepFailed, *, held: bool | None) -> Result:
+    async def _step_failed(
+        self, service: Object, failure: StepFailed, update: Update | None, *, held: bool | None
+    ) -> Result:
         error = failure.error
         if any(cause.get("reason") == "NamespaceTerminating" for cause in error.details.get("causes") or ()):
             return DONE
         if self._keeps_failing(service) or not (error.transient or isinstance(error, AlreadyExists)):
-            await self._keep_frontend(self._refusal(service, failure.reason, str(failure), held=held))
+            refusal = self._refusal(service, failure.reason, str(failure), held=held)
+            is_final = isinstance(error, BadRequest | Forbidden | Invalid)
+            await self._keep_frontend(refusal, update, is_final=is_final)
         raise error
 
     def _refusal(self, service: Object, reason: StepReason, message: str, *, held: bool | None) -> Decision:
@@ -123,10 +132,13 @@ class ServiceReconciler:
             refuse(service, reason, message, attached=attached, now=self._observer.now()), held=held
         )
 
-    async def _keep_frontend(self, refusal: Decision) -> Decision:
+    async def _keep_frontend(
+        self, refusal: Decision, update: Update | None, *, is_final: bool = True
+    ) -> Decision:
         """Report a refusal, and bring keys, moves, pauses and turns to the service all the same."""
         cached = self._moved(self._observer.frontend_from_caches(refusal.service))
         decision = decide_frontend(await self._observer.complete_frontend(cached), refusal)
+        decision = with_refused_update(decision, update, is_final=is_final, now=cached.now)
         await self._executor.carry_out_each(decision)
         return decision
 

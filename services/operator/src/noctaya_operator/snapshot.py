@@ -29,6 +29,7 @@ from noctaya_operator.kube.pods import active, address_of, finished, is_ready
 from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.plan.download import Report
 from noctaya_operator.plan.frontend import FrontendPlan
+from noctaya_operator.plan.revision import Update
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.plan.turns import NO_ORDERS, TurnOrders
 from noctaya_operator.render.shards import Files
@@ -247,6 +248,11 @@ class Snapshot(FrontendSnapshot):
     """The whole service at one moment, with the facts about its engine and its weights."""
 
     plan: ServicePlan
+    """Of the revision that runs, which under an update policy may not be the spec's."""
+    update: Update | None = None
+    """None without an update policy."""
+    abandoned: Sequence[Object] = ()
+    """The Pods of a revision that is no longer tried. Their failures are not the service's."""
     growing_classes: frozenset[str] = frozenset()
     """Those that allow volume expansion."""
     claim_owner: str = ""
@@ -287,7 +293,8 @@ class Snapshot(FrontendSnapshot):
     def backend_pods(self) -> list[Object]:
         """Active Pods of the backend that have the runtime of the plan."""
         runtime = self.plan.runtime.name
-        return [pod for pod in super().backend_pods if labels_of(pod)[names.LABEL_RUNTIME] == runtime]
+        pods = (pod for pod in super().backend_pods if pod not in self.abandoned)
+        return [pod for pod in pods if labels_of(pod)[names.LABEL_RUNTIME] == runtime]
 
     @property
     def job(self) -> Object | None:

@@ -233,7 +233,12 @@ def _intent(obj: Object) -> tuple[Any, ...]:
 
 def _service_intent(service: Object) -> tuple[Any, ...]:
     # LLMGateways select services by their labels.
-    followed = (names.ANNOTATION_KEEP, names.ANNOTATION_STOP, names.ANNOTATION_DESCRIPTION)
+    followed = (
+        names.ANNOTATION_KEEP,
+        names.ANNOTATION_STOP,
+        names.ANNOTATION_DESCRIPTION,
+        names.ANNOTATION_RETRY_UPDATE,
+    )
     return *_intent(service), *map(annotations_of(service).get, followed), labels_of(service)
 
 

@@ -56,6 +56,11 @@ class UpdateStatus(KubeModel):
         "RolledBack: it failed, and lastGood runs. Failed: it failed, and lastGood cannot run."
     )
     revision: str = Field(description="Identifies the revision that the service and its runtime ask for.")
+    attempt: str | None = Field(
+        default=None,
+        description="Identifies other settings that may repair a failed revision, such as pull Secrets and "
+        "the annotation serving.noctaya.io/retry-update. When it changes, the revision is tried again.",
+    )
     since: Timestamp = Field(description="When this state began.")
     message: str = Field(description="The state in words.")
     reason: str | None = Field(default=None, description="Why the revision failed, in CamelCase.")

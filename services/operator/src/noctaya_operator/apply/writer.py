@@ -26,7 +26,7 @@ from noctaya_operator.decide.drift import (
     template_sources,
     with_pod_hash,
 )
-from noctaya_operator.decide.writes import Verb, Write
+from noctaya_operator.decide.writes import SHORTEST_GRACE, Verb, Write
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.errors import AlreadyExists, ApiError, BadRequest, Forbidden, Invalid, NotFound
 from noctaya_operator.kube.objects import Key, Object, uid_of
@@ -104,6 +104,8 @@ class ObjectWriter:
                 await self._patch(ref, body)
             case Verb.DELETE:
                 await self._delete(ref, body, "Background")
+            case Verb.DELETE_NOW:
+                await self._delete(ref, body, "Background", grace=SHORTEST_GRACE)
             case Verb.REPLACE:
                 await self._delete(ref, body, "Foreground")
 
@@ -147,10 +149,17 @@ class ObjectWriter:
         )
         self._wrote(ref, "patch", answer)
 
-    async def _delete(self, ref: ObjectRef, live: Object, propagation: str) -> None:
+    async def _delete(
+        self, ref: ObjectRef, live: Object, propagation: str, *, grace: int | None = None
+    ) -> None:
         with suppress(NotFound):
             await self._client.delete(
-                ref.resource, ref.key.namespace, ref.key.name, uid=uid_of(live), propagation=propagation
+                ref.resource,
+                ref.key.namespace,
+                ref.key.name,
+                uid=uid_of(live),
+                propagation=propagation,
+                grace=grace,
             )
             self._metrics.wrote(ref.resource, "delete")
         self._live.forget(ref)

@@ -13,6 +13,7 @@ from typing import Final
 from noctaya_api import names
 from noctaya_api.conditions import StepReason
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus, PrewarmState
+from noctaya_api.v1alpha1.llmservice_update import UpdateState
 
 from noctaya_operator.decide.autoscaling import decide_autoscaling
 from noctaya_operator.decide.document import DocumentUpdate, decide_document
@@ -32,6 +33,9 @@ from noctaya_operator.decide.standby import (
     with_supervision,
     without_overlap,
 )
+from noctaya_operator.decide.update.evidence import refusal_failure, seen_in_pass
+from noctaya_operator.decide.update.pods import quick_removals, stamped
+from noctaya_operator.decide.update.states import Seen, advance, next_look
 from noctaya_operator.decide.usage import with_usage
 from noctaya_operator.decide.weights import (
     WeightsDecision,
@@ -57,13 +61,16 @@ from noctaya_operator.plan.download import JobState, job_state
 from noctaya_operator.plan.error import PlanError
 from noctaya_operator.plan.prewarm import mentions
 from noctaya_operator.plan.refused import UNKNOWN_ENGINE
+from noctaya_operator.plan.revision import Update, has_update_policy
 from noctaya_operator.render import Rendered, WriteMode, render_all
 from noctaya_operator.report import status
+from noctaya_operator.report.conditions import failure_of
 from noctaya_operator.report.diagnose import BackendState
 from noctaya_operator.report.events import Event, cache_events
 from noctaya_operator.report.notices import Notices, annotation_changes, notices_of
 from noctaya_operator.report.protection import open_pod_grace_left
 from noctaya_operator.report.state import backend_state, frontend_state, service_state
+from noctaya_operator.report.update import rolled_back, with_update
 from noctaya_operator.snapshot import FrontendSnapshot, Snapshot, UsageFacts, pods_of, soonest
 
 FOREIGN_RETRY: Final = 60.0
@@ -132,6 +139,7 @@ def decide(snapshot: Snapshot) -> Decision:
         objects, objects_change_in = _render_pass(
             snapshot, backend, hold=held, prune=prune, surge=rollout.surge
         )
+        objects, stamp = stamped(objects, snapshot)
         dry_runs = [new for new in objects if needs_dry_run(new, snapshot.objects.get(new.ref), plan)]
         for write in _writes(snapshot, objects, weights):
             writes.append(write)  # those before a refusal still count
@@ -149,10 +157,10 @@ def decide(snapshot: Snapshot) -> Decision:
     state = replace(state, notes=(*state.notes, *switch_notes(snapshot), *kueue_notes(snapshot)))
     new_status = with_usage(status.succeeded(snapshot, state), snapshot)
     notices, notices_change_in = notices_of(snapshot, state, new_status, retry=weights.retry_after)
-    return Decision(
+    decision = Decision(
         service=snapshot.service,
         dry_runs=dry_runs,
-        writes=writes,
+        writes=[*quick_removals(snapshot, writes), *writes],
         status=new_status,
         counted=snapshot.usage,
         notices=notices,
@@ -172,6 +180,40 @@ def decide(snapshot: Snapshot) -> Decision:
             SECRET_RECHECK if plan.aggregated else None,
         ),
         held=held,
+    )
+    if (update := snapshot.update) is None:
+        return decision
+    return _advanced(decision, update, seen_in_pass(snapshot, update, state, new_status, stamp=stamp), now)
+
+
+def with_refused_update(
+    refusal: Decision, update: Update | None, *, is_final: bool, now: datetime
+) -> Decision:
+    """Complete a refusal with the state of the update, or replace it with a rollback.
+
+    `update` is None if the pass ended before it had chosen a revision. An error that a retry may overcome is
+    not `is_final`.
+    """
+    if update is None:
+        stored = refusal.status.update if has_update_policy(refusal.service) else None
+        return replace(refusal, status=with_update(refusal.status, stored, refusal.service, now))
+    cause = failure_of(refusal.status)
+    failure = refusal_failure(cause.reason, cause.message) if cause and is_final else None
+    return _advanced(refusal, update, Seen(failure=failure), now)
+
+
+def _advanced(decision: Decision, update: Update, seen: Seen, now: datetime) -> Decision:
+    """Complete a decision with the next state of the update."""
+    service = decision.service
+    after = advance(update.status, seen, can_go_back=update.good_plan is not None, now=now)
+    has_moved = after.state is not update.status.state
+    if has_moved and after.state is UpdateState.ROLLED_BACK:
+        # Gateways must not hear of this failure: their requests wait for the last good revision.
+        return Decision(service=service, status=rolled_back(after, service, now), requeue_after=0)
+    return replace(
+        decision,
+        status=with_update(decision.status, after, service, now),
+        requeue_after=0 if has_moved else soonest(decision.requeue_after, next_look(after, now)),
     )
 
 

@@ -43,6 +43,8 @@ class Rollout:
 
 def decide_rollout(snapshot: Snapshot, backend: BackendState) -> Rollout:
     """Surge, unless the rollout in progress has no room for it or no replica to protect."""
+    if any(map(active, snapshot.abandoned)) and not backend.serving:
+        return Rollout(surge=False)
     if backend.deployment is None or not backend.rolling:
         return Rollout(surge=True)
     if not surges(backend.deployment) or not backend.serving:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
+from typing import Final
 
 from noctaya_api.conditions import StepReason
 from noctaya_core.cluster.deletion import BEING_RECREATED
@@ -26,6 +27,9 @@ from noctaya_operator.render.common_metadata import has_same_record
 from noctaya_operator.render.standby import has_standby_label
 from noctaya_operator.snapshot import Snapshot, pods_of
 
+SHORTEST_GRACE: Final = 1
+"""Seconds. With zero, a Pod would be gone for the scheduler while its process still has the device."""
+
 
 class Verb(StrEnum):
     """What is asked of the API server."""
@@ -36,6 +40,8 @@ class Verb(StrEnum):
     """See `WriteMode.CREATE_AT_ZERO`."""
     PATCH = "patch"
     DELETE = "delete"
+    DELETE_NOW = "delete now"
+    """Delete a Pod with `SHORTEST_GRACE`."""
     REPLACE = "replace"
     """Delete in the foreground; a later pass creates the object again, when its Pods are gone."""
 

@@ -325,9 +325,12 @@ class KubeClient:
         *,
         uid: str | None = None,
         propagation: str = "Background",
+        grace: int | None = None,
     ) -> None:
         """Ask for deletion; `uid` makes it conditional (`Conflict`). `NotFound`."""
         body: Object = {"apiVersion": "v1", "kind": "DeleteOptions", "propagationPolicy": propagation}
+        if grace is not None:
+            body["gracePeriodSeconds"] = grace
         if uid:
             body["preconditions"] = {"uid": uid}
         await self._transport.request(

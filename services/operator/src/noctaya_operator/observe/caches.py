@@ -179,6 +179,9 @@ def runtime_selectors(service: Object) -> Iterator[str]:
     vendors = _inside(wanted, "selector").get("vendor")
     for vendor in vendors if isinstance(vendors, list) else ():
         yield f"vendor:{vendor}"
+    good = _inside(_inside(_inside(service, "status"), "update"), "lastGood")
+    if good.get("runtime") not in {None, wanted.get("name")}:
+        yield f"name:{good['runtime']}"
 
 
 def resolved_runtime(service: Object | None) -> str:

@@ -18,6 +18,8 @@ from noctaya_api.conditions import StepReason
 from noctaya_api.turn_limits import RENEW_SECONDS
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 
+from noctaya_operator.decide.update.choice import UpdateRefused
+from noctaya_operator.decide.update.pods import abandoned_pods
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.errors import Forbidden
 from noctaya_operator.kube.objects import Key, Object, controlled_by, key_of, labels_of
@@ -40,7 +42,7 @@ from noctaya_operator.observe.shared_gateways import SharedGateways
 from noctaya_operator.observe.stops import Stops
 from noctaya_operator.ownership import service_of_weights
 from noctaya_operator.plan.download import JobState, Report, job_state
-from noctaya_operator.plan.error import StepFailed
+from noctaya_operator.plan.error import PlanError, StepFailed
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.refused import UNKNOWN_ENGINE, plan_refused
 from noctaya_operator.plan.turns import TurnOrders
@@ -49,6 +51,7 @@ from noctaya_operator.report.conditions import stored_status
 from noctaya_operator.report.diagnose import refusal
 from noctaya_operator.report.replica_download import downloading_pods
 from noctaya_operator.report.state import backend_state
+from noctaya_operator.report.update import without_failed_update
 from noctaya_operator.snapshot import FrontendSnapshot, Snapshot, operations_addresses, pods_of, soonest
 
 SLICE_SERVICE = "kubernetes.io/service-name"
@@ -86,8 +89,16 @@ class Observer:
         key, now, status = key_of(service), self.now(), stored_status(LLMServiceStatus, service)
         refs, pods = ObjectNames(service=key.name, namespace=key.namespace), self.caches.of_service(PODS, key)
         job, backend = self.live.cached(refs.prewarm_job), self.live.cached(refs.backend)
-        plan = self.planner.plan(service, status, job=job, backend=backend, pods=pods, now=now)
-        return self._snapshot(Snapshot, service, plan, status, now)
+        choice = self.planner.plan(service, status, job=job, backend=backend, pods=pods, now=now)
+        update = choice.update
+        if isinstance(choice.plan, PlanError):
+            raise UpdateRefused(choice.plan, update) if update else choice.plan
+        status = without_failed_update(status, update.status if update else None)
+        snapshot = self._snapshot(Snapshot, service, choice.plan, status, now)
+        if update is None:
+            return snapshot
+        snapshot = replace(snapshot, update=update)
+        return replace(snapshot, abandoned=abandoned_pods(snapshot))
 
     async def complete(self, cached: Snapshot) -> Snapshot:
         """The snapshot with the facts that no cache holds. Raises StepFailed when a read is refused."""

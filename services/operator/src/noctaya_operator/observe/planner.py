@@ -7,16 +7,19 @@ from datetime import datetime
 from typing import Final, NamedTuple
 
 from noctaya_api.conditions import StepReason
-from noctaya_api.v1alpha1 import LLMService
+from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
+from noctaya_core.scaling.override import Override
 from pydantic import ValidationError
 
+from noctaya_operator.decide.update.choice import Choice, choose
 from noctaya_operator.defaults import Defaults
 from noctaya_operator.kube.objects import Key, Object, key_of, metadata_of
 from noctaya_operator.observe.catalogs import RuntimeCatalog
 from noctaya_operator.plan.error import PlanError, explain
 from noctaya_operator.plan.frontend import override_of
 from noctaya_operator.plan.prewarm import Precedent, find_precedent
+from noctaya_operator.plan.revision import Record, has_update_policy, record_of
 from noctaya_operator.plan.service import ServicePlan, plan_service
 from noctaya_operator.snapshot import pods_of
 
@@ -26,6 +29,7 @@ MAX_PLANS: Final = 256
 
 class _Planned(NamedTuple):
     manifest: Object
+    service: LLMService
     precedent: Precedent
     plan: ServicePlan
 
@@ -48,30 +52,61 @@ class Planner:
         backend: Object | None,
         pods: Sequence[Object],
         now: datetime,
-    ) -> ServicePlan:
-        """Raises PlanError when the spec or its runtime can't work."""
+    ) -> Choice:
+        """Plan the revision that is to run. Raises PlanError when the spec can't be read."""
         manifest = {**service, "metadata": {**metadata_of(service), "resourceVersion": None}, "status": None}
         last = self._planned.get(key_of(service))
-        parsed = last.plan.service if last and last.manifest == manifest else self._parse(manifest)
-        precedent = find_precedent(parsed, status, job=job, pods=pods_of(job, pods), backend=backend)
+        parsed = last.service if last and last.manifest == manifest else _parse(manifest)
         override = override_of(parsed, now=now)
+
+        def precedent_of(revision: LLMService, good: Record | None) -> Precedent:
+            found = find_precedent(revision, status, job=job, pods=pods_of(job, pods), backend=backend)
+            return good.pin(found, revision) if good else found
+
+        def plan_former(former: LLMService, runtime: InferenceRuntime, good: Record) -> ServicePlan:
+            precedent = precedent_of(former, good)
+            return plan_service(
+                former, runtimes=[runtime], defaults=self.defaults, precedent=precedent, override=override
+            )
+
+        planned: ServicePlan | PlanError
+        try:
+            planned = self._plan_spec(
+                manifest, parsed, precedent_of(parsed, record_of(status.update)), override
+            )
+        except PlanError as error:
+            planned = error
+        if not has_update_policy(service):
+            return Choice(planned)
+        runtimes = list(self._runtimes.all())
+        return choose(
+            parsed, status.update, planned, runtimes=runtimes, plan_former=plan_former, pods=pods, now=now
+        )
+
+    def _plan_spec(
+        self, manifest: Object, parsed: LLMService, precedent: Precedent, override: Override
+    ) -> ServicePlan:
+        last = self._planned.get(key_of(manifest))
         if last and (last.manifest, last.precedent, last.plan.override) == (manifest, precedent, override):
             return last.plan
-        runtimes, defaults = self._runtimes.all(), self.defaults
+        pinned = parsed.spec.runtime.name
+        if pinned and (why := self._runtimes.broken.get(pinned)):
+            raise PlanError(StepReason.RUNTIME_RESOLUTION, f"InferenceRuntime {pinned!r} is not valid: {why}")
         plan = plan_service(
-            parsed, runtimes=runtimes, defaults=defaults, precedent=precedent, override=override
+            parsed,
+            runtimes=self._runtimes.all(),
+            defaults=self.defaults,
+            precedent=precedent,
+            override=override,
         )
-        self._planned[key_of(service)] = _Planned(manifest, precedent, plan)
+        self._planned[key_of(manifest)] = _Planned(manifest, parsed, precedent, plan)
         if len(self._planned) > MAX_PLANS:
             del self._planned[next(iter(self._planned))]
         return plan
 
-    def _parse(self, manifest: Object) -> LLMService:
-        try:
-            parsed = LLMService.model_validate(manifest)
-        except ValidationError as error:
-            raise PlanError(StepReason.INVALID_SPEC, explain(error)) from error
-        pinned = parsed.spec.runtime.name
-        if pinned and (why := self._runtimes.broken.get(pinned)):
-            raise PlanError(StepReason.RUNTIME_RESOLUTION, f"InferenceRuntime {pinned!r} is not valid: {why}")
-        return parsed
+
+def _parse(manifest: Object) -> LLMService:
+    try:
+        return LLMService.model_validate(manifest)
+    except ValidationError as error:
+        raise PlanError(StepReason.INVALID_SPEC, explain(error)) from error

@@ -52,6 +52,7 @@ def events_of(old: LLMServiceStatus, new: LLMServiceStatus) -> Iterator[Event]:
     if (reason := open_failure(old)) and not open_failure(new):
         note = f"{reason} is over"
         yield Event("Normal", EventReason.BACKEND_RECOVERED, EventAction.OBSERVE_BACKEND_RECOVERY, note)
+    yield from _verification(old, new)
     yield from _keeping(old, new)
     for change, note in _schedule_changes(old, new):
         yield Event("Normal", change, EventAction.FOLLOW_SCHEDULE, note)
@@ -85,6 +86,14 @@ def finished_activations(
     for record in reversed(records_of(new)):
         if record.outcome is not ActivationOutcome.IN_PROGRESS:
             yield record, known.get((record.outcome, record.requested))
+
+
+def _verification(old: LLMServiceStatus, new: LLMServiceStatus) -> Iterator[Event]:
+    before = old.update.last_good if old.update else None
+    after = new.update.last_good if new.update else None
+    if before and after and before.revision != after.revision:
+        note = f"revision {after.revision} has served, and replaces {before.revision}"
+        yield Event("Normal", EventReason.UPDATE_VERIFIED, EventAction.OBSERVE_ACTIVATION, note)
 
 
 def _standby_failures(old: LLMServiceStatus, new: LLMServiceStatus) -> Iterator[Event]:

@@ -1,0 +1,185 @@
+"""The way back to the last good revision, which never brings back access that an edit has taken away.
+
+Access follows the new spec wherever it can be separated from the engine. Where it is part of the engine's
+command line, environment or Pod, and the edit has narrowed it, there is no way back.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator, Mapping
+from typing import Any, Final, NamedTuple
+
+from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
+from noctaya_api.v1alpha1.llmservice import RuntimeRef
+from noctaya_api.v1alpha1.llmservice_delivery import Cache, CacheStrategy, InlineSource, Model
+from noctaya_api.v1alpha1.pod_template import PodTemplate
+
+from noctaya_operator.plan.revision import CACHE_LAYOUT, Inputs, inputs_of
+
+_GRANTING: Final = re.compile(
+    r"(^|_)(KEY|TOKEN|SECRET|PASSWORD)$|TRUST_REMOTE_CODE|(^|_)ALLOW_|MEDIA_PATH|DEV_MODE"
+)
+_GUARDING: Final = re.compile(r"API_KEY|NO_TRUST_REMOTE_CODE|ALLOWED_(MEDIA_DOMAINS|ORIGINS)|^SSL_")
+"""Both patterns match the names of variables, and flags that are spelled like variables."""
+_FLAG: Final = re.compile(r"--([\w-]+)((?:[=\s]+(?!-)\S+)*)")
+_GRANTING_FIELDS: Final = ("hostNetwork", "hostPID", "hostIPC", "shareProcessNamespace")
+_GUARDING_FIELDS: Final = (
+    "securityContext",
+    "serviceAccountName",
+    "serviceAccount",
+    "automountServiceAccountToken",
+    "runtimeClassName",
+    "hostUsers",
+)
+_HARMLESS_VOLUMES: Final = frozenset({"emptyDir", "configMap", "downwardAPI", "ephemeral", "image"})
+
+
+class NoWayBack(Exception):
+    """The last good revision may not run again. The message says why."""
+
+
+class _Access(NamedTuple):
+    name: str
+    """For the status, which must not show the value."""
+    value: str
+    guards: bool
+    """Whether adding the setting can take access away too."""
+
+
+def way_back(
+    good: Inputs, wanted: Inputs, service: LLMService, runtime: InferenceRuntime | None
+) -> tuple[LLMService, InferenceRuntime]:
+    """Put the last good engine into today's service. Raises NoWayBack.
+
+    `runtime` is what exists today under the name of the last good revision's runtime.
+    """
+    if runtime is None or good.runtime is None:
+        raise NoWayBack(f"the InferenceRuntime {good.runtime_name} was deleted, or is not valid")
+    newest = wanted.runtime or runtime.spec
+    _check_access(good, wanted.model_copy(update={"runtime": newest}))
+    if wanted.runtime_name != good.runtime_name:
+        # Naming another runtime must not preserve what an administrator has since taken from this one.
+        _check_access(good, good.model_copy(update={"runtime": runtime.spec}))
+
+    of_runtime = {
+        "pod_security": newest.pod_security or runtime.spec.pod_security,
+        "allowed_admin_paths": newest.allowed_admin_paths,
+        "wake_paths": runtime.spec.wake_paths,
+        "pod_template": _with_metadata(good.runtime.pod_template, runtime.spec.pod_template),
+    }
+    of_service = {
+        "model": _with_credentials(good.model, wanted.model.source),
+        "runtime": RuntimeRef(name=good.runtime_name, args_override=good.args_override),
+        "resources": good.resources,
+        "cache": _with_layout(wanted.cache, good.cache),
+        "pod_template": _with_metadata(good.pod_template, wanted.pod_template),
+    }
+    former_service = service.model_copy(update={"spec": service.spec.model_copy(update=of_service)})
+    former_runtime = runtime.model_copy(update={"spec": good.runtime.model_copy(update=of_runtime)})
+    if inputs_of(former_service, former_runtime).revision == wanted.revision:
+        raise NoWayBack("the edit changed only podSecurity or the Pod's metadata, which always apply")
+    return former_service, former_runtime
+
+
+def _with_credentials(model: Model, new: InlineSource | None) -> Model:
+    """Use the new Secret, unless that would send it to a server that it wasn't meant for."""
+    old = model.source
+    if old is None or (new is not None and new.secret_ref == old.secret_ref):
+        return model
+    secret = new.secret_ref if new is not None and _server_of(new) == _server_of(old) else None
+    return model.model_copy(update={"source": old.model_copy(update={"secret_ref": secret})})
+
+
+def _server_of(source: InlineSource) -> tuple[str, str, str | None]:
+    scheme, _, rest = source.uri.lower().partition("://")
+    registry = rest.partition("/")[0] if scheme == "oci" else ""
+    return scheme, registry, source.endpoint
+
+
+def _with_layout(new: Cache, old: Cache) -> Cache:
+    kept = set(CACHE_LAYOUT)
+    if any(getattr(new, name) != getattr(old, name) for name in CACHE_LAYOUT - {"prewarm", "kernels"}):
+        kept |= {"size", "retain"}  # the new values describe another volume
+    return new.model_copy(update={name: getattr(old, name) for name in kept})
+
+
+def _with_metadata(old: PodTemplate | None, new: PodTemplate | None) -> PodTemplate | None:
+    """Use the new labels and annotations, by which network policies and webhooks grant access."""
+    template = {name: value for name, value in (old or {}).items() if name != "metadata"}
+    if new and "metadata" in new:
+        template["metadata"] = new["metadata"]
+    return template or None
+
+
+def _check_access(old: Inputs, new: Inputs) -> None:
+    before = set(_access_of(old))
+    after = set(_access_of(new))
+    if narrowed := (before - after) | {each for each in after - before if each.guards}:
+        raise NoWayBack(f"the edit changed {min(narrowed).name}, and a rollback must not restore access")
+
+
+def _access_of(inputs: Inputs) -> Iterator[_Access]:
+    if inputs.cache.strategy is CacheStrategy.HOST_PATH:
+        yield _access("the cache's host path", None)
+    if inputs.runtime is not None:
+        yield from _of_container(inputs.runtime.container.manifest())
+        yield from _of_pod(inputs.runtime.pod_template)
+    yield from _of_container({"args": inputs.args_override})
+    yield from _of_pod(inputs.pod_template)
+
+
+def _of_pod(template: PodTemplate | None) -> Iterator[_Access]:
+    pod = (template or {}).get("spec")
+    if not isinstance(pod, dict):
+        return
+    yield from (_access(name, pod[name]) for name in _GRANTING_FIELDS if pod.get(name))
+    yield from (_access(name, pod[name], guards=True) for name in _GUARDING_FIELDS if name in pod)
+    yield from (_access("imagePullSecrets", entry) for entry in _entries(pod, "imagePullSecrets"))
+    harmless = []
+    for volume in _entries(pod, "volumes"):
+        if _HARMLESS_VOLUMES.isdisjoint(volume):
+            yield _access(f"the volume {volume.get('name')}", volume)
+        else:
+            harmless.append(volume.get("name"))
+    for container in (*_entries(pod, "initContainers"), *_entries(pod, "containers")):
+        yield from _of_container(container)
+        for mount in _entries(container, "volumeMounts"):
+            if mount.get("name") not in harmless:
+                yield _access(f"the mount of {mount.get('name')}", [container.get("name"), mount])
+
+
+def _of_container(container: Mapping[str, Any]) -> Iterator[_Access]:
+    if context := container.get("securityContext"):
+        yield _access("securityContext", [container.get("name"), context], guards=True)
+    for source in _entries(container, "envFrom"):
+        if "secretRef" in source:
+            yield _access("envFrom", source, guards=True)  # it may hold the engine's key
+    yield from (_access("hostPort", port) for port in _entries(container, "ports") if "hostPort" in port)
+    for variable in _entries(container, "env"):
+        name = str(variable.get("name"))
+        if "secretKeyRef" in str(variable.get("valueFrom")):
+            yield _access(f"the variable {name}", variable)
+        yield from _of_setting(f"the variable {name}", name, variable)
+    # Searched as text, because a flag may stand inside a shell's script.
+    parts = (container.get("command"), container.get("args"))
+    line = " ".join(str(word) for part in parts if isinstance(part, list) for word in part)
+    for flag, values in _FLAG.findall(line):
+        yield from _of_setting(f"--{flag}", flag.replace("-", "_"), values.lstrip("= "))
+
+
+def _of_setting(title: str, name: str, value: object) -> Iterator[_Access]:
+    guards = _GUARDING.search(name.upper()) is not None
+    if guards or _GRANTING.search(name.upper()):
+        yield _access(title, value, guards=guards)
+
+
+def _entries(parent: Mapping[str, Any], field: str) -> list[Mapping[str, Any]]:
+    """Read a list of objects from a Pod template that nobody has validated yet."""
+    entries = parent.get(field)
+    return [entry for entry in entries if isinstance(entry, dict)] if isinstance(entries, list) else []
+
+
+def _access(name: str, value: object, *, guards: bool = False) -> _Access:
+    return _Access(name, json.dumps(value, sort_keys=True), guards)

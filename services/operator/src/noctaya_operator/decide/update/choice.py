@@ -1,0 +1,99 @@
+"""Chooses the inputs that a pass plans from: those of the spec, or those of the last good revision."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+
+from noctaya_api.conditions import StepReason
+from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
+from noctaya_api.v1alpha1.llmservice_update import UpdateState, UpdateStatus
+from noctaya_core.runtime_selection import RuntimeSelectionError, select_runtime
+
+from noctaya_operator.decide.update.access import NoWayBack, way_back
+from noctaya_operator.decide.update.states import Failure, Wanted, follow_spec
+from noctaya_operator.kube.objects import Object
+from noctaya_operator.plan.error import PlanError
+from noctaya_operator.plan.revision import Record, Update, attempt_of, inputs_of, record_of
+from noctaya_operator.plan.service import ServicePlan
+from noctaya_operator.report.pod_wait import created_at
+from noctaya_operator.snapshot import engines
+
+
+@dataclass(frozen=True)
+class Choice:
+    """What a pass works from."""
+
+    plan: ServicePlan | PlanError
+    update: Update | None = None
+
+
+class UpdateRefused(PlanError):
+    """A service with an update policy has no revision that can be planned."""
+
+    def __init__(self, cause: PlanError, update: Update) -> None:
+        super().__init__(cause.reason, cause.message)
+        self.update = update
+
+
+def choose(
+    service: LLMService,
+    stored: UpdateStatus | None,
+    planned: ServicePlan | PlanError,
+    *,
+    runtimes: Sequence[InferenceRuntime],
+    plan_former: Callable[[LLMService, InferenceRuntime, Record], ServicePlan],
+    pods: Sequence[Object],
+    now: datetime,
+) -> Choice:
+    """Choose for a service with an update policy. `planned` is the plan of its spec, or why there is none."""
+    wanted_plan = planned if isinstance(planned, ServicePlan) else None
+    inputs = inputs_of(service, _selected(service, runtimes))
+    wanted = Wanted(
+        revision=inputs.revision,
+        attempt=attempt_of(service, is_refused=wanted_plan is None),
+        refusal=Failure(planned.reason, planned.message) if isinstance(planned, PlanError) else None,
+        may_retry=stored is not None and _is_retry_harmless(stored, pods, now),
+    )
+    good = record_of(stored)
+    if stored is not None and good is None:
+        if stored.last_good is not None:
+            stored = None  # its record can't be read
+        elif stored.state is UpdateState.VERIFIED:
+            wanted = replace(wanted, limitation="the service and its runtime are too large to be remembered")
+
+    good_plan = None
+    if good is not None and stored and stored.last_good and stored.last_good.revision != wanted.revision:
+        runtime = next((each for each in runtimes if each.name == good.inputs.runtime_name), None)
+        try:
+            good_plan = plan_former(*way_back(good.inputs, inputs, service, runtime), good)
+        except NoWayBack as error:
+            wanted = replace(wanted, obstacle=str(error))
+        except PlanError as error:
+            if wanted.refusal and wanted.refusal.message == error.message:
+                return Choice(planned)  # the fault is in neither revision, so the state stays as it is
+            wanted = replace(wanted, obstacle=f"the last good revision is refused now: {error.message}")
+
+    update = Update(
+        status=follow_spec(stored, wanted, now),
+        wanted=inputs,
+        wanted_plan=wanted_plan,
+        good=good,
+        good_plan=good_plan,
+    )
+    return Choice(good_plan if good_plan is not None and update.runs_former else planned, update)
+
+
+def _selected(service: LLMService, runtimes: Sequence[InferenceRuntime]) -> InferenceRuntime | None:
+    try:
+        return select_runtime(service, runtimes)
+    except RuntimeSelectionError:
+        return None
+
+
+def _is_retry_harmless(stored: UpdateStatus, pods: Sequence[Object], now: datetime) -> bool:
+    """Tell whether only a download is repeated, or every replica has outlived the last try."""
+    failed = datetime.fromisoformat(stored.since)
+    survived = all(created_at(pod, now) < failed for pod in engines(pods))
+    return survived or stored.reason == StepReason.PREWARM_FAILED

@@ -1,0 +1,87 @@
+"""Tells the Pods of one revision from those of another, and removes those of an abandoned one.
+
+An annotation of the Pod template, the stamp, names the revision. It changes only when the template changes
+anyway, so setting or removing the policy restarts no engine.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from noctaya_api import names
+from noctaya_api.conditions import StepReason
+
+from noctaya_operator.decide.common_metadata import backend_to_apply
+from noctaya_operator.decide.drift import pod_hash, stored_pod_hash
+from noctaya_operator.decide.writes import SHORTEST_GRACE, Verb, Write
+from noctaya_operator.kube.objects import Object, annotations_of, deleting, key_of, metadata_of
+from noctaya_operator.kube.pods import is_ready, template_of
+from noctaya_operator.kube.resources import PODS
+from noctaya_operator.object_names import ObjectRef
+from noctaya_operator.plan.revision import stamp_of
+from noctaya_operator.render import Rendered
+from noctaya_operator.report.engine_failure import engine_started
+from noctaya_operator.snapshot import Snapshot, engines
+
+
+def stamped(objects: Sequence[Rendered], snapshot: Snapshot) -> tuple[Sequence[Rendered], str]:
+    """Stamp the backend among a pass's objects, and return the stamp too."""
+    backend = next(each for each in objects if each.ref == snapshot.plan.names.backend)
+    stamp = _choose_stamp(backend, snapshot)
+    return [_with_stamp(each, stamp) if each is backend else each for each in objects], stamp
+
+
+def live_stamp(snapshot: Snapshot) -> str:
+    """Read the stamp that the Deployment had before the pass."""
+    return stamp_of(template_of(snapshot.objects.get(snapshot.plan.names.backend)))
+
+
+def abandoned_pods(snapshot: Snapshot) -> list[Object]:
+    """Select the Pods that never loaded, and whose revision was rolled back or edited away."""
+    update = snapshot.update
+    if update is None or update.good is None:
+        return []
+    in_use = {update.good.stamp}
+    if not update.runs_good:
+        in_use |= {update.status.revision, live_stamp(snapshot)}
+    others = (pod for pod in engines(snapshot.pods) if stamp_of(pod) not in in_use)
+    return [pod for pod in others if not (engine_started(pod) or is_ready(pod))]
+
+
+def quick_removals(snapshot: Snapshot, writes: Sequence[Write]) -> Iterator[Write]:
+    """Yield the deletions that free the accelerators of abandoned Pods, which have no requests to drain.
+
+    They go before the write of the Deployment, because a kubelet may not shorten a drain that has begun.
+    """
+    is_replaced = any(write.ref == snapshot.plan.names.backend for write in writes)
+    for pod in snapshot.abandoned:
+        drains = (metadata_of(pod).get("deletionGracePeriodSeconds") or 0) > SHORTEST_GRACE
+        if drains or (is_replaced and not deleting(pod)):
+            ref = ObjectRef(PODS, key_of(pod))
+            yield Write(Verb.DELETE_NOW, ref, StepReason.DELETE_FAILING_POD, pod, optional=True)
+
+
+def _choose_stamp(backend: Rendered, snapshot: Snapshot) -> str:
+    update = snapshot.update
+    if update is not None and update.good is not None and update.runs_good:
+        return update.good.stamp
+    new = update.status.revision if update else ""
+    present = live_stamp(snapshot)
+    live = snapshot.objects.get(backend.ref)
+    if live is None or new == present:
+        return new
+    unchanged = backend_to_apply(_with_stamp(backend, present), live, snapshot.plan)
+    return present if pod_hash(unchanged) == stored_pod_hash(live) else new
+
+
+def _with_stamp(backend: Rendered, stamp: str) -> Rendered:
+    def annotated(deployment: Object) -> Object:
+        template = template_of(deployment)
+        annotations = {**annotations_of(template), names.ANNOTATION_REVISION: stamp}
+        template = template | {"metadata": template["metadata"] | {"annotations": annotations}}
+        return deployment | {"spec": deployment["spec"] | {"template": template}}
+
+    if not stamp:
+        return backend
+    return replace(backend, object=annotated(backend.object), bare=backend.bare and annotated(backend.bare))

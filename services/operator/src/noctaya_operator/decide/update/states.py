@@ -1,0 +1,156 @@
+"""The states of an update, and every transition between them.
+
+    an edit -> [Downloading ->] Untried <-> Trying -> Verified
+                      '------------'----------'-----> RolledBack, or Failed without a way back
+
+`follow_spec` runs before a pass. It depends only on stored objects, so the pass may act on its result.
+`advance` runs after the pass, on evidence that won't last. Its result is stored before anything acts on it.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Any, Final
+
+from noctaya_api.keep import time_text
+from noctaya_api.v1alpha1.llmservice_status import EngineFailure
+from noctaya_api.v1alpha1.llmservice_update import GoodRevision, UpdateState, UpdateStatus
+
+RETRY_PAUSE: Final = timedelta(minutes=15)
+RECHECK: Final = 5.0
+"""Seconds between two looks at a start, which can fail by time alone."""
+PENDING: Final = frozenset({UpdateState.DOWNLOADING, UpdateState.UNTRIED, UpdateState.TRYING})
+FAILED: Final = frozenset({UpdateState.ROLLED_BACK, UpdateState.FAILED})
+_MAX_CAUSE_LENGTH: Final = 1500
+_MESSAGES: Final = {
+    UpdateState.UNPROVEN: "no revision is known to have served, so there is none to go back to yet",
+    UpdateState.VERIFIED: "this revision has served",
+    UpdateState.DOWNLOADING: "the new weights are being downloaded, and the last good revision answers",
+    UpdateState.UNTRIED: "the change is untried; the next start tries it",
+    UpdateState.TRYING: "the new revision is starting",
+}
+_NO_FAILURE: Final = dict.fromkeys(("reason", "failure", "retry_at"))
+
+
+@dataclass(frozen=True)
+class Failure:
+    """Why a revision can't serve."""
+
+    reason: str
+    message: str
+    """Our own words, which clients may read."""
+    engine: EngineFailure | None = None
+    may_pass: bool = False
+
+
+@dataclass(frozen=True, kw_only=True)
+class Wanted:
+    """What the service and its runtime ask for."""
+
+    revision: str
+    attempt: str
+    obstacle: str = ""
+    """Why the last good revision can't run instead; empty if it can."""
+    limitation: str = ""
+    """What could not be rolled back after a future edit."""
+    downloads: bool = False
+    """Whether new weights have to come beside those of the last good revision first."""
+    refusal: Failure | None = None
+    """Why it can't be planned."""
+    may_retry: bool = False
+    """Whether another try would leave running replicas alone."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Seen:
+    """What a pass has found out about the wanted revision."""
+
+    downloaded: bool = False
+    starting: bool = False
+    served: bool = False
+    record: GoodRevision | None = None
+    """What to remember if it has served; None if that is too large."""
+    failure: Failure | None = None
+
+
+def follow_spec(stored: UpdateStatus | None, wanted: Wanted, now: datetime) -> UpdateStatus:
+    """Bring the stored state up to date with the spec. The result says which revision the pass runs."""
+    status = stored if stored is not None and _holds(stored, wanted) else _begin(stored, wanted, now)
+    limitation = wanted.obstacle or wanted.limitation or None
+    status = status.model_copy(update={"attempt": wanted.attempt, "limitation": limitation})
+    if wanted.refusal is not None and status.state in PENDING:
+        return _fail(status, wanted.refusal, can_go_back=not wanted.obstacle, now=now)
+    if wanted.may_retry and status.retry_at and datetime.fromisoformat(status.retry_at) <= now:
+        # The reason stays, so that the service is Degraded until the revision has served.
+        return _enter(status, _first_state(wanted), now, retry_at=None)
+    return status
+
+
+def advance(status: UpdateStatus, seen: Seen, *, can_go_back: bool, now: datetime) -> UpdateStatus:
+    """Decide the state after a pass."""
+    state = status.state
+    if seen.served and state not in {UpdateState.DOWNLOADING, UpdateState.ROLLED_BACK}:
+        return _enter(status, UpdateState.VERIFIED, now, last_good=seen.record, **_NO_FAILURE)
+    if state not in PENDING:
+        return status
+    if seen.failure is not None:
+        return _fail(status, seen.failure, can_go_back=can_go_back, now=now)
+    if state is UpdateState.DOWNLOADING:
+        return _enter(status, UpdateState.UNTRIED, now) if seen.downloaded else status
+    return _enter(status, UpdateState.TRYING if seen.starting else UpdateState.UNTRIED, now)
+
+
+def next_look(status: UpdateStatus, now: datetime) -> float | None:
+    """Count the seconds until time alone may change the state."""
+    if status.retry_at and (due := datetime.fromisoformat(status.retry_at)) > now:
+        return (due - now).total_seconds()
+    return RECHECK if status.state is UpdateState.TRYING else None
+
+
+def _holds(stored: UpdateStatus, wanted: Wanted) -> bool:
+    """Tell whether the stored state is still about what is wanted."""
+    if stored.revision != wanted.revision:
+        return False
+    if stored.last_good is None:
+        return stored.state in {UpdateState.UNPROVEN, UpdateState.VERIFIED}
+    if stored.state in FAILED:
+        went_back = stored.state is UpdateState.ROLLED_BACK
+        return stored.attempt == wanted.attempt and went_back != bool(wanted.obstacle)
+    return stored.state is not UpdateState.DOWNLOADING or _first_state(wanted) is UpdateState.DOWNLOADING
+
+
+def _begin(stored: UpdateStatus | None, wanted: Wanted, now: datetime) -> UpdateStatus:
+    good = stored.last_good if stored else None
+    if good is None:
+        state = UpdateState.UNPROVEN
+    elif good.revision == wanted.revision:
+        state = UpdateState.VERIFIED
+    else:
+        state = _first_state(wanted)
+    return UpdateStatus(
+        state=state, revision=wanted.revision, since=time_text(now), message=_MESSAGES[state], last_good=good
+    )
+
+
+def _first_state(wanted: Wanted) -> UpdateState:
+    return UpdateState.DOWNLOADING if wanted.downloads and not wanted.obstacle else UpdateState.UNTRIED
+
+
+def _fail(status: UpdateStatus, failure: Failure, *, can_go_back: bool, now: datetime) -> UpdateStatus:
+    outcome = "the last good revision runs" if can_go_back else f"can't be rolled back ({status.limitation})"
+    return _enter(
+        status,
+        UpdateState.ROLLED_BACK if can_go_back else UpdateState.FAILED,
+        now,
+        message=f"the update failed, and {outcome}: {failure.message[:_MAX_CAUSE_LENGTH]}",
+        reason=str(failure.reason),
+        failure=failure.engine,
+        retry_at=time_text(now + RETRY_PAUSE) if failure.may_pass and can_go_back else None,
+    )
+
+
+def _enter(status: UpdateStatus, state: UpdateState, now: datetime, **fields: Any) -> UpdateStatus:
+    if state is not status.state:
+        fields = {"state": state, "since": time_text(now), "message": _MESSAGES.get(state), **fields}
+    return status.model_copy(update=fields)

@@ -1,0 +1,161 @@
+"""A revision is what a service and its runtime say about the engine and its weights.
+
+The last revision that served is remembered as inputs, and not as objects. So it is planned and rendered like
+any other, with today's keys, limits and images of the operator.
+"""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import json
+import zlib
+from dataclasses import dataclass, replace
+from functools import lru_cache
+from typing import Any, Final
+
+from noctaya_api import names
+from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
+from noctaya_api.v1alpha1.base import KubeModel
+from noctaya_api.v1alpha1.inference_runtime import InferenceRuntimeSpec
+from noctaya_api.v1alpha1.llmservice import Resources
+from noctaya_api.v1alpha1.llmservice_delivery import Cache, Model
+from noctaya_api.v1alpha1.llmservice_update import UpdatePolicy, UpdateState, UpdateStatus
+from noctaya_api.v1alpha1.pod_template import PodTemplate
+
+from noctaya_operator.kube.objects import Object, annotations_of
+from noctaya_operator.plan.prewarm import Precedent, is_per_replica
+from noctaya_operator.plan.service import ServicePlan
+
+CACHE_LAYOUT: Final = frozenset({"strategy", "storage_class_name", "claim_name", "prewarm", "kernels"})
+_NO_NEW_REVISION: Final[dict[str, Any]] = {
+    "model": {"served_names": True, "task": True, "source": {"secret_ref"}},
+    "cache": set(Cache.model_fields) - CACHE_LAYOUT,
+    "runtime": {"priority", "keep_image", "wake_paths", "allowed_admin_paths", "metrics"},
+}
+
+
+class Inputs(KubeModel):
+    """The engine's part of a service, and its runtime."""
+
+    model: Model
+    args_override: list[str]
+    resources: Resources
+    cache: Cache
+    pod_template: PodTemplate | None = None
+    runtime_name: str
+    runtime: InferenceRuntimeSpec | None = None
+    """None if the service asks for a runtime that doesn't exist."""
+
+    @property
+    def revision(self) -> str:
+        """A short hash. It leaves defaults out, so that a field of a later release doesn't change it."""
+        return _short_hash(self.model_dump(mode="json", exclude_defaults=True, exclude=_NO_NEW_REVISION))
+
+
+class Record(KubeModel):
+    """The content of `status.update.lastGood.inputs`."""
+
+    inputs: Inputs
+    stamp: str = ""
+    """The annotation on its Pods; empty if its Pod template is older than the policy."""
+    digest: str = ""
+    """What the tag of its artifact was resolved to."""
+    commit: str = ""
+    """What its replicas download with PerReplica."""
+
+    def pin(self, precedent: Precedent, service: LLMService) -> Precedent:
+        """Add what this source was resolved to, which `status.model` forgets while another one is tried."""
+        ours = self.inputs.model.source
+        theirs = service.spec.model.source
+        if ours is None or theirs is None or ours.uri != theirs.uri:
+            return precedent
+        commit = self.commit if is_per_replica(service) else ""
+        return replace(
+            precedent, digest=precedent.digest or self.digest, revision=precedent.revision or commit
+        )
+
+    def encode(self) -> str:
+        """Pack the record into one short string."""
+        text = json.dumps(self.manifest(), separators=(",", ":"))
+        return base64.b64encode(zlib.compress(text.encode())).decode()
+
+
+@dataclass(frozen=True, kw_only=True)
+class Update:
+    """The two revisions of a service with an update policy, at the beginning of a pass."""
+
+    status: UpdateStatus
+    """The stored state, brought up to date with the spec."""
+    wanted: Inputs
+    wanted_plan: ServicePlan | None
+    """None if it can't be planned."""
+    good: Record | None
+    good_plan: ServicePlan | None
+    """The way back. None if there is none, or if the wanted revision is the last good one."""
+
+    @property
+    def runs_former(self) -> bool:
+        """Whether the pass plans from the last good revision instead of the spec."""
+        return self.status.state in {UpdateState.DOWNLOADING, UpdateState.ROLLED_BACK}
+
+    @property
+    def runs_good(self) -> bool:
+        """Whether the pass plans from a revision that has served."""
+        return self.runs_former or self.status.state is UpdateState.VERIFIED
+
+
+def has_update_policy(service: Object) -> bool:
+    """Tell whether a service asks for rollbacks."""
+    return (service.get("spec") or {}).get("updatePolicy") in (UpdatePolicy.ROLLBACK, UpdatePolicy.VERIFY)
+
+
+def inputs_of(service: LLMService, runtime: InferenceRuntime | None) -> Inputs:
+    """Pick the inputs from a service and the runtime that it selects."""
+    spec = service.spec
+    return Inputs(
+        model=spec.model,
+        args_override=spec.runtime.args_override,
+        resources=spec.resources,
+        cache=spec.cache,
+        pod_template=spec.pod_template,
+        runtime_name=runtime.name if runtime else spec.runtime.name or "",
+        runtime=runtime.spec if runtime else None,
+    )
+
+
+def attempt_of(service: LLMService, *, is_refused: bool) -> str:
+    """Hash the settings that make no new revision, but may repair one that has failed."""
+    spec = service.spec
+    repairs: dict[str, Any] = {
+        "model": True,
+        "cache": True,
+        "image_pull_secrets": True,
+        "common_metadata": True,
+        "scaling": {"activation_timeout", "standby"},
+    }
+    settings = spec.model_dump(mode="json", exclude_defaults=True, include=repairs)
+    asked = service.metadata.annotations.get(names.ANNOTATION_RETRY_UPDATE)
+    return _short_hash([{name: value for name, value in settings.items() if value}, asked, is_refused])
+
+
+def record_of(status: UpdateStatus | None) -> Record | None:
+    """Read the last good revision; None if there is none, or if it can't be read."""
+    return _decode(status.last_good.inputs) if status and status.last_good else None
+
+
+def stamp_of(pod: Object) -> str:
+    """Read for which revision a Pod or a Pod template was made; empty if it was made without a policy."""
+    return annotations_of(pod).get(names.ANNOTATION_REVISION, "")
+
+
+@lru_cache(maxsize=256)
+def _decode(text: str) -> Record | None:
+    try:
+        return Record.model_validate(json.loads(zlib.decompress(base64.b64decode(text))))
+    except (ValueError, zlib.error):
+        return None
+
+
+def _short_hash(value: object) -> str:
+    return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()[:10]

@@ -1,0 +1,48 @@
+"""Shows a failed update in the conditions, while the rest of a pass reports on the revision that runs."""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+from noctaya_api.conditions import ConditionType, ObservationReason
+from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
+from noctaya_api.v1alpha1.llmservice_update import UpdateState, UpdateStatus
+
+from noctaya_operator.kube.objects import Object
+from noctaya_operator.report.conditions import Verdict, failure_of, set_conditions, stored_status
+
+
+def with_update(
+    status: LLMServiceStatus, update: UpdateStatus | None, service: Object, now: datetime
+) -> LLMServiceStatus:
+    """Add `status.update`, and make the service Degraded and Stalled if the update has failed."""
+    status = status.model_copy(update={"update": update})
+    if update is None or update.reason is None:
+        return status
+    message = update.message
+    if update.state not in {UpdateState.ROLLED_BACK, UpdateState.FAILED}:
+        message = f"the update failed with {update.reason}, and is tried again"
+    verdict = Verdict(True, ObservationReason.UPDATE_FAILED, message)
+    verdicts = {ConditionType.STALLED: verdict}
+    # If the last good revision fails too, that is the more urgent news.
+    if failure_of(status) is None or update.state is UpdateState.FAILED:
+        verdicts = {ConditionType.DEGRADED: verdict, **verdicts}
+    stored = [each for each in stored_status(LLMServiceStatus, service).conditions if each.type in verdicts]
+    conditions = (*status.conditions, *set_conditions(service, stored, verdicts, now))
+    return status.model_copy(update={"conditions": list({each.type: each for each in conditions}.values())})
+
+
+def without_failed_update(status: LLMServiceStatus, update: UpdateStatus | None) -> LLMServiceStatus:
+    """Remove those conditions again, so that a pass doesn't blame the revision that runs for them."""
+    if status.update is None or (update is not None and update.state is UpdateState.FAILED):
+        return status
+    others = [each for each in status.conditions if each.reason != ObservationReason.UPDATE_FAILED]
+    return status.model_copy(update={"conditions": others})
+
+
+def rolled_back(update: UpdateStatus, service: Object, now: datetime) -> LLMServiceStatus:
+    """Make the status that records a rollback, before anything acts on it."""
+    stored = stored_status(LLMServiceStatus, service)
+    others = [each for each in stored.conditions if each.type != ConditionType.DEGRADED]
+    cleared = stored.model_copy(update={"conditions": others, "failed_start": None})
+    return with_update(cleared, update, service, now)
