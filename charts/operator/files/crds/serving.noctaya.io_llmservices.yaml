@@ -1624,6 +1624,11 @@ spec:
               update:
                 description: Present if spec.updatePolicy is Rollback or Verify.
                 properties:
+                  attempt:
+                    description: Identifies other settings that may repair a failed revision, such as
+                      pull Secrets and the annotation serving.noctaya.io/retry-update. When it changes,
+                      the revision is tried again.
+                    type: string
                   failure:
                     description: What its engine said when it failed.
                     properties:
