@@ -229,6 +229,7 @@ def test_a_file_serves_all_three_tasks_whose_models_take_turns_for_ram_and_name_
     assert sum(map(scene.replicas, sources)) <= len(nodes)
 
     asleep = min(sources, key=scene.replicas)
+    scene.change(asleep, updatePolicy="Replace")  # or the former revision would answer
     scene.change(asleep, runtime={"argsOverride": ["--a-private-flag"]}, resources={"memory": "512Mi"})
     scene.await_status(lambda _: True, asleep)
     # A request for another task would get 400 without a start.

@@ -5,6 +5,7 @@ metadata:
   name: chat
   labels: {gateway: models}
 spec:
+  updatePolicy: Rollback
   model:
     source:
       uri: hf://Qwen/Qwen3-8B

@@ -5,6 +5,7 @@ kind: LLMService
 metadata:
   name: qwen-dedicated
 spec:
+  updatePolicy: Rollback
   model:
     source:
       uri: hf://Qwen/Qwen2.5-7B-Instruct

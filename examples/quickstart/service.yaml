@@ -4,6 +4,7 @@ kind: LLMService
 metadata:
   name: smollm2
 spec:
+  updatePolicy: Rollback
   model:
     source:
       uri: pvc://models/smollm2-135m-instruct

@@ -5,6 +5,7 @@ kind: LLMService
 metadata:
   name: office-chat
 spec:
+  updatePolicy: Rollback
   model:
     source:
       uri: hf://Qwen/Qwen2.5-0.5B-Instruct

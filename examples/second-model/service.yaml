@@ -4,6 +4,7 @@ kind: LLMService
 metadata:
   name: smollm
 spec:
+  updatePolicy: Rollback
   model:
     source:
       uri: pvc://models/smollm-135m-instruct

@@ -192,4 +192,11 @@ def test_a_deployer_deploys_a_model_and_a_file_and_prunes(
         assert deploy(str(file), "--no-wait") == {"chat", "other"}
         file.write_text("keys: keys.txt\nmodels: {chat: 'hf://org/model'}")
         assert deploy(str(file), "--no-wait", "--prune") == {"chat"}
+        before = world.api.get(world.path("chat"))
+        hub.create("org/next", {"config.json": "{}", "model.safetensors": "1"})
+        file.write_text("keys: keys.txt\nmodels: {chat: 'hf://org/next'}")
+        deploy(str(file), "--no-wait")
+    after = world.api.get(world.path("chat"))
+    assert after["metadata"]["uid"] == before["metadata"]["uid"]
+    assert after["spec"]["model"]["source"]["uri"] == "hf://org/next"
     assert not person.asked(refused=True)

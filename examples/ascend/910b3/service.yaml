@@ -4,6 +4,7 @@ kind: LLMService
 metadata:
   name: qwen-910b-validation
 spec:
+  updatePolicy: Rollback
   model:
     source:
       uri: modelscope://Qwen/Qwen2.5-0.5B-Instruct

@@ -3,6 +3,7 @@ kind: LLMService
 metadata:
   name: smollm2-llamacpp
 spec:
+  updatePolicy: Rollback
   model:
     source:
       uri: hf://HuggingFaceTB/SmolLM2-360M-Instruct-GGUF:Q8_0

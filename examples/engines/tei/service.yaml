@@ -3,6 +3,7 @@ kind: LLMService
 metadata:
   name: minilm-tei
 spec:
+  updatePolicy: Rollback
   model:
     source:
       uri: hf://sentence-transformers/all-MiniLM-L6-v2

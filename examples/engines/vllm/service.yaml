@@ -3,6 +3,7 @@ kind: LLMService
 metadata:
   name: qwen-vllm
 spec:
+  updatePolicy: Rollback
   model:
     source:
       uri: hf://Qwen/Qwen2.5-1.5B-Instruct

@@ -6,6 +6,7 @@ metadata:
   name: smollm2-360m
   labels: { gateway: models }
 spec:
+  updatePolicy: Rollback
   model:
     source:
       uri: hf://HuggingFaceTB/SmolLM2-360M-Instruct-GGUF
@@ -24,6 +25,7 @@ metadata:
   name: qwen2-5
   labels: { gateway: models }
 spec:
+  updatePolicy: Rollback
   model:
     source:
       uri: hf://Qwen/Qwen2.5-0.5B-Instruct-GGUF
@@ -42,6 +44,7 @@ metadata:
   name: qwen3
   labels: { gateway: models }
 spec:
+  updatePolicy: Rollback
   model:
     source:
       uri: hf://Qwen/Qwen3-0.6B-GGUF

@@ -5,6 +5,7 @@ kind: LLMService
 metadata:
   name: qwen2-5-7b-shared
 spec:
+  updatePolicy: Rollback
   model:
     source:
       uri: modelscope://Qwen/Qwen2.5-7B-Instruct
@@ -28,6 +29,7 @@ kind: LLMService
 metadata:
   name: qwen3-embedding-shared
 spec:
+  updatePolicy: Rollback
   model:
     source:
       uri: modelscope://Qwen/Qwen3-Embedding-0.6B

@@ -4,6 +4,7 @@ kind: LLMService
 metadata:
   name: chat
 spec:
+  updatePolicy: Rollback
   model:
     source:
       uri: modelscope://Qwen/Qwen2.5-7B-Instruct
@@ -28,6 +29,7 @@ kind: LLMService
 metadata:
   name: coder
 spec:
+  updatePolicy: Rollback
   model:
     source:
       uri: modelscope://Qwen/Qwen2.5-Coder-7B-Instruct
@@ -52,6 +54,7 @@ kind: LLMService
 metadata:
   name: small
 spec:
+  updatePolicy: Rollback
   model:
     source:
       uri: modelscope://Qwen/Qwen2.5-3B-Instruct

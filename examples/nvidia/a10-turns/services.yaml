@@ -4,6 +4,7 @@ kind: LLMService
 metadata:
   name: qwen2-5-coder-7b-a10
 spec:
+  updatePolicy: Rollback
   model:
     source:
       uri: modelscope://Qwen/Qwen2.5-Coder-7B-Instruct
@@ -27,6 +28,7 @@ kind: LLMService
 metadata:
   name: qwen2-5-vl-7b-a10
 spec:
+  updatePolicy: Rollback
   model:
     source:
       uri: modelscope://Qwen/Qwen2.5-VL-7B-Instruct

@@ -4,6 +4,7 @@ kind: LLMService
 metadata:
   name: qwen2-5-7b-a10
 spec:
+  updatePolicy: Rollback
   model:
     source:
       uri: modelscope://Qwen/Qwen2.5-7B-Instruct         # or hf://Qwen/Qwen2.5-7B-Instruct

@@ -4,6 +4,7 @@ kind: LLMService
 metadata:
   name: qwen3-8b-a100
 spec:
+  updatePolicy: Rollback
   model:
     source:
       uri: modelscope://Qwen/Qwen3-8B         # or hf://Qwen/Qwen3-8B

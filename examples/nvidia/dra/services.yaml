@@ -4,6 +4,7 @@ kind: LLMService
 metadata:
   name: qwen3-embedding-dra
 spec:
+  updatePolicy: Rollback
   model:
     source:
       uri: modelscope://Qwen/Qwen3-Embedding-0.6B

@@ -3,6 +3,7 @@ kind: LLMService
 metadata:
   name: qwen3-hami
 spec:
+  updatePolicy: Rollback
   model:
     source:
       uri: hf://Qwen/Qwen3-0.6B

@@ -3,6 +3,7 @@ kind: LLMService
 metadata:
   name: chat
 spec:
+  updatePolicy: Rollback
   model:
     source:
       uri: hf://Qwen/Qwen2.5-0.5B-Instruct

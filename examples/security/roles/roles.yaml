@@ -73,6 +73,10 @@ rules:
   - apiGroups: [apps]
     resources: [deployments]
     verbs: [get]
+  # For a new source: the size and class of the model's cache.
+  - apiGroups: [""]
+    resources: [persistentvolumeclaims]
+    verbs: [get]
   # The rules of the namespace that the role is bound in. Without these, `deploy` plans as if there were none.
   - apiGroups: [""]
     resources: [limitranges, resourcequotas]

@@ -62,7 +62,7 @@ def test_other_options_change_only_fields_that_nobody_edited(api: Store, deploy:
 def test_a_service_of_somebody_else_or_of_another_model_is_left_alone(api: Store, deploy: Deploy) -> None:
     deploy()
     api.writes.clear()
-    assert "serves hf://Qwen/Qwen3-8B; choose another --name" in deploy(uri="hf://other/Qwen3-8B").stderr
+    assert "serves hf://Qwen/Qwen3-8B; add --name qwen3-8b" in deploy(uri="hf://other/Qwen3-8B").stderr
     del api.objects[SERVICE]["metadata"]["annotations"]
     assert "was not made by `noctaya deploy`" in deploy().stderr
     assert api.writes == []

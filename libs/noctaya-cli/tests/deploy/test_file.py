@@ -158,23 +158,6 @@ def test_a_renamed_model_is_pruned_without_waiting_only_once_it_is_ready(api: St
         assert specs(api).keys() == left
 
 
-def test_a_new_source_needs_prune_and_never_drops_a_services_keys(api: Store, apply: Deploy) -> None:
-    apply(text := "models: {chat: hf://gated/a}\naliases: {any: chat}", HF_TOKEN=TOKEN)
-    api.writes.clear()
-    text = text.replace("gated/a", "gated/new")
-    assert "--prune replaces it" in apply(text, code=1, HF_TOKEN=TOKEN).stderr
-    specs(api)["chat"]["endpoint"] = {"authentication": {"secretRef": {"name": "own", "key": "keys"}}}
-    assert "spec.endpoint.authentication" in apply(text, "--prune", code=1, HF_TOKEN=TOKEN).stderr
-    assert api.writes == []
-    del specs(api)["chat"]["endpoint"]
-    apply(text, "--prune", code=1, HF_TOKEN="wrong")
-    assert specs(api)["chat"]["model"]["source"]["uri"] == "hf://gated/a"
-    apply(text, "--prune", HF_TOKEN=TOKEN)
-    assert specs(api)["chat"]["model"]["source"]["uri"] == "hf://gated/new"
-    assert api.objects[GATEWAY]["spec"]["aliases"] == {"gated/new": "chat", "any": "chat"}
-    assert ("POST", SECRETS) in api.writes
-
-
 def test_prune_deletes_only_what_this_gateways_file_made(api: Store, apply: Deploy, deploy: Deploy) -> None:
     apply(TWO)
     apply("models: {other: hf://org/c}", "--gateway=second")

@@ -90,6 +90,10 @@ def test_a_claim_replaces_a_model_only_if_it_exists(api: Store, offline: Deploy)
     api.objects["/api/v1/namespaces/models/persistentvolumeclaims/store"] = {"metadata": {"name": "store"}}
     offline(models("pvc://store/chat"), "--prune")
     assert specs(api)["chat"]["model"]["source"]["uri"] == "pvc://store/chat"
+    assert "prewarm" not in specs(api)["chat"]["cache"]
+    offline(models(TAGGED))
+    assert specs(api)["chat"]["cache"]["prewarm"]
+    assert specs(api)["chat"]["cache"]["strategy"] == "PerReplica"
 
 
 def test_a_mirrored_image_keeps_its_build_and_its_variables(api: Store, offline: Deploy) -> None:

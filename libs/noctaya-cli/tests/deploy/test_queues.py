@@ -7,8 +7,10 @@ from noctaya_cli.cluster.access import connect
 from noctaya_cli.cluster.queues import QUEUES
 from noctaya_cli.doctor.queue_checks import check_queues
 from noctaya_cli.local.given.lineup import warnings_here
+from noctaya_cli.main import app
 from noctaya_cli.models.file.reading import read_models_file
 from noctaya_cli.views.remedies import remedy
+from typer.testing import CliRunner
 
 from .conftest import Deploy
 from .samples import Object
@@ -143,6 +145,14 @@ def test_a_bad_name_changes_nothing(
 ) -> None:
     assert words in apply(f"{ONE}defaults: {{{defaults}}}", option, code=code).output
     assert api.writes == []
+
+
+@pytest.mark.parametrize("fields", ["scheduler: kai, queue: my-team", "queue: my-team/a"])
+def test_the_files_reader_names_a_wrong_queue_once(tmp_path: Path, fields: str) -> None:
+    file = tmp_path / "models.yaml"
+    file.write_text(f"{ONE}defaults: {{{fields}}}")
+    done = CliRunner().invoke(app, ["validate", str(file)])
+    assert (done.exit_code, done.output.count("my-team")) == (1, 1), done.output
 
 
 def test_one_machine_says_that_a_queue_does_not_apply(tmp_path: Path) -> None:

@@ -154,7 +154,7 @@ def test_one_model_does_not_take_the_name_of_a_remote_model(
 def test_a_model_that_fails_loses_what_the_file_takes_away(api: Store, apply: Deploy) -> None:
     text = OPEN + CHAT + HOSTED + "aliases: {gpt: hosted, old: chat}\n"
     apply(text)
-    edited = OPEN + "  chat: hf://org/b\n" + HOSTED + "  new: hf://org/a\naliases: {gpt: new}\n"
+    edited = OPEN + "  chat: hf://gated/b\n" + HOSTED + "  new: hf://org/a\naliases: {gpt: new}\n"
     assert "chat no longer has the fallback hosted" in apply(edited, code=1).stdout
     assert specs(api)["chat"]["model"]["source"]["uri"] == "hf://org/a"
     assert "fallback" not in specs(api)["chat"]["endpoint"]

@@ -101,7 +101,7 @@ def deploy(  # noqa: PLR0917 - typer turns parameters into options
     ] = False,
     prune: Annotated[
         bool,
-        typer.Option("--prune", help="Delete models whose name or source left the file, with their weights."),
+        typer.Option("--prune", help="Delete models that left the file, and old weights that leave no room."),
     ] = False,
 ) -> None:
     """Deploy a model or a models file on a cluster. The same command again changes nothing."""
@@ -131,6 +131,7 @@ def deploy(  # noqa: PLR0917 - typer turns parameters into options
         uri=model,
         endpoint="" if is_file else _endpoint(_checked_source(model), endpoint),
         name=name or service_name(model),
+        is_named=bool(name),
         namespace=namespace or "",
         turned_off=_turned_off(typed, settings),
         engine_args=tuple(engine_args or ()),
@@ -140,7 +141,7 @@ def deploy(  # noqa: PLR0917 - typer turns parameters into options
         try:
             if is_file:
                 asked = _read_file(spec, endpoint)
-                print_manifests = partial(file_command.print_manifests, asked)
+                print_manifests = partial(file_command.print_manifests, asked, prune=prune)
                 apply = partial(file_command.deploy, asked, prune=prune)
             else:
                 print_manifests = partial(command.print_manifests, spec)

@@ -1,11 +1,13 @@
 """Writes a plan to the cluster, undoes it if the cluster refuses a part, and deletes services."""
 
 import base64
-from collections.abc import Callable, Sequence
+import time
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from typing import Final, NamedTuple
 
 from noctaya_api import names
+from noctaya_api.quantity import parse_quantity
 from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
 
 from noctaya_cli.cluster.absent import read_service
@@ -14,8 +16,17 @@ from noctaya_cli.cluster.objects import condition
 from noctaya_cli.deploy.fallbacks import lost_fallback_notes
 from noctaya_cli.deploy.gateways import alias_patch, aliases_of, recorded_aliases, update_gateway
 from noctaya_cli.deploy.lookup import find
-from noctaya_cli.deploy.ownership import digest_of, file_gateway, is_ours, marked, record_of, service_patch
+from noctaya_cli.deploy.ownership import (
+    digest_of,
+    file_gateway,
+    has_new_source,
+    is_ours,
+    marked,
+    record_of,
+    service_patch,
+)
 from noctaya_cli.deploy.target import RUNTIMES
+from noctaya_cli.deploy.updates import good_source, rolls_back, update_state
 from noctaya_cli.errors import ClusterError, NotAllowed, NotThere, OptionError, Outdated
 from noctaya_cli.models.file.sources import canonical_uri
 from noctaya_cli.planner.manifests import token_secret_name, with_labels, without_services
@@ -25,6 +36,8 @@ from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Target, value_at
 from noctaya_cli.views.objects import Object
 
+RECORD_SECONDS: Final = 30.0
+"""How long the operator may take to record the revision that a service has."""
 _INSTEAD: Final = {
     "InferenceRuntime": "name one with --runtime, or give an administrator the output of --dry-run",
     "Secret": "name one with --secret",
@@ -51,25 +64,20 @@ def is_deployed(spec: ModelSpec, live: Object, target: Target) -> bool:
         if condition(live, "Degraded") == "True" and breaks_rules(spec, live, target):
             return False
         return not runtime or target.engine(runtime) is not None or "runtimes" in target.unreadable
+    if has_new_source(spec, live):
+        return False
     source = value_at(live, "spec.model.source", Object())
     same_model = canonical_uri(source.get("uri", "")) == canonical_uri(spec.uri)
     if not same_model or source.get("endpoint", "") != spec.endpoint:
         origin = " from ".join(filter(None, (source.get("uri"), source.get("endpoint"))))
         keep = "add --keep to stay with that server, " if same_model and not spec.endpoint else ""
+        if not (same_model or spec.from_file or spec.is_named):
+            keep = f"add --name {name} to update it, "
         raise OptionError(
             f"the LLMService {name} serves {origin}; {keep}choose {other_name}, or delete it first: "
             f"`noctaya remove {name} -n {live['metadata'].get('namespace')}`"
         )
     return False
-
-
-def has_new_source(spec: ModelSpec, live: Object) -> bool:
-    """Whether the models file that made a service now names another model for it."""
-    record = record_of(live)
-    if not record or record.file_gateway != spec.gateway or live["metadata"].get("deletionTimestamp"):
-        return False
-    known = (canonical_uri(value_at(each, "spec.model.source.uri", "")) for each in (live, record.fields))
-    return canonical_uri(spec.uri) not in known
 
 
 def lacks_token(cluster: Cluster, spec: ModelSpec, live: Object, namespace: str) -> bool:
@@ -125,6 +133,10 @@ def apply_plan(
     spec, namespace = model.spec, model.spec.namespace or cluster.namespace
     wanted, patch, changed, secret = check_plan(cluster, model, new_objects, live)
     before_writing()
+    if live and patch:
+        live = _with_policy_first(cluster, live, patch, namespace)
+        if has_new_source(spec, live) and not good_source(live):
+            report(f"warning: {spec.name} has no revision to go back to if the new model fails")
     created: list[Object] = []
     try:
         for obj in wanted:
@@ -141,14 +153,8 @@ def apply_plan(
         report(f"created {obj['kind']} {obj['metadata']['name']}")
     if patch:
         report(f"updated LLMService {spec.name}: {', '.join(changed) or 'its settings stay as they are'}")
-        cache, planned = service["spec"].get("cache") or {}, model.manifest["spec"]["cache"]
-        planned = {name: value for name, value in planned.items() if name != "replaceStranded"}
-        if unmet := [f"{name} {value}" for name, value in planned.items() if cache.get(name) != value]:
-            report(f"note: an existing cache can't be changed, so it does not get {' and '.join(unmet)}")
-        if "spec.cache.strategy" in changed and cache.get("strategy") == CacheStrategy.PER_REPLICA:
-            report(
-                f"note: the PVC {spec.name}-cache stays; delete it once the replicas have their own weights"
-            )
+        for line in _unmet_notes(model, service, changed):
+            report(line)
     if secret:
         owner = {"apiVersion": names.API_VERSION, "kind": "LLMService", "name": spec.name}
         owners = [owner | {"uid": service["metadata"]["uid"]}]
@@ -160,6 +166,49 @@ def apply_plan(
             cluster.merge(_path(secret, namespace), change)
         except ClusterError as error:
             report(f"the Secret {secret['metadata']['name']} will outlive the service: {error}")
+
+
+def _unmet_notes(model: PlannedModel, service: Object, changed: Sequence[str]) -> Iterator[str]:
+    """Say where an updated service differs from its plan."""
+    cache = service["spec"].get("cache") or {}
+    planned = dict(model.manifest["spec"]["cache"])
+    planned.pop("replaceStranded", None)
+    if parse_quantity(planned.get("size", 0)) <= parse_quantity(cache.get("size", 0)):
+        planned.pop("size", None)
+    if unmet := [f"{name} {value}" for name, value in planned.items() if cache.get(name) != value]:
+        yield f"note: an existing cache can't be changed, so it does not get {' and '.join(unmet)}"
+    if "spec.cache.strategy" in changed and cache.get("strategy") == CacheStrategy.PER_REPLICA:
+        claim = f"{model.spec.name}-cache"
+        yield f"note: the PVC {claim} stays; delete it once the replicas have their own weights"
+    if "spec.model.source.uri" in changed:
+        for name, amount in model.manifest["spec"]["resources"].items():
+            if value_at(service, "spec.resources", Object()).get(name) != amount:
+                yield f"note: your edit of spec.resources.{name} stays; the new model would get {amount}"
+
+
+def _with_policy_first(cluster: Cluster, live: Object, patch: Object, namespace: str) -> Object:
+    """Write a new policy before a change of the engine, so that the operator records the former revision.
+
+    Returns the service as it is then. Raises OptionError and ClusterError.
+    """
+    changes = patch.get("spec", {})
+    if (
+        rolls_back(live)
+        or not rolls_back(patch)
+        or changes.keys().isdisjoint({"model", "runtime", "resources"})
+    ):
+        return live
+    policy = {"metadata": {}, "spec": {"updatePolicy": changes["updatePolicy"]}}
+    written = _update(cluster, live, policy, namespace)
+    deadline = time.monotonic() + RECORD_SECONDS
+    while not update_state(seen := cluster.get(_path(live, namespace))):
+        if time.monotonic() >= deadline:
+            raise OptionError(
+                f"{live['metadata']['name']} got only its updatePolicy, because the operator has not "
+                "recorded a revision to go back to; check it with `noctaya doctor`, and deploy again"
+            )
+        time.sleep(0.2)
+    return written | {"status": seen["status"]}
 
 
 def _secret(cluster: Cluster, spec: ModelSpec, namespace: str) -> tuple[Object | None, bool]:
@@ -259,14 +308,8 @@ def remove_service(cluster: Cluster, namespace: str, name: str, *, say: Callable
 
 
 def free_name(cluster: Cluster, namespace: str, service: Object, *, say: Callable[[str], None]) -> None:
-    """Delete a service and its hub token for a successor, which takes over its aliases."""
-    name = service["metadata"]["name"]
+    """Delete a service for a remote model of its name, which takes over its aliases."""
     say(_delete(cluster, namespace, service))
-    # The garbage collector could otherwise take the Secret after the successor has found it.
-    path = f"{core_path('secrets', namespace)}/{token_secret_name(name)}"
-    with suppress(NotThere, NotAllowed):
-        if is_ours(secret := cluster.get(path)):
-            cluster.delete(path, uid=secret["metadata"]["uid"])
 
 
 def _delete(cluster: Cluster, namespace: str, service: Object) -> str:

@@ -29,7 +29,8 @@ from noctaya_cli.deploy.labels import old_operator_warnings
 from noctaya_cli.deploy.last_run import dropped, keeping, last_run
 from noctaya_cli.deploy.lookup import find, look_up, stored_model
 from noctaya_cli.deploy.network_paths import cut_paths
-from noctaya_cli.deploy.ownership import essentials, is_ours, record_of
+from noctaya_cli.deploy.new_weights import with_new_weights
+from noctaya_cli.deploy.ownership import essentials, has_new_source, is_ours, record_of
 from noctaya_cli.deploy.target import may_create_runtimes, read_target, readable_items, with_rules
 from noctaya_cli.errors import ClusterError, OptionError, Outdated
 from noctaya_cli.planner.engines import require_runtimes
@@ -274,9 +275,12 @@ def _plan_one(
     result = plan([look_up(spec, cluster, namespace, live, dry_run=dry_run)], target, previous)
     if result.failures:
         raise OptionError(result.failures[spec.name])
+    model = result.models[spec.name]
     if cluster and live is None:
-        _refuse_remote_name(cluster, result.models[spec.name], namespace)
-    return result.models[spec.name], gateway
+        _refuse_remote_name(cluster, model, namespace)
+    if cluster and live and has_new_source(spec, live):
+        model = with_new_weights(model, live, target, cluster, prune=False)
+    return model, gateway
 
 
 def _refuse_remote_name(cluster: Cluster, model: PlannedModel, namespace: str) -> None:

@@ -21,6 +21,7 @@ from noctaya_core.cluster.quotas import is_quota_full
 
 from noctaya_cli.cluster.access import WRITE_ATTEMPTS, Cluster, core_path, service_path
 from noctaya_cli.deploy.ownership import PRELOADED, annotations_of
+from noctaya_cli.deploy.updates import awaits_verdict, check_update, update_notes
 from noctaya_cli.errors import ClusterError, NotAllowed, NotThere, OptionError, Outdated
 from noctaya_cli.nodes.autoscaling import NODE_MINUTES
 from noctaya_cli.planner.manifests import cache_strategy
@@ -71,9 +72,11 @@ def follow(
     shown = ""
     while True:
         view = view_of(service := read_patiently(read, clock, pause))
+        check_update(service)
         if not (line := _move(view, gateway_of(service)) if is_ready(service) else _progress(service)):
             if view.forecast:
                 yield f"warning: {view.forecast.message}"
+            yield from update_notes(service)
             return
         downloads = line == _download_text(view.prewarm)
         if line != shown and not (downloads and clock() < quiet_until):
@@ -146,6 +149,8 @@ def follow_all(
 
 def is_ready(service: Object) -> bool:
     """Whether the current spec is in force, and a request would be answered or start the model."""
+    if awaits_verdict(service):
+        return False
     view, true = view_of(service), _true_conditions(service)
     connected = ConditionType.AUTOSCALING_READY in true or view.paused
     is_sound = ConditionType.DEGRADED not in true or view.forecast is not None
@@ -220,6 +225,17 @@ def _progress(service: Object) -> str:
         return wait
     if problem and problem.condition == ConditionType.DEGRADED:
         return f"{problem.reason}: {problem.message}"
+    return (
+        _update_progress(service, prewarm) if awaits_verdict(service) else _first_progress(service, prewarm)
+    )
+
+
+def _update_progress(service: Object, prewarm: Mapping[str, object]) -> str:
+    download = "" if prewarm.get("state") == "Complete" else _download_text(prewarm)
+    return download or value_at(service, "status.update.message", "") or "updating"
+
+
+def _first_progress(service: Object, prewarm: Mapping[str, object]) -> str:
     if cache_strategy(service) == CacheStrategy.PER_REPLICA:  # only a replica downloads
         starts = value_at(service, "spec.scaling.min", 0) or value_at(service, "status.replicas", 0)
         awaited = "a replica to download and load the model" if starts else "the gateway and KEDA"
@@ -308,9 +324,10 @@ def _await_start(
         now = time.monotonic()
         if not _has_pin(service, pin):
             raise OptionError(f"{view.name} was pinned, unpinned or put to sleep during its preload")
+        check_update(service)
         if view.failure and view.last_failure != earlier:
             raise failure(view, view.failure)
-        if _has_started(service) and _is_rolled_out(cluster, before, say):
+        if _has_started(service) and not awaits_verdict(service) and _is_rolled_out(cluster, before, say):
             return now - begun
         problem = view.degraded
         if view.awaits_node:

@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from noctaya_api import names
 from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_api.v1alpha1.llmservice_update import UpdatePolicy
 from noctaya_core.cluster.queues import VOLCANO
 from noctaya_core.engine.families import FAMILIES
 from noctaya_core.engine.settings import CommandLine
@@ -63,6 +64,8 @@ def last_run(name: str, live: Object, target: Target) -> LastRun | None:
 def keeping(last: LastRun, new: ModelSpec) -> ModelSpec:
     """The last run's options and the new ones. A new one also wins over those that contradict it."""
     kept = last.spec.without(new.turned_off)
+    if new.uri != kept.uri:
+        kept = replace(kept, local_copy="")
     if new.runtime:
         kept = kept.without(("engine", *_OF_RUNTIME))
     if any(map(new.has, _OF_RUNTIME)) or new.engine not in {None, last.family}:
@@ -110,7 +113,8 @@ def dropped(last: LastRun, spec: ModelSpec, planned: Object, namespace: str) -> 
     if (gateway := last.spec.gateway) and not labels.items() <= new_labels.items():
         url = names.endpoint_url(gateway, namespace)
         yield f"--gateway {gateway}: the service leaves that gateway, and {url} will answer 404 for it"
-    unchanged = {"min_replicas": 0, "max_replicas": 1} | ({} if last.exact else _choices(planned))
+    unchanged = {"min_replicas": 0, "max_replicas": 1, "update_policy": UpdatePolicy.ROLLBACK}
+    unchanged |= {} if last.exact else _choices(planned)
     if spec.from_file:
         before.pop("preload", None)
     consequences = {name: each.dropped for name, each in SETTINGS.items() if each.dropped}

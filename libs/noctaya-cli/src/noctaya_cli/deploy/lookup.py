@@ -15,7 +15,7 @@ from noctaya_core.standby.plan import pod_security_problem
 from noctaya_cli.cluster.access import Reader, core_path
 from noctaya_cli.deploy.local_copy import with_local_listing
 from noctaya_cli.deploy.older_records import guess_pool_scales, guess_same_engine
-from noctaya_cli.deploy.ownership import engine_digest, record_of
+from noctaya_cli.deploy.ownership import engine_digest, has_new_source, record_of
 from noctaya_cli.errors import ModelUnavailable, NotAllowed, NotThere, OptionError
 from noctaya_cli.models.on_disk.hub_cache import agent_environment
 from noctaya_cli.models.on_disk.projector import with_projector
@@ -46,6 +46,8 @@ def look_up(
     spec: ModelSpec, cluster: Reader | None, namespace: str, live: Object | None, *, dry_run: bool
 ) -> ModelSpec:
     """Give a spec its contents, or else its problem. `live` is the service to update. Raises ClusterError."""
+    if live and has_new_source(spec, live):
+        live = None  # the former source's token is not for another server
     secrets, secret, earlier = core_path("secrets", namespace), None, None
     # The user's own token can stand in for a Secret that only the cluster may read.
     with suppress(NotAllowed):
@@ -76,6 +78,7 @@ def stored_model(spec: ModelSpec, live: Object, *, is_current: bool = False) -> 
         service=live,
         written=fields,
         is_current=is_current,
+        has_new_source=has_new_source(spec, live),
         has_same_engine=digest == engine_digest(spec) if digest else guess_same_engine(spec, record),
         pool_scales=lambda weights: guess_pool_scales(fields, weights) if scales is None else scales,
     )

@@ -12,6 +12,7 @@ from noctaya_api.v1alpha1.llmservice_scaling import Endpoint, Scaling
 from noctaya_api.v1alpha1.task import Task
 
 from noctaya_cli.errors import OptionError
+from noctaya_cli.models.file.sources import canonical_uri
 from noctaya_cli.models.settings.declared import SETTINGS
 from noctaya_cli.planner.arguments import masked, unmasked
 from noctaya_cli.planner.engines import ENV_LABEL, SELECTOR_LABEL
@@ -31,6 +32,8 @@ PRELOADED: Final = f"{names.GROUP}/preloaded"
 
 _RECORDED: Final = tuple(name for name, each in SETTINGS.items() if "deploy" in each.flags)
 
+_OF_MODEL: Final = ("model", "runtime")
+"""The parts of a spec that may name a model's files, so that an edit of them can't stay for another model."""
 _RETAIN: Final = ("spec", "cache", "retain")
 _REPLACE_STRANDED: Final = ("spec", "cache", "replaceStranded")
 _CLASS: Final = ("spec", "cache", "storageClassName")
@@ -134,6 +137,15 @@ def record_of(service: Object) -> Record | None:
         return None
 
 
+def has_new_source(spec: ModelSpec, live: Object) -> bool:
+    """Tell whether the models file that made a service, or a command that names it, gives another model."""
+    record = record_of(live)
+    if not record or record.file_gateway != file_gateway(spec) or not (spec.from_file or spec.is_named):
+        return False
+    known = (canonical_uri(value_at(each, "spec.model.source.uri", "")) for each in (live, record.fields))
+    return canonical_uri(spec.uri) not in known
+
+
 def annotations_of(obj: Object) -> dict[str, str]:
     """An object's annotations."""
     return value_at(obj, "metadata.annotations", dict[str, str]())
@@ -167,7 +179,8 @@ def essentials(obj: Object) -> Object:
 def service_patch(model: PlannedModel, live: Object, record: Record) -> tuple[Object, list[str]]:
     """A merge patch of what differs from the last run, and those fields' names.
 
-    Raises OptionError if one of them was edited since.
+    Raises OptionError if one of them was edited since. With a new source, such an edit stays instead, unless
+    it is of the model or its runtime.
     """
     spec, wanted = model.spec, model.manifest
     before, after, now = (dict(_leaves(each)) for each in (record.fields, _fields(wanted), live))
@@ -185,23 +198,39 @@ def service_patch(model: PlannedModel, live: Object, record: Record) -> tuple[Ob
     changed = [
         path for path in {**before, **after} if after.get(path) not in (before.get(path), now.get(path))
     ]
-    if edited := [".".join(path) for path in changed if _is_edited(path, before, now)]:
+    is_new_model = has_new_source(spec, live)
+    if is_new_model:
+        changed = [path for path in changed if path[1] in _OF_MODEL or not _is_edited(path, before, now)]
+    edited = [".".join(path) for path in changed if _is_edited(path, before, now)]
+    if edited and not model.overwrites_edits:
         raise OptionError(
             f"{', '.join(edited)} of the LLMService {spec.name} was edited since it was deployed; nothing "
             "was changed\nedit the service itself, or delete it and deploy again"
         )
+    for name, value in model.cache_changes.items():
+        path = ("spec", "cache", name)
+        after[path] = value
+        if value != now.get(path) and path not in changed:
+            changed.append(path)
+    after = {path: value for path, value in after.items() if value is not None}
     patch = _nested({path: after.get(path) for path in changed})
     source = patch.get("spec", {}).get("model", {}).get("source", {})
     if source.get("secretRef") == {"name": None}:
         source["secretRef"] = None
+    if (
+        source.get("files") == {"include": None}
+        and ("spec", "model", "source", "files", "exclude") not in now
+    ):
+        source["files"] = None
     resources = patch.get("spec", {}).get("resources", {})
     if resources.get("fraction") == {"memory": None}:
         resources["fraction"] = None
-    annotations: Object = _record(model, _nested(after), embeds=record.embeds).annotations()
+    embeds = model.placement.model.task is Task.EMBED if is_new_model else record.embeds
+    annotations: Object = _record(model, _nested(after), embeds=embeds).annotations()
     if SHORTAGE_ANNOTATION in annotations_of(live):
         annotations[SHORTAGE_ANNOTATION] = None
     annotations |= annotations_of(wanted)
-    if PRELOADED in annotations_of(live) and "runtime" in patch.get("spec", {}):
+    if PRELOADED in annotations_of(live) and (is_new_model or "runtime" in patch.get("spec", {})):
         annotations[PRELOADED] = None
     patch.setdefault("metadata", {})["annotations"] = annotations
     return patch, [".".join(path) for path in changed]

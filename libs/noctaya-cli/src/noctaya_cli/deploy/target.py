@@ -29,7 +29,7 @@ from noctaya_cli.nodes.offers import (
     read_nodes,
     whole_devices,
 )
-from noctaya_cli.nodes.storage import provisioning_problem
+from noctaya_cli.nodes.storage import growth_of, provisioning_problem
 from noctaya_cli.planner.target import DRA_DEVICES, KARPENTER_POOLS, Target, image_engine
 from noctaya_cli.shipped import operator_install
 from noctaya_cli.views.objects import Object, field, key_of
@@ -82,6 +82,7 @@ def read_target(cluster: Reader) -> Target:
         knows_spare_slots=not schema or "spare slots" in schema,
         has_replicas=not schema or '"scaleUpStabilization"' in schema,
         has_common_metadata=not schema or '"commonMetadata"' in schema,
+        has_update_policy=not schema or '"updatePolicy"' in schema,
         has_remote_models=not schema or '"remoteModels"' in schema,
         pools=with_node_pools(nodes, _node_pools(cluster, unreadable)),
         runtime_classes=_runtime_classes(cluster) if any(node.needs_nvidia_class for node in nodes) else None,
@@ -91,6 +92,7 @@ def read_target(cluster: Reader) -> Target:
             for each in classes
         },
         storage_problems={key_of(each)[1]: provisioning_problem(each, raw_nodes) for each in classes},
+        storage_growth={key_of(each)[1]: growth_of(each) for each in classes},
         unreadable=unreadable,
         missing=tuple(missing),
     )

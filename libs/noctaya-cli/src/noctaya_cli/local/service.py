@@ -51,6 +51,7 @@ from noctaya_cli.local.trouble import FailureWatch, Trouble
 from noctaya_cli.local.usage import UsageRecorder
 from noctaya_cli.models.engines import keeps_weights_in_ram
 from noctaya_cli.models.on_disk.mounts import await_files
+from noctaya_cli.text.notes import DRY_RUN_ONLY
 from noctaya_cli.views.processor import cpu_problem
 from noctaya_cli.views.remedies import LOCAL_REMEDIES
 
@@ -197,7 +198,8 @@ class LocalService:
         self._opened = self._routed = True
         plan = self.plan
         self._emit(EventKind.SERVICE_STARTED, url=self.url, runtime=plan.runtime, model=plan.model)
-        for kind, text in map(note_event, plan.notes):
+        notes = (each for each in plan.notes if each.code != DRY_RUN_ONLY)
+        for kind, text in map(note_event, notes):
             self._emit(kind, text=text)
         if plan.warning:
             self._emit(EventKind.WARNING, text=plan.warning)

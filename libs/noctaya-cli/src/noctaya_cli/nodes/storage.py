@@ -1,6 +1,7 @@
 """Finds the StorageClasses whose claims would stay Pending, and the class that a cache uses. Pure."""
 
 from collections.abc import Mapping, Sequence
+from enum import Enum, auto
 from typing import Any, Final
 
 from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
@@ -22,6 +23,26 @@ _MIGRATED: Final = {
 }
 """The CSI driver that does the work of each former in-tree provisioner."""
 _NO_PROVISIONER: Final = "kubernetes.io/no-provisioner"
+_FOLDER_DRIVERS: Final = frozenset({"nfs", "efs", "smb", "hostpath"})
+"""Words in the names of CSI drivers whose volumes are folders of any size."""
+
+
+class Growth(Enum):
+    """Whether a class's volumes can hold more than they were made for."""
+
+    EXPANDS = auto()
+    FIXED = auto()
+    UNKNOWN = auto()
+    """The claim can't grow, but its size may not be enforced, as with local-path."""
+
+
+def growth_of(storage_class: Mapping[str, Any]) -> Growth:
+    """Tell whether a class's volumes can grow."""
+    if storage_class.get("allowVolumeExpansion"):
+        return Growth.EXPANDS
+    provisioner = str(storage_class.get("provisioner") or "")
+    words = _MIGRATED.get(provisioner, provisioner).split(".")
+    return Growth.FIXED if "csi" in words and _FOLDER_DRIVERS.isdisjoint(words) else Growth.UNKNOWN
 
 
 def provisioning_problem(storage_class: Mapping[str, Any], nodes: Sequence[Mapping[str, Any]]) -> str:

@@ -15,6 +15,7 @@ from noctaya_api.model_source import ModelSourceError, Scheme, parse_model_sourc
 from noctaya_api.quantity import canonical_quantity
 from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
 from noctaya_api.v1alpha1.llmservice_scaling import Endpoint, Scaling, ScalingMetric
+from noctaya_api.v1alpha1.llmservice_update import UpdatePolicy
 from noctaya_core.engine.described import idle_seconds
 from noctaya_core.engine.description import Launch, Model
 from noctaya_core.engine.families import NAME_FLAG
@@ -128,6 +129,7 @@ def service_manifest(
         scaling=scaling | _given(standby=spec.standby, priority=spec.priority, concurrency=concurrency),
         cache=cache,
         endpoint=_endpoint(spec, target, stored) | _fallback(spec, model) | isolation,
+        updatePolicy="" if target.is_machine else _update_policy(spec, target, stored),
     )
     description = ModelDescription(engine=placement.family)
     with suppress(ValidationError):  # a model runs without a description, and its scaling is checked later
@@ -145,6 +147,22 @@ def service_manifest(
     check_labels(spec.common_labels, target)
     manifest = object_manifest("LLMService", spec.name, spec.namespace, fields, **metadata)
     return with_labels(manifest, spec.common_labels)
+
+
+def _update_policy(spec: ModelSpec, target: Target, stored: StoredModel | None) -> str:
+    """Choose the policy of a service on a cluster; empty for none. Raises OptionError."""
+    if not target.has_update_policy:
+        if spec.update_policy in {"", UpdatePolicy.REPLACE}:
+            return ""
+        field = spec.option("updatePolicy")
+        raise OptionError(f"this cluster's Noctaya is too old for {field}; upgrade its chart and CRDs")
+    if spec.update_policy or stored is None:
+        return spec.update_policy or UpdatePolicy.ROLLBACK.value
+    written = value_at(stored.written, "spec.updatePolicy", "")
+    if value_at(stored.service, "spec.updatePolicy", "") != written:
+        return written  # which leaves the owner's value alone
+    # A service of an earlier release behaves as before, until its weights are at stake.
+    return UpdatePolicy.ROLLBACK.value if written or stored.has_new_source else ""
 
 
 def check_labels(labels: Mapping[str, str], target: Target) -> None:
@@ -419,7 +437,9 @@ def _name_args(spec: ModelSpec, placement: Placement, stored: StoredModel | None
     """Make the flag that adds the hub's names, for an engine that would answer only to the service's."""
     own = hub_aliases({spec.name: spec.uri})
     # A file's models get them as aliases, and further names are no reason to restart an engine.
-    if spec.from_file or (stored and own.keys().isdisjoint(engine_args_of(stored.service))):
+    if spec.from_file:
+        return []
+    if stored and not stored.has_new_source and own.keys().isdisjoint(engine_args_of(stored.service)):
         return []
     if not (own and placement.traits.naming.refuses_others and placement.engine.takes_flags):
         return []

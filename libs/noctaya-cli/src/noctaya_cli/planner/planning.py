@@ -67,6 +67,10 @@ class PlannedModel:
     pool_scales: bool
     """Whether an autoscaler adds its nodes."""
     notes: tuple[Note, ...]
+    cache_changes: Object = field(default_factory=dict)
+    """For a new source, the fields of the existing cache to set, or with None to remove."""
+    overwrites_edits: bool = False
+    """Whether a new source may replace a model or a runtime that was edited by hand."""
 
 
 @dataclass(frozen=True, kw_only=True)

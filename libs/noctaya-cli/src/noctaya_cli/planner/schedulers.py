@@ -10,6 +10,7 @@ from noctaya_core.cluster.queues import VOLCANO, Queue
 from pydantic import ValidationError
 
 from noctaya_cli.errors import OptionError
+from noctaya_cli.models.file.fields import queue_conflict
 from noctaya_cli.nodes.queues import NO_VOLCANO, parent_warning, queue_of, queue_problem
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Object, Target
@@ -22,11 +23,8 @@ def asked_scheduler(spec: ModelSpec) -> dict[str, str]:
     """Return the `accelerator.scheduler` that a model asks for; empty for any. Raises OptionError."""
     if not spec.queue:
         return {"name": spec.scheduler} if spec.scheduler else {}
-    if spec.scheduler not in {"", VOLCANO}:
-        raise OptionError(
-            f"the queue {spec.queue} needs the scheduler {VOLCANO}, not {spec.scheduler}; "
-            f"leave out {spec.option('scheduler')} or {spec.option('queue')}"
-        )
+    if conflict := queue_conflict(spec.scheduler, spec.queue, spell=spec.option):
+        raise OptionError(conflict)
     return {"name": VOLCANO, "queue": spec.queue}
 
 

@@ -32,6 +32,8 @@ class ModelSpec(Settings):
     """Or an absolute path."""
     name: str
     """Of its service."""
+    is_named: bool = False
+    """Whether --name gave that name. Two models may get the same name by chance otherwise."""
     from_file: bool = False
     """Whether a models file asks for it, so that messages name the file's fields instead of options."""
     has_templates: bool = False

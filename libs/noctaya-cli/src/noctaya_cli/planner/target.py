@@ -20,6 +20,7 @@ from noctaya_cli.fit.size import Capacity, Demand
 from noctaya_cli.manifests.runtimes import runtime_manifest
 from noctaya_cli.models.engines import PROGRAMS
 from noctaya_cli.nodes.offers import Pool
+from noctaya_cli.nodes.storage import Growth
 from noctaya_cli.text.notes import Note
 from noctaya_cli.text.sizes import GIB
 
@@ -192,6 +193,7 @@ class Target:
     """Whether each is a default."""
     storage_problems: Mapping[str, str] = field(default_factory=dict)
     """Why each class may get no volumes; empty for a class that works."""
+    storage_growth: Mapping[str, Growth] = field(default_factory=dict)
     runtime_classes: frozenset[str] | None = None
     """None if they were not listed."""
     unreadable: Mapping[str, str] = field(default_factory=dict)
@@ -208,6 +210,8 @@ class Target:
     """Whether the CRDs have remote models and fallbacks."""
     has_common_metadata: bool = True
     """Whether the CRDs have spec.commonMetadata."""
+    has_update_policy: bool = True
+    """Whether the CRDs have spec.updatePolicy."""
     has_concurrency: bool = True
     """Whether the CRDs have scaling.concurrency and endpoint.overflowAfter."""
     knows_spare_slots: bool = True
@@ -251,6 +255,8 @@ class StoredModel:
     """Its fields as `deploy` last wrote them."""
     is_current: bool = False
     """Whether it was made from the same spec. It then stays as it is, unless it must make room."""
+    has_new_source: bool = False
+    """Whether it is to serve another model."""
     has_same_engine: bool = False
     """Whether its spec had the same `engine_settings`. Its engine then need not restart."""
     pool_scales: Callable[[int], bool] = lambda _weights: False

@@ -9,6 +9,8 @@ from noctaya_api.names import GROUP
 
 SHORTAGE: Final = "shortage"
 """The code of the note that memory left a model with one context or a small prompt cache."""
+DRY_RUN_ONLY: Final = "dry-run-only"
+"""The code of a note that holds for most manifests, so that a run does not repeat it at each start."""
 SHORTAGE_ANNOTATION: Final = f"{GROUP}/memory-shortage"
 
 

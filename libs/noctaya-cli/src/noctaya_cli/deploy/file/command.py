@@ -14,7 +14,6 @@ from noctaya_core.manifests.loading import printable
 
 from noctaya_cli.cluster.access import Cluster, services_path
 from noctaya_cli.cluster.keys import secret_of
-from noctaya_cli.cluster.objects import condition
 from noctaya_cli.deploy import command
 from noctaya_cli.deploy.applying import apply_plan, free_name, remove_service, weights_on_deletion
 from noctaya_cli.deploy.describing import add_description
@@ -31,7 +30,9 @@ from noctaya_cli.planner.target import Target, value_at
 from noctaya_cli.views.objects import Object
 
 
-def print_manifests(asked: FileRequest, target: Target, cluster: Cluster | None, *, keep: bool) -> None:
+def print_manifests(
+    asked: FileRequest, target: Target, cluster: Cluster | None, *, keep: bool, prune: bool
+) -> None:
     """The dry run: manifests on stdout, and the reasons on stderr. Raises OptionError after them."""
     namespace = asked.options.namespace or (cluster.namespace if cluster else "default")
     live, services = gateway.read_gateway(cluster, namespace, asked), dict[str, Object]()
@@ -39,7 +40,7 @@ def print_manifests(asked: FileRequest, target: Target, cluster: Cluster | None,
         services = _services(cluster, namespace) if cluster else {}
     remote.check(asked, live, (), has_keys=gateway.has_keys(asked, live))
     target = replace(target, labels=gateway.member_labels(asked, live))
-    plan = plan_file(asked, target, cluster, namespace, services, keep=keep, dry_run=True)
+    plan = plan_file(asked, target, cluster, namespace, services, keep=keep, prune=prune, dry_run=True)
     aliases = gateway.wanted_aliases(asked, plan, live, services)
     objects, lines = [gateway.gateway_object(asked, live, aliases)], list[str]()
     runtimes: dict[str, Object] = {}
@@ -50,7 +51,7 @@ def print_manifests(asked: FileRequest, target: Target, cluster: Cluster | None,
     lines += plan.sharing
     lines += [f"note: {note}" for note in target.missing]
     lines += [*gateway.gateway_notes(asked, live, aliases), *_leftover_notes(plan, services)]
-    lines += [f"note: {name} has a new source; --prune replaces it" for name in plan.replaced]
+    lines += [f"note: {name} gets a new source" for name in plan.replaced]
     lines += [
         *map(_remote_leftover_note, remote.leftovers(asked, live)),
         *remote.dry_run_notes(asked, namespace, live),
@@ -89,7 +90,7 @@ def deploy(
     failed = plan.failed | {name: str(error) for name, error in errors.items()}
     services = _services(cluster, namespace)
     if prune:
-        needed = _unproven_sources(asked, plan, services) if timeout is None else set()
+        needed = _unproven_sources(asked, plan) if timeout is None else set()
         leftovers = {name: services[name] for name in plan.leftovers if name in services}
         _prune_services(asked, cluster, leftovers, needed, unmoved, has_failures=bool(failed))
     else:
@@ -234,8 +235,6 @@ def _plan_and_apply(
         say(line)
     created: set[str] = set()
     for name, model in plan.changes.items():
-        if name in plan.replaced:
-            free_name(cluster, namespace, services.pop(name), say=say)
         runtimes = [model.new_runtime] if model.new_runtime and model.runtime.name not in created else []
         apply_plan(cluster, model, runtimes, services.get(name), report=say)
         say(*dropped_fallback(model.spec, services.get(name)))
@@ -255,11 +254,9 @@ def _services(cluster: Cluster, namespace: str) -> dict[str, Object]:
         return {}
 
 
-def _unproven_sources(asked: FileRequest, plan: FilePlan, services: Mapping[str, Object]) -> set[str]:
+def _unproven_sources(asked: FileRequest, plan: FilePlan) -> set[str]:
     """The sources of the models that have just been written, or are not ready."""
-    ready = {
-        name for name in services.keys() & plan.unchanged if condition(services[name], "Ready") == "True"
-    }
+    ready = plan.ready.intersection(plan.unchanged)
     return {each.uri for each in asked.models if each.name not in ready}
 
 

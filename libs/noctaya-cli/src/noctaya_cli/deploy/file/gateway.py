@@ -22,6 +22,7 @@ from noctaya_cli.deploy.gateways import (
 from noctaya_cli.deploy.labels import label_patch, recorded_labels
 from noctaya_cli.deploy.lookup import find
 from noctaya_cli.deploy.ownership import CREATOR, LABEL, annotations_of, essentials, is_ours
+from noctaya_cli.deploy.updates import good_source
 from noctaya_cli.errors import OptionError
 from noctaya_cli.models.file.remote import alias_notes
 from noctaya_cli.models.settings.selector import selector_text
@@ -89,7 +90,11 @@ def wanted_aliases(
         if missing.intersection(asked.file.aliases.get(alias, ())) and present.issuperset(targets)
     }
     stated = without_absent(asked.file.aliases, missing, remotes=(*asked.remotes, *remote.entries_of(live)))
-    return kept | hub_aliases(uris) | stated | postponed
+    # Clients keep the hub's name of the old weights for as long as those may answer.
+    old = {name: value_at(services[name], "spec.model.source.uri", "") for name in plan.replaced}
+    former = hub_aliases({name: good_source(services.get(name, {})) or old.get(name, "") for name in uris})
+    former = {alias: targets for alias, targets in former.items() if alias not in taken}
+    return former | kept | hub_aliases(uris) | stated | postponed
 
 
 def unmoved_aliases(

@@ -3,7 +3,6 @@
 import os
 from collections import defaultdict
 from collections.abc import Callable, Mapping
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
@@ -11,21 +10,17 @@ from typing import Final
 
 from noctaya_api.model_source import ModelSourceError, parse_model_source
 
-from noctaya_cli.cluster.access import Cluster, core_path
+from noctaya_cli.cluster.access import Cluster
 from noctaya_cli.cluster.objects import condition
-from noctaya_cli.deploy.applying import (
-    check_plan,
-    has_new_source,
-    is_deployed,
-    lacks_token,
-    weights_on_deletion,
-)
+from noctaya_cli.deploy.applying import check_plan, is_deployed, lacks_token
 from noctaya_cli.deploy.last_run import LastRun, dropped, keeping, last_run
 from noctaya_cli.deploy.local_copy import copy_problem
-from noctaya_cli.deploy.lookup import find, look_up, stored_model
-from noctaya_cli.deploy.ownership import PRELOADED, annotations_of, record_of
+from noctaya_cli.deploy.lookup import look_up, stored_model
+from noctaya_cli.deploy.new_weights import with_new_weights
+from noctaya_cli.deploy.ownership import PRELOADED, annotations_of, has_new_source, record_of
 from noctaya_cli.deploy.target import may_create_runtimes, with_rules
-from noctaya_cli.errors import NotAllowed, OptionError
+from noctaya_cli.deploy.updates import serves_former
+from noctaya_cli.errors import OptionError
 from noctaya_cli.manifests.templates import literal
 from noctaya_cli.models.file.key_file import read_key_file
 from noctaya_cli.models.file.reading import Entry, ModelsFile
@@ -37,7 +32,7 @@ from noctaya_cli.planner.manifests import check_labels, idle_times, shared_stora
 from noctaya_cli.planner.notes import not_resized
 from noctaya_cli.planner.planning import Plan, PlannedModel, plan
 from noctaya_cli.planner.rented import stored_warnings
-from noctaya_cli.planner.spec import ModelSpec, entry_spec, short_digest
+from noctaya_cli.planner.spec import ModelSpec, entry_spec
 from noctaya_cli.planner.target import StoredModel, Target, value_at
 from noctaya_cli.views.objects import Object
 
@@ -157,7 +152,7 @@ class FilePlan:
     failed: dict[str, str] = field(default_factory=dict)
     """The reason for each model that can't be deployed as the file has it."""
     replaced: list[str] = field(default_factory=list)
-    """Those of `changes` with a new source. They are made anew, since a cache is sized for its model."""
+    """Those of `changes` with a new source."""
     waiting: dict[str, str] = field(default_factory=dict)
     """The services that are not replaced yet, each with the new name under which its model is not ready."""
     ready: frozenset[str] = frozenset()
@@ -203,12 +198,9 @@ def plan_file(
         lasts[name] = last = _last_options(name, live, target) if live else None
         spec = keeping(last, written) if last and keep else written
         try:
-            if live and not has_new_source(spec, live):
+            if live:
                 is_current = bool(server and _is_current(spec, live, target, server, namespace))
                 stored[name] = stored_model(spec, live, is_current=is_current)
-            elif live and server:
-                _check_replacement(live, namespace, prune=prune)
-                _check_new_claim(spec, server, namespace)
             specs.append(spec)
         except OptionError as error:
             result.failed[name] = str(error)
@@ -233,7 +225,7 @@ def plan_file(
             f"{spec.name}: {each}" for each in stored_warnings(spec, lives[spec.name], target)
         )
     for name, model in planned.models.items():
-        _add_change(result, model, server, lives.get(name), replaces=name in services and name not in lives)
+        _add_change(result, model, target, cluster, lives.get(name), prune=prune, dry_run=dry_run)
         if model.spec.is_fallback and model.placement.count and not model.spec.min_replicas:
             result.sharing.append(
                 f"note: the fallback {name} takes an accelerator, so it sleeps when it is idle; "
@@ -266,16 +258,23 @@ def _is_current(spec: ModelSpec, live: Object, target: Target, cluster: Cluster,
 
 
 def _add_change(
-    result: FilePlan, model: PlannedModel, server: Cluster | None, live: Object | None, *, replaces: bool
+    result: FilePlan,
+    model: PlannedModel,
+    target: Target,
+    cluster: Cluster | None,
+    live: Object | None,
+    *,
+    prune: bool,
+    dry_run: bool,
 ) -> None:
     """Add a model to the changes, if the server accepts its objects."""
-    name, checked = model.spec.name, model
-    if replaces:  # its name is still taken
-        metadata = model.manifest["metadata"] | {"name": f"new-{short_digest(model.manifest, 8)}"}
-        checked = replace(model, manifest=model.manifest | {"metadata": metadata})
+    name = model.spec.name
+    replaces = live is not None and has_new_source(model.spec, live)
     try:
-        if server:
-            check_plan(server, checked, [model.new_runtime] if model.new_runtime else [], live)
+        if cluster and live and replaces:
+            model = with_new_weights(model, live, target, cluster, prune=prune)
+        if cluster and not dry_run:
+            check_plan(cluster, model, [model.new_runtime] if model.new_runtime else [], live)
     except OptionError as error:
         if name in result.unchanged:
             result.sharing.append(str(not_resized(name, str(error))))
@@ -334,6 +333,7 @@ def _ready(asked: FileRequest, services: Mapping[str, Object]) -> frozenset[str]
         if (live := services.get(each.name))
         and condition(live, "Ready") == "True"
         and not has_new_source(each, live)
+        and not serves_former(live)
     )
 
 
@@ -347,28 +347,6 @@ def _check_options(options: ModelSpec, target: Target, *, dry_run: bool) -> None
     if options.storage_class:
         storage_class(options, target)
     shared_storage_class(options, target)
-
-
-def _check_replacement(live: Object, namespace: str, *, prune: bool) -> None:
-    name, uri = live["metadata"]["name"], value_at(live, "spec.model.source.uri", "")
-    for part, setting in (("endpoint", "authentication"), ("cache", "retain")):
-        if (live["spec"].get(part) or {}).get(setting):
-            raise OptionError(
-                f"it serves {uri}, and a new service would lack its spec.{part}.{setting}; "
-                f"choose another name, or delete it first: `noctaya remove {name} -n {namespace}`"
-            )
-    if not prune:
-        raise OptionError(f"it serves {uri}; --prune replaces it, and {weights_on_deletion(live)}")
-
-
-def _check_new_claim(spec: ModelSpec, cluster: Cluster, namespace: str) -> None:
-    """Raise OptionError if the source is a PVC that doesn't exist."""
-    if not spec.uri.startswith("pvc://"):
-        return
-    claim = parse_model_source(spec.uri).claim
-    with suppress(NotAllowed):
-        if find(cluster, f"{core_path('persistentvolumeclaims', namespace)}/{claim}") is None:
-            raise OptionError(f"it keeps its model, because there is no PVC {claim} in {namespace}")
 
 
 def _leftovers(asked: FileRequest, services: Mapping[str, Object]) -> list[str]:

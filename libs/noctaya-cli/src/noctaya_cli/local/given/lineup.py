@@ -17,6 +17,7 @@ from noctaya_cli.local.options import RunOptions, with_edited_keys
 from noctaya_cli.models.file.reading import Entry, ModelsFile, read_models_file, settings_here
 from noctaya_cli.models.file.remote import RemoteEntry, read_remote_key
 from noctaya_cli.models.file.sources import EntryModels, Located, former_names
+from noctaya_cli.models.settings.declared import FILE_SETTINGS
 from noctaya_cli.planner.manifests import hub_names, without_absent
 from noctaya_cli.planner.planning import Plan
 from noctaya_cli.planner.spec import ModelSpec, entry_spec
@@ -302,10 +303,10 @@ def with_named_files(spec: ModelSpec) -> ModelSpec:
 
 
 def warnings_here(file: ModelsFile) -> tuple[str, ...]:
-    """List a file's warnings, and the fields whose owner may expect a limit that one machine doesn't have."""
+    """List a file's warnings, and the fields whose owner may expect an effect that only a cluster has."""
     warnings = list(file.warnings)
-    for name in ("scheduler", "queue"):
+    for name in ("scheduler", "queue", "update_policy"):
         models = ", ".join(each.name for each in file.entries if each.settings.has(name))
         if models:
-            warnings.append(f"`{name}` is for clusters, and is ignored for {models}")
+            warnings.append(f"`{FILE_SETTINGS[name].name}` is for clusters, and is ignored for {models}")
     return tuple(warnings)

@@ -8,7 +8,7 @@ is refused with a message that says how; what is merely different becomes a note
 import math
 import os
 import shutil
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -81,7 +81,7 @@ from noctaya_cli.manifests.rendering import (
     resolve_source,
     subject_of,
 )
-from noctaya_cli.text.notes import Note, note, warning
+from noctaya_cli.text.notes import DRY_RUN_ONLY, Note, note, warning
 from noctaya_cli.text.sizes import size_text
 
 DEFAULT_GRACE = 30.0
@@ -107,6 +107,18 @@ class Provisions:
     accelerators: int | None = None
     expose_engines: bool = False
     capacity: Capacity | None = None
+
+
+def _cluster_only_notes(service: LLMService) -> Iterator[Note]:
+    scaler = service.spec.scaling.external_scaler
+    if scaler is not None and scaler.tls is not None:
+        yield note("local", "scaling.externalScaler.tls does nothing on one machine")
+    if service.spec.endpoint.isolate_engine:
+        yield note(
+            "local", "endpoint.isolateEngine does nothing here: programs on this machine can reach the engine"
+        )
+    if service.spec.update_policy:
+        yield note(DRY_RUN_ONLY, "updatePolicy does nothing on one machine")
 
 
 def plan_service(
@@ -155,13 +167,7 @@ def plan_service(
         if standby is not None:
             text = "without --accelerators, models without standby can start beside this one"
             notes.append(warning("standby", text))
-    if (
-        service.spec.scaling.external_scaler is not None
-        and service.spec.scaling.external_scaler.tls is not None
-    ):
-        differs("scaling.externalScaler.tls does nothing on one machine")
-    if service.spec.endpoint.isolate_engine:
-        differs("endpoint.isolateEngine does nothing here: programs on this machine can reach the engine")
+    notes += _cluster_only_notes(service)
     scaling = service.spec.scaling
     line = command_line(engine)
     return ServicePlan(

@@ -7,6 +7,7 @@ from typing import Annotated, Any, Final
 
 from noctaya_api.aliases import is_model_name
 from noctaya_api.hub_page import read_address
+from noctaya_core.cluster.queues import VOLCANO
 from noctaya_core.remote_models import url_problem
 from pydantic import (
     AliasChoices,
@@ -33,6 +34,16 @@ FALLBACK_FIELDS: Final = tuple(FILE_SETTINGS[name].name for name in FALLBACK_SET
 """The settings that a model can have, but `defaults` can't."""
 _MAX_URL_LENGTH: Final = 2048
 _REQUEST_PATH: Final = re.compile(r"/(chat/completions|completions|responses|messages|embeddings|models)$")
+
+
+def queue_conflict(scheduler: str, queue: str, *, spell: Callable[[str], str]) -> str:
+    """Say why a model can't have this queue with this scheduler; empty if it can."""
+    if not queue or scheduler in {"", VOLCANO}:
+        return ""
+    return (
+        f"the queue {queue} needs the scheduler {VOLCANO}, not {scheduler}; "
+        f"leave out {spell('scheduler')} or {spell('queue')}"
+    )
 
 
 def replicas_problem(

@@ -30,6 +30,7 @@ from noctaya_cli.models.file.fields import (
     SettingFields,
     is_remote,
     means_url,
+    queue_conflict,
     replicas_problem,
 )
 from noctaya_cli.models.file.remote import RemoteEntry, fallback_problems, plain_http_warning
@@ -228,7 +229,7 @@ def parse_models_file(text: str, path: Path) -> ModelsFile:
     if problems := [
         *_name_problems(fields),
         *_alias_problems(fields, path),
-        *_replica_problems(own, fields.defaults),
+        *_contradictions(own, fields.defaults),
         *fallback_problems(fields, fallbacks),
     ]:
         raise _mistakes(path, document, problems)
@@ -427,7 +428,7 @@ def _name_problems(fields: FileFields) -> Iterator[tuple[FieldPath, str]]:
             yield ("models", name), too_like(other)
 
 
-def _replica_problems(
+def _contradictions(
     models: Mapping[str, ModelFields], defaults: SettingFields
 ) -> Iterator[tuple[FieldPath, str]]:
     for name, model in models.items():
@@ -435,6 +436,8 @@ def _replica_problems(
         if problem := replicas_problem(
             settings.min_replicas, settings.max_replicas, has_standby=bool(settings.standby), spell=str
         ):
+            yield ("models", name), problem
+        if problem := queue_conflict(settings.scheduler, settings.queue, spell=str):
             yield ("models", name), problem
 
 

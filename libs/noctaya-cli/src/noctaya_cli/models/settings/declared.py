@@ -381,6 +381,21 @@ class Settings:
         deploy=Flag("Admit only the gateway to the engine."),
         dropped="any Pod can call the engine without an API key",
     )
+    update_policy: str = setting(
+        default="",
+        kind=kinds.UPDATE_POLICY,
+        restarts=False,
+        file=InFile(
+            "updatePolicy",
+            "On a cluster: how a change of the engine or its weights is applied; Rollback for a new model.",
+            manual="`Replace`, `Rollback` or `Verify`: [how a change is applied]"
+            "(../concepts/deploying.md#updates)",
+            default="`--update-policy`, or `Rollback`",
+            is_cluster_only=True,
+        ),
+        deploy=Flag("Replace, Rollback or Verify; a new service gets Rollback."),
+        dropped="the policy becomes Rollback, unless it was edited by hand",
+    )
     image_registry: str = setting(
         default="",
         kind=kinds.REGISTRY,

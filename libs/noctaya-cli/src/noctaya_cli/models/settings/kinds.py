@@ -86,9 +86,24 @@ def _path(value: Any) -> str:
 
 
 def _cluster_name(value: Any) -> str | None:
-    if isinstance(value, str):
+    if not isinstance(value, str):
+        raise ValueError("expected one name of lower-case letters, digits and dashes")  # noqa: TRY004
+    with suppress(ValueError):  # its message repeats the value, which the models file's errors show too
         return namespace_name(value)
-    raise ValueError("expected one name of lower-case letters, digits and dashes")
+    raise ValueError("not a valid name: use lower-case letters, digits and dashes")
+
+
+def _update_policies() -> list[str]:
+    from noctaya_api.v1alpha1.llmservice_update import UpdatePolicy
+
+    return [each.value for each in UpdatePolicy]
+
+
+def _update_policy(value: Any) -> str:
+    word = str(value).capitalize()
+    if word not in _update_policies():
+        raise ValueError(f"unknown policy; {suggestion(word, _update_policies())}")
+    return word
 
 
 def _switch(value: Any) -> bool:
@@ -261,6 +276,7 @@ CLUSTER_NAME: Final[Kind[str]] = Kind(_cluster_name, "NAME", _any_of("string", "
 MODEL_NAME: Final = Kind(_one_fallback, "NAME", _any_of("string", "null"))
 ENGINE: Final = Kind(_engine, "NAME", choices=_engines)
 TASK: Final = Kind(_task, "NAME", choices=lambda: [*Task, *_TASK_WORDS])
+UPDATE_POLICY: Final = Kind(_update_policy, "POLICY", choices=_update_policies)
 TOKENS: Final[Kind[int]] = Kind(_tokens, "TOKENS", _any_of("integer", "string"))
 SIZE: Final = Kind(_bytes, "SIZE")
 """In bytes."""

@@ -1,0 +1,75 @@
+"""What a service's update policy and `status.update` mean for `deploy`. Pure."""
+
+from collections.abc import Iterator
+
+from noctaya_api.v1alpha1.llmservice_update import UpdatePolicy, UpdateState
+
+from noctaya_cli.errors import OptionError
+from noctaya_cli.planner.target import value_at
+from noctaya_cli.views.objects import Object
+from noctaya_cli.views.service_view import view_of
+
+
+def rolls_back(service: Object) -> bool:
+    """Tell whether a service's policy keeps its last good revision."""
+    return value_at(service, "spec.updatePolicy", "") in {UpdatePolicy.ROLLBACK, UpdatePolicy.VERIFY}
+
+
+def good_source(service: Object) -> str:
+    """Name the weights that a rollback would go back to; empty if there are none."""
+    return value_at(service, "status.update.lastGood.source", "")
+
+
+def update_state(service: Object) -> str:
+    """Return the state of the update; empty without a policy, or if the status is of an earlier spec."""
+    return "" if view_of(service).stale else value_at(service, "status.update.state", "")
+
+
+def serves_former(service: Object) -> bool:
+    """Tell whether a request would not get the revision that the spec asks for."""
+    return update_state(service) in {UpdateState.DOWNLOADING, UpdateState.ROLLED_BACK, UpdateState.FAILED}
+
+
+def awaits_verdict(service: Object) -> bool:
+    """Tell whether the update goes on without a request."""
+    state = update_state(service)
+    if state != UpdateState.UNTRIED:
+        return state in {UpdateState.DOWNLOADING, UpdateState.TRYING}
+    is_awake = value_at(service, "status.replicas", 0) > 0
+    gets_trial = value_at(service, "spec.updatePolicy", "") == UpdatePolicy.VERIFY
+    gets_trial = gets_trial and not _postponement(service)
+    return (is_awake or gets_trial) and not view_of(service).asleep
+
+
+def _postponement(service: Object) -> str:
+    """Say why a trial can't run now, which may last as long as another model is busy; empty if it can."""
+    is_postponed = value_at(service, "status.trial.state", "") == "Postponed"
+    return value_at(service, "status.trial.message", "its trial is postponed") if is_postponed else ""
+
+
+def check_update(service: Object) -> None:
+    """Raise OptionError with the cause if the update has failed."""
+    state = update_state(service)
+    if state not in {UpdateState.ROLLED_BACK, UpdateState.FAILED}:
+        return
+    view = view_of(service)
+    update = service["status"]["update"]
+    outcome = "was rolled back" if state == UpdateState.ROLLED_BACK else "failed"
+    lines = (
+        f"the update {outcome} ({update.get('reason') or state}): {update.get('message')}",
+        value_at(update, "failure.message", ""),
+        value_at(update, "failure.remedy", ""),
+        f"correct or undo the change, and deploy again; `noctaya explain {view.name} -n {view.namespace}` "
+        "says more",
+    )
+    raise OptionError("\n".join(filter(None, lines)))
+
+
+def update_notes(service: Object) -> Iterator[str]:
+    """Say of a ready service that its change has not started yet."""
+    if update_state(service) != UpdateState.UNTRIED:
+        return
+    advice = _postponement(service) or "--preload or --update-policy Verify tries it now"
+    yield f"note: the change is untried until the next start; {advice}"
+    if limitation := value_at(service, "status.update.limitation", ""):
+        yield f"warning: {limitation}"

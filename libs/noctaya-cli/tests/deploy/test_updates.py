@@ -1,0 +1,161 @@
+"""Update policies and new weights with `noctaya deploy`."""
+
+from pathlib import Path
+
+import pytest
+from noctaya_cli.cluster.access import SERVICES
+from noctaya_cli.deploy import applying, following
+from noctaya_cli.errors import OptionError
+from noctaya_cli.local.given.lineup import warnings_here
+from noctaya_cli.models.file.reading import read_models_file
+
+from .conftest import TOKEN, Deploy
+from .samples import Object
+from .store import GATEWAYS, OWN_SERVICES, READY, Store, specs
+
+CHAT = f"{OWN_SERVICES}/chat"
+SCHEMA = f"/openapi/v3{SERVICES}"
+OLD = "models: {chat: hf://org/old}\n"
+NEW = "models: {chat: hf://org/new}\n"
+FIXED = {"provisioner": "ebs.csi.aws.com"}
+EXPANDS = FIXED | {"allowVolumeExpansion": True}
+
+
+def status(state: str, **update: object) -> Object:
+    return READY | {
+        "prewarm": {"state": "Complete", "bytesTotal": 15 << 30},
+        "update": {"state": state, "message": state, "lastGood": {"source": "hf://org/old"}, **update},
+    }
+
+
+def set_class(api: Store, fields: Object) -> None:
+    api.collections["/apis/storage.k8s.io/v1/storageclasses"][0].update(fields)
+
+
+@pytest.fixture
+def chat(api: Store, apply: Deploy) -> Object:
+    """The spec of a service that has served, with a cache of 21Gi."""
+    apply(OLD)
+    api.objects[CHAT]["status"] = status("Verified")
+    api.writes.clear()
+    return specs(api)["chat"]
+
+
+def test_the_policy_follows_the_file_and_the_option_but_spares_an_edit(apply: Deploy, chat: Object) -> None:
+    assert chat["updatePolicy"] == "Rollback"
+    said = apply(OLD + "defaults: {updatePolicy: verify}", "--update-policy=Replace").stdout
+    assert "updated LLMService chat: spec.updatePolicy\n" in said
+    assert chat["updatePolicy"] == "Verify"
+    chat["updatePolicy"] = "Replace"
+    apply(NEW)
+    assert chat["updatePolicy"] == "Replace"
+    assert "did you mean Verify?" in apply(NEW + "defaults: {updatePolicy: verfy}", code=1).stderr
+
+
+def test_older_crds_get_no_policy_and_new_weights_only_with_prune(api: Store, apply: Deploy) -> None:
+    api.objects[SCHEMA] = {"keepWarm": {}}
+    apply(OLD)
+    assert "too old for `updatePolicy`" in apply(OLD, "--update-policy=Verify", code=1).stderr
+    assert "with --prune" in apply(NEW, code=1).stderr
+    assert "no revision to go back to" in apply(NEW, "--prune").stdout
+    assert "updatePolicy" not in specs(api)["chat"]
+
+
+@pytest.mark.parametrize("operator_answers", [True, False])
+def test_a_service_without_a_policy_is_recorded_before_its_source_changes(
+    api: Store, apply: Deploy, monkeypatch: pytest.MonkeyPatch, *, operator_answers: bool
+) -> None:
+    def operator(*_request: str) -> None:
+        if operator_answers and "updatePolicy" in spec and source["uri"] == "hf://org/old":
+            api.objects[CHAT]["status"] = status("Verified")
+
+    monkeypatch.setattr(applying, "RECORD_SECONDS", 0)
+    api.objects[SCHEMA] = {"keepWarm": {}}
+    apply(OLD)
+    del api.objects[SCHEMA]
+    spec = specs(api)["chat"]
+    source = spec["model"]["source"]
+    api.before = operator
+    assert "no revision" not in apply(NEW, code=0 if operator_answers else 1).stdout
+    assert (source["uri"] == "hf://org/new") is operator_answers
+
+
+@pytest.mark.parametrize(
+    ("storage", "size"), [(EXPANDS, "36Gi"), ({"provisioner": "rancher.io/local-path"}, "21Gi")]
+)
+def test_new_weights_keep_the_service_its_edits_and_its_names(
+    api: Store, apply: Deploy, chat: Object, storage: Object, size: str
+) -> None:
+    set_class(api, storage)
+    chat["resources"]["memory"] = "40Gi"
+    apply(NEW.replace("new", "typo"), "--prune")
+    assert "your edit of spec.resources.memory stays" in apply(NEW).stdout
+    assert {method for method, _ in api.writes} == {"PATCH"}
+    assert chat["model"]["source"]["uri"] == "hf://org/new"
+    assert chat["cache"].items() >= {("size", size), ("replace", True)}
+    assert (chat["resources"]["memory"], chat["updatePolicy"]) == ("40Gi", "Rollback")
+    assert api.objects[f"{GATEWAYS}/models"]["spec"]["aliases"] == {"org/old": "chat", "org/new": "chat"}
+
+
+def test_weights_that_dont_fit_cost_the_old_ones_only_with_prune(
+    api: Store, apply: Deploy, chat: Object
+) -> None:
+    set_class(api, FIXED)
+    assert "need 36Gi, but the PVC chat-cache has 21Gi" in apply(NEW, code=1).stderr
+    assert "to Replace" in apply(NEW, "--prune", "--update-policy=Rollback", code=1).stderr
+    assert api.writes == []
+    assert "no way back" in apply(NEW, "--prune").stdout
+    assert (chat["cache"]["size"], chat["updatePolicy"]) == ("36Gi", "Replace")
+
+
+def test_an_undone_edit_needs_no_room(api: Store, apply: Deploy, chat: Object) -> None:
+    apply(NEW)
+    set_class(api, FIXED)
+    apply(OLD)
+    assert chat["cache"]["size"] == "21Gi"
+
+
+def test_edited_arguments_give_way_only_with_prune(apply: Deploy, chat: Object) -> None:
+    chat["runtime"]["argsOverride"] = ["--mine"]
+    text = NEW + "defaults: {context: 4k}"
+    assert "was edited" in apply(text, code=1).stderr
+    apply(text, "--prune")
+    assert "4096" in chat["runtime"]["argsOverride"]
+
+
+def test_a_named_model_gets_new_weights_without_the_former_token(api: Store, deploy: Deploy) -> None:
+    deploy("--name=chat", uri="hf://gated/old", HF_TOKEN=TOKEN)
+    assert "gated" in deploy("--name=chat", uri="hf://gated/new").stderr
+    assert deploy("--name=chat", uri="hf://org/new").exit_code == 0
+    assert specs(api)["chat"]["model"]["source"] == {"uri": "hf://org/new"}
+    assert "org/new" in specs(api)["chat"]["runtime"]["argsOverride"]
+
+
+def followed(policy: str, *statuses: Object) -> list[str]:
+    base = {"metadata": {"name": "chat", "namespace": "models"}, "spec": {"updatePolicy": policy}}
+    services = (base | {"status": each} for each in statuses)
+    lines = following.follow(services.__next__, timeout=1, clock=lambda: 0, pause=lambda _: None)
+    return list(filter(None, lines))
+
+
+def test_deploy_waits_for_all_that_needs_no_request() -> None:
+    states = [status(each) for each in ("Downloading", "Untried", "Trying", "Verified")]
+    assert followed("Verify", *states) == ["Downloading", "Untried", "Trying"]
+    assert followed("Rollback", *(each | {"replicas": 1} for each in states))[-1] == "Trying"
+    assert "the change is untried" in followed("Rollback", *states)[-1]
+    postponed = status("Untried") | {"trial": {"state": "Postponed", "message": "no room"}}
+    assert followed("Verify", postponed)[-1].endswith("no room")
+
+
+def test_a_rollback_is_a_failure_with_its_cause() -> None:
+    rolled_back = status("RolledBack", reason="CrashLoopBackOff", failure={"message": "unknown flag"})
+    with pytest.raises(OptionError, match=r"CrashLoopBackOff.*\nunknown flag"):
+        followed("Verify", status("Trying"), rolled_back)
+
+
+def test_one_machine_says_that_the_policy_does_not_apply(tmp_path: Path) -> None:
+    file = tmp_path / "models.yaml"
+    file.write_text(OLD + "defaults: {updatePolicy: Verify}")
+    assert warnings_here(read_models_file(file)) == (
+        "`updatePolicy` is for clusters, and is ignored for chat",
+    )
