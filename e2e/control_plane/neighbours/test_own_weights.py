@@ -27,6 +27,7 @@ from noctaya_apiserver.operator_process import OperatorProcess
 from noctaya_apiserver.world import World, stand_ins
 from noctaya_kit import ApiClient, Child, Handler, LocalServer, Object, beside, free_ports, path_of, until
 from noctaya_model_hub import Hub, running_hub
+from noctaya_operator.plan.download import last_report
 from noctaya_pages.commands import REPOSITORY, fences, printed_commands
 from noctaya_parts import ensure
 from noctaya_parts.registry import PASSWORD, USER, running_registry
@@ -205,6 +206,22 @@ def test_the_ca_may_come_from_the_charts_template(
     apply(world, spec_in_guide("chat"), HTTPS_PROXY=registry.proxy)
     run_job(world, tmp_path, secret)
     assert (tmp_path / "oci-staging/.noctaya-manifest.json").exists()
+
+
+def test_a_pull_that_the_proxy_refuses_names_no_proxy(
+    world: World, registry: Registry, tmp_path: Path, capfd: pytest.CaptureFixture[str]
+) -> None:
+    other = "harbor.example.com"
+    spec = json.loads(json.dumps(spec_in_guide("chat")).replace(HOST, other))
+    secret = {key: text.replace(HOST, other) for key, text in registry.secret().items()}
+    apply(world, spec, HTTPS_PROXY=registry.proxy)
+    with pytest.raises(subprocess.CalledProcessError) as failure:
+        run_job(world, tmp_path, secret)
+    ended = {"exitCode": failure.value.returncode, "message": capfd.readouterr().err}
+    pull = {"name": names.CONTAINER_PULL_OCI_MODEL, "state": {"terminated": ended}}
+    report = last_report([{"status": {"initContainerStatuses": [pull]}}])
+    assert report is not None
+    assert report.message.endswith(f"{other}, add that host to NO_PROXY")
 
 
 def test_an_adapter_changes_the_answer(

@@ -181,3 +181,18 @@ def test_the_remarks_of_a_complete_download_outlive_its_pod(remarks: str) -> Non
     status = prewarm_status(job("Complete"), [done])
     assert status.message == (message if remarks else None)
     assert prewarm_status(job("Complete"), [], before=status) == status
+
+
+@pytest.mark.parametrize(
+    ("cause", "advises"),
+    [
+        ("Forbidden", True),
+        ("proxyconnect tcp: dial tcp: i/o timeout", True),
+        ("dial tcp: i/o timeout", False),
+    ],
+)
+def test_a_pull_that_a_proxy_may_have_failed_names_no_proxy(cause: str, advises: bool) -> None:
+    said = f'Error: Get "https://harbor.example.com/v2/{"long" * 200}": {cause}'
+    report = last_report([pod(init=(container("pull-oci-model", said, code=1),))])
+    assert report is not None
+    assert report.message.endswith("harbor.example.com, add that host to NO_PROXY") == advises

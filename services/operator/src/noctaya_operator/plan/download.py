@@ -6,6 +6,7 @@ The agent's output is untrusted: values of the wrong type are ignored, and texts
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
@@ -28,6 +29,8 @@ PULL_CONTAINERS: Final = (
 """Containers that end before the agent's own begins."""
 REVISION_GONE: Final = "RevisionGone"
 """The agent's reason when the source no longer has the pinned content."""
+_UNANSWERED: Final = re.compile(r'(Get|Head|Post) "https://(?P<host>[\w.-]{1,253})[^"]*": (?!dial tcp)')
+"""Go's error for a request without an answer. Only a direct connection fails with a bare `dial tcp`."""
 _COUNTS: Final = ("bytes_done", "bytes_total", "bytes_per_second", "eta_seconds", "attempt", "code")
 _TEXTS: Final = ("current_file", "message", "reason", "revision", "digest")
 _JSON_NAMES: Final = {field: to_camel(field) for field in (*_COUNTS, *_TEXTS)}
@@ -144,7 +147,17 @@ def _of_container(name: object, ended: Mapping[str, Any]) -> Report | None:
     # The registry client says in the last lines of its log what went wrong.
     lines = [line.strip() for line in str(text or "").splitlines() if line.strip()]
     why = lines[-1] if lines else "it says nothing"
-    return parse_report(text) or Report(code=code, message=f"{name}: {why}"[:TEXT_LIMIT])
+    advice = _proxy_advice(why)
+    quoted = f"{name}: {why}"[: TEXT_LIMIT - len(advice)]
+    return parse_report(text) or Report(code=code, message=quoted + advice)
+
+
+def _proxy_advice(error: str) -> str:
+    """ORAS reports a proxy's refusal as a mere "Forbidden" or "Bad Gateway", and doesn't name the proxy."""
+    found = _UNANSWERED.search(error)
+    return (
+        f"; if you use a proxy that can't reach {found['host']}, add that host to NO_PROXY" if found else ""
+    )
 
 
 def _count(value: object) -> int | None:
