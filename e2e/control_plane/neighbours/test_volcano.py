@@ -12,7 +12,7 @@ from noctaya_wake import MODELS
 from noctaya_wake.container import Container
 from noctaya_wake.deployed import SMALL
 from noctaya_wake.fleet import IMAGE
-from noctaya_wake.volcano import GPU, VolcanoFleet
+from noctaya_wake.volcano import GPU, QUEUES, VolcanoFleet
 
 pytestmark = pytest.mark.timeout(1200)
 
@@ -129,6 +129,29 @@ def test_another_programs_pod_gets_the_card_of_a_warm_model(
 
     fleet.api.delete(TRAINING)
     assert_whole(fleet.ask("chat"))
+
+
+def test_a_download_gets_the_cpus_of_a_model_once_that_is_only_kept_warm(fleet: VolcanoFleet) -> None:
+    fleet.add_queue("tight", gpus=1)
+    fleet.deploy({"chat": MODEL}, "--queue=tight")
+    await_sleep(fleet, "chat")
+    assert_whole(fleet.ask("chat"))
+    cpus = until(lambda: held(fleet, "tight").get("cpu"), what="Volcano counts the CPUs", every=1)
+    fleet.api.merge(f"{QUEUES}/tight", {"spec": {"capability": {"cpu": cpus}}})
+
+    fleet.deploy({"chat": MODEL, "code": MODEL}, "--queue=tight")
+    until(lambda: "QueueInUse" in str(fleet.world().status("code")), what="the queue is named", every=1)
+    fleet.world().change(scaling={"scaleDownStabilization": "5s"})
+    await_sleep(fleet, "chat", "code")
+    assert_whole(fleet.ask("code"))
+
+
+def test_a_misspelt_scheduler_is_named(fleet: VolcanoFleet) -> None:
+    fleet.deploy({"chat": MODEL}, "--scheduler=volcan")
+    until(lambda: fleet.world().status().get("podWait"), within=LONG_SECONDS, what="a cause", every=1)
+    assert "the scheduler volcan)" in " ".join(fleet.noctaya("explain", "chat").split())
+    fleet.deploy({"chat": MODEL}, "--scheduler=volcano")
+    await_sleep(fleet, "chat")
 
 
 def test_a_misspelt_or_closed_queue_is_named_while_the_model_sleeps(fleet: VolcanoFleet) -> None:

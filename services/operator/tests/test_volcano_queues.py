@@ -82,6 +82,13 @@ async def test_a_model_of_a_sibling_queue_frees_the_full_parent() -> None:
     assert world.fits(room, waiting, holder)
 
 
+async def test_a_full_parent_does_not_count_once_volcano_has_admitted_the_pod() -> None:
+    world = eight_gpus(queue("lab"), queue(parent="lab"), queue("batch", parent="lab"))
+    world.add(grouped(world, engine("holder", node="one"), "batch"))
+    waiting = world.add(grouped(world, engine("waiting"), phase="Inqueue"))
+    assert world.fits(await world.read(), waiting)
+
+
 @pytest.mark.parametrize(
     ("state", "phase", "counts"),
     [

@@ -1252,8 +1252,8 @@ spec:
                   cause:
                     description: One of NodeComing, AwaitingAdmission, NodeLimitReached, NodeLaunchFailed,
                       NoMatchingPool, AcceleratorsInUse, TooLarge, DevicePluginDown, RejectedByKubelet,
-                      ResourceQuota, QueueInUse, QueueUnusable, Unschedulable. Later releases may add
-                      causes.
+                      ResourceQuota, QueueInUse, QueueUnusable, SchedulerSilent, Unschedulable. Later
+                      releases may add causes.
                     type: string
                   download:
                     description: True if the Pod downloads the weights, and does not run the engine.

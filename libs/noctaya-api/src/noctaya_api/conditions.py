@@ -196,6 +196,7 @@ class WaitCause(StrEnum):
     RESOURCE_QUOTA = "ResourceQuota"
     QUEUE_IN_USE = "QueueInUse"
     QUEUE_UNUSABLE = "QueueUnusable"
+    SCHEDULER_SILENT = "SchedulerSilent"
     UNSCHEDULABLE = "Unschedulable"
 
     @property

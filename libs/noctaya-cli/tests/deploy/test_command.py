@@ -294,6 +294,7 @@ def test_following_ends_if_no_node_comes_for_the_download() -> None:
         followed(waiting("Unschedulable"), timeout=130)
     assert followed(*[waiting("Unschedulable")] * 9, *[waiting("NodeComing")] * 30, READY)
     assert followed(*[waiting("AcceleratorsInUse")] * 30, READY)
+    assert followed(*[waiting("QueueInUse")] * 30, READY)
 
 
 def test_progress_is_spaced_out_but_other_news_is_not() -> None:

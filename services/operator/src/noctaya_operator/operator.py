@@ -203,7 +203,7 @@ class Operator:
                 lookups=lookups,
                 lost_nodes=LostNodes(client),
                 cache_nodes=CacheNodes(client),
-                pod_waits=PodWaits(client),
+                pod_waits=PodWaits(client, self.caches),
                 removals=Removals(reflectors[PODS], now),
                 survey=NameSurvey(client, reflectors[LLM_SERVICES]),
                 progress=self._progress,

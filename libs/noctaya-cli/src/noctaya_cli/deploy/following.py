@@ -46,6 +46,7 @@ DELETION_GRACE: Final = 900.0
 LOCAL_PORT: Final = 8080
 _REFUSAL: Final = re.compile(f"{FORESEEN}|denied (the )?request")
 _DENIALS: Final = frozenset({ObservationReason.POD_SECURITY_DENIED, ObservationReason.ADMISSION_DENIED})
+_IN_USE: Final = frozenset({WaitCause.ACCELERATORS_IN_USE, WaitCause.QUEUE_IN_USE})
 _PIN_MARGIN: Final = 60
 """Seconds by which the pin outlasts the wait. It has an end in case this process is killed."""
 
@@ -110,7 +111,7 @@ def _is_refused(view: ServiceView) -> bool:
 
 def _is_download_stuck(view: ServiceView) -> bool:
     """Tell whether the download lacks a node for a cause that doesn't pass by itself."""
-    passes = view.awaits_node or view.pod_wait.get("cause") == WaitCause.ACCELERATORS_IN_USE
+    passes = view.awaits_node or view.pod_wait.get("cause") in _IN_USE
     return bool(view.pod_wait.get("download")) and not passes
 
 

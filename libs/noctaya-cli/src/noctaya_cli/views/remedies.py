@@ -314,6 +314,11 @@ REMEDIES: Final[dict[str, Remedy]] = {
         "Compare the queue in the message with `kubectl get localqueues`, and check its settings with "
         "`kubectl describe clusterqueues`.",
     ),
+    WaitCause.SCHEDULER_SILENT: Remedy(
+        "The scheduler that the Pod names has neither placed nor refused it.",
+        "Check that this scheduler runs, and check its name in `--scheduler` or in the runtime's "
+        "`accelerator.scheduler`.",
+    ),
     WaitCause.UNSCHEDULABLE: Remedy(
         "No node suits the Pod, and no autoscaler has announced a node.",
         "Follow the scheduler's message: add a node, lower `spec.resources`, or correct the runtime's "

@@ -78,8 +78,8 @@ def tolerated(taint: Mapping[str, Any], tolerations: Iterable[Mapping[str, Any]]
     )
 
 
-def repels(term: Mapping[str, Any], labels: Mapping[str, str]) -> bool:
-    """Whether a term of anti-affinity selects a Pod with these labels, in whichever namespace."""
+def selects_pod(term: Mapping[str, Any], labels: Mapping[str, str]) -> bool:
+    """Whether a term of Pod affinity selects a Pod with these labels, in whichever namespace."""
     selector = term.get("labelSelector")
     return (
         selector is not None

@@ -11,6 +11,7 @@ from noctaya_api.v1alpha1.llmservice_status import PodWait
 
 from noctaya_operator.decide.autoscaler_events import MISMATCHES, NODE_TIME, Sign, signs_of
 from noctaya_operator.decide.placement import can_run
+from noctaya_operator.decide.turns.room_claims import awaits_claim
 from noctaya_operator.decide.turns.room_pods import describe
 from noctaya_operator.decide.turns.room_queues import FILLED, QUEUE_POOL
 from noctaya_operator.decide.turns.room_requests import (
@@ -37,6 +38,8 @@ from noctaya_operator.snapshot import SeenEvent
 REJECTIONS: Final = 2
 REJECTION_WINDOW: Final = timedelta(minutes=2)
 """So many Pods of this age must have been rejected. A reboot rejects one, and rejected Pods stay for days."""
+SCHEDULER_TIME: Final = timedelta(seconds=30)
+"""A scheduler has answered a new Pod by then, even if it had to elect a new leader."""
 _REJECTED: Final = ("UnexpectedAdmissionError", "OutOf", "TopologyAffinityError", "SMTAlignmentError")
 _DEVICE_TOO_SMALL: Final = ("the largest GPU has", "more than any device has")
 _KUEUE_REASONS: Final = {
@@ -69,6 +72,21 @@ def is_unplaced(pod: Object) -> bool:
     """Tell whether Kueue or the scheduler has left an active Pod without a node."""
     refused = condition_of(pod, "PodScheduled").get("reason") == "Unschedulable"
     return active(pod) and not node_of([pod]) and (refused or is_gated(pod))
+
+
+def is_ignored(pod: Object) -> bool:
+    """Tell whether a Pod is ready for the scheduler that it names, which has said nothing of it."""
+    is_held = bool(gates_of(pod)) or awaits_claim(pod)
+    is_seen = bool(node_of([pod]) or condition_of(pod, "PodScheduled"))
+    return active(pod) and "schedulerName" in pod["spec"] and not is_held and not is_seen
+
+
+def silence_wait(ignored: Sequence[Object], now: datetime) -> PodWait | None:
+    """Name the scheduler of the oldest of these Pods, once it has had time to answer."""
+    pod = min(ignored, key=lambda pod: (created_at(pod, now), key_of(pod).name))
+    if now < created_at(pod, now) + SCHEDULER_TIME:
+        return None
+    return explain(WaitCause.SCHEDULER_SILENT, f"it names the scheduler {pod['spec']['schedulerName']}", pod)
 
 
 def rejection(pods: Sequence[Object], now: datetime) -> PodWait | None:

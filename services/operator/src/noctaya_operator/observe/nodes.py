@@ -18,7 +18,7 @@ from typing import Any, Final
 from noctaya_operator.decide.turns.room import ClusterRoom
 from noctaya_operator.decide.turns.room_claims import Wanted, device_class_of
 from noctaya_operator.decide.turns.room_nodes import Candidates, Load, NodePools, load_of
-from noctaya_operator.decide.turns.room_pods import FOREIGN, MEMORY, is_replica
+from noctaya_operator.decide.turns.room_pods import FOREIGN, MEMORY, is_own_download, is_replica
 from noctaya_operator.decide.turns.room_quotas import Quota, may_await_quota, quota_of
 from noctaya_operator.decide.turns.room_requests import Request, accelerators_of, kueue_queue, request_of
 from noctaya_operator.kube.client import KubeClient
@@ -239,7 +239,7 @@ class RoomReader:
             bound = {name: claim["spec"].get("volumeName") for name, claim in known.items() if claim}
             volumes = {name: self._reads[f"volume {volume}"].value for name, volume in bound.items()}
             unusable = [name for name, claim in known.items() if self._unusable(claim)]
-            if FOREIGN in pod["spec"]:
+            if FOREIGN in pod["spec"] and not is_own_download(pod):
                 unusable += [each.name for each in _claims_of(pod) if not volumes.get(each.name)]
             requests[key] = request_of(
                 pod,

@@ -12,7 +12,7 @@ from datetime import datetime
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_api.conditions import ObservationReason, Phase, WaitCause
+from noctaya_api.conditions import ConditionType, ObservationReason, Phase, WaitCause
 from noctaya_api.v1alpha1.llmservice_status import PodWait
 from noctaya_core.turns import Obstacle
 
@@ -20,22 +20,27 @@ from noctaya_operator.decide.autoscaler_events import current_sign, node_request
 from noctaya_operator.decide.pod_wait import (
     admission_wait,
     is_gated,
+    is_ignored,
     is_unplaced,
     newest_verdict,
     of_present_nodes,
     rejection,
     scheduling_wait,
     signs_for,
+    silence_wait,
 )
 from noctaya_operator.decide.turns.contenders import changed_at
-from noctaya_operator.decide.turns.room_pods import foreign_placement
+from noctaya_operator.decide.turns.room_pods import foreign_placement, is_replica
+from noctaya_operator.decide.turns.room_queues import is_under_volcano
 from noctaya_operator.kinds import WORKLOADS
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.errors import NotFound
 from noctaya_operator.kube.objects import Object, condition_of, key_of, labels_of, time_of, uid_of
-from noctaya_operator.kube.pods import node_of, template_of
-from noctaya_operator.kube.resources import EVENTS, NODES
+from noctaya_operator.kube.pods import active, node_of, template_of
+from noctaya_operator.kube.resources import EVENTS, NODES, PODS
+from noctaya_operator.observe.caches import Caches
 from noctaya_operator.observe.pruning import keep_any_node
+from noctaya_operator.observe.queues import QueueReader
 from noctaya_operator.observe.read_cache import Entry, ReadCache
 from noctaya_operator.plan.download import JobState, job_state
 from noctaya_operator.render.prewarm import ACCELERATOR_LABELS
@@ -61,10 +66,13 @@ AUTOSCALER_TIME: Final = 12.0
 class PodWaits:
     """Finds out why a service's Pod waits, and when a node was requested for it."""
 
-    def __init__(self, client: KubeClient) -> None:
+    def __init__(self, client: KubeClient, caches: Caches) -> None:
         self._client = client
         self._reads = ReadCache()
+        self._caches = caches
+        self._queues = QueueReader(client, self._reads, caches.namespaces)
         self._reading_nodes = asyncio.Lock()
+        self._reading_queues = asyncio.Lock()
 
     async def add_to(self, snapshot: Snapshot) -> Snapshot:
         """Add the wait of an engine's Pod, or else of the download's Pod."""
@@ -92,6 +100,9 @@ class PodWaits:
                 # The interval grows by a quarter, and the pass that it has brought about must read.
                 wait, requested = await self._explain(snapshot, pod, max_age=0.75 * again)
                 snapshot = _with_request(snapshot, pod, requested)
+            if wait is None and (ignored := _ignored(snapshot, pods)):
+                wait = silence_wait(ignored, now)
+                snapshot = replace(snapshot, requeue_after=soonest(snapshot.requeue_after, LONGEST / 2))
             if wait is not None:
                 snapshot = replace(snapshot, requeue_after=soonest(snapshot.requeue_after, again))
                 wait = wait if download else with_cache_advice(wait, snapshot)
@@ -116,8 +127,19 @@ class PodWaits:
         nodes = await self._nodes() if pod["spec"].get("requests") else ()
         labels = ACCELERATOR_LABELS.get(snapshot.plan.runtime.spec.vendor, ())
         signs = signs_for(pod, events, nodes, labels, snapshot.now)
-        present = of_present_nodes(pod, nodes, labels, snapshot.now, shortage=snapshot.turns.cause)
+        shortage = snapshot.turns.cause if is_replica(pod) else await self._queue_shortage(pod)
+        present = of_present_nodes(pod, nodes, labels, snapshot.now, shortage=shortage)
         return scheduling_wait(pod, current_sign(signs, snapshot.now), present), node_requested(signs)
+
+    async def _queue_shortage(self, download: Object) -> str:
+        """Say what a download's Volcano queue lacks; empty for nothing. Turns say that only of engines."""
+        if not is_under_volcano(download):
+            return ""
+        async with self._reading_queues:
+            pools = await self._queues.read([download], max(LONGEST / 2, self._reads.min_age))
+        replicas = filter(is_replica, self._caches.reflectors[PODS].cache)
+        placed = (pod for pod in replicas if active(pod) and node_of([pod]))
+        return pools.why_full(download, pools.used_by(placed))
 
     async def _verdict(self, pod: Object, events: Sequence[SeenEvent], max_age: float) -> tuple[str, str]:
         """Read Kueue's reason and message from the Pod's Workload, or else from that Workload's Events."""
@@ -182,6 +204,12 @@ class PodWaits:
         async with self._reading_nodes:
             await self._reads.refresh({"nodes": read}, max_age=max(LONGEST / 2, self._reads.min_age))
             return self._reads["nodes"].value or ()
+
+
+def _ignored(snapshot: Snapshot, pods: Sequence[Object]) -> list[Object]:
+    """Select the Pods that their scheduler ignores, unless a missing or closed queue explains that."""
+    reason = condition_of(snapshot.service, ConditionType.DEGRADED).get("reason")
+    return [] if reason == ObservationReason.QUEUE_REFUSED else list(filter(is_ignored, pods))
 
 
 def _with_request(snapshot: Snapshot, pod: Object, requested: datetime | None) -> Snapshot:

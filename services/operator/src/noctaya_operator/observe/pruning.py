@@ -16,9 +16,11 @@ from noctaya_core.cluster.cards import describes_cards
 from noctaya_operator.decide import marks
 from noctaya_operator.decide.drift import keep_own_fields
 from noctaya_operator.decide.turns.room_pods import (
+    DEFAULT_SCHEDULER,
     amounts_of,
     charges_of,
     foreign_placement,
+    is_own_download,
     is_replica,
     placement_of,
 )
@@ -90,10 +92,12 @@ def keep_pod(obj: Object) -> Object:
         kept["spec"]["resourceClaims"] = claims
     if gates := spec.get("schedulingGates"):
         kept["spec"]["schedulingGates"] = gates
-    if placement := placement_of(obj):
-        kept["spec"] |= placement
-        if scheduling := _scheduling(obj):
-            kept["metadata"]["annotations"] = notices | scheduling
+    if spec.get("schedulerName", DEFAULT_SCHEDULER) != DEFAULT_SCHEDULER:
+        kept["spec"]["schedulerName"] = spec["schedulerName"]
+    placement = placement_of(obj)
+    kept["spec"] |= placement
+    if (placement or is_own_download(obj)) and (scheduling := _scheduling(obj)):
+        kept["metadata"]["annotations"] = notices | scheduling
     fields = (
         "phase",
         "reason",

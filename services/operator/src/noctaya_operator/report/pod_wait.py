@@ -33,6 +33,7 @@ SENTENCES: Final[dict[str, str]] = {
     WaitCause.RESOURCE_QUOTA: "a quota leaves no room for the Pod",
     WaitCause.QUEUE_IN_USE: "the Pod's queue has too little left",
     WaitCause.QUEUE_UNUSABLE: "Kueue can't admit the Pod: its queue is missing or misconfigured",
+    WaitCause.SCHEDULER_SILENT: "no scheduler has looked at the Pod",
     WaitCause.UNSCHEDULABLE: "no node has room for the Pod",
 }
 MAX_DETAIL: Final = 400

@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple
 from noctaya_core.cluster.cards import HAMI, plugin_of
 from noctaya_core.turns import Option, Place
 
-from noctaya_operator.decide.placement import can_run, repels, runs_like
+from noctaya_operator.decide.placement import can_run, runs_like, selects_pod
 from noctaya_operator.decide.turns.room_claims import DevicePools, NoDevicesError
 from noctaya_operator.decide.turns.room_pods import (
     COMPUTE,
@@ -193,7 +193,7 @@ class NodePools:
             nodes = [
                 node
                 for node in known
-                if not any(repels(term, labels) for term in self.loads[node].anti_affinity)
+                if not any(selects_pod(term, labels) for term in self.loads[node].anti_affinity)
             ]
         if not nodes:
             kind = "node" if request.accelerator == MEMORY else f"node with {request.accelerator}"

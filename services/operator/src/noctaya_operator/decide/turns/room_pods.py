@@ -181,12 +181,17 @@ def _devices_at_creation(pod: Object) -> set[str] | None:
 
 def is_replica(pod: Object) -> bool:
     """Whether a full Pod is an engine of ours, which is followed in the watch cache."""
+    return _is_of_a_service(pod) and names.LABEL_RUNTIME in labels_of(pod)
+
+
+def _is_of_a_service(pod: Object) -> bool:
     labels = labels_of(pod)
-    return (
-        labels.get(names.LABEL_MANAGED_BY) == names.MANAGED_BY
-        and names.LABEL_RUNTIME in labels
-        and names.LABEL_LLMSERVICE in labels
-    )
+    return labels.get(names.LABEL_MANAGED_BY) == names.MANAGED_BY and names.LABEL_LLMSERVICE in labels
+
+
+def is_own_download(pod: Object) -> bool:
+    """Tell whether a Pod belongs to a Job of ours, whose claim and siblings turns can check."""
+    return _is_of_a_service(pod) and not is_replica(pod)
 
 
 def placement_of(pod: Object) -> Object:
@@ -208,6 +213,7 @@ def foreign_placement(pod: Object) -> Object:
     spec = pod["spec"]
     affinity = spec.get("affinity") or {}
     volumes = sum("persistentVolumeClaim" in volume for volume in spec.get("volumes") or ())
+    has_terms = any((affinity.get(kind) or {}).get(REQUIRED) for kind in ("podAffinity", "podAntiAffinity"))
     doubts = {
         "its many claims": volumes + len(spec.get("resourceClaims") or ()) > MAX_CLAIMS,
         "a scheduling gate": spec.get("schedulingGates"),
@@ -215,9 +221,7 @@ def foreign_placement(pod: Object) -> Object:
         "its group of Pods": spec.get("workloadRef") or spec.get("schedulingGroup"),
         "a preemption": (pod.get("status") or {}).get("nominatedNodeName"),
         "an ephemeral volume": any("ephemeral" in volume for volume in spec.get("volumes") or ()),
-        "an affinity to other Pods": any(
-            (affinity.get(kind) or {}).get(REQUIRED) for kind in ("podAffinity", "podAntiAffinity")
-        ),
+        "an affinity to other Pods": has_terms and not is_own_download(pod),
     }
     devices = {name: str(amount) for name, amount in requests_of(spec).items() if "/" in name}
     if unchecked := next(filter(doubts.get, doubts), _unchecked(spec)):

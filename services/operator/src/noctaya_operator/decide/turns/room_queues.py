@@ -112,12 +112,9 @@ class QueuePools:
         group = self.groups.get(_group_key(pod))
         if name and self.queues and (trouble := queue_trouble(name, self.queues)):
             return replace(request, obstacle=trouble)
-        if FOREIGN in pod["spec"]:
-            if group is None or group.is_gang:
-                return replace(request, obstacle="it may be waiting for the other Pods of its PodGroup")
-            if group.reserved:
-                return request
-        needs = self.charge(pod)
+        if FOREIGN in pod["spec"] and (group is None or group.is_gang):
+            return replace(request, obstacle="it may be waiting for the other Pods of its PodGroup")
+        needs = self._needs(pod)
         if shortage := self._shortage(needs):
             return replace(request, obstacle=shortage)
         return replace(request, quota=(*request.quota, *needs.items()))
@@ -131,10 +128,23 @@ class QueuePools:
 
     def why_full(self, pod: Object, used: Counter[Place]) -> str:
         """Name the queue of which our replicas leave too little for a waiting Pod; empty for none."""
-        for (resource, pool), amount in self.charge(pod).items():
+        needs = self._needs(pod)
+        for (resource, pool), amount in needs.items():
             if used[resource, pool] + amount > self.capacity[resource, pool]:
-                return f"{FILLED} the {pool}"
+                return self._shortage(needs) or f"{FILLED} the {pool}"
         return ""
+
+    def _needs(self, pod: Object) -> dict[Place, int]:
+        """Work out what a waiting Pod has yet to get."""
+        needs = self.charge(pod)
+        group = self.groups.get(_group_key(pod))
+        if group is None or not group.reserved:
+            return needs
+        if FOREIGN in pod["spec"]:
+            return {}  # its reservation is part of `taken`
+        # Volcano has admitted it, so the ancestors have room, or the hierarchy is turned off.
+        own = f"{QUEUE_POOL} {group.queue}"
+        return {(resource, pool): amount for (resource, pool), amount in needs.items() if pool == own}
 
     def _shortage(self, needs: Mapping[Place, int]) -> str:
         """Say what a queue would lack even if all our replicas stopped; empty for nothing."""

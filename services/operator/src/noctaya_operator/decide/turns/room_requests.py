@@ -11,6 +11,7 @@ from noctaya_api import names
 from noctaya_core.cluster.cards import HAMI, plugin_of
 from noctaya_core.turns import Place
 
+from noctaya_operator.decide.placement import selects_pod
 from noctaya_operator.decide.turns.room_claims import DeviceRequest, Wanted, device_class_of
 from noctaya_operator.decide.turns.room_pods import (
     CPU,
@@ -209,13 +210,12 @@ def _beside_siblings(
             if not _selects_siblings(term, pod):
                 others = True
                 continue
-            labels = term["labelSelector"]["matchLabels"].items()
             nodes = frozenset(
-                each["spec"]["nodeName"] for each in placed if labels <= labels_of(each).items()
+                each["spec"]["nodeName"] for each in placed if selects_pod(term, labels_of(each))
             )
             if kind == "podAntiAffinity":
                 never |= nodes
-            elif nodes or not labels <= labels_of(pod).items():
+            elif nodes or not selects_pod(term, labels_of(pod)):
                 # The first Pod that matches its own term may go anywhere.
                 only = nodes if only is None else only & nodes
     return only, never, others
@@ -227,7 +227,6 @@ def _selects_siblings(term: Mapping[str, Any], pod: Object) -> bool:
     return (
         term.keys() == {"labelSelector", "topologyKey"}
         and term["topologyKey"] == _HOSTNAME
-        and not selector.get("matchExpressions")
         and service is not None
         and service == labels_of(pod).get(names.LABEL_LLMSERVICE)
     )
