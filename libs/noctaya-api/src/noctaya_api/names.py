@@ -76,6 +76,8 @@ ANNOTATION_OPERATIONS_PORT: Final = f"{GROUP}/operations-port"
 # Addresses of the backend's Pods that are going away, on Pods of gateways
 ANNOTATION_LEAVING_REPLICAS: Final = f"{GROUP}/leaving-replicas"
 ANNOTATION_RUNNING_REPLICAS: Final = f"{GROUP}/running-replicas"
+# On Pods of a gateway for one service: the names and settings of the revision that runs
+ANNOTATION_RUNNING_ENGINE: Final = f"{GROUP}/running-engine"
 # On ScaledObjects: the service that gets the accelerators of this one
 ANNOTATION_TURN: Final = f"{GROUP}/turn"
 ANNOTATION_DESCRIPTION: Final = f"{GROUP}/description"
@@ -247,6 +249,7 @@ ENV_ADAPTER_SEPARATOR: Final = "NOCTAYA_ADAPTER_SEPARATOR"
 ENV_ACTIVATION_FAILURE_FILE: Final = "NOCTAYA_ACTIVATION_FAILURE_FILE"
 ENV_PREWARMING_FILE: Final = "NOCTAYA_PREWARMING_FILE"
 ENV_LEAVING_REPLICAS_FILE: Final = "NOCTAYA_LEAVING_REPLICAS_FILE"
+ENV_ENGINE_FILE: Final = "NOCTAYA_ENGINE_FILE"
 ENV_RUNNING_REPLICAS_FILE: Final = "NOCTAYA_RUNNING_REPLICAS_FILE"
 ENV_STANDBY_PORT: Final = "NOCTAYA_STANDBY_PORT"
 ENV_STANDBY_TOKEN_FILE: Final = "NOCTAYA_STANDBY_TOKEN_FILE"  # noqa: S105  a variable's name

@@ -89,6 +89,9 @@ class GatewaySettings(BaseSettings, ServiceSettings):
     )
     service_name: str = Field("", description="main model id; default from the backend's host")
     model_ids: Listed = Field((), description="further model ids, comma separated")
+    engine_file: Path | None = Field(
+        None, description="file with the names and settings of the engine that runs now; for one service"
+    )
     services_dir: Annotated[Path, AfterValidator(_folder)] | None = Field(
         None,
         description="folder with a document for each of many services; the settings of one service are then "

@@ -62,6 +62,11 @@ class TurnNotice(_Message):
         exclude_if=lambda value: not value,
         description="Whether the service waits for the download in a replica's own Pod.",
     )
+    update: bool = Field(
+        default=False,
+        exclude_if=lambda value: not value,
+        description="Whether a new revision starts, and the last good one takes its place if it fails.",
+    )
     drain: Drain | None = Field(default=None, description="Present while the service yields.")
     renewal: Count = Field(default=0, description="Changes once a minute, to show that the writer is alive.")
 

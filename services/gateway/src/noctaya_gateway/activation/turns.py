@@ -91,6 +91,8 @@ class TurnWatch:
     @property
     def queued(self) -> bool:
         """Whether held requests wait for a turn, and not for a start."""
+        if self.notice is not None and self.notice.update:
+            return False
         return self._queue.running or self._balancer.all_drained
 
     @property

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import asyncio
 import ssl
 from collections.abc import Callable, Iterator, Mapping
+from pathlib import Path
 from typing import Protocol
 
 from noctaya_service.process.supervisor import Supervisor
 
+from noctaya_gateway.services.engine_file import EngineFile
 from noctaya_gateway.services.service import Service
 
 
@@ -54,13 +57,22 @@ class SingleService:
     give_address: Callable[[Service, str], None]
     let_go: Callable[[Service], None]
 
-    def __init__(self, service: Service, supervisor: Supervisor, *, tls: ssl.SSLContext | None) -> None:
+    def __init__(
+        self,
+        service: Service,
+        supervisor: Supervisor,
+        *,
+        tls: ssl.SSLContext | None,
+        engine_file: Path | None = None,
+    ) -> None:
         self.service = service
         self.catch_all: Service | None = service
         self.problems: tuple[str, ...] = ()
         self.revisions: Mapping[str, str] = {}
         self._supervisor = supervisor
         self._tls = tls
+        self._engine_file = None if engine_file is None else EngineFile(engine_file, service)
+        self._following: asyncio.Task[None] | None = None
 
     def __iter__(self) -> Iterator[Service]:
         """See Services."""
@@ -80,8 +92,14 @@ class SingleService:
 
     async def start(self) -> None:
         """See Services."""
+        if self._engine_file is not None:
+            self._engine_file.look()
+            self._following = self._supervisor.start("services", self._engine_file.follow)
         self.service.start(self._supervisor, tls=self._tls)
 
     async def stop(self) -> None:
         """See Services."""
+        if self._following is not None:
+            self._following.cancel()
+            await asyncio.wait({self._following})
         await self.service.stop()
