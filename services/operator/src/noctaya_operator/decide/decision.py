@@ -34,6 +34,7 @@ from noctaya_operator.decide.standby import (
     without_overlap,
 )
 from noctaya_operator.decide.update.evidence import refusal_failure, seen_in_pass
+from noctaya_operator.decide.update.gateways import with_gateway_view
 from noctaya_operator.decide.update.pods import quick_removals, stamped
 from noctaya_operator.decide.update.states import Seen, advance, next_look
 from noctaya_operator.decide.usage import with_usage
@@ -132,7 +133,7 @@ def decide(snapshot: Snapshot) -> Decision:
         writes += check.writes
         weights = awaiting_check(plan, facts) if check.pending else decide_weights(plan, facts, now=now)
         supervised = plan.serving.standby is not None and not weights.kept
-        snapshot = with_supervision(snapshot, wanted=supervised)
+        snapshot = with_gateway_view(with_supervision(snapshot, wanted=supervised))
         held = weights.held
         prune = held and plan.cache is not None and not plan.cache.shared and plan.service.spec.cache.replace
         rollout = decide_rollout(snapshot, backend)

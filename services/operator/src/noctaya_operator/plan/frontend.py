@@ -65,6 +65,8 @@ class EngineInterface:
     health_path: str = ""
     models: tuple[str, ...] = ()
     """The names that it serves."""
+    aliases: tuple[str, ...] = ()
+    """The main name of the service's other revision, which clients may use too."""
     variables: Mapping[str, str] = field(default_factory=dict)
     """The gateway's settings that describe the engine."""
     ready_by_probe: bool = False
@@ -111,6 +113,8 @@ class FrontendPlan:
     override: Override
     placement: Placement = UNPLACED
     """Who serves the clients; a gateway of the service's own unless an LLMGateway selects it."""
+    initial_engine: EngineInterface | None = None
+    """What an own gateway starts with, if it learns of `engine` from an annotation."""
 
     @property
     def endpoint(self) -> Endpoint:

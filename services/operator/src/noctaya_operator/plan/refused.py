@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from dataclasses import replace
 from datetime import datetime
 from typing import Any, Final
 
@@ -89,9 +90,22 @@ def plan_refused(
         defaults=defaults,
         pod_templates=defaults.pod_templates,
         engine=_running_engine(settings, backend) if settings else UNKNOWN_ENGINE,
+        initial_engine=initial_engine(key.name, gateway),
         keys=keys_in_force(parsed),
         override=override_of(parsed, now=now),
     )
+
+
+def initial_engine(service: str, gateway: Object) -> EngineInterface | None:
+    """Read the engine from an own gateway's Pod template; None unless that follows an engine file."""
+    variables = container_of(gateway, names.CONTAINER_GATEWAY).get("env") or ()
+    order = [variable["name"] for variable in variables]
+    if names.ENV_ENGINE_FILE not in order:
+        return None
+    engine = _running_engine(_own_settings(service, gateway), {})
+    # Variables in another order would make another Pod template.
+    ordered = {name: engine.variables[name] for name in order if name in engine.variables}
+    return replace(engine, variables=ordered)
 
 
 class _PullSecrets(KubeModel):

@@ -135,6 +135,8 @@ def _document(plan: FrontendPlan, gateway: LLMGateway, addresses: Iterable[str])
         "hosts": [own.service, f"{own.service}.{own.namespace}", host, f"{host}.cluster.local", *addresses],
         "leaving": plan.placement.step.leaving,
     }
+    if plan.engine.aliases:
+        document["aliases"] = sorted({*document.get("aliases", ()), *plan.engine.aliases})
     env, _ = gateway_settings(plan, frontend_of(plan))
     settings = {
         **{variable: value for variable, value in env.items() if isinstance(value, str)},

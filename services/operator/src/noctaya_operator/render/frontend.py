@@ -80,6 +80,7 @@ _NOTICES: Final = (
     (names.ANNOTATION_LEAVING_REPLICAS, names.LEAVING_REPLICAS_FILE_NAME, names.ENV_LEAVING_REPLICAS_FILE),
     (names.ANNOTATION_RUNNING_REPLICAS, names.RUNNING_REPLICAS_FILE_NAME, names.ENV_RUNNING_REPLICAS_FILE),
 )
+_ENGINE_NOTICE: Final = (names.ANNOTATION_RUNNING_ENGINE, "running-engine", names.ENV_ENGINE_FILE)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -308,11 +309,12 @@ def trace_headers(defaults: Defaults) -> Iterator[Mounted]:
         yield Mounted(volume, names.TRACES_DIR, {names.ENV_TRACES_HEADERS_FILE: names.TRACES_HEADERS_KEY})
 
 
-def notices() -> Mounted:
+def notices(*, with_engine: bool = False) -> Mounted:
     """The annotations by which the operator notifies a gateway Pod, as files."""
+    wanted = (*_NOTICES, _ENGINE_NOTICE) if with_engine else _NOTICES
     items = [
         {"path": file, "fieldRef": {"apiVersion": "v1", "fieldPath": f"metadata.annotations['{annotation}']"}}
-        for annotation, file, _ in _NOTICES
+        for annotation, file, _ in wanted
     ]
     volume = {"name": "activation-failure", "downwardAPI": {"items": items}}
-    return Mounted(volume, names.ACTIVATION_FAILURE_DIR, {variable: file for _, file, variable in _NOTICES})
+    return Mounted(volume, names.ACTIVATION_FAILURE_DIR, {variable: file for _, file, variable in wanted})

@@ -6,18 +6,24 @@ import json
 import math
 import re
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Final
 
 from noctaya_api import names
 from noctaya_api.duration import format_duration_ns
 from noctaya_api.messages.model_description import parse_description
 from noctaya_api.v1alpha1.inference_runtime import Family
-from noctaya_core.gateway_environment import concurrency_environment, model_environment, optional_environment
+from noctaya_core.gateway_environment import (
+    concurrency_environment,
+    document_settings,
+    model_environment,
+    optional_environment,
+)
 from noctaya_core.standby import SUPERVISOR_PORT
 
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.object_names import shared_selector
-from noctaya_operator.plan.frontend import FrontendPlan
+from noctaya_operator.plan.frontend import EngineInterface, FrontendPlan
 from noctaya_operator.plan.keys import CLIENT_KEYS_VOLUME, ENGINE_KEY_VOLUME
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render.frontend import (
@@ -40,6 +46,8 @@ BACKLOG_SECONDS: Final = 600
 """How long a replaced gateway may serve its waiting requests, beyond the time for the new engine's start."""
 BEFORE_0_9: Final = re.compile(r":v?0\.[0-8]\.[0-9]")
 """The tag of a gateway image that knows neither priorities nor llama-server's spare slots."""
+BEFORE_0_10: Final = re.compile(r":v?0\.[0-9]\.[0-9]")
+"""The tag of a gateway image that reads no engine file."""
 
 
 def frontend_of(plan: FrontendPlan) -> Frontend:
@@ -60,6 +68,8 @@ def frontend_of(plan: FrontendPlan) -> Frontend:
 
 def render_gateway(plan: FrontendPlan, frontend: Frontend, *, stop_old_pods: bool = False) -> Object:
     """The gateway's Deployment. With `stop_old_pods` a rollout does not wait until new Pods are ready."""
+    if plan.initial_engine is not None:
+        plan = replace(plan, engine=replace(plan.initial_engine, supervised=plan.engine.supervised))
     env, mounted = gateway_settings(plan, frontend)
     # The kubelet would expand `$$` and `$(NAME)` in a model's name.
     env |= {name: text.replace("$", "$$") for name, text in model_environment(plan.engine.models).items()}
@@ -73,6 +83,18 @@ def render_gateway(plan: FrontendPlan, frontend: Frontend, *, stop_old_pods: boo
     if stop_old_pods:
         deployment["spec"]["strategy"]["rollingUpdate"]["maxUnavailable"] = "100%"
     return deployment
+
+
+def render_engine_file(engine: EngineInterface) -> str:
+    """Render the text that tells an own gateway of the revision that runs."""
+    variables = {
+        names.ENV_BACKEND_ENDPOINTS: engine.endpoints,
+        names.ENV_HEALTH_PATH: engine.health_path,
+        **engine.variables,
+    }
+    settings = document_settings({name: value for name, value in variables.items() if value})
+    content = {"models": engine.models, "aliases": engine.aliases, "settings": settings}
+    return json.dumps(content, ensure_ascii=False, separators=(",", ":"))
 
 
 def gateway_settings(plan: FrontendPlan, frontend: Frontend) -> tuple[Object, list[Mounted]]:
@@ -133,7 +155,7 @@ def _backlog_timeout(plan: FrontendPlan) -> int:
 
 def _mounted(plan: FrontendPlan) -> Iterator[Mounted]:
     endpoint = plan.endpoint
-    yield notices()
+    yield notices(with_engine=plan.initial_engine is not None)
     if (clients := endpoint.authentication) is not None:
         yield api_key(
             CLIENT_KEYS_VOLUME,

@@ -7,6 +7,7 @@
 * The weights are being downloaded. The estimate is updated only when it changes by much.
 * The service is asleep.
 * The service yields its accelerators, or waits for some.
+* A new revision is being tried or rolled back, and which revision runs.
 * The addresses of running and terminating replicas, which DNS shows seconds later.
 
 A changed policy has to reach the supervisor of a running replica within seconds. A kubelet refreshes a
@@ -34,6 +35,7 @@ from noctaya_operator.kube.pods import address_of, ip_of
 from noctaya_operator.plan.download import JobState
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.render.document import render_failure
+from noctaya_operator.render.gateway import render_engine_file
 from noctaya_operator.report.conditions import FAILURE_DELAY, failure_of
 from noctaya_operator.report.deletion_costs import deletion_costs
 from noctaya_operator.report.pod_wait import SENTENCES, created_at, without_quotes
@@ -41,7 +43,8 @@ from noctaya_operator.report.standby import residents
 from noctaya_operator.report.state import ServiceState
 from noctaya_operator.report.status import prewarm_failure, size_text
 from noctaya_operator.report.turns import download_notice, node_notice, turn_notice
-from noctaya_operator.snapshot import FrontendSnapshot, operations_addresses, soonest
+from noctaya_operator.report.update_notice import update_hold
+from noctaya_operator.snapshot import FrontendSnapshot, Snapshot, operations_addresses, soonest
 
 LIMIT: Final = 512
 """Characters of a text: it is shown to clients."""
@@ -76,6 +79,8 @@ class Notices:
     """Whether the gateways are to be asked for the state of a resident replica."""
     generation: str | None = None
     """The revision of the spec that has superseded a failed start."""
+    awaits_update: bool = False
+    """Whether requests wait for the outcome of an update."""
 
 
 def notices_of(
@@ -97,6 +102,9 @@ def notices_of(
         unplaced = why if state.held else None
     if why is None and unplaced is not None:
         why = unplaced
+    hold = update_hold(snapshot, state)
+    if hold is not None and hold.hides_failures:
+        why = None
     failure = without_quotes(why, pod_wait)[:LIMIT].strip() if why is not None and wait <= 0 else None
     if override.asleep:
         notice = _notice(override.asleep_message, override.asleep_until, state=names.NOTICE_ASLEEP)
@@ -116,6 +124,8 @@ def notices_of(
     elif state.downloading and not state.backend.ready and snapshot.turns.draining is None:
         # Unlike the notice of a Job, this one keeps the demand, without which the download would be stopped.
         notice = download_notice(now).text()
+    elif hold is not None:
+        notice = hold.notice(turn_notice(snapshot), now)
     else:
         notice = turn_notice(snapshot)
     notices = Notices(
@@ -129,8 +139,11 @@ def notices_of(
         else "",
         resident=bool(residents(snapshot)),
         generation=failed.revision if (failed := status.failed_start) and failed.superseded else None,
+        awaits_update=hold is not None,
     )
-    return notices, soonest(wait if wait > 0 else None, policy_nudges(snapshot)[1])
+    return notices, soonest(
+        wait if wait > 0 else None, hold.requeue_after if hold else None, policy_nudges(snapshot)[1]
+    )
 
 
 def _unplaced_download(snapshot: FrontendSnapshot) -> str | None:
@@ -149,6 +162,9 @@ def annotation_changes(snapshot: FrontendSnapshot, notices: Notices) -> dict[Key
         names.ANNOTATION_LEAVING_REPLICAS: notices.leaving or None,
         names.ANNOTATION_RUNNING_REPLICAS: notices.running or None,
     }
+    # The pass of a refused service doesn't know which revision runs, so it leaves this annotation alone.
+    if isinstance(snapshot, Snapshot) and snapshot.plan.initial_engine is not None:
+        replicas[names.ANNOTATION_RUNNING_ENGINE] = render_engine_file(snapshot.plan.engine)
     changes = deletion_costs(snapshot)
     for replica, nudge in policy_nudges(snapshot)[0].items():
         changes[replica] = changes.get(replica, {}) | nudge

@@ -1,0 +1,63 @@
+"""Keeps requests waiting while a new revision is tried, so that the last good one can still answer them.
+
+The operator times such a start itself. The gateways' timeouts stand still meanwhile, which leaves the whole
+`activationTimeout` for the start after a rollback.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Final
+
+from noctaya_api.messages.turns import TurnNotice
+from noctaya_api.turn_limits import RENEW_SECONDS
+from noctaya_api.v1alpha1.llmservice_update import UpdateState
+
+from noctaya_operator.kube.pods import node_of
+from noctaya_operator.report.state import ServiceState
+from noctaya_operator.snapshot import FrontendSnapshot, Snapshot
+
+TIME_TO_JUDGE: Final = 75.0
+"""Seconds within which a revision is rolled back if its Pod is refused or fits no node."""
+TIME_TO_GO_BACK: Final = 15.0
+"""Seconds after a rollback in which the failed Pod goes, and its Deployment stops reporting it."""
+_TRYING: Final = "a new revision of the model is starting"
+_GOING_BACK: Final = "the new revision of the model has failed, and the last good one is starting"
+
+
+@dataclass(frozen=True, kw_only=True)
+class UpdateHold:
+    """Why requests go on waiting."""
+
+    message: str
+    hides_failures: bool
+    """Whether a failure may be that of a revision which is about to be replaced."""
+    requeue_after: float
+
+    def notice(self, turn: str | None, now: datetime) -> str:
+        """Make the notice, unless that of a `turn` drains replicas or stops the timeouts already."""
+        if turn is not None and ((other := TurnNotice.model_validate_json(turn)).queued or other.drain):
+            return turn
+        renewal = int(now.timestamp() // RENEW_SECONDS)
+        return TurnNotice(message=self.message, update=True, renewal=renewal).text()
+
+
+def update_hold(snapshot: FrontendSnapshot, state: ServiceState) -> UpdateHold | None:
+    """Decide whether requests wait for the outcome of an update; None if they wait as for any start."""
+    update = snapshot.update if isinstance(snapshot, Snapshot) else None
+    if update is None or update.good_plan is None:
+        return None
+    backend = state.backend
+    if backend.ready or not backend.desired or state.held or snapshot.plan.override.asleep:
+        return None
+    age = (snapshot.now - datetime.fromisoformat(update.status.since)).total_seconds()
+    match update.status.state:
+        case UpdateState.ROLLED_BACK if age < TIME_TO_GO_BACK:
+            return UpdateHold(message=_GOING_BACK, hides_failures=True, requeue_after=TIME_TO_GO_BACK - age)
+        case UpdateState.UNTRIED | UpdateState.TRYING:
+            is_young = update.status.state is UpdateState.UNTRIED or age < TIME_TO_JUDGE
+            # A longer wait for a node ends in no rollback, so it must not keep requests for ever.
+            if is_young or node_of(backend.pods) or state.terminating:
+                return UpdateHold(message=_TRYING, hides_failures=is_young, requeue_after=RENEW_SECONDS)
+    return None

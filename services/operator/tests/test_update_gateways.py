@@ -1,0 +1,102 @@
+"""What gateways are told while a revision is tried and rolled back."""
+
+import json
+
+import pytest
+from cluster import Cluster, waiting
+from noctaya_api import names
+from noctaya_operator.kube.objects import Object, annotations_of
+from noctaya_operator.kube.resources import DEPLOYMENTS, PODS
+from rollouts import Replica
+from shared import document, shared_gateway
+from updates import CRASH, HANG, flags, served, state
+
+pytestmark = pytest.mark.looptime
+
+OLD = {"argsOverride": ["--served-model-name=old", "--max-num-seqs=4"]}
+NEW = ("--served-model-name=new", "--max-num-seqs=9")
+
+
+def told(cluster: Cluster, annotation: str) -> Object:
+    return json.loads(annotations_of(cluster.the(PODS, "chat-gateway-x")).get(annotation, "{}"))
+
+
+def believed(cluster: Cluster) -> tuple[list[str], list[str]]:
+    engine = told(cluster, names.ANNOTATION_RUNNING_ENGINE)
+    return engine["models"], engine["aliases"]
+
+
+def gateway(cluster: Cluster) -> Object:
+    return cluster.the(DEPLOYMENTS, "chat-gateway")["spec"]["template"]
+
+
+async def test_an_own_gateway_stays_and_follows_the_revision_that_answers():
+    async with served(runtime=OLD | {"name": "engine"}) as (cluster, engines):
+        await cluster.gateway_pod()
+        before = gateway(cluster)
+        await flags(cluster, *NEW, HANG)
+        assert believed(cluster) == (["old"], ["new"])
+        assert not told(cluster, names.ANNOTATION_PREWARMING)
+
+        await cluster.settle(120)
+        assert state(cluster) == "Trying"
+        assert believed(cluster) == (["new"], ["old"])
+        notice = told(cluster, names.ANNOTATION_PREWARMING)
+        assert notice["queued"]
+        assert gateway(cluster) == before
+        await cluster.settle(70)
+        assert told(cluster, names.ANNOTATION_PREWARMING)["renewal"] > notice["renewal"]
+
+        await cluster.settle(400)
+        assert state(cluster) == "RolledBack"
+        assert believed(cluster) == (["old"], ["new"])
+        assert not told(cluster, names.ANNOTATION_PREWARMING)
+        assert gateway(cluster) == before
+
+        await engines.scale(0)
+        await flags(cluster, *NEW)
+        await engines.scale(1)
+        assert believed(cluster) == (["new"], [])
+        (container,) = gateway(cluster)["spec"]["containers"]
+        assert {"name": names.ENV_SERVICE_NAME, "value": "new"} in container["env"]
+
+
+async def test_keys_that_came_with_the_failed_edit_stay():
+    async with served() as (cluster, engines):
+        await engines.scale(0)
+        keys = {"authentication": {"secretRef": {"name": "new-keys", "key": "keys"}}}
+        await cluster.change(runtime={"argsOverride": [CRASH]}, endpoint=keys)
+        protected = gateway(cluster)
+        assert "new-keys" in json.dumps(protected)
+        await engines.scale(1)
+        assert state(cluster) == "RolledBack"
+        assert gateway(cluster) == protected
+
+
+async def test_requests_hear_of_it_when_the_last_good_revision_fails_too(monkeypatch: pytest.MonkeyPatch):
+    def without_image(pod: Replica) -> Object:
+        pod.ready = False
+        return waiting("ImagePullBackOff")
+
+    async with served() as (cluster, engines):
+        await cluster.gateway_pod()
+        await engines.scale(0)
+        await flags(cluster, CRASH)
+        monkeypatch.setattr(engines, "_status", without_image)
+        await cluster.scale(1)
+        await cluster.settle(120)
+        assert state(cluster) == "RolledBack"
+        annotations = annotations_of(cluster.the(PODS, "chat-gateway-x"))
+        assert "can't be pulled" in annotations[names.ANNOTATION_ACTIVATION_FAILURE]
+        assert names.ANNOTATION_PREWARMING not in annotations
+
+
+async def test_an_llmgateway_routes_the_names_of_both_revisions():
+    async with served(runtime=OLD | {"name": "engine"}) as (cluster, engines):
+        await engines.scale(0)
+        await shared_gateway(cluster, aliases={"fast": "chat"})
+        await flags(cluster, *NEW, CRASH)
+        await cluster.settle(10)
+        assert document(cluster).items() >= {"models": ["new"], "aliases": ["fast", "old"]}.items()
+        await engines.scale(1)
+        assert document(cluster).items() >= {"models": ["old"], "aliases": ["fast", "new"]}.items()
