@@ -70,3 +70,29 @@ class UpdateStatus(KubeModel):
     )
     limitation: str | None = Field(default=None, description="What cannot be rolled back, and why.")
     last_good: GoodRevision | None = Field(default=None, description="The last revision that served.")
+
+
+class TrialState(StrEnum):
+    """How far a trial has come."""
+
+    RUNNING = "Running"
+    ENDING = "Ending"
+    POSTPONED = "Postponed"
+    FINISHED = "Finished"
+
+
+class TrialStatus(KubeModel):
+    """A start that no request has asked for, to learn whether a revision works."""
+
+    state: TrialState = Field(
+        description="Running: a replica is asked for. Ending: it is being stopped. Postponed: there is no "
+        "result, and another trial follows. Finished: there is a result, or the replica came into use."
+    )
+    revision: str = Field(description="Identifies the revision that is tried.")
+    since: Timestamp = Field(description="When this state began.")
+    message: str = Field(description="The state in words.")
+    attempt: Int32 = Field(description="Counts the trials of this revision, from 1.")
+    retry_at: Timestamp | None = Field(default=None, description="The earliest time of the next trial.")
+    last_active: Timestamp | None = Field(
+        default=None, description="When KEDA had last seen demand before the trial."
+    )
