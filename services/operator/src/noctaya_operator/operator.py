@@ -61,6 +61,7 @@ from noctaya_operator.observe.progress_poller import ProgressPoller
 from noctaya_operator.observe.queues import QueueWatch
 from noctaya_operator.observe.shared_gateways import SharedGateways
 from noctaya_operator.observe.stops import Stops
+from noctaya_operator.observe.trials import Trials
 from noctaya_operator.reconciler import ServiceReconciler
 from noctaya_operator.referee import Referee
 from noctaya_operator.runtime_reconciler import RuntimeReconciler
@@ -186,6 +187,7 @@ class Operator:
             single_tenant=single_tenant,
         )
         self._stops = Stops(self.caches, ActivityPoller(fetch, now=now, supervisor=self._supervisor))
+        self._trials = Trials(reflectors[LLM_SERVICES])
         requests = ActivityPoller(fetch, now=now, supervisor=self._supervisor)
         self._marker = Marker(self.caches, requests, objects, now=now, enabled=protect_work)
         self._catalog = RuntimeCatalog(reflectors[INFERENCE_RUNTIMES])
@@ -210,6 +212,7 @@ class Operator:
                 activations=self._activations,
                 gateways=self._shared,
                 stops=self._stops,
+                trials=self._trials,
                 meter=self._meter,
                 turns=self._referee.orders,
                 now=now,
@@ -267,6 +270,7 @@ class Operator:
         self._progress.subscribe(triggers.polled_service)
         self._activations.subscribe(triggers.polled_service)
         self._stops.subscribe(triggers.polled_service)
+        self._trials.begin(triggers.polled_service)
         self._meter.begin(triggers.polled_service, watched_until=watched_until)
         controllers = (
             (SERVICES, self._services.reconcile, services, self._workers),

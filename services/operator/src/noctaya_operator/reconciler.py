@@ -160,6 +160,7 @@ class ServiceReconciler:
         del self._failures[key]
         observer = self._observer
         observer.stops.forget(key)
+        observer.trials.forget(key)
         observer.meter.forget(key)
         for part in (observer.progress, observer.activations, observer.gateways, self._executor.reporter):
             part.forget(key)

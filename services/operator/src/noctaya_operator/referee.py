@@ -42,6 +42,7 @@ from noctaya_operator.observe.caches import Caches, service_of
 from noctaya_operator.observe.contenders import Contenders
 from noctaya_operator.observe.nodes import FRESH, RoomReader
 from noctaya_operator.observe.pending_pods import KeepWarm, PendingPods
+from noctaya_operator.plan.trial import is_on_trial
 from noctaya_operator.plan.turns import NO_ORDERS, TurnOrders, turn_of
 from noctaya_operator.report.conditions import stored_status
 
@@ -242,9 +243,15 @@ class Referee:
             turn for turn in self._history.turns.values() if _key(turn.giver) in self._warm.services
         )
         takes_warm = bool(self._warm.in_the_way) or any(turn.drain for turn in warm_turns)
+        # Trials of two runtimes would take the accelerator from each other, and neither would finish.
+        trial_runs = any(each.policy.on_trial and each.live for each in observed.values())
         facts = (
             contender_of(
-                each, room, waiting_since=self._waiting_since.get(key), now=time, takes_warm=takes_warm
+                each,
+                room,
+                waiting_since=self._waiting_since.get(key),
+                now=time,
+                takes_warm=takes_warm and not (trial_runs and each.policy.on_trial),
             )
             for key, each in observed.items()
         )
@@ -341,7 +348,7 @@ def _poll_interval(decision: Decision) -> float:
 def _meaning(obj: Object) -> tuple[Any, ...]:
     """The parts of an LLMService or a ScaledObject that a decision reads."""
     conditions = (condition_of(obj, kind).get("status") for kind in ("Ready", "Active"))
-    return obj.get("spec"), annotations_of(obj), awaits_node(obj), *conditions
+    return obj.get("spec"), annotations_of(obj), awaits_node(obj), is_on_trial(obj), *conditions
 
 
 def _key(name: str) -> Key:

@@ -31,6 +31,7 @@ from noctaya_operator.plan.download import Report
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.revision import Update
 from noctaya_operator.plan.service import ServicePlan
+from noctaya_operator.plan.trial import NO_TRIAL, TrialOrders
 from noctaya_operator.plan.turns import NO_ORDERS, TurnOrders
 from noctaya_operator.render.shards import Files
 
@@ -177,6 +178,7 @@ class FrontendSnapshot:
     """What each gateway that answers says about the health of running replicas; None before they could."""
     membership: Membership = field(default_factory=Membership)
     turns: TurnOrders = NO_ORDERS
+    trial: TrialOrders = NO_TRIAL
     pod_wait: PodWait | None = None
     """Why a Pod has no node."""
     usage: UsageFacts = field(default_factory=UsageFacts)

@@ -14,7 +14,7 @@ from noctaya_api.v1alpha1._engine_failure import EngineFailure as EngineFailure 
 from noctaya_api.v1alpha1.base import LIST_MAP_KEYS, LIST_TYPE, Condition, KubeModel
 from noctaya_api.v1alpha1.llmservice_scaling import Authentication
 from noctaya_api.v1alpha1.llmservice_schedule import ScheduleStatus
-from noctaya_api.v1alpha1.llmservice_update import UpdateStatus
+from noctaya_api.v1alpha1.llmservice_update import TrialStatus, UpdateStatus
 from noctaya_api.v1alpha1.llmservice_usage import UsageStatus
 from noctaya_api.v1alpha1.scalars import GoDuration, Int32, Int64, Timestamp
 
@@ -361,6 +361,9 @@ class LLMServiceStatus(KubeModel):
     )
     update: UpdateStatus | None = Field(
         default=None, description="Present if spec.updatePolicy is Rollback or Verify."
+    )
+    trial: TrialStatus | None = Field(
+        default=None, description="With updatePolicy Verify: the current or last start to try the revision."
     )
     last_activation: ActivationRecord | None = Field(
         default=None, description="Timeline of the current or last cold start or wake."

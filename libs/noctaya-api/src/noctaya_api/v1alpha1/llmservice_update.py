@@ -9,7 +9,7 @@ from pydantic import Field
 
 from noctaya_api.v1alpha1._engine_failure import EngineFailure
 from noctaya_api.v1alpha1.base import KubeModel
-from noctaya_api.v1alpha1.scalars import Timestamp
+from noctaya_api.v1alpha1.scalars import Int32, Timestamp
 
 MAX_INPUTS_LENGTH: Final = 32_768
 

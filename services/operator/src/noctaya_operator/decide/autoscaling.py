@@ -91,6 +91,7 @@ def decide_autoscaling(
     unfit_in = _seconds_until_unfit(snapshot, replicas) if warm_stay(plan.scaling) else None
     if plan.engine.supervised or warm_stay(plan.scaling):
         wanted = _with_long_stay(wanted, snapshot, unfit=unfit_in == 0)
+    wanted = _during_trial(wanted, snapshot)
     wanted = replace(wanted, cooldown=safe_cooldown(plan, wanted, live, snapshot.now))
     wanted, requeue_after = slow_polling(wanted, snapshot)
     wanted, recovered_in = _with_current_certificates(wanted, snapshot, replicas)
@@ -143,6 +144,15 @@ def _unready_grace(pod: Object, snapshot: FrontendSnapshot) -> float:
     if started is None or asked is None or started > asked:
         return UNREADY_GRACE
     return max(UNREADY_GRACE, snapshot.plan.scaling.activation_timeout.seconds)
+
+
+def _during_trial(usual: Autoscaling, snapshot: FrontendSnapshot) -> Autoscaling:
+    if snapshot.trial.starts:
+        return replace(usual, min_replicas=1)
+    if snapshot.trial.ends:
+        # The cooldown of an earlier request may still run, if a turn or a stop has cut that stay short.
+        return replace(usual, polling=WATCHED_POLLING_SECONDS, cooldown=min(usual.cooldown, SAFE_COOLDOWN))
+    return usual
 
 
 def _during_turn(usual: Autoscaling, orders: TurnOrders) -> Autoscaling:

@@ -37,6 +37,7 @@ from noctaya_operator.decide.update.evidence import refusal_failure, seen_in_pas
 from noctaya_operator.decide.update.gateways import with_gateway_view
 from noctaya_operator.decide.update.pods import quick_removals, stamped
 from noctaya_operator.decide.update.states import Seen, advance, next_look
+from noctaya_operator.decide.update.trial import keeps_template
 from noctaya_operator.decide.usage import with_usage
 from noctaya_operator.decide.weights import (
     WeightsDecision,
@@ -294,7 +295,9 @@ def _writes(snapshot: Snapshot, objects: Sequence[Rendered], weights: WeightsDec
             yield from create_or_adopt(rendered, snapshot)
         elif rendered.awaits_scaler and live is None:
             last += apply_if_drifted(rendered, service, None) if snapshot.may_attach else ()
-        elif ref != plan.names.backend or not (weights.kept or backend_waits(snapshot)):
+        elif ref != plan.names.backend or not (
+            weights.kept or backend_waits(snapshot) or keeps_template(snapshot)
+        ):
             yield from apply_if_drifted(without_overlap(rendered, snapshot), service, live, plan)
     yield from _deletions(snapshot)
     yield from last

@@ -40,6 +40,7 @@ from noctaya_operator.observe.pod_waits import PodWaits
 from noctaya_operator.observe.progress_poller import ProgressPoller
 from noctaya_operator.observe.shared_gateways import SharedGateways
 from noctaya_operator.observe.stops import Stops
+from noctaya_operator.observe.trials import Trials
 from noctaya_operator.ownership import service_of_weights
 from noctaya_operator.plan.download import JobState, Report, job_state
 from noctaya_operator.plan.error import PlanError, StepFailed
@@ -80,6 +81,7 @@ class Observer:
     activations: ActivationPoller
     gateways: SharedGateways
     stops: Stops
+    trials: Trials
     meter: Meter
     turns: Callable[[Key], TurnOrders]
     now: Callable[[], datetime]
@@ -138,6 +140,7 @@ class Observer:
         )
         snapshot = await self.cache_nodes.add_to(snapshot)
         snapshot = await self.pod_waits.add_to(snapshot)
+        snapshot = self.trials.add_to(snapshot)
         return await self.meter.add_to(await self.lost_nodes.add_to(snapshot))
 
     def frontend_from_caches(self, service: Object) -> FrontendSnapshot:
@@ -151,6 +154,7 @@ class Observer:
 
     async def complete_frontend(self, cached: FrontendSnapshot) -> FrontendSnapshot:
         """The snapshot with the facts that no cache holds. What can't be read counts as absent."""
+        cached = self.trials.add_to(cached)
         if cached.plan.engine == UNKNOWN_ENGINE:
             # It gets no objects, so it does not move.
             return await self.meter.add_to(replace(cached, requeue_after=None))

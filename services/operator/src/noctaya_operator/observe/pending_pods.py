@@ -33,6 +33,7 @@ from noctaya_operator.kube.resources import PODS
 from noctaya_operator.observe import pruning
 from noctaya_operator.observe.caches import service_of
 from noctaya_operator.observe.contenders import Contenders
+from noctaya_operator.plan.trial import is_on_trial
 
 log = logging.getLogger(__name__)
 
@@ -219,15 +220,16 @@ class KeepWarm:
         self._batch: list[Group] = []
         self._takers: Collection[str] = ()
         self.services: set[Key] = set()
-        """Those that have the field."""
+        """Those that have the field, and those on trial, whose replicas yield in the same way."""
         self.in_the_way: set[Key] = set()
         """Those that KEDA finds idle for long enough, and whose room a Pod waits for."""
         self.look_again = math.inf
 
     def update(self, old: Object | None, new: Object | None) -> bool:
-        """Take note of an LLMService. Returns whether it has gained or lost the field."""
+        """Take note of an LLMService. Returns whether it has joined or left `services`."""
         key, scaling = key_of(new or old or {}), ((new or {}).get("spec") or {}).get("scaling")
-        changed = (isinstance(scaling, dict) and "keepWarm" in scaling) != (key in self.services)
+        yields = (isinstance(scaling, dict) and "keepWarm" in scaling) or is_on_trial(new)
+        changed = yields != (key in self.services)
         if changed:
             self.services ^= {key}
         return changed

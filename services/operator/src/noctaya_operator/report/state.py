@@ -179,7 +179,7 @@ def _finding(snapshot: FrontendSnapshot, backend: BackendState, standby: Standby
         # The Deployment's deadline includes the wait for a node or a device. A supervisor limits the start.
         return diagnose_backend(replace(backend, deployment=None))
     if found.reason is ObservationReason.QUOTA_EXCEEDED and (
-        is_queued(snapshot.turns) or missed_turn(snapshot)
+        is_queued(snapshot.turns) or missed_turn(snapshot) or snapshot.trial.going_on
     ):
         return finding(ObservationReason.SCHEDULING_DELAYED, found.message)
     has_enough = backend.ready >= max(1, snapshot.plan.scaling.min) and not backend.rolling

@@ -37,7 +37,13 @@ from noctaya_operator.kube.objects import Object, generation_of
 from noctaya_operator.plan.download import JobState
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.service import ServicePlan
-from noctaya_operator.report.activation_record import ActivationFacts, follow_activation, recent, with_wakes
+from noctaya_operator.report.activation_record import (
+    ActivationFacts,
+    follow_activation,
+    recent,
+    records_of,
+    with_wakes,
+)
 from noctaya_operator.report.admission import is_pod_refusal
 from noctaya_operator.report.conditions import (
     Verdict,
@@ -143,6 +149,7 @@ def with_frontend(
         "turn": turn_status(snapshot.turns, snapshot.status),
         "pod_wait": snapshot.pod_wait,
         "last_stop": snapshot.turns.stop,
+        "trial": snapshot.trial.status,
         "last_failure": last_failure(snapshot.status.last_failure, snapshot.failure, snapshot.backend_pods),
         "gateway": plan.placement.name,
         "authentication": plan.keys.authentication,
@@ -228,6 +235,9 @@ def _amended(
 def _activations(snapshot: Snapshot, state: ServiceState, *, has_failed: bool) -> list[ActivationRecord]:
     """The records of cold starts and wakes, newest first."""
     before = snapshot.status
+    if snapshot.trial.going_on and not (state.backend.ready or _has_open_record(before)):
+        # Nobody waits for a trial, so only a success is recorded: it tells how long a start takes.
+        return records_of(before)
     missed = MISSED_TURN if missed_turn(snapshot) else None
     wait = snapshot.pod_wait
     stuck = wait.message if wait and not (is_passing(wait) or is_queued(snapshot.turns)) else None
@@ -252,6 +262,10 @@ def _activations(snapshot: Snapshot, state: ServiceState, *, has_failed: bool) -
     replaced = last is not None and last.ended is not None and current is not None and current.ended is None
     records = filter(None, (current, last if replaced else None, *before.recent_activations))
     return with_wakes(list(records), snapshot.activations, complete=bool(snapshot.listed_services))
+
+
+def _has_open_record(status: LLMServiceStatus) -> bool:
+    return status.last_activation is not None and status.last_activation.ended is None
 
 
 def _memory_notes(plan: ServicePlan, state: ServiceState) -> list[str]:

@@ -35,6 +35,7 @@ from noctaya_operator.kube.objects import (
 )
 from noctaya_operator.kube.pods import ip_of
 from noctaya_operator.plan.autoscaling import last_active
+from noctaya_operator.plan.trial import is_on_trial
 from noctaya_operator.plan.turns import FIRST_TO_STOP, deletion_cost
 from noctaya_operator.report.activation_record import device_seconds, records_of
 from noctaya_operator.report.autoscaling_state import paused_by_user
@@ -65,6 +66,8 @@ class Policy:
     """Whether its engine is unresponsive or a stream is silent."""
     awaits_node: bool = False
     """Whether an autoscaler is bringing a node for its Pod, so that no model in use has to stop."""
+    on_trial: bool = False
+    """Whether its replica exists only to try a revision."""
 
 
 NO_TURNS: Final = Policy(scaling=Scaling(turns=False), awake=0)
@@ -154,14 +157,19 @@ def policy_of(service: Object, now: datetime) -> Policy | None:
         last_start=last_start,
         stalled=stalled,
         awaits_node=awaits_node(service),
+        on_trial=is_on_trial(service),
     )
 
 
 def warm_at(policy: Policy, scaled_object: Object, live: Sequence[Object]) -> float:
-    """From when only `keepWarm` keeps the replicas, by KEDA's view; infinite if anything else does."""
+    """From when only `keepWarm` or a trial keeps the replicas, by KEDA's view; else infinite."""
     scaling = policy.scaling
     kept = scaling.min or policy.awake or paused_by_user(scaled_object)
-    if kept or not warm_stay(scaling) or condition_holds(scaled_object, "Active"):
+    if kept or condition_holds(scaled_object, "Active"):
+        return math.inf
+    if policy.on_trial:
+        return 0.0 if live else math.inf
+    if not warm_stay(scaling):
         return math.inf
     placed = min((changed_at(pod, "PodScheduled") for pod in live), default=0.0)
     return max(placed, _last_active(scaled_object)) + usual_stay(scaling)
@@ -172,6 +180,8 @@ def confirmed_warm_at(observed: Observed, now: float) -> float:
     since = warm_at(observed.policy, observed.scaled_object, observed.live)
     if since == math.inf or (idle_since := _idle_since(observed, 0.0, now)) is None:
         return math.inf
+    if observed.policy.on_trial:
+        return since
     return max(since, idle_since + usual_stay(observed.policy.scaling))
 
 

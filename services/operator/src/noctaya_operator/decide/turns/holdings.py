@@ -61,6 +61,8 @@ def holdings_of(pod: Object, snapshot: FrontendSnapshot, status: LLMServiceStatu
 
 def waits(snapshot: FrontendSnapshot, status: LLMServiceStatus) -> bool:
     """Whether the service waits for accelerators for a replica that has no node."""
+    if snapshot.trial.going_on:
+        return False
     if status.turn is not None and status.turn.state is TurnState.WAITING:
         return True
     return any(

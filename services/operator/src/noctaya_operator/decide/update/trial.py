@@ -13,7 +13,6 @@ from typing import Final
 from noctaya_api.conditions import Phase
 from noctaya_api.keep import time_text
 from noctaya_api.v1alpha1.llmservice_update import TrialState, TrialStatus, UpdatePolicy, UpdateState
-
 from noctaya_operator.decide.turns.contenders import NODE_WAIT, changed_at
 from noctaya_operator.kube.objects import Object, condition_holds
 from noctaya_operator.kube.pods import node_of
@@ -142,9 +141,7 @@ def _interruption(snapshot: FrontendSnapshot) -> str:
         return "the model was stopped"
     if turns.turn is not None or turns.deferred_at is not None:
         return "another workload needed the capacity"
-    if paused_by(snapshot.scaled_object or {}):
-        return "the ScaledObject is paused"
-    return ""
+    return "the ScaledObject is paused" if paused_by(snapshot.scaled_object or {}) else ""
 
 
 def _overdue(trial: TrialStatus, snapshot: FrontendSnapshot) -> str:
