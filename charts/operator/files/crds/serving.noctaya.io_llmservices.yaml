@@ -1584,6 +1584,50 @@ spec:
                 required:
                 - state
                 type: object
+              trial:
+                description: 'With updatePolicy Verify: the current or last start to try the revision.'
+                properties:
+                  attempt:
+                    description: Counts the trials of this revision, from 1.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: -2147483648
+                    type: integer
+                  lastActive:
+                    description: When KEDA had last seen demand before the trial.
+                    format: date-time
+                    type: string
+                  message:
+                    description: The state in words.
+                    type: string
+                  retryAt:
+                    description: The earliest time of the next trial.
+                    format: date-time
+                    type: string
+                  revision:
+                    description: Identifies the revision that is tried.
+                    type: string
+                  since:
+                    description: When this state began.
+                    format: date-time
+                    type: string
+                  state:
+                    description: 'Running: a replica is asked for. Ending: it is being stopped. Postponed:
+                      there is no result, and another trial follows. Finished: there is a result, or the
+                      replica came into use.'
+                    enum:
+                    - Running
+                    - Ending
+                    - Postponed
+                    - Finished
+                    type: string
+                required:
+                - state
+                - revision
+                - since
+                - message
+                - attempt
+                type: object
               turn:
                 description: Present while the service waits for room on a node, or yields it.
                 properties:

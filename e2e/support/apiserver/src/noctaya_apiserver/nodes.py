@@ -77,6 +77,10 @@ class FakeNode:
         ]
         self._report(pod, {"containerStatuses": containers, "conditions": conditions})
 
+    def crashed(self, pod: Object) -> None:
+        """Report that the container of a slow Pod keeps failing."""
+        self._report(pod, {"containerStatuses": _status(pod, "crash")["containerStatuses"]})
+
     def finish(self, pod: Object, message: str = "") -> None:
         """Let the slow Pod of a Job succeed, with a termination message."""
         status = _status(pod, "succeeded")

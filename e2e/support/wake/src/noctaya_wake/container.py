@@ -27,6 +27,7 @@ QUICK: Final = {names.ENV_READY_GRACE: "1s", names.ENV_LAME_DUCK: "0s"}
 """Shorter grace periods. No manifest sets these."""
 DRAINING_STUB: Final = {"STUB_ENGINE": "vllm", "STUB_SHUTDOWN_TIMEOUT": "3600"}
 """The stub finishes its requests after SIGTERM, until a flag or the Pod's grace period ends it."""
+BAD_ARGUMENTS: Final = 2
 NOTHING: Final = "http://127.0.0.1:1"
 """A Service without endpoints: connections are refused."""
 
@@ -75,6 +76,11 @@ class Container:
         self.child = start_program(
             program, arguments, log=log, env={**env, **QUICK, **extra}, launcher=launcher
         )
+
+    @property
+    def failed_to_start(self) -> bool:
+        """Whether the program has refused its arguments, as it would at every restart."""
+        return self.child.exit_code == BAD_ARGUMENTS
 
     def terminate(self, deadline: datetime) -> None:
         """Like a kubelet, send SIGTERM after the preStop sleep, and SIGKILL at the deadline."""

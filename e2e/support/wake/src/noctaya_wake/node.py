@@ -171,7 +171,10 @@ class Node(FakeNode):
             self.seen(pod)
             pod["spec"]["nodeName"] = NODE  # its accelerators are taken for the rest of this pass
         elif pod["spec"]["containers"][0]["name"] in PROGRAMS and fate_of(pod) == "slow":
-            if container is None or not container.child.running:
+            if container is not None and _is_engine(pod) and container.failed_to_start:
+                if "running" in pod["status"]["containerStatuses"][0]["state"]:
+                    self.crashed(pod)
+            elif container is None or not container.child.running:
                 self._containers[uid] = self._started(pod)
             elif not container.ready and container.answers(http):
                 self.loaded(pod)
