@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import math
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
@@ -15,7 +16,7 @@ from functools import cache
 from itertools import count
 from typing import Any
 
-from cluster import NAMESPACE, SECONDS, Cluster, running
+from cluster import NAMESPACE, SECONDS, Cluster, running, waiting
 from noctaya_api import names
 from noctaya_api.messages.turns import Activity, ActivityReport, TurnNotice
 from noctaya_operator.decide.turns.room_pods import requests_of
@@ -50,6 +51,7 @@ class Engine:
     ready_at: float | None = None
     gone_at: float | None = None
     answers: list[Request] = field(default_factory=list)
+    crashes: bool = False
     awake: bool = True
     """False for a resident on standby, or one that waits for its device."""
 
@@ -65,6 +67,7 @@ class Model:
     held: list[Request] = field(default_factory=list)
     engines: list[Engine] = field(default_factory=list)
     last_answer: float | None = None
+    last_demand: float = -math.inf
     stops: list[str] = field(default_factory=list)
     """The nodes of the engines that were stopped."""
 
@@ -81,6 +84,8 @@ class Accelerators:
         self.keda_runs = True
         self.counts_replicas = False
         """Whether Deployments get a status, which the records of starts need."""
+        self.cools_down = False
+        """Whether KEDA stops a model after its cooldown."""
         self.refusal = "pod group is not ready"
         """What the scheduler says of a Pod that lacks no memory and no CPUs."""
         self._reachable, self._numbers, self._queue = reachable, count(1), list[tuple[Model, Engine]]()
@@ -105,7 +110,9 @@ class Accelerators:
         model, address = Model(Key(namespace, name)), f"10.1.0.{next(self._numbers)}"
         labels = {names.LABEL_MANAGED_BY: names.MANAGED_BY, names.LABEL_GATEWAY: name}
         status = running(ready=True, container="gateway") | {"phase": "Running", "podIP": address}
-        self._put(model, f"{name}-gateway-x", labels, {"containers": [{"name": "gateway"}]}, status)
+        self._put(
+            model, f"{name}-gateway-x", {"labels": labels}, {"containers": [{"name": "gateway"}]}, status
+        )
         self.cluster.scaler_endpoints(name, ready=True, namespace=namespace)
         if self._reachable:
             self.cluster.progress[f"http://{address}:8080{names.PATH_ACTIVITY}"] = lambda: self._report(model)
@@ -148,8 +155,8 @@ class Accelerators:
         """Return the stored object itself, which the caller must not change."""
         return self._stored.get(resource, Key(model.key.namespace, name or model.key.name))
 
-    def _put(self, model: Model, name: str, labels: Object, spec: Object, status: Object) -> None:
-        metadata = {"name": name, "namespace": model.key.namespace, "labels": labels}
+    def _put(self, model: Model, name: str, given: Object, spec: Object, status: Object) -> None:
+        metadata = {"name": name, "namespace": model.key.namespace, **given}
         metadata["creationTimestamp"] = self.cluster.now().strftime(SECONDS)
         self.cluster.server.put(
             {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec, "status": status}
@@ -204,7 +211,11 @@ class Accelerators:
             if active or model.replicas:
                 status["lastActiveTime"] = (self.cluster.now() - timedelta(seconds=linger)).strftime(SECONDS)
             self.cluster.server.set_status(SCALED_OBJECTS, *model.key, status)
-        least = max(scaled_object["spec"]["minReplicaCount"], model.replicas, active * model.wanted_replicas)
+        if active:
+            model.last_demand = _time()
+        is_cold = self.cools_down and _time() > model.last_demand + scaled_object["spec"]["cooldownPeriod"]
+        kept = 0 if is_cold else model.replicas
+        least = max(scaled_object["spec"]["minReplicaCount"], kept, active * model.wanted_replicas)
         replicas = least if paused is None else int(paused)
         if replicas != model.replicas:
             model.replicas, deployment = replicas, self._get(DEPLOYMENTS, model)
@@ -226,8 +237,8 @@ class Accelerators:
             engine = Engine(
                 f"{model.key.name}-{number:03}", f"10.2.0.{number}", requests_of(template["spec"])
             )
-            labels = template["metadata"]["labels"]
-            self._put(model, engine.name, labels, template["spec"], {"phase": "Pending"})
+            self._put(model, engine.name, template["metadata"], template["spec"], {"phase": "Pending"})
+            engine.crashes = "/crash:" in template["spec"]["containers"][0]["image"]
             model.engines.append(engine)
             self._queue.append((model, engine))
 
@@ -238,6 +249,10 @@ class Accelerators:
                     self._end(model, engine, request, "cut")
                 model.engines.remove(engine)
                 self.cluster.server.remove(PODS, model.key.namespace, engine.name)
+            elif engine.ready_at and engine.crashes:
+                engine.ready_at = None
+                ended = {"terminated": {"exitCode": 1, "reason": "Error"}}
+                self._change(model, engine, status=waiting("CrashLoopBackOff", lastState=ended))
             elif engine.ready_at and _time() >= engine.ready_at:
                 engine.ready_at = 0
                 conditions = [*self._get(PODS, model, engine.name)["status"]["conditions"], self._is("Ready")]
@@ -284,7 +299,7 @@ class Accelerators:
 
 @cache
 def _notice_in(text: str | None) -> TurnNotice | None:
-    return TurnNotice.model_validate_json(text) if text and "state" in json.loads(text) else None
+    return TurnNotice.model_validate_json(text) if text and json.loads(text).get("state") == "turn" else None
 
 
 def _answers(engines: list[Engine]) -> int:

@@ -12,6 +12,7 @@ from cluster import NAMESPACE, SECONDS, Cluster, raw_runtime
 from noctaya_api import names
 from noctaya_operator.decide.update.trial import PATIENCE
 from noctaya_operator.kinds import INFERENCE_RUNTIMES, LLM_SERVICES
+from samples import STANDBY_RUNTIME
 
 pytestmark = [pytest.mark.looptime, pytest.mark.slow]
 
@@ -76,7 +77,8 @@ async def playing(accelerators: int = 1, **options: object) -> AsyncIterator[Sce
 
 @pytest.mark.parametrize("scaling", [{}, {"keepWarm": "8h"}, {"standby": "8h"}])
 async def test_a_model_that_never_served_is_started_once_and_sleeps_at_once(scaling: dict[str, str]) -> None:
-    async with playing() as scene:
+    async with playing(resource=STANDBY_RUNTIME["accelerator"]["resourceName"]) as scene:
+        scene.cluster.server.put(raw_runtime(**STANDBY_RUNTIME))
         model = await scene.add("chat", **scaling)
         usual = scene.shared.scaled_object(model)["spec"]
         await scene.on_trial(model)
@@ -222,7 +224,7 @@ async def test_a_model_kept_asleep_is_tried_afterwards_and_an_old_cooldown_does_
         assert (scene.state(model), model.engines) == ("Verified", [])
 
 
-@pytest.mark.parametrize("how", ["sleep", "stop", "policy", "deletion"])
+@pytest.mark.parametrize("how", ["sleep", "stop", "policy", "refusal", "deletion"])
 async def test_an_interrupted_trial_lets_the_next_begin(how: str) -> None:
     async with playing(2) as scene:
         first = await scene.add("first")
@@ -231,7 +233,10 @@ async def test_an_interrupted_trial_lets_the_next_begin(how: str) -> None:
         await scene.edit(second, spec=VERIFY)
         edits = {
             "sleep": {"metadata": {"annotations": {names.ANNOTATION_KEEP: "asleep"}}},
-            "stop": {"metadata": {"annotations": {names.ANNOTATION_STOP: f"{scene.cluster.now():{SECONDS}}"}}},
+            "stop": {
+                "metadata": {"annotations": {names.ANNOTATION_STOP: f"{scene.cluster.now():{SECONDS}}"}}
+            },
+            "refusal": {"spec": {"runtime": {"name": "absent"}}},
             "policy": {"spec": {"updatePolicy": None}},
         }
         if how == "deletion":

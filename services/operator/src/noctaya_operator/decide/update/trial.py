@@ -12,7 +12,14 @@ from typing import Final
 
 from noctaya_api.conditions import Phase
 from noctaya_api.keep import time_text
-from noctaya_api.v1alpha1.llmservice_update import TrialState, TrialStatus, UpdatePolicy, UpdateState
+from noctaya_api.v1alpha1.llmservice_update import (
+    TrialState,
+    TrialStatus,
+    UpdatePolicy,
+    UpdateState,
+    UpdateStatus,
+)
+
 from noctaya_operator.decide.turns.contenders import NODE_WAIT, changed_at
 from noctaya_operator.kube.objects import Object, condition_holds
 from noctaya_operator.kube.pods import node_of
@@ -46,9 +53,11 @@ def verifies(service: Object) -> bool:
 
 def is_due(snapshot: FrontendSnapshot) -> bool:
     """Whether the service would begin a trial now, if no other service of its runtime had one."""
-    update = snapshot.status.update
+    update = _update(snapshot)
     if update is None or update.state not in _UNDECIDED or _interruption(snapshot) or not _sleeps(snapshot):
         return False
+    if update != snapshot.status.update:
+        return False  # this pass may find that the edit needs no start
     last = snapshot.status.trial
     if last is None or last.revision != update.revision:
         return True
@@ -65,7 +74,7 @@ def decide_trial(snapshot: FrontendSnapshot, *, may_begin: bool) -> TrialOrders:
         trial = _advanced(stored, snapshot)
         return TrialOrders(status=trial, starts=trial.state is TrialState.RUNNING, requeue_after=RECHECK)
 
-    update = snapshot.status.update
+    update = _update(snapshot)
     if update is None or not verifies(snapshot.service):
         return NO_TRIAL
     last = stored if stored is not None and stored.revision == update.revision else None
@@ -87,6 +96,13 @@ def decide_trial(snapshot: FrontendSnapshot, *, may_begin: bool) -> TrialOrders:
 def keeps_template(snapshot: FrontendSnapshot) -> bool:
     """Whether the Deployment must wait for KEDA, because another template would start a Pod for nobody."""
     return snapshot.trial.ends and backend_state(snapshot).desired > 0
+
+
+def _update(snapshot: FrontendSnapshot) -> UpdateStatus | None:
+    """The state of the update, with an edit that the stored status does not have yet."""
+    if isinstance(snapshot, Snapshot) and snapshot.update is not None:
+        return snapshot.update.status
+    return snapshot.status.update
 
 
 def _advanced(trial: TrialStatus, snapshot: FrontendSnapshot) -> TrialStatus:
@@ -113,7 +129,7 @@ def _after_ending(trial: TrialStatus, snapshot: FrontendSnapshot) -> TrialStatus
 
 def _result(trial: TrialStatus, snapshot: FrontendSnapshot) -> str:
     """Why the revision needs no further trial; empty if it does."""
-    update = snapshot.status.update
+    update = _update(snapshot)
     if update is None or update.revision != trial.revision:
         return "the spec has changed"
     if update.state is UpdateState.VERIFIED:
