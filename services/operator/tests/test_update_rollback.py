@@ -1,13 +1,28 @@
 """Under an update policy, the last revision that served runs when its successor can't."""
 
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from datetime import timedelta
+from random import Random
+
 import pytest
-from updates import CRASH, flags, served, state, template
+from cluster import NAMESPACE, SECONDS, Cluster, pod, raw_runtime, running, waiting
+from noctaya_api import names
+from noctaya_operator.decide.update.states import RETRY_PAUSE
+from noctaya_operator.kinds import INFERENCE_RUNTIMES, LLM_SERVICES
+from noctaya_operator.kube.objects import Object
+from noctaya_operator.kube.resources import DEPLOYMENTS, PODS
+from rollouts import BAD, NEW, OLD
+from samples import STANDBY_RUNTIME, merged, standby_spec
+from updates import CRASH, HANG, flags, served, state, template
 
 pytestmark = pytest.mark.looptime
 
 UPDATE_FAILED = ("True", "UpdateFailed")
 
 
+@pytest.mark.slow
 async def test_a_sleeping_model_wakes_after_a_bad_edit_and_takes_the_correction():
     async with served() as (cluster, engines):
         good = template(cluster)
@@ -31,3 +46,308 @@ async def test_a_sleeping_model_wakes_after_a_bad_edit_and_takes_the_correction(
         assert state(cluster) == "Verified"
         assert cluster.condition("Degraded") == ("False", "Healthy")
         assert "UpdateVerified" in [reason for _, reason, _ in cluster.events()]
+
+
+@pytest.mark.parametrize(
+    ("slots", "replicas", "fewest_ready"),
+    [("a", 1, 0), ("ab", 1, 1), ("ab", 2, 1)],
+    ids=["without room", "with room", "two replicas without room"],
+)
+@pytest.mark.slow
+async def test_an_awake_model_survives_a_bad_runtime(slots, replicas, fewest_ready):
+    async with served(slots, replicas=replicas, scaling={"min": 1, "max": replicas}) as (cluster, engines):
+        await cluster.change_runtime(container={"image": BAD})
+        await cluster.until(lambda: state(cluster) == "RolledBack")
+        await cluster.settle(6)
+        assert BAD not in [pod.image for pod in engines.pods]  # a drain would take a minute
+
+        await engines.scale(replicas)
+        assert engines.ready() == [OLD] * replicas
+        assert engines.fewest_ready == fewest_ready
+        assert cluster.status()["update"]["reason"] == "ImagePullFailed"
+        assert "retryAt" not in cluster.status()["update"]
+
+
+@pytest.mark.slow
+async def test_the_failed_pod_goes_without_a_drain_and_a_new_operator_changes_nothing():
+    async with served("ab") as (cluster, engines):
+        await flags(cluster, CRASH)
+        await engines.scale(1)
+        assert [each.body["gracePeriodSeconds"] for each in cluster.writes() if each.verb == "delete"] == [1]
+        before = cluster.status()
+
+        await cluster.restart()
+        assert cluster.status()["update"] == before["update"]
+        assert cluster.status()["conditions"] == before["conditions"]
+
+
+@pytest.mark.slow
+async def test_setting_and_removing_the_policy_restarts_nothing():
+    async with served("ab", updatePolicy="Replace") as (cluster, engines):
+        first = template(cluster)
+        assert state(cluster) is None
+        await cluster.change(updatePolicy="Rollback")
+        assert state(cluster) == "Verified"
+
+        await flags(cluster, CRASH)
+        await engines.scale(1)
+        assert template(cluster) == first
+        assert [pod.name for pod in engines.pods] == ["chat-0"]
+
+        await flags(cluster, "--fine")
+        await engines.scale(1)
+        second = template(cluster)
+        await cluster.change(updatePolicy=None)
+        assert template(cluster) == second
+        assert state(cluster) is None
+
+
+@pytest.mark.parametrize(("replica_set", "expected"), [("chat-7d9", "Verified"), ("chat-5f4", "Unproven")])
+async def test_a_sleeping_model_is_proven_by_its_last_start(replica_set, expected):
+    async with Cluster() as cluster:
+        await cluster.idle_service()
+        await cluster.scale(1)
+        await cluster.pod(running(ready=True), name="chat-7d9-x")
+        await cluster.scale(1, ready=1)
+        cluster.server.remove(PODS, NAMESPACE, "chat-7d9-x")
+        message = f'ReplicaSet "{replica_set}" has successfully progressed.'
+        await cluster.scale(0, conditions=[{"type": "Progressing", "status": "True", "message": message}])
+
+        await cluster.change(updatePolicy="Rollback")
+        assert state(cluster) == expected
+
+
+@pytest.mark.parametrize("has_served", [False, True])
+async def test_only_a_change_is_rolled_back(has_served):
+    async with Cluster() as cluster:
+        await cluster.idle_service(updatePolicy="Rollback")
+        if has_served:
+            await replica(cluster, running(ready=True))
+        await replica(cluster, waiting("CrashLoopBackOff"))
+
+        assert state(cluster) == ("Verified" if has_served else "Unproven")
+        assert cluster.condition("Degraded") == ("True", "CrashLoopBackOff")
+
+
+async def replica(cluster: Cluster, status: Object) -> None:
+    """Give the Deployment one Pod of its present template."""
+    cluster.server.put(pod(status, **template(cluster)["metadata"]))
+    await cluster.scale(1, ready=int(status == running(ready=True)))
+
+
+@asynccontextmanager
+async def asleep(of_runtime: Object | None = None, **spec) -> AsyncIterator[Cluster]:
+    """A service that has served, in a cluster whose Pods the test writes."""
+    async with Cluster(runtime=False) as cluster:
+        cluster.server.put(raw_runtime(**of_runtime or {}))
+        await cluster.idle_service(updatePolicy="Rollback", **spec)
+        await replica(cluster, running(ready=True))
+        cluster.server.remove(PODS, NAMESPACE, "chat-abc")
+        await cluster.scale(0)
+        yield cluster
+
+
+@pytest.mark.parametrize(
+    ("edit", "expected", "has_flag"),
+    [
+        ({"runtime": {"argsOverride": None}}, "Verified", False),
+        ({"scaling": {"max": 3}}, "RolledBack", False),
+        ({"imagePullSecrets": [{"name": "login"}]}, "Trying", True),
+        ({"updatePolicy": None}, None, True),
+    ],
+    ids=["undo", "unrelated edit", "repair", "no policy"],
+)
+async def test_an_edit_after_a_rollback(edit, expected, has_flag):
+    async with asleep() as cluster:
+        await flags(cluster, CRASH)
+        await replica(cluster, waiting("CrashLoopBackOff"))
+        await cluster.change(**edit)
+
+        assert state(cluster) == expected
+        assert (CRASH in str(template(cluster))) == has_flag
+        assert (cluster.condition("Stalled") == UPDATE_FAILED) == (expected == "RolledBack")
+
+
+async def test_the_annotation_asks_for_another_try():
+    async with asleep() as cluster:
+        await flags(cluster, CRASH)
+        await replica(cluster, waiting("CrashLoopBackOff"))
+        patch = {"metadata": {"annotations": {names.ANNOTATION_RETRY_UPDATE: "1"}}}
+        await cluster.user.patch_merge(LLM_SERVICES, NAMESPACE, "chat", patch)
+        await cluster.settle()
+
+        assert state(cluster) == "Trying"
+
+
+@pytest.mark.parametrize(
+    "outcome", [running(ready=True), waiting("CrashLoopBackOff")], ids=["ready", "crash"]
+)
+async def test_the_pod_of_a_first_edit_says_nothing_about_a_second(outcome):
+    async with asleep() as cluster:
+        await flags(cluster, "--first")
+        await replica(cluster, running())
+        await cluster.stop()
+        await replica(cluster, outcome)
+        await flags(cluster, "--second")
+        await cluster.restart()
+
+        assert state(cluster) == "Trying"
+
+
+async def test_a_registrys_outage_is_tried_again_once_the_model_sleeps():
+    async with asleep() as cluster:
+        await cluster.change_runtime(container={"image": NEW})
+        await replica(cluster, waiting("ErrImagePull", message="connection refused"))
+        born = cluster.now().strftime(SECONDS)
+        cluster.server.put(pod(running(ready=True), creationTimestamp=born, **template(cluster)["metadata"]))
+        cluster.clock_error += RETRY_PAUSE
+        await cluster.scale(1, ready=1)
+        assert state(cluster) == "RolledBack"
+
+        cluster.server.remove(PODS, NAMESPACE, "chat-abc")
+        await cluster.scale(0)
+        assert state(cluster) == "Untried"
+        assert cluster.condition("Degraded") == UPDATE_FAILED
+
+
+async def test_a_failure_of_the_last_good_revision_shows_too():
+    async with asleep() as cluster:
+        await flags(cluster, CRASH)
+        await replica(cluster, waiting("CrashLoopBackOff"))
+        await replica(cluster, waiting("ImagePullBackOff"))
+
+        assert cluster.condition("Degraded") == ("True", "ImagePullFailed")
+        assert cluster.condition("Stalled") == UPDATE_FAILED
+
+
+@pytest.mark.slow
+async def test_an_engine_that_hangs_runs_out_of_time_but_a_wait_for_a_node_does_not():
+    async with served(scaling={"activationTimeout": "50s"}) as (cluster, engines):
+        engines.slots.clear()
+        await flags(cluster, HANG)
+        await cluster.settle(100)
+        assert state(cluster) == "Trying"
+
+        engines.slots.append("a")
+        await engines.scale(1)
+        assert cluster.status()["update"]["reason"] == "StartFailed"
+
+
+async def test_a_supervisor_may_wait_for_its_device_but_not_crash():
+    async with asleep(STANDBY_RUNTIME, **standby_spec()) as cluster:
+        good = template(cluster)
+        await cluster.change_runtime(container={"image": NEW})
+        waits = pod(running(started=True), **template(cluster)["metadata"])
+        cluster.server.put(merged(waits, {"spec": {"nodeName": "a"}}))
+        cluster.clock_error += timedelta(hours=1)
+        await cluster.scale(1)
+        assert state(cluster) == "Trying"
+
+        ended = {"terminated": {"exitCode": 1, "finishedAt": cluster.now().strftime(SECONDS)}}
+        await replica(cluster, running(started=True, lastState=ended))
+        assert template(cluster) == good
+        assert cluster.found(PODS, "chat-abc") is None
+
+
+async def test_a_missing_runtime_is_rolled_back_until_it_exists_and_the_former_one_has_to_stay():
+    async with asleep() as cluster:
+        await cluster.change(runtime={"name": "next"})
+        assert cluster.status()["update"]["reason"] == "RuntimeResolution"
+        assert cluster.condition("Ready") == ("True", "ScaledToZero")
+
+        cluster.server.put(raw_runtime(name="next"))
+        await cluster.settle()
+        assert state(cluster) == "Untried"
+        await replica(cluster, waiting("CrashLoopBackOff"))
+        assert cluster.status()["resolvedRuntime"] == "engine"
+
+        cluster.server.remove(INFERENCE_RUNTIMES, "", "engine")
+        await cluster.settle()
+        assert cluster.status()["resolvedRuntime"] == "next"
+        assert "engine was deleted" in cluster.status()["update"]["limitation"]
+
+
+@pytest.mark.parametrize("kind", ["Deployment", "Pod"])
+async def test_a_revision_that_admission_refuses_is_rolled_back_without_a_start(kind):
+    async with asleep() as cluster:
+        good = template(cluster)
+        cluster.server.admission.append(
+            lambda _verb, _resource, obj: "not allowed" if obj["kind"] == kind and NEW in str(obj) else None
+        )
+        await cluster.change_runtime(container={"image": NEW})
+
+        assert state(cluster) == "RolledBack"
+        assert template(cluster) == good
+        assert cluster.condition("Ready") == ("True", "ScaledToZero")
+
+
+async def test_a_pod_whose_engine_never_starts_is_given_up_for_now():
+    async with asleep(scaling={"activationTimeout": "20s"}) as cluster:
+        await cluster.change_runtime(container={"image": NEW})
+        placed = {"type": "PodScheduled", "status": "True", "lastTransitionTime": cluster.now().isoformat()}
+        stuck = pod(waiting("ContainerCreating") | {"conditions": [placed]}, **template(cluster)["metadata"])
+        cluster.server.put(merged(stuck, {"spec": {"nodeName": "a"}}))
+        await cluster.scale(1)
+        assert state(cluster) == "Trying"
+
+        await cluster.settle(20)
+        assert state(cluster) == "RolledBack"
+        assert "retryAt" in cluster.status()["update"]
+
+
+@pytest.mark.slow
+async def test_a_revision_that_no_node_can_hold_is_rolled_back():
+    async with served() as (cluster, engines):
+        ready = [{"type": "Ready", "status": "True"}]
+        status = {"allocatable": {"nvidia.com/gpu": "1", "cpu": "8", "memory": "64Gi"}, "conditions": ready}
+        cluster.server.put({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "a"}, "status": status})
+        engines.slots.clear()
+        await cluster.change(resources={"accelerators": 8})
+
+        await cluster.until(lambda: state(cluster) == "RolledBack")
+        assert cluster.status()["update"]["reason"] == "TooLarge"
+
+
+async def test_withdrawn_access_is_not_restored():
+    async with asleep({"container": {"args": ["--trust-remote-code"]}}) as cluster:
+        await cluster.change_runtime(container={"args": [CRASH]})
+        assert "--trust-remote-code" in cluster.status()["update"]["limitation"]
+        await replica(cluster, waiting("CrashLoopBackOff"))
+
+        assert state(cluster) == "Failed"
+        assert "--trust-remote-code" not in str(template(cluster))
+        assert cluster.condition("Degraded") == UPDATE_FAILED
+
+        await replica(cluster, running(ready=True))
+        assert cluster.condition("Degraded") == ("False", "Healthy")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [0, *(pytest.param(n, marks=pytest.mark.release) for n in range(1, 8))])
+async def test_any_series_of_edits_and_kills_ends_with_the_last_good_revision(seed):
+    random = Random(seed)
+    async with served(random.choice(["a", "ab"])) as (cluster, engines):
+        good = template(cluster)
+        for step in range(6):
+            await engines.scale(random.randrange(2))
+            is_bad = random.random() < 0.6
+            args = [f"--step={step}", *[CRASH] * is_bad]
+            await cluster.user.patch_merge(
+                LLM_SERVICES, NAMESPACE, "chat", {"spec": {"runtime": {"argsOverride": args}}}
+            )
+            await cluster.user.patch_merge(DEPLOYMENTS, NAMESPACE, "chat", {"spec": {"replicas": 1}})
+            for _ in range(6):
+                for _ in range(random.randint(1, 3)):
+                    with suppress(TimeoutError):
+                        await asyncio.wait_for(cluster.server.api.store.changed(), 30)
+                await cluster.stop()
+                cluster.start()
+            await cluster.settle()
+            await cluster.until(lambda: state(cluster) in {"RolledBack", "Verified"})
+            await engines.scale(1)
+
+            assert state(cluster) == ("RolledBack" if is_bad else "Verified")
+            assert (engines.pods[0].template == good) == is_bad
+            assert (cluster.condition("Degraded") == UPDATE_FAILED) == is_bad
+            assert cluster.the(LLM_SERVICES, "chat")["spec"]["runtime"]["argsOverride"] == args
+            good = template(cluster)

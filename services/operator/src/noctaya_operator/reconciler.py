@@ -13,10 +13,18 @@ from dataclasses import replace
 from typing import Final, TypeVar
 
 from noctaya_api.conditions import ConditionType, StepReason
+from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 
 from noctaya_operator.apply.executor import Executor
 from noctaya_operator.apply.orphans import adopt_for_service
-from noctaya_operator.decide.decision import Decision, decide, decide_frontend, refuse, with_refused_update
+from noctaya_operator.decide.decision import (
+    FOREIGN_RETRY,
+    Decision,
+    decide,
+    decide_frontend,
+    refuse,
+    with_refused_update,
+)
 from noctaya_operator.decide.move import decide_move
 from noctaya_operator.decide.standby import turning_on
 from noctaya_operator.decide.update.choice import UpdateRefused
@@ -28,7 +36,7 @@ from noctaya_operator.observe.admission import Admission
 from noctaya_operator.observe.observer import Observer
 from noctaya_operator.plan.error import PlanError, StepFailed
 from noctaya_operator.plan.revision import Update
-from noctaya_operator.report.conditions import stalls_in
+from noctaya_operator.report.conditions import stalls_in, stored_status
 from noctaya_operator.report.status import unforeseen
 from noctaya_operator.snapshot import FrontendSnapshot, Snapshot, soonest
 
@@ -86,7 +94,17 @@ class ServiceReconciler:
         if decision.refused:
             decision = await self._keep_frontend(decision, update)
         del self._failures[key_of(service)]
-        return Result(requeue_after=soonest(decision.requeue_after, self._stalls_in(decision)))
+        return Result(requeue_after=soonest(self._requeue_after(decision), self._stalls_in(decision)))
+
+    def _requeue_after(self, decision: Decision) -> float | None:
+        """A new state of an update asks for a pass at once, which would spin if its status was refused."""
+        update = decision.status.update
+        if update is None or decision.requeue_after != 0:
+            return decision.requeue_after
+        stored = stored_status(
+            LLMServiceStatus, self._executor.reporter.newest(key_of(decision.service)) or {}
+        )
+        return 0 if stored.update and stored.update.state is update.state else FOREIGN_RETRY
 
     async def _with_admission(self, snapshot: Snapshot, written: Decision) -> Decision:
         """Decide the rest of the pass, with what admission says about the stored workloads."""

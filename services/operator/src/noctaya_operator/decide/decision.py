@@ -185,7 +185,7 @@ def decide(snapshot: Snapshot) -> Decision:
     )
     if (update := snapshot.update) is None:
         return decision
-    return _advanced(decision, update, seen_in_pass(snapshot, update, state, new_status, stamp=stamp), now)
+    return _advanced(decision, update, seen_in_pass(snapshot, update, state, stamp=stamp), now)
 
 
 def with_refused_update(

@@ -30,6 +30,7 @@ from noctaya_operator.plan.service import ServicePlan
 CACHE_LAYOUT: Final = frozenset({"strategy", "storage_class_name", "claim_name", "prewarm", "kernels"})
 _NO_NEW_REVISION: Final[dict[str, Any]] = {
     "model": {"served_names": True, "task": True, "source": {"secret_ref"}},
+    "description": True,
     "cache": set(Cache.model_fields) - CACHE_LAYOUT,
     "runtime": {"priority", "keep_image", "wake_paths", "allowed_admin_paths", "metrics"},
 }
@@ -39,6 +40,8 @@ class Inputs(KubeModel):
     """The engine's part of a service, and its runtime."""
 
     model: Model
+    description: str = ""
+    """The annotation from which gateways describe the model."""
     args_override: list[str]
     resources: Resources
     cache: Cache
@@ -115,6 +118,7 @@ def inputs_of(service: LLMService, runtime: InferenceRuntime | None) -> Inputs:
     spec = service.spec
     return Inputs(
         model=spec.model,
+        description=service.metadata.annotations.get(names.ANNOTATION_DESCRIPTION, ""),
         args_override=spec.runtime.args_override,
         resources=spec.resources,
         cache=spec.cache,

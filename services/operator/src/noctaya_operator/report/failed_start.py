@@ -36,7 +36,6 @@ _START_FAILURES: Final = (
 )
 """Reasons that the next start would meet again."""
 _WAITS: Final = frozenset(reason for reason in ObservationReason if not reason.hard)
-NOT_READY_IN_TIME: Final = "no replica became ready within scaling.activationTimeout"
 RECENT: Final = timedelta(seconds=30)
 """How long a timeout at a gateway is attributed to the present state; twice the poller's longest pause."""
 
@@ -97,7 +96,7 @@ def _failure(snapshot: Snapshot, state: ServiceState, known: FailedStart | None)
     last = ready if at_zero and ready and ready.reason in _WAITS else found
     # More time does not help a Pod for which no node is coming.
     unplaced = last.reason == ObservationReason.SCHEDULING_DELAYED
-    what = "no replica got a node" if unplaced else NOT_READY_IN_TIME
+    what = "no replica got a node" if unplaced else "no replica became ready within scaling.activationTimeout"
     return ObservationReason.START_FAILED, f"{what}: {last.message}"
 
 

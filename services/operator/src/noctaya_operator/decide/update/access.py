@@ -11,6 +11,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
+from noctaya_api import names
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.llmservice import RuntimeRef
 from noctaya_api.v1alpha1.llmservice_delivery import Cache, CacheStrategy, InlineSource, Model
@@ -23,7 +24,8 @@ _GRANTING: Final = re.compile(
 )
 _GUARDING: Final = re.compile(r"API_KEY|NO_TRUST_REMOTE_CODE|ALLOWED_(MEDIA_DOMAINS|ORIGINS)|^SSL_")
 """Both patterns match the names of variables, and flags that are spelled like variables."""
-_FLAG: Final = re.compile(r"--([\w-]+)((?:[=\s]+(?!-)\S+)*)")
+_FLAG: Final = re.compile(r"--([\w-]+)((?:[=\s]+(?!--|-[a-z]{1,4}\b)\S+)*)")
+"""A flag and its values, up to the next long or short flag. A key may begin with a dash."""
 _GRANTING_FIELDS: Final = ("hostNetwork", "hostPID", "hostIPC", "shareProcessNamespace")
 _GUARDING_FIELDS: Final = (
     "securityContext",
@@ -76,7 +78,10 @@ def way_back(
         "cache": _with_layout(wanted.cache, good.cache),
         "pod_template": _with_metadata(good.pod_template, wanted.pod_template),
     }
-    former_service = service.model_copy(update={"spec": service.spec.model_copy(update=of_service)})
+    annotations = {**service.metadata.annotations, names.ANNOTATION_DESCRIPTION: good.description}
+    metadata = service.metadata.model_copy(update={"annotations": annotations})
+    spec = service.spec.model_copy(update=of_service)
+    former_service = service.model_copy(update={"metadata": metadata, "spec": spec})
     former_runtime = runtime.model_copy(update={"spec": good.runtime.model_copy(update=of_runtime)})
     if inputs_of(former_service, former_runtime).revision == wanted.revision:
         raise NoWayBack("the edit changed only podSecurity or the Pod's metadata, which always apply")
@@ -166,7 +171,10 @@ def _of_container(container: Mapping[str, Any]) -> Iterator[_Access]:
     parts = (container.get("command"), container.get("args"))
     line = " ".join(str(word) for part in parts if isinstance(part, list) for word in part)
     for flag, values in _FLAG.findall(line):
-        yield from _of_setting(f"--{flag}", flag.replace("-", "_"), values.lstrip("= "))
+        name = flag.replace("-", "_")
+        # The word after a switch belongs to something else.
+        is_switch = name.endswith("remote_code") and not values.startswith("=")
+        yield from _of_setting(f"--{flag}", name, "" if is_switch else values.lstrip("= "))
 
 
 def _of_setting(title: str, name: str, value: object) -> Iterator[_Access]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Sequence
 from datetime import datetime
 from typing import Final
@@ -9,7 +10,7 @@ from typing import Final
 from noctaya_api import names
 from noctaya_api.conditions import ObservationReason, StepReason, WaitCause
 from noctaya_api.keep import time_text
-from noctaya_api.v1alpha1.llmservice_status import ActivationOutcome, LLMServiceStatus
+from noctaya_api.v1alpha1.llmservice_status import ActivationOutcome
 from noctaya_api.v1alpha1.llmservice_update import MAX_INPUTS_LENGTH, GoodRevision, UpdateState
 from noctaya_core.cluster.deletion import BEING_RECREATED
 from noctaya_core.cluster.pull_failure import OTHER_PROCESSOR
@@ -24,7 +25,6 @@ from noctaya_operator.plan.revision import Record, Update, stamp_of
 from noctaya_operator.report.admission import ENGINE, is_refusal_of, replica_failure
 from noctaya_operator.report.diagnose import diagnose_pod, refusal
 from noctaya_operator.report.engine_failure import OUT_OF_MEMORY, last_crash
-from noctaya_operator.report.failed_start import NOT_READY_IN_TIME, in_force
 from noctaya_operator.report.state import ServiceState
 from noctaya_operator.snapshot import Snapshot
 
@@ -48,10 +48,8 @@ _ENGINE_STEPS: Final = frozenset(
 )
 
 
-def seen_in_pass(
-    snapshot: Snapshot, update: Update, state: ServiceState, status: LLMServiceStatus, *, stamp: str
-) -> Seen:
-    """Judge the wanted revision by a pass that ends with `status`. Only Pods with the `stamp` count."""
+def seen_in_pass(snapshot: Snapshot, update: Update, state: ServiceState, *, stamp: str) -> Seen:
+    """Judge the wanted revision by what a pass has seen. Only Pods with the `stamp` count."""
     if update.runs_former:
         return Seen()
     pods = [pod for pod in snapshot.backend_pods if stamp_of(pod) == stamp]
@@ -62,7 +60,7 @@ def seen_in_pass(
         *_of_download(state),
         *_of_admission(snapshot, update, state, stamp),
         *_of_placement(snapshot, update, pods),
-        *_of_time(snapshot, state, status, pods),
+        *_of_time(snapshot, state, pods),
     )
     return Seen(starting=state.backend.desired > 0 and not state.held, failure=next(iter(failures), None))
 
@@ -178,27 +176,25 @@ def _of_placement(snapshot: Snapshot, update: Update, pods: Sequence[Object]) ->
             yield Failure(wait.cause, wait.message, may_pass=True)
 
 
-def _of_time(
-    snapshot: Snapshot, state: ServiceState, status: LLMServiceStatus, pods: Sequence[Object]
-) -> Iterator[Failure]:
+def _of_time(snapshot: Snapshot, state: ServiceState, pods: Sequence[Object]) -> Iterator[Failure]:
+    """A Pod on a node has one time limit to start its engine, and the same again to load the model."""
     plan = snapshot.plan
-    # A supervisor's time includes its wait for the device, and it limits the start itself.
-    placed = [pod for pod in pods if node_of([pod])] if plan.serving.standby is None else []
+    longest = (state.backend.deployment or {}).get("spec", {}).get("progressDeadlineSeconds", math.inf)
+    # A service that is never cold may well load for longer than its activationTimeout.
     is_awaited = not state.backend.ready and plan.min_replicas == 0
-    deadline = (state.backend.deployment or {}).get("spec", {}).get("progressDeadlineSeconds")
-    for pod in placed:
-        running = state_of(container_status(pod, names.CONTAINER_SERVING), "running") or {}
-        loading = _age(running.get("startedAt"), snapshot.now)
-        if is_awaited and loading >= plan.scaling.activation_timeout.seconds:
-            yield Failure(ObservationReason.START_FAILED, NOT_READY_IN_TIME)
-        on_node = _age(condition_of(pod, "PodScheduled").get("lastTransitionTime"), snapshot.now)
-        if deadline and on_node >= deadline:
-            message = f"no replica became ready within {deadline} s: {diagnose_pod(pod).message}"
-            yield Failure(ObservationReason.PROGRESS_DEADLINE_EXCEEDED, message, may_pass=not running)
-    failed = in_force(status.failed_start)
-    if failed and failed != snapshot.status.failed_start and failed.message.startswith(NOT_READY_IN_TIME):
-        # Part of that time may have gone into pulling the new image.
-        yield Failure(failed.reason, failed.message, may_pass=True)
+    limit = plan.scaling.activation_timeout.seconds if is_awaited else longest
+    within = "scaling.activationTimeout" if is_awaited else "the Deployment's progress deadline"
+    for pod in (pod for pod in pods if node_of([pod])):
+        running = state_of(container_status(pod, names.CONTAINER_SERVING), "running")
+        if running is None:
+            on_node = _age(condition_of(pod, "PodScheduled").get("lastTransitionTime"), snapshot.now)
+            if on_node >= (longest if plan.replicas_download else limit):
+                # A slow pull goes on without the Pod, so the next try may find the image.
+                message = f"its images and volumes were not ready within {within}"
+                yield Failure(ObservationReason.START_FAILED, message, may_pass=True)
+        # A supervisor's time includes its wait for the device, and it limits the load itself.
+        elif plan.serving.standby is None and _age(running.get("startedAt"), snapshot.now) >= limit:
+            yield Failure(ObservationReason.START_FAILED, f"the engine was not ready within {within}")
 
 
 def _age(time: str | None, now: datetime) -> float:
