@@ -67,7 +67,7 @@ def decide_document(snapshot: FrontendSnapshot, notices: Notices) -> DocumentUpd
         )
     # A turn waits for its notice, and held requests wait for the end of one.
     in_turn = snapshot.turns.turn is not None or snapshot.status.turn is not None
-    urgent = (*shards.URGENT, shards.PREWARMING) if in_turn else shards.URGENT
+    urgent: tuple[str, ...] = (*shards.URGENT, shards.PREWARMING) if in_turn else shards.URGENT
     if notices.awaits_update:
         urgent = (*shards.URGENT, shards.PREWARMING, shards.DOCUMENT)
     changed = any(files.get(ending) != member.files.get(ending) for ending in urgent)
