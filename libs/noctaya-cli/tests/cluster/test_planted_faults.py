@@ -150,7 +150,7 @@ FAULTS = {
         ),
         explain=(
             "✖ CertificateUnusable (Certificate) models/scaler-tls, the certificate of chat's scaler, ex",
-            "→ Renew the Secret in `spec.scaling.externalScaler.tls.serverSecretName`",
+            "→ Renew the Secret in `externalScaler.tls.serverSecretName`",
         ),
         status="ScaledObjectNotReady: Triggers defined in ScaledObject are not working",
     ),
