@@ -22,6 +22,7 @@ FIRED = {
     "NoctayaPrewarmStalled": "llmservice=heavy,namespace=models",
     "NoctayaGatewayDocuments": "namespace=models",
     "NoctayaServiceDegraded": "",
+    "NoctayaUpdateFailed": "llmservice=edited,namespace=models",
     "NoctayaReconcileErrors": "controller=llmservice",
 }
 PASSING: dict[str, Callable[[Fleet], None]] = {
@@ -51,6 +52,19 @@ def test_an_alert_fires_on_its_fault(prometheus: Prometheus, fleet: Fleet, alert
         except NotYet:
             PASSING[alert](fleet)
     await_alert(WITHIN)
+
+
+@pytest.mark.usefixtures("faults")
+def test_a_rollback_causes_no_second_alert(prometheus: Prometheus, fleet: Fleet) -> None:
+    def about_it() -> list[str]:
+        return [
+            alert for alert in FIRED if any("llmservice=edited" in each for each in prometheus.firing(alert))
+        ]
+
+    until(lambda: about_it() == ["NoctayaUpdateFailed"], within=WITHIN, what="one alert", seen=about_it)
+    status = fleet.world().status("edited")
+    assert status["update"]["state"] == "RolledBack"
+    assert status["phase"] != "Degraded", "NoctayaServiceDegraded counts the services in that phase"
 
 
 @pytest.mark.usefixtures("faults")

@@ -33,6 +33,7 @@ def all_faults(fleet: Fleet, folder: Path) -> Iterator[None]:
         fleet.create("full", endpoint={"maxQueue": 1})
         fleet.create("late")
         fleet.create("broken", runtime={"name": "missing"})
+        fleet.create("edited", updatePolicy="Rollback")
         fleet.create("pair", PAIRS)
         sealed(fleet)
         unreadable_document(fleet, folder / "services")
@@ -43,6 +44,7 @@ def all_faults(fleet: Fleet, folder: Path) -> Iterator[None]:
         scalers = until(lambda: list(fleet.node.containers(PAIRS, {names.LABEL_SCALER: "pair"})))
         scalers[0].child.signal(signal.SIGSTOP)  # it hangs
         stack.enter_context(clients(first, 1))
+        bad_update(fleet, "edited")
         quota(fleet)
         for _ in range(2):
             cold_start(fleet, "late")
@@ -54,6 +56,18 @@ def slow_start(fleet: Fleet, delay: str) -> None:
     """Let the service `late` take much longer to start than before."""
     fleet.node.extra["late"] = {"STUB_STARTUP_DELAY": delay}
     cold_start(fleet, "late")
+
+
+def bad_update(fleet: Fleet, name: str) -> None:
+    """Let a service serve once, and then give it a runtime that doesn't exist."""
+    world = fleet.world()
+    with clients(fleet.gateways(name)[0], 1, pause=1.0):
+        until(
+            lambda: world.status(name).get("update", {}).get("state") == "Verified",
+            within=WITHIN,
+            what=f"a good revision of {name}",
+        )
+    world.change(name, runtime={"name": "missing"})
 
 
 def sealed(fleet: Fleet) -> None:
