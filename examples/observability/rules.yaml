@@ -143,17 +143,18 @@ spec:
             description: noctaya status -A lists them first.
         - alert: NoctayaUpdateFailed
           # A service that was rolled back answers, so its phase is not Degraded, and the rule above is silent.
+          # The reason stays while a failed update is tried again, so the alert fires only once.
           expr: |
-            max by (namespace, llmservice, state) (
-              noctaya_operator_update_state{state=~"RolledBack|Failed"}
+            max by (namespace, llmservice) (
+              noctaya_operator_update_state{reason!=""}
               unless on (instance) leader_election_master_status == 0
             )
           for: 1m
           labels: {severity: warning}
           annotations:
             runbook_url: docs/operate/monitoring.md#noctayaupdatefailed
-            summary: 'The update of {{ $labels.namespace }}/{{ $labels.llmservice }} failed, and was {{ if eq $labels.state "Failed" }}not {{ end }}rolled back'
-            description: noctaya explain names the cause. Correct the change, or undo it.
+            summary: 'The update of {{ $labels.namespace }}/{{ $labels.llmservice }} has failed'
+            description: noctaya explain names the cause, and says whether the last good revision answers. Correct the change, or undo it.
         - alert: NoctayaOperatorNotReconciling
           expr: |
             (sum(workqueue_depth{name="llmservice"}) > 0 and sum(increase(controller_runtime_reconcile_total{controller="llmservice"}[5m])) == 0)

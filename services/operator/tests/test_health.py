@@ -6,6 +6,7 @@ import pytest
 from cluster import NAMESPACE, Cluster, running, waiting
 from noctaya_kit.health import Health, argo_health, kstatus
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
+from updates import CRASH, HANG, flags, served, state
 
 pytestmark = pytest.mark.looptime
 
@@ -88,4 +89,48 @@ async def test_a_download_is_part_of_the_installation() -> None:
         await cluster.idle_service(cache={"prewarm": True})
         assert not healthy(cluster)
         await cluster.job_is("Complete")
+        assert healthy(cluster)
+
+
+def verdicts(cluster: Cluster) -> tuple[Health, str]:
+    service = cluster.the(LLM_SERVICES, "chat")
+    return kstatus(service), argo_health(service)
+
+
+async def test_a_rollback_is_a_failure_until_the_edit_is_undone() -> None:
+    async with served() as (cluster, engines):
+        await engines.scale(0)
+        await flags(cluster, CRASH)
+        assert healthy(cluster), "the next request may be days away"
+        await engines.scale(1)
+        await engines.scale(0)
+        assert verdicts(cluster) == (Health.FAILED, "Degraded")
+
+        sample = cluster.registry.get_sample_value
+        reason = cluster.status()["update"]["reason"]
+        labels = {"namespace": NAMESPACE, "llmservice": "chat", "state": "RolledBack", "reason": reason}
+        assert sample("noctaya_operator_update_state", labels) == 1
+        assert sample("noctaya_operator_services", {"phase": "Degraded"}) == 0
+
+        await flags(cluster)
+        assert healthy(cluster)
+        assert sample("noctaya_operator_update_state", labels) is None
+
+
+async def test_an_update_is_awaited_although_the_old_replica_is_ready() -> None:
+    async with served("aa") as (cluster, _):
+        await flags(cluster, HANG)
+        assert cluster.condition("Ready") == ("True", "Available")
+        assert verdicts(cluster) == (Health.IN_PROGRESS, "Progressing")
+        await flags(cluster, "--fine")
+        await cluster.until(lambda: state(cluster) == "Verified")
+        assert healthy(cluster)
+
+
+async def test_a_trial_is_awaited_unless_the_model_is_kept_asleep() -> None:
+    async with served(updatePolicy="Verify") as (cluster, engines):
+        await engines.scale(0)
+        await flags(cluster, "--fine")
+        assert verdicts(cluster) == (Health.IN_PROGRESS, "Progressing")
+        await annotate(cluster, "asleep")
         assert healthy(cluster)

@@ -319,9 +319,10 @@ tests:
   - name: failed updates, until they are corrected
     interval: 1m
     input_series:
-      - {series: 'noctaya_operator_update_state{namespace="models",llmservice="chat",state="RolledBack",instance="leader"}', values: _x5 1x10 stale}
-      - {series: 'noctaya_operator_update_state{namespace="models",llmservice="chat",state="RolledBack",instance="follower"}', values: _x5 1x20}
-      - {series: 'noctaya_operator_update_state{namespace="models",llmservice="coder",state="Failed",instance="leader"}', values: _x5 1x10 stale}
+      - {series: 'noctaya_operator_update_state{namespace="models",llmservice="chat",state="RolledBack",reason="ImagePullFailed",instance="leader"}', values: _x5 1x1 stale}
+      - {series: 'noctaya_operator_update_state{namespace="models",llmservice="chat",state="Untried",reason="ImagePullFailed",instance="leader"}', values: _x7 1x8 stale}
+      - {series: 'noctaya_operator_update_state{namespace="models",llmservice="chat",state="RolledBack",reason="ImagePullFailed",instance="follower"}', values: _x5 1x20}
+      - {series: 'noctaya_operator_update_state{namespace="models",llmservice="coder",state="Failed",reason="ImagePullFailed",instance="leader"}', values: _x5 1x10 stale}
       - {series: 'noctaya_operator_update_state{namespace="models",llmservice="embed",state="Untried",instance="leader"}', values: 1x25}
       - {series: 'leader_election_master_status{instance="leader"}', values: 1x25}
       - {series: 'leader_election_master_status{instance="follower"}', values: 0x25}
@@ -332,16 +333,16 @@ tests:
       - alertname: NoctayaUpdateFailed
         eval_time: 7m
         exp_alerts:
-          - exp_labels: {severity: warning, namespace: models, llmservice: chat, state: RolledBack}
+          - exp_labels: {severity: warning, namespace: models, llmservice: chat}
             exp_annotations:
               runbook_url: docs/operate/monitoring.md#noctayaupdatefailed
-              summary: The update of models/chat failed, and was rolled back
-              description: noctaya explain names the cause. Correct the change, or undo it.
-          - exp_labels: {severity: warning, namespace: models, llmservice: coder, state: Failed}
+              summary: The update of models/chat has failed
+              description: noctaya explain names the cause, and says whether the last good revision answers. Correct the change, or undo it.
+          - exp_labels: {severity: warning, namespace: models, llmservice: coder}
             exp_annotations:
               runbook_url: docs/operate/monitoring.md#noctayaupdatefailed
-              summary: The update of models/coder failed, and was not rolled back
-              description: noctaya explain names the cause. Correct the change, or undo it.
+              summary: The update of models/coder has failed
+              description: noctaya explain names the cause, and says whether the last good revision answers. Correct the change, or undo it.
       - alertname: NoctayaUpdateFailed
         eval_time: 18m
         exp_alerts: []

@@ -33,6 +33,8 @@ class ConditionType(StrEnum):
     SETTINGS_APPLIED = "SettingsApplied"
     # True is what Flux and Helm take for a failure
     STALLED = "Stalled"
+    # True makes Flux and Helm wait for the result of an update, whose state is the reason; otherwise absent
+    RECONCILING = "Reconciling"
 
 
 class ProtectionReason(StrEnum):

@@ -48,7 +48,7 @@ def test_each_view_tells_a_rollback_with_its_cause(api: FakeApi, cluster: Cluste
     assert cause in told("doctor", code=1)
     page = told("explain", "chat")
     assert f"model {OLD} runtime vllm update rolled back served vllm:1 with {OLD}" in page
-    assert "It answers with its last good revision. ✖ UpdateFailed" in page
+    assert "It can answer with its last good revision. ✖ UpdateFailed" in page
     assert "→ Drop it. Correct the change" in page
     assert told("logs", "chat", "--failed").endswith("its log")
     control = ClusterControl(cluster, "models")
@@ -99,7 +99,7 @@ def test_a_rollback_does_not_hide_that_keda_is_away(api: FakeApi, told: Command)
     api.texts[objects.metrics_path(objects.gateway_pod())] = objects.metrics(streams=0)
     page = told("explain", "chat")
     assert "KEDA has no stream open" in page
-    assert "It answers" not in page
+    assert "It can answer" not in page
 
 
 def test_an_untried_change_and_a_limitation_are_warnings(
@@ -139,3 +139,18 @@ def test_one_command_shows_the_models_of_a_runtime(api: FakeApi, told: Command) 
 def test_a_runtime_without_models_is_an_error(told: Command) -> None:
     assert "uses the runtime 'vlm'; in use: vllm; -A" in told("status", "--runtime", "vlm", code=1)
     assert "update policies" in told("status", "--runtime", "vllm", "--local", code=2)
+
+
+def test_a_model_still_answers_while_its_update_is_tried_again() -> None:
+    service = updated("RolledBack")
+    service["status"]["update"] |= {"state": "Untried", "reason": "ImagePullFailed"}
+    view = view_of(service)
+    assert view.degraded is None
+    assert "failed with ImagePullFailed, and is tried again" in view.problems[0].message
+
+
+def test_a_postponed_trial_says_why(api: FakeApi, told: Command) -> None:
+    put(api, updated("Untried", trial={"state": "Postponed", "message": "no capacity", "retryAt": TIME}))
+    expected = f"trial postponed: no capacity; the next one is after {TIME}"
+    assert expected in told("explain", "chat")
+    assert expected in told("status", "--runtime", "vllm")

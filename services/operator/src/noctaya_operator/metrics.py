@@ -206,7 +206,7 @@ class _Services(Collector):
                 waiting.add_metric(labels, 1)
             update = status.get("update")
             if isinstance(update, Mapping):
-                updates.add_metric([*labels, str(update.get("state"))], 1)
+                updates.add_metric([*labels, str(update.get("state")), str(update.get("reason") or "")], 1)
             prewarm = status.get("prewarm")
             if isinstance(prewarm, Mapping):
                 for family, field in ((done, "bytesDone"), (total, "bytesTotal")):
@@ -218,7 +218,7 @@ class _Services(Collector):
 
     def _updates(self) -> GaugeMetricFamily:
         text = "1 for the state of the last update of each service whose policy is Rollback or Verify."
-        return GaugeMetricFamily("noctaya_operator_update_state", text, labels=[*_SERVICE, "state"])
+        return GaugeMetricFamily("noctaya_operator_update_state", text, labels=[*_SERVICE, "state", "reason"])
 
     def _waiting(self) -> GaugeMetricFamily:
         text = "1 for each service that waits for accelerators that others have."

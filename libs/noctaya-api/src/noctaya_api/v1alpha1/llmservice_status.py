@@ -334,7 +334,7 @@ class LLMServiceStatus(KubeModel):
         default_factory=list,
         exclude_if=lambda value: not value,
         description="Ready, Degraded, AutoscalingReady and Protected; also Kept while the keep annotation "
-        "is set, Fallback with endpoint.fallback, and Stalled during a failure.",
+        "is set, Fallback with endpoint.fallback, Reconciling in an update, and Stalled during a failure.",
         json_schema_extra={LIST_TYPE: "map", LIST_MAP_KEYS: ["type"]},
     )
     model: ModelStatus | None = Field(default=None, description="The resolved version of the weights.")

@@ -79,13 +79,13 @@ def _update_warnings(view: ServiceView) -> Iterator[Finding]:
     if view.update is None:
         return
     where = f"{view.namespace}/{view.name}"
-    if view.update.state == UpdateState.UNTRIED:
+    if view.update.state == UpdateState.UNTRIED and not view.update.is_tried_again:
         yield warning(
             "services",
             f"{where}: its last change is still untried",
             remedy=f"`noctaya wake {view.name} -n {view.namespace}` tries it now.",
         )
-    if view.update.limitation:
+    if view.update.limitation and view.update.state != UpdateState.FAILED:  # a failure's message has it
         yield warning(
             "services",
             f"{where}: {view.update.limitation}",

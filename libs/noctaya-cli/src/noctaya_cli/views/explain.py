@@ -328,8 +328,8 @@ def _verdict(found: Explanation) -> str:
     )
     but = next((text for applies, text in cases if applies), "") or found.hindrance
     but = but or _busy_verdict(found)
-    if service.update and service.update.is_rolled_back:
-        return f"It was rolled back, and {but}." if but else "It answers with its last good revision."
+    if service.problems:
+        return f"Its update has failed, and {but}." if but else "It can answer with its last good revision."
     if service.remote and not but:
         return "Nothing is known to be wrong. Only a request shows whether its server answers."
     return f"Nothing has failed, but {but}." if but else "Nothing is wrong."

@@ -46,6 +46,8 @@ def draw_updates(fleet: Fleet, *, everywhere: bool, width: int | None) -> Iterat
     yield from folded(f"{counted(len(services), 'model')}: {counts}", width=width, first="", rest="  ")
     for service in services:
         name = f"{service.namespace}/{service.name}" if everywhere else service.name
+        if service.update and (trial := service.update.trial_text):
+            yield from folded(f"{name}: trial {trial}", width=width, first="", rest="  ")
         for problem in service.problems:
             yield from folded(f"✖ {name}: {problem.text}", width=width, first="", rest="  ")
 

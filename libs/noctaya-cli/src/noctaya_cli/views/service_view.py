@@ -473,7 +473,7 @@ def _all_problems(status: Mapping[str, Any]) -> tuple[Problem, ...]:
 def _with_rollback(problems: tuple[Problem, ...], status: Mapping[str, Any]) -> tuple[Problem, ...]:
     """Tell a rollback as one last problem, so that it isn't taken for a failure of the revision that runs."""
     update = update_of(status)
-    if update is None or not update.is_rolled_back:
+    if update is None or not (update.is_rolled_back or update.is_tried_again):
         return problems
     replaced: set[str] = {ObservationReason.UPDATE_FAILED}
     if field(status, "lastFailure").get("pod") == update.failure.get("pod"):

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from noctaya_api.v1alpha1.llmservice_update import UpdateState
+from noctaya_api.v1alpha1.llmservice_update import TrialState, UpdateState
 
 from noctaya_cli.views.objects import field
 
@@ -20,6 +20,8 @@ class UpdateView:
 
     stored: Mapping[str, Any]
     """`status.update`."""
+    trial: Mapping[str, Any]
+    """`status.trial`; empty without the policy Verify."""
 
     @property
     def state(self) -> str:
@@ -67,6 +69,20 @@ class UpdateView:
         return self.state in {UpdateState.DOWNLOADING, UpdateState.UNTRIED, UpdateState.TRYING}
 
     @property
+    def is_tried_again(self) -> bool:
+        """Whether the change gets another try after a rollback. The service stays Degraded meanwhile."""
+        return self.is_pending and bool(self.stored.get("reason"))
+
+    @property
+    def trial_text(self) -> str:
+        """What a trial is doing, or why it has to wait; empty once it has a result."""
+        if not self.trial or self.trial.get("state") == TrialState.FINISHED:
+            return ""
+        text = f"{str(self.trial.get('state')).lower()}: {self.trial.get('message')}"
+        retry_at = self.trial.get("retryAt")
+        return f"{text}; the next one is after {retry_at}" if retry_at else text
+
+    @property
     def old_source(self) -> str:
         """The weights that answer in place of the spec's; empty while the spec's revision is in use."""
         is_old = self.is_rolled_back or self.state == UpdateState.DOWNLOADING
@@ -75,8 +91,11 @@ class UpdateView:
     @property
     def cause(self) -> str:
         """The message, with the engine's own error line if there is one."""
+        message = self.message
+        if self.is_tried_again:
+            message = f"the update failed with {self._text('reason')}, and is tried again"
         line = self.failure.get("message")
-        return f"{self.message.removesuffix('.')}. The new engine said: {line}" if line else self.message
+        return f"{message.removesuffix('.')}. The new engine said: {line}" if line else message
 
     @property
     def facts(self) -> dict[str, str]:
@@ -86,12 +105,19 @@ class UpdateView:
         summary = self.word if has_failed else f"{self.word}: {self.message}"
         if retry_at := self._text("retryAt"):
             summary += f"; it is tried again after {retry_at}"
-        return {"Update": summary, "Served": self._served, "Caution": self.limitation}
+        return {
+            "Update": summary,
+            "Trial": self.trial_text,
+            "Served": self._served,
+            "Caution": self.limitation,
+        }
 
     @property
     def json(self) -> dict[str, Any]:
         """The same for programs, without the operator's internal record and the engine's log."""
         shown = dict(self.stored)
+        if self.trial:
+            shown["trial"] = dict(self.trial)
         for part, left_out in (("lastGood", "inputs"), ("failure", "log")):
             if values := field(self.stored, part):
                 shown[part] = {name: value for name, value in values.items() if name != left_out}
@@ -111,4 +137,4 @@ class UpdateView:
 def update_of(status: Mapping[str, Any]) -> UpdateView | None:
     """Read the update of a service's status; None under the policy Replace."""
     stored = field(status, "update")
-    return UpdateView(stored) if stored else None
+    return UpdateView(stored, field(status, "trial")) if stored else None

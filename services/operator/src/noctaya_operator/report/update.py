@@ -1,12 +1,12 @@
-"""Shows a failed update in the conditions, while the rest of a pass reports on the revision that runs."""
+"""Shows an update in the conditions, while the rest of a pass reports on the revision that runs."""
 
 from __future__ import annotations
 
 from datetime import datetime
 
-from noctaya_api.conditions import ConditionType, ObservationReason
+from noctaya_api.conditions import ConditionType, KeepReason, ObservationReason
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
-from noctaya_api.v1alpha1.llmservice_update import UpdateState, UpdateStatus
+from noctaya_api.v1alpha1.llmservice_update import UpdatePolicy, UpdateState, UpdateStatus
 
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.report.conditions import Verdict, failure_of, set_conditions, stored_status
@@ -17,6 +17,7 @@ def with_update(
 ) -> LLMServiceStatus:
     """Add `status.update`, and make the service Degraded and Stalled if the update has failed."""
     status = status.model_copy(update={"update": update})
+    status = _with_reconciling(status, service, now)
     if update is None or update.reason is None:
         return status
     message = update.message
@@ -46,3 +47,25 @@ def rolled_back(update: UpdateStatus, service: Object, now: datetime) -> LLMServ
     others = [each for each in stored.conditions if each.type != ConditionType.DEGRADED]
     cleared = stored.model_copy(update={"conditions": others, "failed_start": None})
     return with_update(cleared, update, service, now)
+
+
+def _with_reconciling(status: LLMServiceStatus, service: Object, now: datetime) -> LLMServiceStatus:
+    """Make Helm and Flux wait for an update's result. Ready can't, because the old revision keeps it true."""
+    kind = ConditionType.RECONCILING
+    conditions = [each for each in status.conditions if each.type != kind]
+    if status.update is not None and _is_result_coming(status.update, status, service):
+        before = [each for each in status.conditions if each.type == kind]
+        verdict = Verdict(True, status.update.state, status.update.message)
+        conditions += set_conditions(service, before, {kind: verdict}, now)
+    return status.model_copy(update={"conditions": conditions})
+
+
+def _is_result_coming(update: UpdateStatus, status: LLMServiceStatus, service: Object) -> bool:
+    """Tell whether the update goes on without a request."""
+    if update.reason is not None or failure_of(status) is not None:
+        return False  # Reconciling would hide Stalled from those tools
+    if update.state is not UpdateState.UNTRIED:
+        return update.state in {UpdateState.DOWNLOADING, UpdateState.TRYING}
+    if any(each.reason == KeepReason.ASLEEP for each in status.conditions):
+        return False
+    return bool(status.replicas) or service["spec"].get("updatePolicy") == UpdatePolicy.VERIFY
