@@ -912,7 +912,8 @@ spec:
                 type: object
               conditions:
                 description: Ready, Degraded, AutoscalingReady and Protected; also Kept while the keep
-                  annotation is set, Fallback with endpoint.fallback, and Stalled during a failure.
+                  annotation is set, Fallback with endpoint.fallback, Reconciling in an update, and Stalled
+                  during a failure.
                 items:
                   description: One aspect of an object's state, in the form all Kubernetes APIs share.
                   properties:
