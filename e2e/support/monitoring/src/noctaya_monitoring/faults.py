@@ -59,15 +59,16 @@ def slow_start(fleet: Fleet, delay: str) -> None:
 
 
 def bad_update(fleet: Fleet, name: str) -> None:
-    """Let a service serve once, and then give it a runtime that doesn't exist."""
+    """Give a service that is in use a runtime whose image doesn't exist."""
     world = fleet.world()
+
+    def await_state(state: str) -> None:
+        world.await_status(lambda status: status.get("update", {}).get("state") == state, name, within=WITHIN)
+
     with clients(fleet.gateways(name)[0], 1, pause=1.0):
-        until(
-            lambda: world.status(name).get("update", {}).get("state") == "Verified",
-            within=WITHIN,
-            what=f"a good revision of {name}",
-        )
-    world.change(name, runtime={"name": "missing"})
+        await_state("Verified")
+        world.change(name, runtime={"name": "missing"})
+        await_state("RolledBack")
 
 
 def sealed(fleet: Fleet) -> None:
