@@ -292,6 +292,7 @@ ENV_PREWARM_ENDPOINT: Final = "NOCTAYA_PREWARM_ENDPOINT"
 ENV_PREWARM_REGION: Final = "NOCTAYA_PREWARM_REGION"
 ENV_PREWARM_DEADLINE: Final = "NOCTAYA_PREWARM_DEADLINE"
 ENV_PREWARM_PRUNE: Final = "NOCTAYA_PREWARM_PRUNE"
+ENV_PREWARM_KEEP_ONLY: Final = "NOCTAYA_PREWARM_KEEP_ONLY"
 ENV_PREWARM_RETRY_LIMIT: Final = "NOCTAYA_PREWARM_RETRY_LIMIT"
 ENV_PREWARM_CA_FILE: Final = "NOCTAYA_PREWARM_CA_FILE"
 ENV_PREWARM_LISTEN_ADDR: Final = "NOCTAYA_PREWARM_LISTEN_ADDR"
@@ -337,6 +338,11 @@ def prewarm_job_name(service: str) -> str:
 def image_pull_job_name(service: str) -> str:
     """Name of the Job that pulls the engine's image during the download."""
     return f"{service}-image"
+
+
+def update_job_name(service: str) -> str:
+    """Name of the Job that downloads new weights beside those of the last good revision."""
+    return f"{service}-update"
 
 
 def source_check_job_name(service: str) -> str:

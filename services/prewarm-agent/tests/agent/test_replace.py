@@ -12,7 +12,7 @@ import pytest
 from noctaya_kit.preloaded import ForkedChild
 from noctaya_model_hub import Effect, Hub, Match, Pattern, Served
 from noctaya_prewarm.cache.verify import verify
-from noctaya_prewarm.errors import IntegrityFault, NoSpace, NotAuthorised, NotFound, PrewarmError
+from noctaya_prewarm.errors import BadSettings, IntegrityFault, NoSpace, NotAuthorised, NotFound, PrewarmError
 from noctaya_prewarm.process.run import Run
 from noctaya_prewarm.resolution import resolve
 from noctaya_prewarm.selection.choice import Wanted
@@ -204,3 +204,31 @@ def test_one_of_the_two_models_works_after_every_kill(
             break
     assert code == 0, log.read_text()
     assert_whole(new, hub, repository="org/next")
+
+
+def test_an_update_takes_the_room_of_a_failed_edit_and_never_that_of_the_kept_model(
+    served: Served, old: Path, new: Path, limit: Limit
+) -> None:
+    limit(10)
+    fetch(served, old.with_name("hf-000000000000000c"), source="hf://org/next")
+    fetch(served, new, source="hf://org/next", keep_only=str(old))
+    assert sorted(old.parent.iterdir()) == [old, new]
+
+    limit(6)
+    with pytest.raises(NoSpace, match="larger by at least"):
+        fetch(served, old.with_name("hf-000000000000000d"), source="hf://org/next", keep_only=str(old))
+    assert_works(old)
+
+
+def test_the_old_model_goes_without_the_source(hub: Hub, served: Served, old: Path, new: Path) -> None:
+    fetch(served, new, source="hf://org/next")
+    hub.faults.add(Match(), Effect(status=403))
+    fetch(served, new, source="hf://org/next", keep_only=str(new))
+    assert list(old.parent.iterdir()) == [new]
+
+
+def test_a_wrong_name_for_the_kept_model_removes_nothing(served: Served, old: Path, new: Path) -> None:
+    with pytest.raises(BadSettings, match="same cache"):
+        fetch(served, new, source="hf://org/next", keep_only=old.name)
+    fetch(served, new, source="hf://org/next", keep_only=str(old.with_name("hf-000000000000000c")))
+    assert_works(old)

@@ -430,3 +430,19 @@ def test_archives_without_a_file_are_refused(layout: LayoutWriter, stager: Stage
     layout.blob(blob)
     with pytest.raises(PrewarmError, match="hold no file"):
         stager(layout.manifest(manifest_of([descriptor(blob, media_type=LAYER_GZIP)])))
+
+
+def test_the_old_artifact_goes_without_another_pull(
+    layout: LayoutWriter, stager: Stager, cache: Path, tmp_path: Path
+) -> None:
+    stager(layout.files({"config.json": b"{}"}))
+    digest = layout.files(FILES)
+    new = stager(digest)
+    nothing_pulled = tmp_path / "empty"
+    nothing_pulled.mkdir()
+
+    tidy = Stager(layout, cache, lambda: Run(AgentSettings(keep_only=str(new))))
+    tidy(digest, layout=nothing_pulled)
+
+    assert list(cache.iterdir()) == [new]
+    assert tidy.run.digest == f"sha256:{digest}"

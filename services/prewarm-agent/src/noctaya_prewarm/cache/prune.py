@@ -1,6 +1,7 @@
 """Remove the other models of a cache, when a service's cache is deliberately replaced.
 
 They go when the new model is complete. They go earlier only if it is readable, and fits only without them.
+During an update the operator names the model that has served instead, and all others go first.
 
 Only directories that agents make are ever touched: their names are fixed (`<scheme>-<16 hex>`,
 `sha256-<64 hex>`, also as `.partial` and `.old`), they lie below `models` or `oci` of the same cache, and
@@ -12,6 +13,8 @@ import re
 import shutil
 from collections.abc import Collection, Iterator
 from pathlib import Path
+
+from noctaya_api import names
 
 from noctaya_prewarm.cache.disk import explained, human, shortfall, used_bytes
 from noctaya_prewarm.cache.lease import has_live_holder
@@ -84,6 +87,11 @@ class OtherModels:
         for folder in folders:
             self._remove(folder)
 
+    def discard(self) -> None:
+        """Remove all, whatever the state of the target."""
+        for folder in self._unused():
+            self._remove(folder)
+
     def _folders(self) -> Iterator[tuple[Path, Path]]:
         """Yield each directory, with the target that it belongs to."""
         for name in _PARENTS:
@@ -94,7 +102,10 @@ class OtherModels:
                 found = _MODEL.fullmatch(entry.name)
                 if found is None or entry.is_symlink() or not entry.is_dir():
                     continue
-                if (model := entry.with_name(found["model"])) != self._target:
+                if (model := entry.with_name(found["model"])) not in {
+                    self._target,
+                    Path(self._run.settings.keep_only),
+                }:
                     yield entry, model
 
     def _unused(self) -> list[Path]:
@@ -112,6 +123,23 @@ class OtherModels:
         except OSError as error:
             raise explained(error, folder) from error
         logger.info("removed", extra={"directory": str(folder)})
+
+
+def discard_unkept(run: Run, target: Path) -> None:
+    """Apply the setting `keep_only`. Raises PrewarmError."""
+    if not run.settings.keep_only:
+        return
+    kept = Path(run.settings.keep_only)
+    parents = [target.parent.parent / name for name in _PARENTS]
+    if kept.parent not in parents or not is_model_name(kept.name):
+        raise BadSettings(f"{names.ENV_PREWARM_KEEP_ONLY} must name a model of the same cache, not {kept}")
+    try:
+        if default_marker(kept).exists():
+            OtherModels(run, target).discard()
+        else:
+            logger.warning("nothing is removed, because %s is no complete model", kept)
+    except OSError as error:
+        raise explained(error, target) from error
 
 
 def is_model_name(name: str) -> bool:

@@ -25,7 +25,7 @@ from noctaya_prewarm.cache.marker import (
     timestamp,
     write_marker,
 )
-from noctaya_prewarm.cache.prune import OtherModels
+from noctaya_prewarm.cache.prune import OtherModels, discard_unkept
 from noctaya_prewarm.cache.tree import Tree
 from noctaya_prewarm.cache.verify import list_problems
 from noctaya_prewarm.cache.workspace import STATE, Workspace
@@ -77,6 +77,7 @@ def stage(*, layout: Path, source: str, target: str, marker: str, prune: bool, r
         target=_filled_in(target, digest),
         marker=_filled_in(marker, digest),
     )
+    discard_unkept(run, staging.target)
     if not prune and staging.is_done() and not staging.is_untidy():
         staging.add_links()
         return

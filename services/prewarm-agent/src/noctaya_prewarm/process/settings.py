@@ -68,5 +68,7 @@ class AgentSettings(BaseSettings):
     """Bytes that must stay free beside the model."""
     prune: bool = False
     """Whether the model replaces the others of its cache, as with `--prune`."""
+    keep_only: str = ""
+    """Directory of a model. Every model but that one and the target is removed before the download."""
     lease: GoDuration = Field(default=30.0, ge=1)
     """An agent that gives no sign of life for that long loses the target to the next one."""

@@ -25,7 +25,7 @@ from noctaya_prewarm.cache.marker import (
     timestamp,
     write_marker,
 )
-from noctaya_prewarm.cache.prune import OtherModels
+from noctaya_prewarm.cache.prune import OtherModels, discard_unkept
 from noctaya_prewarm.cache.tree import Tree
 from noctaya_prewarm.cache.verify import Problem, list_problems
 from noctaya_prewarm.cache.workspace import Workspace, unchanged_files
@@ -85,6 +85,7 @@ def download(
     """
     marker = default_marker(target) if marker is None else marker
     parsed = parse_source(source, run.settings)
+    discard_unkept(run, target)
     others = OtherModels(run, target) if prune else None
     try:
         with hold(run, target) as lease:
