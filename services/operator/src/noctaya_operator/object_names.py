@@ -6,7 +6,7 @@ rendered under a name missing here would escape the collision check.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import NamedTuple
 
@@ -44,6 +44,8 @@ class ObjectNames:
 
     service: str
     namespace: str
+    jobs_swapped: bool = False
+    """Whether the weights came with the Job SERVICE-update; see `decide.update.jobs`."""
 
     @cached_property
     def scaled_object(self) -> ObjectRef:
@@ -63,7 +65,17 @@ class ObjectNames:
     @cached_property
     def prewarm_job(self) -> ObjectRef:
         """One-time download."""
-        return self._ref(JOBS, names.prewarm_job_name(self.service))
+        name = names.update_job_name if self.jobs_swapped else names.prewarm_job_name
+        return self._ref(JOBS, name(self.service))
+
+    @cached_property
+    def spare_job(self) -> ObjectRef:
+        """Download of the other revision's weights, during an update."""
+        return self.swapped().prewarm_job
+
+    def swapped(self) -> ObjectNames:
+        """Exchange the roles of the two Jobs."""
+        return replace(self, jobs_swapped=not self.jobs_swapped)
 
     @cached_property
     def image_pull_job(self) -> ObjectRef:
@@ -137,6 +149,7 @@ class ObjectNames:
             self.demand_secret,
             self.cache_claim,
             self.prewarm_job,
+            self.spare_job,
             self.image_pull_job,
             self.source_check_job,
             self.backend,

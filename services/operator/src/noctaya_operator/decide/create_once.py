@@ -85,22 +85,28 @@ def job_conflict(plan: ServicePlan, wanted: Object, live: Object) -> str:
 
 def _check_claim(plan: ServicePlan, rendered: Rendered, live: Object, *, growing: frozenset[str]) -> Object:
     """The part of the claim's spec to change, empty for nothing. Raises PlanError."""
-    if conflicts := list(claim_conflicts(rendered.object, live, growing=growing)):
+    if conflicts := list(
+        claim_conflicts(rendered.object, live, growing=growing, larger=plan.consent.larger_claim)
+    ):
         retained = plan.service.spec.cache.replace and plan.service.spec.cache.retain
         way = ("set cache.retain to false to allow replacing it") if retained else "set cache.replace"
+        if plan.service.spec.cache.replace and not plan.consent.new_claim:
+            way = "set updatePolicy to Replace for this change"
         raise PlanError(
             rendered.step,
             f"{rendered.ref} is immutable: {', '.join(conflicts)}. Revert spec.cache, or {way}, or delete "
             "the claim and its weights so that it is recreated",
         )
     size = rendered.object["spec"]["resources"]["requests"]["storage"]
-    if parse_quantity(size) == parse_quantity(_size_of(live)):
+    if parse_quantity(size) <= parse_quantity(_size_of(live)):
         return {}
     return {"resources": {"requests": {"storage": size}}}
 
 
-def claim_conflicts(claim: Object, live: Object, *, growing: frozenset[str]) -> Iterator[str]:
-    """The differences from a rendered claim that an existing one can't follow."""
+def claim_conflicts(
+    claim: Object, live: Object, *, growing: frozenset[str], larger: bool = False
+) -> Iterator[str]:
+    """The differences from a rendered claim that an existing one can't follow. `larger` accepts more room."""
     if annotations_of(live).get(_HASH) == annotations_of(claim)[_HASH]:
         return
     desired, spec = claim["spec"], live.get("spec") or {}
@@ -116,7 +122,8 @@ def claim_conflicts(claim: Object, live: Object, *, growing: frozenset[str]) -> 
         return
     difference = f"size is {has_size}, wanted is {size}"
     if parse_quantity(size) < parse_quantity(has_size):
-        yield f"{difference}, and a claim can't shrink"
+        if not larger:
+            yield f"{difference}, and a claim can't shrink"
     elif has not in growing:
         yield f"{difference}, and its storage class {has or 'none'} does not allow expansion"
     elif (live.get("status") or {}).get("phase") != "Bound":

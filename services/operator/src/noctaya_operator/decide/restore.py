@@ -75,7 +75,12 @@ def leftovers(service: Object, hpa: Object | None, pods: Iterable[Object]) -> It
     if hpa and is_ownerless(hpa) and labels_of(hpa).get(names.LABEL_LLMSERVICE) == name:
         ref = ObjectRef(HPAS, key_of(hpa))
         yield Write(Verb.DELETE, ref, StepReason.APPLY_SCALED_OBJECT, hpa, optional=True)
-    jobs = {names.prewarm_job_name(name), names.image_pull_job_name(name), names.source_check_job_name(name)}
+    jobs = {
+        names.prewarm_job_name(name),
+        names.update_job_name(name),
+        names.image_pull_job_name(name),
+        names.source_check_job_name(name),
+    }
     for pod in pods:
         if labels_of(pod).get(_JOB_NAME) in jobs and finished(pod) and is_orphan_of(pod, service):
             ref = ObjectRef(PODS, key_of(pod))

@@ -165,7 +165,7 @@ def decide_weights(plan: ServicePlan, facts: WeightsFacts, *, now: datetime) -> 
     claim = tuple(_claim_replaced(plan, facts))
     claim_goes = bool(claim) and deleting(facts.claim or {})
     # Even a finished Pod keeps its claim. Kubernetes itself removes the Pods of a node that has left.
-    blocks = claim_goes and bool(facts.pods) and plan.service.spec.cache.replace
+    blocks = claim_goes and bool(facts.pods) and (plan.consent.new_claim or plan.service.spec.cache.replace)
     restart = facts.lost or retry == 0 or blocks or any(not entry.waits for entry in claim)
     replaced, job, prewarm = claim, facts.job, plan.prewarm
     if prewarm and not job and claim_goes:
@@ -240,7 +240,7 @@ def unused_claim(snapshot: Snapshot, backend: BackendState, state: State) -> Ite
     if state is not State.THERE or not backend.ready:
         return  # only a replica that serves shows that the new weights can be had
     plan, cache = snapshot.plan, snapshot.plan.service.spec.cache
-    if plan.replicas_download and cache.replace and not cache.retain and not backend.may_use_claim:
+    if plan.replicas_download and plan.consent.new_claim and not cache.retain and not backend.may_use_claim:
         yield Obsolete(plan.names.cache_claim, StepReason.APPLY_CACHE_PVC)
 
 
@@ -252,7 +252,7 @@ def _claim_replaced(plan: ServicePlan, facts: WeightsFacts) -> Iterator[Replacem
     ref, cache = plan.names.cache_claim, plan.service.spec.cache
     if facts.claim is None or plan.cache is None or plan.cache.access_mode is None:
         return
-    if deleting(facts.claim) and (cache.replace or cache.replace_stranded):
+    if deleting(facts.claim) and (plan.consent.new_claim or cache.replace or cache.replace_stranded):
         yield Replacement(ref=ref, waits=True, note=f"{ref} {BEING_RECREATED}")
         return
     if facts.stranded and cache.replace_stranded:
@@ -267,9 +267,10 @@ def conflicts_to_replace(plan: ServicePlan, facts: WeightsFacts) -> list[str]:
     """List the changes that the claim can't follow, if its owner allows a new claim for them."""
     if facts.claim is None or plan.cache is None or plan.cache.access_mode is None:
         return []
-    if not plan.service.spec.cache.replace or plan.service.spec.cache.retain:
+    if not plan.consent.new_claim or plan.service.spec.cache.retain:
         return []
-    return list(claim_conflicts(render_claim(plan, plan.cache), facts.claim, growing=facts.growing))
+    wanted = render_claim(plan, plan.cache)
+    return list(claim_conflicts(wanted, facts.claim, growing=facts.growing, larger=plan.consent.larger_claim))
 
 
 def _outdated(plan: ServicePlan, prewarm: Prewarm, job: Object, facts: WeightsFacts) -> bool:
@@ -281,7 +282,7 @@ def _outdated(plan: ServicePlan, prewarm: Prewarm, job: Object, facts: WeightsFa
     if refill and not only_resolves(job) and done and claim_made and done < claim_made:
         return True  # it filled a former claim
     # No weights are lost with a Job that only pins a revision, or where no replica needs its download.
-    replace = plan.service.spec.cache.replace or prewarm.per_replica or only_resolves(job)
+    replace = plan.consent.new_job or prewarm.per_replica or only_resolves(job)
     state = job_state(job)
     pods = [pod for pod in facts.pods if (pod.get("status") or {}).get("phase") != "Failed"]
     if state is JobState.COMPLETE and not replace:

@@ -54,6 +54,26 @@ class Cache:
         return bool(self.claim_name) and self.access_mode is None
 
 
+@dataclass(frozen=True, kw_only=True)
+class Consent:
+    """What may happen to a cache that differs from the plan."""
+
+    new_job: bool = False
+    """Whether other weights may be downloaded."""
+    prune: bool = False
+    """Whether that download may delete the former weights."""
+    new_claim: bool = False
+    """Whether the claim may be deleted for another."""
+    larger_claim: bool = False
+    """Whether a claim that is larger than `cache.size` counts as right."""
+
+    @classmethod
+    def of(cls, service: LLMService) -> Consent:
+        """Read what `cache.replace` allows."""
+        allowed = service.spec.cache.replace
+        return cls(new_job=allowed, prune=allowed, new_claim=allowed)
+
+
 def host_path(namespace: str, service: str) -> str:
     """Directory of the node for one service.
 

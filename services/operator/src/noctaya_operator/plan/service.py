@@ -30,7 +30,7 @@ from noctaya_operator.kube.resources import PVCS
 from noctaya_operator.object_names import ObjectNames, ObjectRef
 from noctaya_operator.plan.accelerators import DeviceClaim, check_vendor, plan_device_claim, plan_devices
 from noctaya_operator.plan.allowed_metadata import with_allowed_metadata
-from noctaya_operator.plan.cache import Cache, check_strategy, plan_cache
+from noctaya_operator.plan.cache import Cache, Consent, check_strategy, plan_cache
 from noctaya_operator.plan.error import MAX_PROBLEMS, PlanError
 from noctaya_operator.plan.frontend import (
     MAX_LIST_BYTES,
@@ -68,6 +68,8 @@ class ServicePlan(FrontendPlan):
     device_claim: DeviceClaim | None
     serving: EnginePlan
     cache: Cache | None
+    consent: Consent
+    """As the spec gives it; `decide.consent` adds what the cluster shows."""
     prewarm: Prewarm | None
     node: str
     """Node whose directory holds the weights; empty when they can be had everywhere, or are nowhere yet."""
@@ -207,6 +209,7 @@ def plan_service(
         device_claim=plan_device_claim(service, runtime),
         serving=serving,
         cache=cache,
+        consent=Consent.of(service),
         prewarm=prewarm,
         override=override,
         engine=EngineInterface.planned(own_names, runtime, serving, service),

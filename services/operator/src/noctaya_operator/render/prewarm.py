@@ -86,7 +86,7 @@ def render_prewarm_job(plan: ServicePlan, prewarm: Prewarm, *, prune: bool = Fal
         plan.names.prewarm_job,
         labels=backend_selector(plan),
         annotations={
-            names.ANNOTATION_CREATE_ONCE_HASH: _hash(plan, prewarm),
+            names.ANNOTATION_CREATE_ONCE_HASH: weights_hash(plan, prewarm),
             names.ANNOTATION_MODEL_SOURCE: plan.source.uri,
             **({names.ANNOTATION_DOWNLOAD_NODES: _recorded(site)} if site else {}),
         },
@@ -129,7 +129,8 @@ def _template(plan: ServicePlan, pod: Object) -> Object:
     }
 
 
-def _hash(plan: ServicePlan, prewarm: Prewarm) -> str:
+def weights_hash(plan: ServicePlan, prewarm: Prewarm) -> str:
+    """Identify the weights of a Job, and their place."""
     source, cache = plan.source, plan.cache
     volume = (cache.host_path or cache.claim_name if cache else "") or plan.names.cache_claim.key.name
     return data_hash(
