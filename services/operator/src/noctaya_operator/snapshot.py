@@ -271,6 +271,8 @@ class Snapshot(FrontendSnapshot):
     """Read only for a service with standby; empty when they can't be read."""
     download: Report | None = None
     """The prewarm agent's last answer."""
+    update_download: Report | None = None
+    """The last answer of the agent that brings new weights beside those that serve."""
     pull_on: str = ""
     """The node of a running download, if the engine can run there and no Job pulls its image yet."""
     replica_download: Report | None = None

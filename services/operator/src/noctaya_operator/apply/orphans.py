@@ -26,7 +26,7 @@ async def adopt_for_service(service: Object, caches: Caches, live: LiveObjects, 
     if claims := [claim for claim in caches.of_service(PVCS, key) if key_of(claim) != named.cache_claim.key]:
         services = caches.reflectors[LLM_SERVICES].cache.list(key.namespace)
         await writer.write(leftover_claims(service, claims, services))
-    later = {named.cache_claim, named.prewarm_job, named.scaled_object}
+    later = {named.cache_claim, named.prewarm_job, named.spare_job, named.scaled_object}
     refs = [ref for ref in named.all() if ref not in later]
     await _adopt(service, refs, StepReason.APPLY_DEPLOYMENT, live, writer)
     # KEDA's webhook refuses this patch until it has seen the HPA go.

@@ -98,7 +98,7 @@ def _check_claim(plan: ServicePlan, rendered: Rendered, live: Object, *, growing
             "the claim and its weights so that it is recreated",
         )
     size = rendered.object["spec"]["resources"]["requests"]["storage"]
-    if parse_quantity(size) <= parse_quantity(_size_of(live)):
+    if parse_quantity(size) <= parse_quantity(size_of(live)):
         return {}
     return {"resources": {"requests": {"storage": size}}}
 
@@ -117,7 +117,7 @@ def claim_conflicts(
     wanted, has = desired.get("storageClassName"), spec.get("storageClassName")
     if wanted is not None and wanted != has:
         yield f"storage class is {has or 'none'}, wanted is {wanted}"
-    size, has_size = desired["resources"]["requests"]["storage"], _size_of(live)
+    size, has_size = desired["resources"]["requests"]["storage"], size_of(live)
     if parse_quantity(size) == parse_quantity(has_size):
         return
     difference = f"size is {has_size}, wanted is {size}"
@@ -130,7 +130,8 @@ def claim_conflicts(
         yield f"{difference}, and it can't grow before it is bound to a volume"
 
 
-def _size_of(claim: Object) -> Any:
+def size_of(claim: Object) -> Any:
+    """Read the size that a claim asks for."""
     return (((claim.get("spec") or {}).get("resources") or {}).get("requests") or {}).get("storage", 0)
 
 

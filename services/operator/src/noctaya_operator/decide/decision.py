@@ -16,6 +16,7 @@ from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus, PrewarmStat
 from noctaya_api.v1alpha1.llmservice_update import UpdateState
 
 from noctaya_operator.decide.autoscaling import decide_autoscaling
+from noctaya_operator.decide.consent import remember_replaced
 from noctaya_operator.decide.document import DocumentUpdate, decide_document
 from noctaya_operator.decide.drift import owned_fields
 from noctaya_operator.decide.failing import failing_replacement
@@ -36,6 +37,7 @@ from noctaya_operator.decide.standby import (
 from noctaya_operator.decide.update.evidence import refusal_failure, seen_in_pass
 from noctaya_operator.decide.update.gateways import with_gateway_view
 from noctaya_operator.decide.update.pods import quick_removals, stamped
+from noctaya_operator.decide.update.staging import decide_staging
 from noctaya_operator.decide.update.states import Seen, advance, next_look
 from noctaya_operator.decide.update.trial import keeps_template
 from noctaya_operator.decide.usage import with_usage
@@ -131,12 +133,13 @@ def decide(snapshot: Snapshot) -> Decision:
         check_pod_security(snapshot)
         facts = _weights_facts(snapshot, backend)
         check = check_source(snapshot, facts)
+        writes += remember_replaced(snapshot)
         writes += check.writes
         weights = awaiting_check(plan, facts) if check.pending else decide_weights(plan, facts, now=now)
         supervised = plan.serving.standby is not None and not weights.kept
         snapshot = with_gateway_view(with_supervision(snapshot, wanted=supervised))
         held = weights.held
-        prune = held and plan.cache is not None and not plan.cache.shared and plan.service.spec.cache.replace
+        prune = held and plan.cache is not None and not plan.cache.shared and plan.consent.prune
         rollout = decide_rollout(snapshot, backend)
         objects, objects_change_in = _render_pass(
             snapshot, backend, hold=held, prune=prune, surge=rollout.surge
@@ -145,6 +148,8 @@ def decide(snapshot: Snapshot) -> Decision:
         dry_runs = [new for new in objects if needs_dry_run(new, snapshot.objects.get(new.ref), plan)]
         for write in _writes(snapshot, objects, weights):
             writes.append(write)  # those before a refusal still count
+        staging = decide_staging(snapshot, weights.state)
+        writes += staging.writes
     except PlanError as error:
         attached = snapshot.scaled_object is not None
         refusal = refuse(snapshot.service, error.reason, error.message, attached=attached, now=now)
@@ -176,6 +181,7 @@ def decide(snapshot: Snapshot) -> Decision:
             objects_change_in,
             rollout.requeue_after,
             weights.retry_after,
+            staging.requeue_after,
             plan.override.wait(now),
             switch_recheck(snapshot),
             next_eviction(snapshot),
@@ -185,7 +191,8 @@ def decide(snapshot: Snapshot) -> Decision:
     )
     if (update := snapshot.update) is None:
         return decision
-    return _advanced(decision, update, seen_in_pass(snapshot, update, state, stamp=stamp), now)
+    seen = staging.seen or seen_in_pass(snapshot, update, state, stamp=stamp)
+    return _advanced(decision, update, seen, now)
 
 
 def with_refused_update(

@@ -323,6 +323,8 @@ def _lacks_files(plan: ServicePlan, prewarm: Prewarm, job: Object) -> bool:
         return False
     kept, report = _kept(job), plan.service.status.prewarm if plan.service.status else None
     chose = bool(kept) or (report is not None and "; left out " in (report.message or ""))
+    # The Job that cleans up after an update doesn't repeat what the download has left out.
+    chose = chose or mentions(job.get("spec"), names.ENV_PREWARM_KEEP_ONLY)
     if not chose or "--keep=*" in kept or kept.issuperset(plan.serving.download_args):
         return False
     wanted = with_pod_templates(render_prewarm_job(plan, prewarm), plan.pod_templates)

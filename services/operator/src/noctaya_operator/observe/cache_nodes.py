@@ -26,6 +26,7 @@ from noctaya_operator.decide.stranded import (
     seconds_without_weights,
     why_stranded,
 )
+from noctaya_operator.decide.update.staging import downloading_plan
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.errors import ApiError
 from noctaya_operator.kube.objects import Object, annotations_of, condition_of, deleting, key_of, uid_of
@@ -62,6 +63,10 @@ class CacheNodes:
         if needs_site(plan):
             site = await self._site(snapshot, claim, waits=download_waits)
             snapshot = replace(snapshot, plan=replace(plan, download_site=site))
+        if snapshot.update and (wanted := downloading_plan(snapshot)) and needs_site(wanted):
+            site = await self._site(replace(snapshot, plan=wanted), claim, waits=False)
+            update = replace(snapshot.update, wanted_plan=replace(wanted, download_site=site))
+            snapshot = replace(snapshot, update=update)
         if claim and not backend.serving and (download_waits or _unschedulable(backend.pods)):
             stranded = await self._stranded(snapshot, claim)
             snapshot = _again_in(replace(snapshot, stranded_cache=stranded), RECHECK)

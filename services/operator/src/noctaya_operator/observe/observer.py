@@ -19,7 +19,9 @@ from noctaya_api.turn_limits import RENEW_SECONDS
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 
 from noctaya_operator.decide.update.choice import UpdateRefused
+from noctaya_operator.decide.update.jobs import with_jobs
 from noctaya_operator.decide.update.pods import abandoned_pods
+from noctaya_operator.decide.update.staging import downloading_plan, foreign_claims
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.errors import Forbidden
 from noctaya_operator.kube.objects import Key, Object, controlled_by, key_of, labels_of
@@ -91,15 +93,16 @@ class Observer:
         key, now, status = key_of(service), self.now(), stored_status(LLMServiceStatus, service)
         refs, pods = ObjectNames(service=key.name, namespace=key.namespace), self.caches.of_service(PODS, key)
         job, backend = self.live.cached(refs.prewarm_job), self.live.cached(refs.backend)
-        choice = self.planner.plan(service, status, job=job, backend=backend, pods=pods, now=now)
+        second = self.live.cached(refs.spare_job)
+        choice = self.planner.plan(
+            service, status, job=job, second_job=second, backend=backend, pods=pods, now=now
+        )
         update = choice.update
         if isinstance(choice.plan, PlanError):
             raise UpdateRefused(choice.plan, update) if update else choice.plan
         status = without_failed_update(status, update.status if update else None)
         snapshot = self._snapshot(Snapshot, service, choice.plan, status, now)
-        if update is None:
-            return snapshot
-        snapshot = replace(snapshot, update=update)
+        snapshot = with_jobs(replace(snapshot, update=update))
         return replace(snapshot, abandoned=abandoned_pods(snapshot))
 
     async def complete(self, cached: Snapshot) -> Snapshot:
@@ -117,6 +120,9 @@ class Observer:
         denial, ask_again = await self.lookups.job_denial(None if downloaders else job, now=cached.now)
         snapshot = await self.claim_templates.with_whole_devices(self._with_gateways(cached, objects))
         replicas = downloading_pods(backends) if plan.replicas_download and not downloaders else []
+        # The poller follows one agent of a service, and the download that requests wait for goes first.
+        follows_update = downloading_plan(cached) is not None and not downloaders and not replicas
+        updaters = list(filter(active, pods_of(objects.get(plan.names.spare_job), cached.pods)))
         snapshot = replace(
             snapshot,
             growing_classes=self.caches.growing_classes(),
@@ -133,7 +139,8 @@ class Observer:
             job_denial=denial,
             replica_removed=self.removals.last(key),
             volume_contested=await self._volume_contested(cached),
-            download=None if replicas else self._download(key, downloaders),
+            download=None if replicas or follows_update else self._download(key, downloaders),
+            update_download=self._download(key, updaters) if follows_update else None,
             replica_download=self._replica_download(key, replicas[0]) if replicas else None,
             # The gateways' notice of a replica's download has to be renewed.
             requeue_after=soonest(ask_again, snapshot.requeue_after, RENEW_SECONDS if replicas else None),
@@ -214,6 +221,9 @@ class Observer:
         steps = await self._uncached_refs(cached)
         if cached.plan.shared_claim is not None:
             steps[cached.plan.shared_claim] = StepReason.CACHE
+        steps |= dict.fromkeys(foreign_claims(cached), StepReason.CACHE)
+        if downloading_plan(cached) and cached.plan.names.spare_job not in cached.objects:
+            steps[cached.plan.names.spare_job] = StepReason.APPLY_PREWARM_JOB
         objects = {}
         for ref, answer in (await self._fetch(steps)).items():
             if isinstance(answer, dict):

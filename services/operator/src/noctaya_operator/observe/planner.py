@@ -13,9 +13,11 @@ from noctaya_core.scaling.override import Override
 from pydantic import ValidationError
 
 from noctaya_operator.decide.update.choice import Choice, choose
+from noctaya_operator.decide.update.jobs import with_own_job
 from noctaya_operator.defaults import Defaults
 from noctaya_operator.kube.objects import Key, Object, key_of, metadata_of
 from noctaya_operator.observe.catalogs import RuntimeCatalog
+from noctaya_operator.plan.download import JobState, job_state
 from noctaya_operator.plan.error import PlanError, explain
 from noctaya_operator.plan.frontend import override_of
 from noctaya_operator.plan.prewarm import Precedent, find_precedent
@@ -49,6 +51,7 @@ class Planner:
         status: LLMServiceStatus,
         *,
         job: Object | None,
+        second_job: Object | None,
         backend: Object | None,
         pods: Sequence[Object],
         now: datetime,
@@ -58,22 +61,29 @@ class Planner:
         last = self._planned.get(key_of(service))
         parsed = last.service if last and last.manifest == manifest else _parse(manifest)
         override = override_of(parsed, now=now)
+        if not has_update_policy(service) and job_state(second_job) is not JobState.COMPLETE:
+            second_job = None  # the usual Job takes over, because only it may make room
 
-        def precedent_of(revision: LLMService, good: Record | None) -> Precedent:
-            found = find_precedent(revision, status, job=job, pods=pods_of(job, pods), backend=backend)
+        def precedent_of(revision: LLMService, good: Record | None, own: Object | None) -> Precedent:
+            found = find_precedent(revision, status, job=own, pods=pods_of(own, pods), backend=backend)
             return good.pin(found, revision) if good else found
 
         def plan_former(former: LLMService, runtime: InferenceRuntime, good: Record) -> ServicePlan:
-            precedent = precedent_of(former, good)
-            return plan_service(
-                former, runtimes=[runtime], defaults=self.defaults, precedent=precedent, override=override
-            )
+            def plan_with(own: Object | None) -> ServicePlan:
+                precedent = precedent_of(former, good, own)
+                return plan_service(
+                    former, runtimes=[runtime], defaults=self.defaults, precedent=precedent, override=override
+                )
+
+            return with_own_job(plan_with, usual=job, second=second_job)
+
+        def plan_spec(own: Object | None) -> ServicePlan:
+            precedent = precedent_of(parsed, record_of(status.update), own)
+            return self._plan_spec(manifest, parsed, precedent, override)
 
         planned: ServicePlan | PlanError
         try:
-            planned = self._plan_spec(
-                manifest, parsed, precedent_of(parsed, record_of(status.update)), override
-            )
+            planned = with_own_job(plan_spec, usual=job, second=second_job)
         except PlanError as error:
             planned = error
         if not has_update_policy(service):

@@ -248,7 +248,7 @@ _NOTICES: Final = (
 _STATUS: Final[Mapping[str, tuple[str, ...]]] = {
     "Deployment": ("replicas", "readyReplicas", "updatedReplicas", "conditions"),
     "Job": ("active", "failed", "succeeded", "startTime", "completionTime", "conditions"),
-    "PersistentVolumeClaim": ("phase",),
+    "PersistentVolumeClaim": ("phase", "capacity"),
     "ScaledObject": ("conditions", "hpaName", "lastActiveTime", "pausedReplicaCount"),
 }
 

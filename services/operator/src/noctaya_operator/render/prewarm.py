@@ -95,6 +95,21 @@ def render_prewarm_job(plan: ServicePlan, prewarm: Prewarm, *, prune: bool = Fal
     )
 
 
+def render_update_job(plan: ServicePlan, *, keep: str, is_there: bool) -> Object:
+    """Render a download that first removes all weights but its own and those in `keep`, if that is given.
+
+    For weights that are there already, the agent asks no source, and nothing is pulled.
+    """
+    assert plan.prewarm is not None
+    job = render_prewarm_job(plan, plan.prewarm)
+    pod = job["spec"]["template"]["spec"]
+    if keep:
+        pod["containers"][0]["env"] += env_list({names.ENV_PREWARM_KEEP_ONLY: keep})
+    if is_there and not plan.replicas_download:
+        pod.pop("initContainers", None)
+    return job
+
+
 def render_check_job(plan: ServicePlan, prewarm: Prewarm) -> Object:
     """Render the Job that fails if the download into a new claim would. It mounts no cache."""
     pod = _resolving_pod(plan, prewarm) | {"restartPolicy": "Never"}  # a failed Pod stays, with its cause

@@ -321,7 +321,7 @@ def _why_no_replica(phase: Phase, plan: ServicePlan, state: ServiceState) -> tup
         return _at_zero(plan, state.autoscaling)
     if phase is Phase.PREWARMING:
         awaited = "the model's revision is pinned" if plan.replicas_download else "the weights are downloaded"
-        return Reason.PREWARMING, _progress(f"replicas can start once {awaited}", state.prewarm)
+        return Reason.PREWARMING, with_progress(f"replicas can start once {awaited}", state.prewarm)
     if phase is Phase.PENDING and state.standby is not None:
         return reason_of(state.standby), describe(state.standby)
     if phase is Phase.PENDING:
@@ -331,7 +331,7 @@ def _why_no_replica(phase: Phase, plan: ServicePlan, state: ServiceState) -> tup
         return StepReason.PREWARM_FAILED, prewarm_failure(state.prewarm)
     reason, message = state.finding.reason, state.finding.message
     shows_download = state.downloading and reason is ObservationReason.MODEL_LOADING
-    return reason, _progress(message, state.prewarm) if shows_download else message
+    return reason, with_progress(message, state.prewarm) if shows_download else message
 
 
 def _at_zero(plan: ServicePlan, autoscaling: Verdict) -> tuple[str, str]:
@@ -413,7 +413,8 @@ def _degraded(phase: Phase, state: ServiceState, before: LLMServiceStatus) -> Ve
     return Verdict(False, Reason.PROGRESSING, "no failure detected")
 
 
-def _progress(message: str, prewarm: PrewarmStatus | None) -> str:
+def with_progress(message: str, prewarm: PrewarmStatus | None) -> str:
+    """Add how far a download is."""
     if prewarm is None:
         return message
     if prewarm.bytes_done is not None and (prewarm.bytes_done or prewarm.bytes_total):

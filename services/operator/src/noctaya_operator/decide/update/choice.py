@@ -12,6 +12,7 @@ from noctaya_api.v1alpha1.llmservice_update import UpdateState, UpdateStatus
 from noctaya_core.runtime_selection import RuntimeSelectionError, select_runtime
 
 from noctaya_operator.decide.update.access import NoWayBack, way_back
+from noctaya_operator.decide.update.jobs import limitation_of, needs_download
 from noctaya_operator.decide.update.states import Failure, Wanted, follow_spec
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.error import PlanError
@@ -53,6 +54,7 @@ def choose(
     wanted = Wanted(
         revision=inputs.revision,
         attempt=attempt_of(service, is_refused=wanted_plan is None),
+        limitation=limitation_of(wanted_plan) if wanted_plan else "",
         refusal=Failure(planned.reason, planned.message) if isinstance(planned, PlanError) else None,
         may_retry=stored is not None and _is_retry_harmless(stored, pods, now),
     )
@@ -74,6 +76,9 @@ def choose(
             if wanted.refusal and wanted.refusal.message == error.message:
                 return Choice(planned)  # the fault is in neither revision, so the state stays as it is
             wanted = replace(wanted, obstacle=f"the last good revision is refused now: {error.message}")
+
+    if wanted_plan is not None and good_plan is not None:
+        wanted = replace(wanted, downloads=needs_download(wanted_plan, good_plan))
 
     update = Update(
         status=follow_spec(stored, wanted, now),

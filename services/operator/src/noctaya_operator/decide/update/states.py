@@ -67,6 +67,8 @@ class Seen:
     """What a pass has found out about the wanted revision."""
 
     downloaded: bool = False
+    progress: str = ""
+    """How far the download is, to append to the message."""
     starting: bool = False
     served: bool = False
     record: GoodRevision | None = None
@@ -97,7 +99,9 @@ def advance(status: UpdateStatus, seen: Seen, *, can_go_back: bool, now: datetim
     if seen.failure is not None:
         return _fail(status, seen.failure, can_go_back=can_go_back, now=now)
     if state is UpdateState.DOWNLOADING:
-        return _enter(status, UpdateState.UNTRIED, now) if seen.downloaded else status
+        if seen.downloaded:
+            return _enter(status, UpdateState.UNTRIED, now)
+        return _enter(status, state, now, message=_MESSAGES[state] + seen.progress)
     return _enter(status, UpdateState.TRYING if seen.starting else UpdateState.UNTRIED, now)
 
 

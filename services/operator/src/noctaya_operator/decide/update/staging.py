@@ -1,0 +1,278 @@
+"""Decides about the Job that the running revision doesn't use.
+
+    Downloading   it brings the new weights, and first removes those of failed edits
+    until served  it stays if it is complete, as the proof of the other revision's weights
+    Verified      it removes all other weights, and then only SERVICE-prewarm remains
+
+Each of these Jobs keeps the weights of the only other Job, so no complete Job outlives its weights.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from typing import Final
+
+from noctaya_api import names
+from noctaya_api.conditions import StepReason
+from noctaya_api.quantity import parse_quantity
+from noctaya_api.v1alpha1.llmservice_status import PrewarmState, PrewarmStatus
+from noctaya_api.v1alpha1.llmservice_update import UpdateState
+
+from noctaya_operator.decide.create_once import size_of
+from noctaya_operator.decide.update.jobs import brings
+from noctaya_operator.decide.update.pods import live_stamp
+from noctaya_operator.decide.update.states import PENDING, RECHECK, RETRY_PAUSE, Failure, Seen
+from noctaya_operator.decide.weights import State
+from noctaya_operator.decide.writes import Verb, Write, create_or_adopt, owned
+from noctaya_operator.kube.objects import Key, Object, annotations_of, controlled_by, deleting, time_of
+from noctaya_operator.kube.pods import INIT, MAIN, container_statuses, state_of
+from noctaya_operator.kube.resources import PVCS
+from noctaya_operator.object_names import ObjectRef
+from noctaya_operator.ownership import check_ownership, is_orphan_of
+from noctaya_operator.plan.cache import check_shared_claim
+from noctaya_operator.plan.download import JobState, job_state
+from noctaya_operator.plan.error import PlanError
+from noctaya_operator.plan.prewarm import DownloadSite, Way
+from noctaya_operator.plan.revision import Update, stamp_of
+from noctaya_operator.plan.service import ServicePlan
+from noctaya_operator.render import render_all
+from noctaya_operator.render.backend import BEFORE_START, placement
+from noctaya_operator.render.common_metadata import with_common_metadata
+from noctaya_operator.render.order import customized
+from noctaya_operator.render.prewarm import render_update_job
+from noctaya_operator.report.pod_wait import created_at
+from noctaya_operator.report.prewarm import prewarm_status
+from noctaya_operator.report.status import with_progress
+from noctaya_operator.snapshot import Snapshot, engines, pods_of
+
+_STEP: Final = StepReason.APPLY_PREWARM_JOB
+_ATTEMPT: Final = f"{names.GROUP}/update-attempt"
+_FINAL_REASONS: Final = frozenset({"NotFound", "Refused", "BadSettings"})
+"""The agent's reasons that only an edit overcomes."""
+_NOT_IN_REGISTRY: Final = re.compile(r": not found$|(manifest|name) unknown|with status 404")
+_NO_ACCESS: Final = re.compile(r"unauthorized|denied:|credential (not found|required)|status (code )?40[13]")
+"""A registry's answer reaches us only as the text of its client."""
+_WAY_OUT: Final = (
+    "The last good weights stay. Raise cache.size, or set updatePolicy to Replace to give them up"
+)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Staging:
+    """What a pass does about the spare Job."""
+
+    writes: Sequence[Write] = ()
+    seen: Seen | None = None
+    """What the weights say about the wanted revision; None leaves that to its Pods."""
+    requeue_after: float | None = None
+
+
+def downloading_plan(snapshot: Snapshot) -> ServicePlan | None:
+    """Return the plan whose weights are coming beside those that serve."""
+    update = snapshot.update
+    return update.wanted_plan if update and update.status.state is UpdateState.DOWNLOADING else None
+
+
+def foreign_claims(snapshot: Snapshot) -> list[ObjectRef]:
+    """List the user's claims that an untried revision needs."""
+    update = snapshot.update
+    if update is None or update.wanted_plan is None or update.status.state not in PENDING:
+        return []
+    plan = update.wanted_plan
+    claims = [plan.shared_claim] if plan.shared_claim else []
+    if plan.source.claim:
+        claims.append(ObjectRef(PVCS, Key(plan.names.namespace, plan.source.claim)))
+    return claims
+
+
+def decide_staging(snapshot: Snapshot, weights: State) -> Staging:
+    """Decide about the spare Job. `weights` is the state of the running revision's."""
+    update = snapshot.update
+    for ref in foreign_claims(snapshot):
+        if ref not in snapshot.objects:
+            return _failed(Failure(StepReason.CACHE, f"there is no {ref}", may_pass=True))
+    job = snapshot.objects.get(snapshot.plan.names.spare_job)
+    if job is not None and (deleting(job) or _is_void(job, snapshot)):
+        return _removal(snapshot, job)
+    if update is not None and (wanted := downloading_plan(snapshot)):
+        try:
+            return _download(snapshot, update, wanted, job)
+        except PlanError as error:
+            return _failed(Failure(error.reason, error.message, may_pass=error.reason is StepReason.CACHE))
+    is_ours = job is None or controlled_by(job, snapshot.service)
+    return _after_download(snapshot, job, weights) if is_ours else Staging()
+
+
+def _after_download(snapshot: Snapshot, job: Object | None, weights: State) -> Staging:
+    update = snapshot.update
+    if job is not None and job_state(job) is not JobState.COMPLETE and not brings(job, snapshot.plan):
+        return _removal(snapshot, job)  # its edit has failed or was undone
+    if update is not None and update.status.state not in {UpdateState.VERIFIED, UpdateState.UNPROVEN}:
+        return Staging()
+    return _clean_up(snapshot, job) if weights is State.THERE else _removal(snapshot, job)
+
+
+def _is_void(job: Object, snapshot: Snapshot) -> bool:
+    """Tell whether a Job is from a backup, or its volume is gone. Even a finished Pod keeps a claim."""
+    if not controlled_by(job, snapshot.service):
+        return is_orphan_of(job, snapshot.service)
+    return snapshot.node_lost or deleting(snapshot.objects.get(snapshot.plan.names.cache_claim, {}))
+
+
+def _download(snapshot: Snapshot, update: Update, wanted: ServicePlan, job: Object | None) -> Staging:
+    """Start or judge the download of the wanted weights. Raises PlanError."""
+    ref = wanted.names.prewarm_job
+    claim = snapshot.objects.get(wanted.names.cache_claim)
+    check_ownership(job, snapshot.service, ref=ref)
+    if brings(job, wanted) and job_state(job) is JobState.COMPLETE and not wanted.unpinned:
+        return Staging(seen=Seen(downloaded=True))
+    if snapshot.node_lost or deleting(claim or {}):
+        return Staging()  # the running revision gets a new volume first
+    _check_consent(wanted, snapshot.plan)
+    if claim_writes := list(_claim_writes(snapshot, wanted)):
+        return Staging(writes=claim_writes, requeue_after=0)
+
+    # A download that found the volume full starts again once the volume has grown.
+    is_growing = _is_growing(claim)
+    attempt = f"{update.status.revision} {update.status.attempt}{' growing' if is_growing else ''}"
+    if job is None:
+        new = _render(snapshot, wanted, keep=_directory_to_keep(snapshot.plan, wanted), is_there=False)
+        new["metadata"]["annotations"][_ATTEMPT] = attempt
+        return Staging(writes=[Write(Verb.CREATE, ref, _STEP, new)], requeue_after=RECHECK)
+    if annotations_of(job).get(_ATTEMPT) != attempt:
+        return _removal(snapshot, job)
+    return _follow(snapshot, job, is_growing=is_growing)
+
+
+def _follow(snapshot: Snapshot, job: Object, *, is_growing: bool) -> Staging:
+    pods = pods_of(job, snapshot.pods)
+    status = prewarm_status(job, pods, answer=snapshot.update_download)
+    if status.state is PrewarmState.COMPLETE:
+        # Its Pod's report of the digest may be late, or may have gone with the Pod.
+        return Staging(requeue_after=RECHECK) if pods else _removal(snapshot, job)
+    failure = _failure(status, is_stuck=_is_stuck(snapshot, job, status), is_growing=is_growing)
+    return Staging(seen=Seen(failure=failure, progress=with_progress("", status)), requeue_after=RECHECK)
+
+
+def _is_stuck(snapshot: Snapshot, job: Object, status: PrewarmStatus) -> bool:
+    """Tell whether the download can't start, as with a missing Secret or a Pod that fits no node."""
+    pods = pods_of(job, snapshot.pods)
+    waited = min(_age(each, snapshot) for each in (job, *pods))
+    # No container runs between two steps of a pull either.
+    steps = (step for pod in pods for step in container_statuses(pod, INIT, MAIN))
+    is_between_steps = not status.message and any(state_of(step, "terminated") for step in steps)
+    return status.state is PrewarmState.PENDING and waited >= BEFORE_START and not is_between_steps
+
+
+def _check_consent(wanted: ServicePlan, good: ServicePlan) -> None:
+    replaces_nothing = good.prewarm is None or good.replicas_download or wanted.replicas_download
+    if not (replaces_nothing or wanted.consent.new_job):
+        raise PlanError(
+            _STEP,
+            f"the cache was made for {good.source.uri}; set cache.replace to have {wanted.source.uri} "
+            "downloaded. The old weights then stay until the new ones have served",
+        )
+
+
+def _claim_writes(snapshot: Snapshot, wanted: ServicePlan) -> Iterator[Write]:
+    """Create or grow the claim for the new weights. Raises PlanError if it can't take them."""
+    if (shared := wanted.shared_claim) is not None:
+        check_shared_claim(snapshot.objects.get(shared), ref=shared, service=wanted.names.service, owner="")
+    for rendered in render_all(wanted, demand_token=snapshot.demand_token):
+        if rendered.ref == wanted.names.cache_claim:
+            writes = create_or_adopt(rendered, replace(snapshot, plan=wanted))
+            # The claim's metadata follows the running revision.
+            yield from (write for write in writes if "spec" in write.body)
+
+
+def _is_growing(claim: Object | None) -> bool:
+    if claim is None:
+        return False
+    capacity = ((claim.get("status") or {}).get("capacity") or {}).get("storage")
+    return capacity is not None and parse_quantity(capacity) < parse_quantity(size_of(claim))
+
+
+def _failure(status: PrewarmStatus, *, is_stuck: bool, is_growing: bool) -> Failure | None:
+    """Judge a download. The source's refusal counts at once, and an outage when the Job has given up."""
+    cause = status.message or "its Pod has not started"
+    reason = StepReason.PREWARM_FAILED
+    message = f"the new weights could not be downloaded: {cause}"
+    if status.code:
+        if status.reason == "NotAuthorised" or _NO_ACCESS.search(cause):
+            return Failure(reason, message, may_pass=True)  # the Secret's content may be corrected
+        if status.reason in _FINAL_REASONS or _NOT_IN_REGISTRY.search(cause):
+            return Failure(reason, message)
+        if status.reason == "NoSpace" and not is_growing:
+            return Failure(reason, f"the new weights don't fit: {cause}. {_WAY_OUT}", may_pass=True)
+    if is_stuck or status.state is PrewarmState.FAILED:
+        return Failure(reason, message, may_pass=True)
+    return None
+
+
+def _clean_up(snapshot: Snapshot, job: Object | None) -> Staging:
+    """Remove the weights that nobody needs, and leave SERVICE-prewarm as the only Job."""
+    plan = snapshot.plan
+    has_served = snapshot.update is not None and snapshot.update.status.state is UpdateState.VERIFIED
+    keep = _directory_to_keep(plan, plan) if has_served else ""
+    if not plan.names.jobs_swapped and (job is None or not keep):
+        return _removal(snapshot, job)
+    if job is not None and brings(job, plan):
+        if job_state(job) is JobState.RUNNING:
+            return Staging()
+        pause = RETRY_PAUSE.total_seconds() - _age(job, snapshot)
+        is_retried = plan.names.jobs_swapped and pause > 0
+        return Staging(requeue_after=pause) if is_retried else _removal(snapshot, job)
+    in_use = snapshot.update.good.stamp if snapshot.update and snapshot.update.good else live_stamp(snapshot)
+    if any(stamp_of(pod) != in_use for pod in engines(snapshot.pods)):
+        return Staging()  # a replica may still read the other weights
+    ref = plan.names.spare_job
+    writes = [Write(Verb.DELETE, ref, _STEP, job, optional=True)] if job else []
+    new = _render(snapshot, replace(plan, names=plan.names.swapped()), keep=keep, is_there=True)
+    return Staging(writes=[*writes, Write(Verb.CREATE, ref, _STEP, new, optional=True)])
+
+
+def _directory_to_keep(good: ServicePlan, writer: ServicePlan) -> str:
+    """Name the weights that have served, if the writer's Job may remove all others; empty if it may not."""
+    if good.prewarm is None or good.prewarm.way is Way.HUB_CACHE or good.unpinned:
+        return ""
+    is_own = writer.cache is not None and not writer.cache.shared and _share_volume(good, writer)
+    return good.prewarm.target if is_own else ""
+
+
+def _share_volume(one: ServicePlan, other: ServicePlan) -> bool:
+    if one.cache is None or other.cache is None or one.cache.per_replica:
+        return False
+    return one.cache.claim_name == other.cache.claim_name and one.cache.host_path == other.cache.host_path
+
+
+def _render(snapshot: Snapshot, plan: ServicePlan, *, keep: str, is_there: bool) -> Object:
+    running = snapshot.plan
+    site = plan.download_site
+    if _share_volume(running, plan):
+        if running.node and placement(running).get("nodeSelector") == placement(plan).get("nodeSelector"):
+            site = DownloadSite(nodes=(running.node,))
+        elif site is not None and site.reserve:
+            site = None  # it would take the accelerator of the revision that answers
+    job = render_update_job(replace(plan, download_site=site), keep=keep, is_there=is_there)
+    # Only the running plan knows the namespace's limits.
+    templates = replace(plan.pod_templates, bounds=running.pod_templates.bounds)
+    job = with_common_metadata(customized(job, plan.defaults, templates), plan.service.spec.common_metadata)
+    return owned(job, snapshot.service)
+
+
+def _removal(snapshot: Snapshot, job: Object | None) -> Staging:
+    """Delete the spare Job. Its name stays taken until its Pod can no longer remove any weights."""
+    if job is None or deleting(job):
+        return Staging()
+    return Staging(writes=[Write(Verb.REPLACE, snapshot.plan.names.spare_job, _STEP, job)])
+
+
+def _failed(failure: Failure) -> Staging:
+    return Staging(seen=Seen(failure=failure))
+
+
+def _age(obj: Object, snapshot: Snapshot) -> float:
+    began = time_of((obj.get("status") or {}).get("startTime")) or created_at(obj, snapshot.now)
+    return (snapshot.now - began).total_seconds()
