@@ -100,7 +100,7 @@ def test_a_converged_service_gives_no_write_and_the_same_status(spec: Object) ->
     assert (facts.service, facts.objects) == untouched
 
 
-OPTIONAL = (CHAT.standby_files, CHAT.image_pull_job, CHAT.source_check_job)
+OPTIONAL = (CHAT.standby_files, CHAT.image_pull_job, CHAT.source_check_job, CHAT.spare_job)
 
 
 @pytest.mark.parametrize("ref", [ref for ref in CHAT.all() if ref not in OPTIONAL], ids=str)
@@ -144,12 +144,13 @@ def test_a_finished_download_ends_our_pause_and_no_other() -> None:
 def test_another_model_holds_an_idle_service_before_its_job_is_replaced() -> None:
     facts = after_pass(job_ends(converged(**PREWARMED), "Complete"))
     decision = decide(replace(facts, plan=new(**OTHER_MODEL).plan))
-    assert writes(decision)[:3] == [
+    assert writes(decision)[:4] == [
+        "patch Service chat-backend",  # records the way back
         "apply ScaledObject chat",
         "replace Job chat-prewarm",
         "apply Deployment chat",
     ]
-    assert decision.writes[0].body["metadata"]["annotations"] == {PAUSED: "0"}
+    assert decision.writes[1].body["metadata"]["annotations"] == {PAUSED: "0"}
     assert status(decision) == "Prewarming: !Prewarming !Progressing ScaledObjectApplied"
 
 
@@ -157,7 +158,7 @@ def test_another_model_leaves_a_backend_that_serves_alone() -> None:
     facts = after_pass(job_ends(converged(**PREWARMED), "Complete"))
     facts = changed(facts, CHAT.backend, spec={"replicas": 1}, status={"readyReplicas": 1})
     decision = decide(replace(facts, plan=new(**OTHER_MODEL).plan))
-    assert writes(decision)[0] == "replace Job chat-prewarm"
+    assert writes(decision)[:2] == ["patch Service chat-backend", "replace Job chat-prewarm"]
     assert "apply Deployment chat" not in writes(decision)
     assert status(decision) == "Ready: Available !Healthy ScaledObjectApplied"
 

@@ -384,3 +384,13 @@ async def test_the_weights_stay_for_an_undo_when_there_is_no_rollback():
         await flags(cluster)
         assert template(cluster) == good
         assert not is_held(cluster)
+
+
+async def test_a_foreign_job_with_the_second_name_is_named_and_left_alone():
+    async with asleep() as (cluster, _):
+        metadata = {"name": SECOND, "namespace": NAMESPACE}
+        foreign = cluster.server.put({"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata})
+        await edit(cluster)
+        assert state(cluster) == "RolledBack"
+        assert SECOND in message(cluster)
+        assert cluster.the(JOBS, SECOND) == foreign
