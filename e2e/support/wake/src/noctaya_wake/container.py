@@ -117,7 +117,8 @@ class Container:
             folder = self._local_path(path)
             for item in volume.get("downwardAPI", {}).get("items", []):
                 if key := re.fullmatch(r"metadata\.annotations\['(.+)'\]", item["fieldRef"]["fieldPath"]):
-                    replace_file(folder / item["path"], annotations.get(key[1], "").encode())
+                    text = self._localize_annotation(key[1], annotations.get(key[1], ""))
+                    replace_file(folder / item["path"], text.encode())
             if sources := volume.get("projected", {}).get("sources"):
                 self._mount_config_maps(sources, folder)
         self._annotations, self._refreshed_at = annotations, time.monotonic()
@@ -156,6 +157,13 @@ class Container:
         for path in self._volumes:
             value = value.replace(path, str(self._local_path(path)))
         return value
+
+    def _localize_annotation(self, name: str, text: str) -> str:
+        if name != names.ANNOTATION_RUNNING_ENGINE or not text:
+            return text
+        engine = json.loads(text)
+        engine["settings"]["backendEndpoints"] = self.backends_file(self._service).as_uri()
+        return json.dumps(engine)
 
     def _localize_service(self, document: Object) -> str:
         strings = {name: self._localize(value) for name, value in document.items() if isinstance(value, str)}
