@@ -185,6 +185,8 @@ async def test_old_weights_answer_until_the_new_ones_have_served(old: str, cache
 
 @pytest.mark.slow
 async def test_the_last_good_weights_outlast_a_series_of_bad_edits():
+    no_login = "Error: basic credential not found\nPlease check whether the registry credential is correct"
+    artifact = f"oci://registry.example/private@sha256:{'d' * 64}"
     no_tag = "Error response from registry: failed to resolve typo: registry.example/model:typo: not found"
     async with asleep() as (cluster, _):
         good = template(cluster)
@@ -192,6 +194,7 @@ async def test_the_last_good_weights_outlast_a_series_of_bad_edits():
         for uri, status, words, is_retried in (
             ("hf://org/typo", failed(11, "NotFound"), "it says NotFound", False),
             ("hf://org/gated", failed(10, "NotAuthorised"), "it says NotAuthorised", True),
+            (artifact, exited(1, no_login, "pull-oci-model"), "credential", True),
             ("hf://org/large", failed(12, "NoSpace"), "Raise cache.size, or set updatePolicy", True),
             (
                 f"oci://registry.example/model@sha256:{'c' * 64}",
@@ -394,3 +397,38 @@ async def test_a_foreign_job_with_the_second_name_is_named_and_left_alone():
         assert state(cluster) == "RolledBack"
         assert SECOND in message(cluster)
         assert cluster.the(JOBS, SECOND) == foreign
+
+
+@pytest.mark.slow
+async def test_a_rollback_finds_the_node_of_the_weights_after_their_pod_is_gone():
+    async with asleep(strategy="HostPath") as (cluster, engines):
+        await cluster.job_is("Complete", at=cluster.now())
+        good = template(cluster)
+        cluster.server.remove(PODS, NAMESPACE, f"{USUAL}-x")
+        await flags(cluster, CRASH)
+        await edit(cluster)
+        assert job_pod(cluster, SECOND)["affinity"] == good["spec"]["affinity"]
+        await completes(cluster, SECOND)
+        await engines.scale(1)
+        assert template(cluster) == good
+
+
+@pytest.mark.slow
+async def test_a_revision_that_served_despite_a_failed_prewarming_needs_no_new_job():
+    async with asleep() as (cluster, engines):
+        await cluster.job_is("Failed")
+        former = cluster.the(JOBS, USUAL)
+        await flags(cluster, CRASH)
+        await edit(cluster)
+        await completes(cluster, SECOND)
+        await engines.scale(1)
+        assert state(cluster) == "RolledBack"
+        assert cluster.the(JOBS, USUAL) == former
+
+
+async def test_network_policies_for_downloads_select_the_second_job_too():
+    async with asleep() as (cluster, _):
+        await edit(cluster)
+        usual = cluster.the(JOBS, USUAL)["spec"]["template"]["metadata"]["labels"]
+        second = cluster.the(JOBS, SECOND)["spec"]["template"]["metadata"]["labels"]
+        assert second["app.kubernetes.io/name"] == usual["app.kubernetes.io/name"]

@@ -66,7 +66,8 @@ class Planner:
 
         def precedent_of(revision: LLMService, good: Record | None, own: Object | None) -> Precedent:
             found = find_precedent(revision, status, job=own, pods=pods_of(own, pods), backend=backend)
-            return good.pin(found, revision) if good else found
+            is_downloaded = job_state(own) is JobState.COMPLETE
+            return good.pin(found, revision, is_downloaded=is_downloaded) if good else found
 
         def plan_former(former: LLMService, runtime: InferenceRuntime, good: Record) -> ServicePlan:
             def plan_with(own: Object | None) -> ServicePlan:

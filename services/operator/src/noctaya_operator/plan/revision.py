@@ -66,16 +66,22 @@ class Record(KubeModel):
     """What the tag of its artifact was resolved to."""
     commit: str = ""
     """What its replicas download with PerReplica."""
+    node: str = ""
+    """Where its weights are with HostPath."""
 
-    def pin(self, precedent: Precedent, service: LLMService) -> Precedent:
+    def pin(self, precedent: Precedent, service: LLMService, *, is_downloaded: bool) -> Precedent:
         """Add what this source was resolved to, which `status.model` forgets while another one is tried."""
         ours = self.inputs.model.source
         theirs = service.spec.model.source
         if ours is None or theirs is None or ours.uri != theirs.uri:
             return precedent
         commit = self.commit if is_per_replica(service) else ""
+        node = self.node if is_downloaded else ""  # another download may go to another node
         return replace(
-            precedent, digest=precedent.digest or self.digest, revision=precedent.revision or commit
+            precedent,
+            node=precedent.node or node,
+            digest=precedent.digest or self.digest,
+            revision=precedent.revision or commit,
         )
 
     def encode(self) -> str:

@@ -133,7 +133,9 @@ def render_check_job(plan: ServicePlan, prewarm: Prewarm) -> Object:
 
 
 def _template(plan: ServicePlan, pod: Object) -> Object:
-    labels = workload_labels(plan.names.prewarm_job, names.LABEL_LLMSERVICE, plan.names.service)
+    # All Jobs that reach the source have the same labels, by which network policies select them.
+    usual = plan.names.spare_job if plan.names.jobs_swapped else plan.names.prewarm_job
+    labels = workload_labels(usual, names.LABEL_LLMSERVICE, plan.names.service)
     return {
         # A mesh's proxy would start after the init containers that download, and keep the Job from ending.
         "metadata": {

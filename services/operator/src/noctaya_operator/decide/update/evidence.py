@@ -99,7 +99,9 @@ def _remember(snapshot: Snapshot, update: Update, stamp: str) -> GoodRevision | 
     plan = snapshot.plan
     known = update.status.last_good
     commit = plan.prewarm.revision if plan.prewarm else ""
-    record = Record(inputs=update.wanted, stamp=stamp, digest=plan.source.digest, commit=commit)
+    record = Record(
+        inputs=update.wanted, stamp=stamp, digest=plan.source.digest, commit=commit, node=plan.node
+    )
     is_known = known is not None and known.revision == update.status.revision
     if is_known and record == update.good:
         return known

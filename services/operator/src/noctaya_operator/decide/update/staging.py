@@ -52,7 +52,7 @@ _ATTEMPT: Final = f"{names.GROUP}/update-attempt"
 _FINAL_REASONS: Final = frozenset({"NotFound", "Refused", "BadSettings"})
 """The agent's reasons that only an edit overcomes."""
 _NOT_IN_REGISTRY: Final = re.compile(r": not found$|(manifest|name) unknown|with status 404")
-_NO_ACCESS: Final = re.compile(r"unauthorized|denied:|credential (not found|required)|status (code )?40[13]")
+_NO_ACCESS: Final = re.compile(r"unauthorized|denied:|registry credential|status (code )?40[13]")
 """A registry's answer reaches us only as the text of its client."""
 _WAY_OUT: Final = (
     "The last good weights stay. Raise cache.size, or set updatePolicy to Replace to give them up"
@@ -107,6 +107,8 @@ def decide_staging(snapshot: Snapshot, weights: State) -> Staging:
 
 def _after_download(snapshot: Snapshot, job: Object | None, weights: State) -> Staging:
     update = snapshot.update
+    if update and update.good_plan and brings(job, update.good_plan) and job_state(job) is JobState.FAILED:
+        return Staging()  # it shows that the last good engine fetches its weights itself
     if job is not None and job_state(job) is not JobState.COMPLETE and not brings(job, snapshot.plan):
         return _removal(snapshot, job)  # its edit has failed or was undone
     if update is not None and update.status.state not in {UpdateState.VERIFIED, UpdateState.UNPROVEN}:
