@@ -113,6 +113,8 @@ def test_an_untried_change_and_a_limitation_are_warnings(
     assert "models/chat: no room for both" in report
     assert "caution no room for both" in told("explain", "chat")
     assert views.fleet(ClusterControl(cluster, "models"))["services"][0]["note"] == f"update: {WORDS}"
+    service["status"]["update"]["state"] = "Verified"
+    assert "no room" not in told("doctor")
 
 
 def test_one_command_shows_the_models_of_a_runtime(api: FakeApi, told: Command) -> None:

@@ -75,8 +75,8 @@ def check_services(services: list[Object]) -> Iterator[Finding]:
 
 
 def _update_warnings(view: ServiceView) -> Iterator[Finding]:
-    """Warn of a change that no start has tried, and of what a rollback would not cover."""
-    if view.update is None:
+    """Warn of a change that no start has tried, and of what its rollback would not cover."""
+    if view.update is None or not view.update.is_pending:
         return
     where = f"{view.namespace}/{view.name}"
     if view.update.state == UpdateState.UNTRIED and not view.update.is_tried_again:
@@ -85,11 +85,11 @@ def _update_warnings(view: ServiceView) -> Iterator[Finding]:
             f"{where}: its last change is still untried",
             remedy=f"`noctaya wake {view.name} -n {view.namespace}` tries it now.",
         )
-    if view.update.limitation and view.update.state != UpdateState.FAILED:  # a failure's message has it
+    if view.update.limitation:
         yield warning(
             "services",
             f"{where}: {view.update.limitation}",
-            remedy="Try such a change on a copy of the service first.",
+            remedy="Watch the update with `noctaya status`, and undo the change if it fails.",
         )
 
 
