@@ -122,3 +122,18 @@ def test_no_request_fails_when_an_awake_model_has_no_room_for_a_bad_revision(one
     for client in clients:
         client.result()
     assert not first.child.running
+
+
+@pytest.mark.release
+def test_a_good_revision_answers_the_request_that_waits_under_the_former_name(one_gateway: Fleet) -> None:
+    fleet = one_gateway
+    serve_once(fleet)
+    until(lambda: fleet.replicas("chat") == 0, within=START_SECONDS, what="a sleeping model")
+    apply_revision(fleet, "new")
+    await_state(fleet, "Untried")
+    former = url_of(fleet, "chat", "old", "new")
+    ask(former, "old")
+
+    await_state(fleet, "Verified")
+    until(lambda: fleet.gateways("chat") != [former], within=START_SECONDS, what="a new gateway")
+    ask(url_of(fleet, "chat", "new"), "new")
