@@ -22,6 +22,7 @@ from noctaya_scenarios.release import REPOSITORY
 from noctaya_scenarios.scene import READY_SECONDS, WAKE_SECONDS, Scene
 from noctaya_small_models import weights
 from noctaya_small_models.catalogue import EMBEDDER, GGUF, RERANKER, ensure_model
+from noctaya_small_models.random_models import write_shallow_model
 
 # Both scenarios create and delete the same runtime, and the first begins with a cluster that lacks it.
 pytestmark = [pytest.mark.long, pytest.mark.release, pytest.mark.xdist_group("deploy")]
@@ -238,3 +239,36 @@ def test_a_file_serves_all_three_tasks_whose_models_take_turns_for_ram_and_name_
     assert b"the engine refuses an argument" in refused.body
     assert b"a-private-flag" not in refused.body
     print(f"refused after {refused.seconds:.0f} s")
+
+
+@pytest.mark.usefixtures("deployer")  # it removes the runtimes
+def test_new_weights_are_an_update_and_bad_ones_are_rolled_back(
+    lab: Lab, scene: Scene, tmp_path: Path
+) -> None:
+    def deploy(name: str, *words: str) -> subprocess.CompletedProcess[str]:
+        argv = [sys.executable, "-m", "noctaya_cli", "deploy", f"hf://org/{name}", "--name=chat", *words]
+        argv += ["--preload", f"--image={IMAGE}", "-n", scene.namespace, f"--timeout={READY_SECONDS:.0f}s"]
+        variables = {**os.environ, "KUBECONFIG": str(lab.cluster.kubeconfig), "HF_ENDPOINT": hub.address}
+        done = subprocess.run(argv, env=variables, capture_output=True, text=True, check=False)
+        print(done.stdout, done.stderr)
+        return done
+
+    hub = Hub(scene)
+    write_shallow_model(tmp_path / GGUF)
+    whole = (tmp_path / GGUF).read_bytes()
+    for name, content in {"first": whole, "second": whole, "cut": whole[:-1000]}.items():
+        hub.repository(f"org/{name}", {f"{name}.gguf": {"base64": base64.b64encode(content).decode()}})
+    # Like a service of an earlier release, this one has no record of a good revision.
+    assert deploy("first", "--update-policy=Replace").returncode == 0
+    scene.change("chat", endpoint={"stallTimeout": "1h"})
+
+    failed = deploy("cut")
+    assert failed.returncode == 1
+    assert "was rolled back" in failed.stderr
+    assert "not within the file bounds" in failed.stderr
+    assert scene.await_reach("chat").ask(model="chat").status == 200
+
+    assert deploy("second").returncode == 0
+    service = scene.api.get(scene.path("chat"))
+    assert service["status"]["update"]["lastGood"]["source"] == "hf://org/second"
+    assert service["spec"]["endpoint"]["stallTimeout"] == "1h"
