@@ -15,13 +15,14 @@ from noctaya_api.keep import Keep, KeepError, awake, keep_of
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
 from noctaya_api.v1alpha1.llmservice_status import StandbyState
+from noctaya_api.v1alpha1.llmservice_update import UpdateState
 from noctaya_api.v1alpha1.task import Task
 from noctaya_core.cluster.deletion import BEING_RECREATED
 from noctaya_core.cluster.quotas import is_quota_full
 
 from noctaya_cli.cluster.access import WRITE_ATTEMPTS, Cluster, core_path, service_path
 from noctaya_cli.deploy.ownership import PRELOADED, annotations_of
-from noctaya_cli.deploy.updates import awaits_verdict, check_update, update_notes
+from noctaya_cli.deploy.updates import awaits_verdict, check_update, update_notes, update_state
 from noctaya_cli.errors import ClusterError, NotAllowed, NotThere, OptionError, Outdated
 from noctaya_cli.nodes.autoscaling import NODE_MINUTES
 from noctaya_cli.planner.manifests import cache_strategy
@@ -79,7 +80,7 @@ def follow(
                 yield f"warning: {view.forecast.message}"
             yield from update_notes(service)
             return
-        downloads = line == _download_text(view.prewarm)
+        downloads = line == _download_text(view.prewarm) or update_state(service) == UpdateState.DOWNLOADING
         if line != shown and not (downloads and clock() < quiet_until):
             quiet_until = clock() + (download_interval if downloads else 0)
             yield (shown := line)
