@@ -256,16 +256,17 @@ def test_new_weights_are_an_update_and_bad_ones_are_rolled_back(
     hub = Hub(scene)
     write_shallow_model(tmp_path / GGUF)
     whole = (tmp_path / GGUF).read_bytes()
-    for name, content in {"first": whole, "second": whole, "cut": whole[:-1000]}.items():
+    broken = whole.replace(b"output_norm", b"output_worm")  # deploy itself would notice a cut file
+    for name, content in {"first": whole, "second": whole, "broken": broken}.items():
         hub.repository(f"org/{name}", {f"{name}.gguf": {"base64": base64.b64encode(content).decode()}})
     # Like a service of an earlier release, this one has no record of a good revision.
     assert deploy("first", "--update-policy=Replace").returncode == 0
     scene.change("chat", endpoint={"stallTimeout": "1h"})
 
-    failed = deploy("cut")
+    failed = deploy("broken")
     assert failed.returncode == 1
     assert "was rolled back" in failed.stderr
-    assert "not within the file bounds" in failed.stderr
+    assert "output_norm" in failed.stderr
     assert scene.await_reach("chat").ask(model="chat").status == 200
 
     assert deploy("second").returncode == 0
