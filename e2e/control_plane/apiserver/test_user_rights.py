@@ -161,6 +161,12 @@ def test_a_doctor_examines_the_whole_cluster(
     world.api.apply(claiming)
     world.create("claiming", runtime={"name": claiming["metadata"]["name"]})
     world.await_phase("ScaledToZero", "claiming")
+    queued = runtime(f"{world.namespace}-queued")
+    accelerator = {"resourceName": "nvidia.com/gpu", "scheduler": {"name": "volcano", "queue": "night"}}
+    queued["spec"] |= {"vendor": "nvidia", "accelerator": accelerator}
+    world.api.apply(queued)
+    world.create("queued", runtime={"name": queued["metadata"]["name"]})
+    world.await_phase("Degraded", "queued")  # its queue does not exist
     person = Person(plane, world, tmp_path, ("noctaya-observer", "noctaya-doctor"))
     assert person.run("doctor") == 1, "that operator has no Pod"
     assert person.asked(refused=True) <= {PROXY, FORWARD, SECRET}
