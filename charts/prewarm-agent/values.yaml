@@ -52,6 +52,8 @@ source:
   endpoint: ""
   # Region of an S3 bucket.
   region: ""
+  # Pulls an `oci://` model through the proxy that `job.extraEnv` names. Other sources always use that proxy.
+  pullThroughProxy: false
   # Secret with credentials: `token` for a hub, `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY` for S3, `.dockerconfigjson` for a registry; `ca.crt` is trusted besides the system's authorities. Mounted, never in arguments or environment.
   secretName: ""
   files:

@@ -159,12 +159,9 @@ volumes:
 {{/* Containers that pull an OCI artifact into the scratch volume. Takes the context. */}}
 {{- define "noctaya-prewarm-agent.pull" -}}
 {{- $source := .Values.source -}}
-{{- /* A proxy to the internet would not reach a registry without TLS or a public name. */ -}}
-{{- $localSource := `oci://([^./]+|[0-9.]+|[^/]+\.(svc|local|internal))(:[0-9]+)?/` -}}
-{{- $isLocal := or $source.endpoint (regexMatch $localSource $source.uri) -}}
 {{- $settings := list -}}
 {{- range .Values.job.extraEnv -}}
-{{- if and (not $isLocal) (hasSuffix "_PROXY" (upper .name)) -}}
+{{- if and $source.pullThroughProxy (hasSuffix "_PROXY" (upper .name)) -}}
 {{- $settings = append $settings . -}}
 {{- end -}}
 {{- end -}}

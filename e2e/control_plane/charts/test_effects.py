@@ -37,6 +37,10 @@ SPECIAL: Final[dict[str, Values]] = {
     "gateway/backend.endpoints": SHAPES["gateway"]["in front of a Service"],
     "gateway/gateway.heartbeatInterval": SHAPES["gateway"]["one"],
     "gateway/gateway.affinity": SHAPES["gateway"]["several"],
+    "prewarm-agent/source.pullThroughProxy": {
+        **BASE["prewarm-agent"],
+        "job": {"extraEnv": [{"name": "HTTPS_PROXY", "value": "http://proxy:3128"}]},
+    },
     "prewarm-agent/source.region": SHAPES["prewarm-agent"]["bucket"],
     "prewarm-agent/source.files.include": SHAPES["prewarm-agent"]["bucket"],
     "prewarm-agent/source.files.exclude": SHAPES["prewarm-agent"]["bucket"],
@@ -157,21 +161,14 @@ def test_null_takes_out_every_list_and_mapping_as_helm_s_users_know_it(helm: Hel
     assert rendered(helm, chart, emptied)
 
 
-@pytest.mark.parametrize(
-    ("host", "endpoint", "is_direct"),
-    [
-        ("registry.example.com", "", False),
-        ("registry.example.com", "http://registry.example.com", True),
-        ("registry.models.svc:5000", "", True),
-    ],
-)
-def test_the_clients_of_a_remote_registry_get_the_proxy_and_no_token(
-    helm: Helm, host: str, endpoint: str, is_direct: bool
+@pytest.mark.parametrize("choice", [{}, {"pullThroughProxy": True}])
+def test_a_registrys_clients_get_the_proxy_on_request_and_no_token(
+    helm: Helm, choice: dict[str, bool]
 ) -> None:
     proxy = {"PASSWORD": "secret", "https_proxy": "http://user:$(PASSWORD)@proxy:3128"}
     env = proxy | {"TOKEN": "secret", "HF_TOKEN": "$(TOKEN)"}
     values = {
-        "source": {"uri": f"oci://{host}/chat@sha256:{'0' * 64}", "endpoint": endpoint},
+        "source": {"uri": f"oci://harbor.example.com/chat@sha256:{'0' * 64}", **choice},
         "claim": {"name": "models"},
         "job": {"extraEnv": [{"name": name, "value": value} for name, value in env.items()]},
     }
@@ -179,4 +176,4 @@ def test_the_clients_of_a_remote_registry_get_the_proxy_and_no_token(
     steps = {step["name"]: step for step in job["spec"]["template"]["spec"]["initContainers"]}
     for client in ("fetch-oci-manifest", "pull-oci-model"):
         inherited = [entry["name"] for entry in steps[client].get("env", ()) if entry["name"] in env]
-        assert inherited == ([] if is_direct else list(proxy))
+        assert inherited == (list(proxy) if choice else [])

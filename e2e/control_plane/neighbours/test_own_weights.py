@@ -1,6 +1,6 @@
 """The guide to your own weights, with a real registry, ORAS, agent and llama-server.
 
-The operator renders the Pods, and their containers run here as processes. Only the proxy knows the hosts.
+The operator renders the Pods, and their containers run here as processes.
 """
 
 from __future__ import annotations
@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 import re
 import shlex
+import socket
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -38,6 +39,8 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
 GUIDE = "docs/guides/own-weights.md"
 HOST = "registry.example.com"
+HERE = "0.0.0.0"
+"""Replaces HOST in the containers. It leads to loopback, but Go doesn't exempt it from the proxy."""
 JOBS = "batch/v1/jobs"
 DEPLOYMENTS = "apps/v1/deployments"
 CLAIMS = "v1/persistentvolumeclaims"
@@ -47,6 +50,10 @@ CLAIMS = "v1/persistentvolumeclaims"
 class Registry:
     proxy: str
     ca_file: Path
+    behind_proxy: str
+    """An address that only the proxy reaches."""
+    direct: str
+    """An address that the proxy refuses."""
 
     def push(self, tag: str, what: str, cwd: Path) -> None:
         command = next(each for each in printed_commands(GUIDE) if each.startswith("oras push"))
@@ -65,12 +72,16 @@ def registry(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Registry]:
     folder = tmp_path_factory.mktemp("registry")
     authority = trustme.CA()
     authority.cert_pem.write_to_path(folder / "ca.crt")
-    authority.issue_cert(HOST).private_key_and_cert_chain_pem.write_to_path(folder / "server.pem")
+    authority.issue_cert(HOST, HERE).private_key_and_cert_chain_pem.write_to_path(folder / "server.pem")
     with (
         running_registry(folder, private=True, certificate=folder / "server.pem") as address,
-        ServiceProxy(lambda host, _: address if host == HOST else None) as proxy,
+        socket.socket() as closed,
     ):
-        yield Registry(proxy.url, folder / "ca.crt")
+        closed.bind(("127.0.0.1", 0))
+        hidden = f"{HERE}:{closed.getsockname()[1]}"
+        routes = dict.fromkeys((f"{HOST}:443", hidden), address)
+        with ServiceProxy(lambda host, port: routes.get(f"{host}:{port}")) as proxy:
+            yield Registry(proxy.url, folder / "ca.crt", hidden, address.replace("127.0.0.1", HERE))
 
 
 @pytest.fixture(scope="module")
@@ -117,7 +128,7 @@ def apply(world: World, spec: Object, **env: str) -> None:
     world.api.create(world.service() | {"spec": spec})
 
 
-def on_this_machine(container: Object, volumes: Path) -> tuple[list[str], dict[str, str]]:
+def on_this_machine(container: Object, volumes: Path, metadata: Object) -> tuple[list[str], dict[str, str]]:
     """Return arguments and variables, with a folder below `volumes` for each of the container's mounts."""
     mounts = {each["mountPath"]: volumes / each["name"] for each in container["volumeMounts"]}
     pattern = re.compile(rf"(?<![^:=])({'|'.join(map(re.escape, mounts))})(?=$|[/:])")
@@ -125,13 +136,21 @@ def on_this_machine(container: Object, volumes: Path) -> tuple[list[str], dict[s
     def moved(text: str) -> str:
         return pattern.sub(lambda found: str(mounts[found[1]]), text)
 
-    env = {each["name"]: moved(each["value"]) for each in container.get("env", ())}
+    env: dict[str, str] = {}
+    for each in container.get("env", ()):
+        if "value" in each:
+            value = re.sub(r"\$\((\w+)\)", lambda found: env.get(found[1], found[0]), each["value"])
+        else:
+            key = each["valueFrom"]["fieldRef"]["fieldPath"].split("'")[1]
+            value = metadata.get("annotations", {}).get(key, "")
+        env[each["name"]] = moved(value)
     return [moved(word) for word in container["args"]], env
 
 
-def run_job(world: World, volumes: Path, secret: dict[str, str]) -> None:
-    """Run the download's containers in order, and give its Pod the agent's report."""
-    pod = world.await_object(JOBS, "chat-prewarm")["spec"]["template"]["spec"]
+def run_pod(obj: Object, volumes: Path, secret: dict[str, str], address: str) -> str:
+    """Run a download's containers in order, with the registry at `address`. Return the agent's report."""
+    pod = json.loads(json.dumps(obj["spec"]).replace(f"{HOST}/models", f"{address}/models"))
+    secret = {key: text.replace(HOST, address) for key, text in secret.items()}
     for volume in pod["volumes"]:
         (volumes / volume["name"]).mkdir(exist_ok=True)
         for item in volume.get("secret", {}).get("items", ()):
@@ -143,7 +162,7 @@ def run_job(world: World, volumes: Path, secret: dict[str, str]) -> None:
     for container in (*pod.get("initContainers", ()), *pod["containers"]):
         if container["name"] in {names.CONTAINER_RESERVE, names.CONTAINER_PULL_PROGRESS}:
             continue  # these download nothing
-        args, env = on_this_machine(container, volumes)
+        args, env = on_this_machine(container, volumes, obj["metadata"])
         # Checked first, so that a fault never sends a request beyond this machine.
         assert "HTTPS_PROXY" in env or args[0] == "registry-auth"
         is_agent = "command" in container
@@ -151,6 +170,13 @@ def run_job(world: World, volumes: Path, secret: dict[str, str]) -> None:
             Path(sys.executable).with_name(*container["command"]) if is_agent else ensure("oras")["oras"]
         )
         subprocess.run([program, *args], env=env | own, check=True, timeout=120)
+    return report.read_text()
+
+
+def run_job(world: World, registry: Registry, volumes: Path, secret: dict[str, str]) -> None:
+    """Run the download behind the proxy, and give its Pod the agent's report."""
+    template = world.await_object(JOBS, "chat-prewarm")["spec"]["template"]
+    report = run_pod(template, volumes, secret, registry.behind_proxy)
 
     def finished() -> Object | None:
         pods = world.api.get(f"/api/v1/namespaces/{world.namespace}/pods")["items"]
@@ -158,7 +184,7 @@ def run_job(world: World, volumes: Path, secret: dict[str, str]) -> None:
         return next((each for each in of_job if each["status"]["phase"] == "Succeeded"), None)
 
     done = until(finished, what="the Job's Pod") | {"apiVersion": "v1", "kind": "Pod"}
-    done["status"]["containerStatuses"][0]["state"]["terminated"]["message"] = report.read_text()
+    done["status"]["containerStatuses"][0]["state"]["terminated"]["message"] = report
     world.api.merge(f"{path_of(done)}/status", {"status": done["status"]})
     world.await_phase("ScaledToZero")
 
@@ -166,7 +192,7 @@ def run_job(world: World, volumes: Path, secret: dict[str, str]) -> None:
 def confidences(world: World, volumes: Path, *requests: Object) -> list[float]:
     """Run the engine, and return the log probability of its first token for each request."""
     (engine,) = world.await_object(DEPLOYMENTS, "chat")["spec"]["template"]["spec"]["containers"]
-    args, env = on_this_machine(engine, volumes)
+    args, env = on_this_machine(engine, volumes, {})
     (port,) = free_ports(1)
     args = [{"0.0.0.0": "127.0.0.1", "8000": str(port)}.get(word, word) for word in args]
     command = [ensure("llama-server")["llama-server"], *args, "--ctx-size", "512", "--threads", "1"]
@@ -190,7 +216,7 @@ def test_a_pushed_folder_is_pulled_through_the_proxy_and_served(
     registry.push("v1", pushed, weights if pushed == "." else tmp_path)
     spec = json.loads(json.dumps(spec_in_guide("chat")).replace("chat.gguf", named))
     apply(world, spec, HTTPS_PROXY=registry.proxy)
-    run_job(world, tmp_path, registry.secret())
+    run_job(world, registry, tmp_path, registry.secret())
     # The check of the manifest ends well even if it can't reach the registry.
     assert (tmp_path / "oci-staging/.noctaya-manifest.json").exists()
     assert confidences(world, tmp_path, {})[0] < 0
@@ -204,24 +230,54 @@ def test_the_ca_may_come_from_the_charts_template(
     (tmp_path / "company").mkdir()
     (tmp_path / "company/ca.crt").write_text(secret.pop("ca.crt"))
     apply(world, spec_in_guide("chat"), HTTPS_PROXY=registry.proxy)
-    run_job(world, tmp_path, secret)
+    run_job(world, registry, tmp_path, secret)
     assert (tmp_path / "oci-staging/.noctaya-manifest.json").exists()
 
 
-def test_a_pull_that_the_proxy_refuses_names_no_proxy(
-    world: World, registry: Registry, tmp_path: Path, capfd: pytest.CaptureFixture[str]
+def test_a_pull_that_the_proxy_refuses_is_repeated_without_it(
+    world: World,
+    registry: Registry,
+    weights: Path,
+    capfd: pytest.CaptureFixture[str],
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    other = "harbor.example.com"
-    spec = json.loads(json.dumps(spec_in_guide("chat")).replace(HOST, other))
-    secret = {key: text.replace(HOST, other) for key, text in registry.secret().items()}
-    apply(world, spec, HTTPS_PROXY=registry.proxy)
+    def waiting() -> list[Object]:
+        pods = world.api.items(f"/api/v1/namespaces/{world.namespace}/pods?labelSelector=job-name")
+        return [pod for pod in pods if pod["status"]["phase"] == "Pending" and "podIP" in pod["status"]]
+
+    def rerouted() -> list[Object]:
+        return [pod for pod in waiting() if names.ANNOTATION_NO_PROXY in pod["metadata"]["annotations"]]
+
+    monkeypatch.setattr("noctaya_apiserver.nodes.fate_of", lambda _: "initializing")
+    volumes = weights.parent
+    registry.push("v1", ".", weights)
+    apply(world, spec_in_guide("chat"), HTTPS_PROXY=registry.proxy, NO_PROXY=".svc")
+    first = until(waiting, what="the Job's Pod")[0] | {"apiVersion": "v1", "kind": "Pod"}
     with pytest.raises(subprocess.CalledProcessError) as failure:
-        run_job(world, tmp_path, secret)
+        run_pod(first, volumes, registry.secret(), registry.direct)
+    assert (volumes / "oci-staging/.noctaya-manifest.json").exists(), "the agent falls back by itself"
+
     ended = {"exitCode": failure.value.returncode, "message": capfd.readouterr().err}
     pull = {"name": names.CONTAINER_PULL_OCI_MODEL, "state": {"terminated": ended}}
-    report = last_report([{"status": {"initContainerStatuses": [pull]}}])
+    failed = {"status": {"phase": "Failed", "initContainerStatuses": [pull]}}
+    report = last_report([failed])
     assert report is not None
-    assert report.message.endswith(f"{other}, add that host to NO_PROXY")
+    assert report.message.endswith("add that host to NO_PROXY")
+    world.api.merge(f"{path_of(first)}/status", failed)
+
+    (second,) = until(rerouted, within=90, what="the next Pod's annotation")
+    run_pod(second, volumes, registry.secret(), registry.direct)
+    assert list((volumes / "model-cache").rglob("chat.gguf"))
+
+
+def test_a_registry_in_no_proxy_is_reached_at_once(
+    world: World, registry: Registry, weights: Path, tmp_path: Path
+) -> None:
+    registry.push("v1", ".", weights)
+    apply(world, spec_in_guide("chat"), HTTPS_PROXY=registry.proxy, no_proxy=HERE)
+    template = world.await_object(JOBS, "chat-prewarm")["spec"]["template"]
+    run_pod(template, tmp_path, registry.secret(), registry.direct)
+    assert list((tmp_path / "model-cache").rglob("chat.gguf"))
 
 
 def test_an_adapter_changes_the_answer(
@@ -230,7 +286,7 @@ def test_an_adapter_changes_the_answer(
     write_adapter(weights / "adapter.gguf")
     registry.push("v2", "weights/", tmp_path)
     apply(world, spec_in_guide("tuned"), HTTPS_PROXY=registry.proxy)
-    run_job(world, tmp_path, registry.secret())
+    run_job(world, registry, tmp_path, registry.secret())
     tuned, again, plain = confidences(world, tmp_path, {}, {}, {"lora": [{"id": 0, "scale": 0}]})
     assert tuned == again != plain
 
@@ -264,7 +320,7 @@ def test_a_modelscope_mirror_with_a_path_is_used(
     if named_by == "runtime":
         env["MODELSCOPE_ENDPOINT"] = spec["model"]["source"].pop("endpoint")
     apply(world, spec, **env)
-    run_job(world, tmp_path, {})
+    run_job(world, registry, tmp_path, {})
     assert confidences(world, tmp_path, {})[0] < 0
 
 
@@ -274,7 +330,7 @@ def test_a_replicas_restored_claim_is_deleted_and_its_present_one_stays(
     registry.push("v1", ".", weights)
     cache = {"strategy": "PerReplica", "storageClassName": "fast", "size": "2Gi"}
     apply(world, spec_in_guide("chat") | {"cache": cache}, HTTPS_PROXY=registry.proxy)
-    run_job(world, tmp_path, registry.secret())
+    run_job(world, registry, tmp_path, registry.secret())
     scale(world.api, namespace=world.namespace, deployment="chat", replicas=1)
     path = f"/api/v1/namespaces/{world.namespace}/persistentvolumeclaims"
     present = until(lambda: world.api.get(path)["items"], what="the replica's claim")[0]

@@ -55,6 +55,8 @@ ANNOTATION_RETRY_UPDATE: Final = f"{GROUP}/retry-update"
 ANNOTATION_POD_HASH: Final = f"{GROUP}/pod-hash"
 # On a prewarm Job: the nodes that it may run on. Empty if it asks for the engine's resources instead.
 ANNOTATION_DOWNLOAD_NODES: Final = f"{GROUP}/download-nodes"
+# On a Pod that pulls an OCI artifact: what the next attempt adds to NO_PROXY.
+ANNOTATION_NO_PROXY: Final = f"{GROUP}/no-proxy"
 # On an engine's Pod that has further devices: the resource name of its accelerator.
 ANNOTATION_ACCELERATOR: Final = f"{GROUP}/accelerator"
 ANNOTATION_RETAIN: Final = f"{GROUP}/retain"

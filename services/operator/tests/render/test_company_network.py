@@ -161,7 +161,8 @@ def test_the_registrys_clients_get_the_proxy_and_no_token(place: str) -> None:
     former = deepcopy(backend(planned))
     for name in CLIENTS:
         assert [entry for entry in steps_of(job)[name]["env"] if entry in env] == [PROXY]
-        steps_of(former)[name]["env"].remove(PROXY)
+        client = steps_of(former)[name]
+        client["env"] = [entry for entry in client["env"] if "PROXY" not in entry["name"].upper()]
     assert_waits_for_zero(former, planned)
 
 

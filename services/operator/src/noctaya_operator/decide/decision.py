@@ -24,6 +24,7 @@ from noctaya_operator.decide.image_pull import image_pull
 from noctaya_operator.decide.kueue import kueue_labels, kueue_notes
 from noctaya_operator.decide.lost_node import evictions, next_eviction
 from noctaya_operator.decide.missed_webhook import missed_replacements
+from noctaya_operator.decide.pull_route import route_pulls
 from noctaya_operator.decide.rollout import decide_rollout, unused_claim_templates
 from noctaya_operator.decide.source_check import check_source
 from noctaya_operator.decide.standby import (
@@ -309,6 +310,7 @@ def _writes(snapshot: Snapshot, objects: Sequence[Rendered], weights: WeightsDec
     yield from _deletions(snapshot)
     yield from last
     yield from relabel_pods(objects, snapshot)
+    yield from route_pulls(snapshot.pods)
     yield from image_pull(snapshot)
     yield from evictions(snapshot)
     yield from missed_replacements(snapshot)

@@ -231,6 +231,7 @@ def keep_class(obj: Object) -> Object:
 
 
 _NOTICES: Final = (
+    names.ANNOTATION_NO_PROXY,
     names.ANNOTATION_ACTIVATION_FAILURE,
     names.ANNOTATION_ACTIVATION_FAILURE_OF,
     names.ANNOTATION_PREWARMING,

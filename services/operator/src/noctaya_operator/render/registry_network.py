@@ -23,8 +23,10 @@ _CLIENTS: Final = (names.CONTAINER_FETCH_OCI_MANIFEST, names.CONTAINER_PULL_OCI_
 _CA_FILES: Final = ("SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE", names.ENV_PREWARM_CA_FILE)
 _CA_FOLDERS: Final = "SSL_CERT_DIR"
 _SYSTEM_CAS: Final = "/etc/ssl/certs"
+_NO_PROXY: Final = ("NO_PROXY", "no_proxy")
+_BYPASS: Final = "NOCTAYA_PROXY_BYPASS"
 _LOCAL_SOURCE: Final = re.compile(r"oci://([^./]+|[0-9.]+|[^/]+\.(svc|local|internal))(:[0-9]+)?/")
-"""A registry without a public name. The chart of the prewarm agent has the same pattern."""
+"""A registry without a public name."""
 
 
 def with_registry_network(obj: Object) -> Object:
@@ -56,8 +58,10 @@ def _inherited(pod: Object) -> Iterator[tuple[Object, str, Object]]:
     proxy = {} if _is_local(containers.get(names.CONTAINER_FETCH_OCI_MANIFEST, {})) else _proxy(agent)
     for name in _CLIENTS:
         if name in containers:
-            trust = _trust(agent, is_oras=name == names.CONTAINER_PULL_OCI_MODEL)
-            for field, entries in (*proxy.items(), *trust.items()):
+            is_oras = name == names.CONTAINER_PULL_OCI_MODEL
+            trust = _trust(agent, is_oras=is_oras)
+            route = _with_bypass(proxy) if is_oras and any(proxy.values()) else proxy
+            for field, entries in (*route.items(), *trust.items()):
                 yield from ((containers[name], field, entry) for entry in entries)
 
 
@@ -76,6 +80,18 @@ def _proxy(agent: Object) -> dict[str, list[Object]]:
     # A whole Secret may hold the keys to hubs and buckets too.
     sources = [source for source in agent.get("envFrom") or () if "configMapRef" in source]
     return {"env": env, "envFrom": sources}
+
+
+def _with_bypass(proxy: dict[str, list[Object]]) -> dict[str, list[Object]]:
+    """Extend NO_PROXY by the annotation of `decide.pull_route`, which the kubelet reads at each start."""
+    given = [entry["name"] for entry in proxy["env"]]
+    renamed = {name: f"NOCTAYA_GIVEN_{name}" for name in _NO_PROXY if name in given}
+    env = [entry | {"name": renamed.get(entry["name"], entry["name"])} for entry in proxy["env"]]
+    annotation = {"apiVersion": "v1", "fieldPath": f"metadata.annotations['{names.ANNOTATION_NO_PROXY}']"}
+    env.append({"name": _BYPASS, "valueFrom": {"fieldRef": annotation}})
+    # A ConfigMap may have either spelling. A reference to an unset variable stays, and matches no host.
+    hosts = ",".join(f"$({renamed.get(name, name)})" for name in (*_NO_PROXY, _BYPASS))
+    return proxy | {"env": [*env, *env_list(dict.fromkeys(_NO_PROXY, hosts))]}
 
 
 def _trust(agent: Object, *, is_oras: bool) -> dict[str, list[Object]]:

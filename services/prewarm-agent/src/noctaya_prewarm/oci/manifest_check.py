@@ -13,8 +13,9 @@ import re
 import ssl
 import time
 import urllib.parse
+import urllib.request
 from collections.abc import Mapping
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import Final
 
@@ -57,16 +58,24 @@ class Repository:
         credential: what to log in with; may be empty.
         plain_http: whether the registry has no TLS.
         context: for TLS.
+        through_proxy: whether the usual variables for proxies count.
     """
 
     def __init__(
-        self, registry: str, name: str, *, credential: Credential, plain_http: bool, context: ssl.SSLContext
+        self,
+        registry: str,
+        name: str,
+        *,
+        credential: Credential,
+        plain_http: bool,
+        context: ssl.SSLContext,
+        through_proxy: bool = True,
     ) -> None:
         self._scheme = "http" if plain_http else "https"
         self._url = f"{self._scheme}://{_API_HOSTS.get(registry, registry)}/v2/{name}/manifests/"
         self._scope = f"repository:{name}:pull"
         self._credential = credential
-        self._client = Client(context=context, timeout=_TIMEOUT, agent=_AGENT)
+        self._client = Client(context=context, timeout=_TIMEOUT, agent=_AGENT, through_proxy=through_proxy)
         self._login: Mapping[str, str] = {}
 
     def close(self) -> None:
@@ -197,7 +206,19 @@ def _checked_size(found: Resolved) -> int:
 
 
 def _fetch(run: Run, model: ModelSource, *, config: Path | None, plain_http: bool) -> tuple[str, Resolved]:
-    """Fetch the digest that the reference stands for, and its manifest."""
+    """Fetch the digest that the reference stands for, and its manifest. If a proxy fails, try without it."""
+    try:
+        return _fetch_once(run, model, config=config, plain_http=plain_http, through_proxy=True)
+    except (NetworkFault, BadSettings):
+        if urllib.request.getproxies_environment().keys() & {"http" if plain_http else "https", "all"}:
+            with suppress(NetworkFault):
+                return _fetch_once(run, model, config=config, plain_http=plain_http, through_proxy=False)
+        raise
+
+
+def _fetch_once(
+    run: Run, model: ModelSource, *, config: Path | None, plain_http: bool, through_proxy: bool
+) -> tuple[str, Resolved]:
     registry, name = registry_of(model)
     credential = Credential()
     if config is not None:
@@ -206,7 +227,14 @@ def _fetch(run: Run, model: ModelSource, *, config: Path | None, plain_http: boo
         except OSError as error:
             raise BadSettings(f"{config} can't be read ({error.strerror})") from error
     context = tls_context(run.settings.ca_file)
-    repository = Repository(registry, name, credential=credential, plain_http=plain_http, context=context)
+    repository = Repository(
+        registry,
+        name,
+        credential=credential,
+        plain_http=plain_http,
+        context=context,
+        through_proxy=through_proxy,
+    )
 
     def read(digest: str) -> bytes:
         content = repository.manifest(f"sha256:{digest}")
