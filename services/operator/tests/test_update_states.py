@@ -136,3 +136,35 @@ def test_what_holds_over_any_edits_failures_and_lost_writes(seed):
             last_served = wanted.revision
         is_change = last_served not in {None, wanted.revision}
         has_failed = is_change and (has_same_failure or seen.failure is not None)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "named"),
+    [
+        ({}, {"accelerator": {"nodeSelector": {"pool": "guests"}}}, "nodeSelector"),
+        ({}, {"accelerator": {"scheduler": {"name": "volcano", "queue": "guests"}}}, "scheduler"),
+        ({"accelerator": {"tolerations": [{"key": "reserved", "operator": "Exists"}]}}, {}, "tolerations"),
+        (pod(priorityClassName="urgent"), {}, "priorityClassName"),
+    ],
+)
+def test_a_rollback_stays_where_an_administrator_has_confined_the_runtime(old, new, named):
+    good = inputs_of(service(), runtime(**old))
+    confined = runtime(**new)
+
+    with pytest.raises(NoWayBack, match=named):
+        way_back(good, inputs_of(service(), confined), service(), confined)
+
+
+def test_a_failed_move_to_a_laxer_runtime_opens_nothing_in_the_former_one():
+    strict = runtime(podSecurity={"level": "restricted"})
+    lax = runtime(
+        name="lax",
+        podSecurity={"level": "baseline"},
+        allowedAdminPaths=["/x"],
+        accelerator={"nodeSelector": {"pool": "other"}},
+    )
+
+    _, former = way_back(inputs_of(service(), strict), inputs_of(service(), lax), service(), strict)
+
+    assert former.spec.restricted
+    assert not former.spec.allowed_admin_paths

@@ -13,6 +13,7 @@ from typing import Any, Final, NamedTuple
 
 from noctaya_api import names
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
+from noctaya_api.v1alpha1.inference_runtime import InferenceRuntimeSpec
 from noctaya_api.v1alpha1.llmservice import RuntimeRef
 from noctaya_api.v1alpha1.llmservice_delivery import Cache, CacheStrategy, InlineSource, Model
 from noctaya_api.v1alpha1.pod_template import PodTemplate
@@ -35,6 +36,16 @@ _GUARDING_FIELDS: Final = (
     "runtimeClassName",
     "hostUsers",
 )
+_CONFINING_FIELDS: Final = (
+    "nodeSelector",
+    "nodeName",
+    "affinity",
+    "scheduler",
+    "schedulerName",
+    "priorityClassName",
+    "deviceClassName",
+)
+"""The fields of a runtime's accelerator and Pod by which an administrator decides where engines run."""
 _HARMLESS_VOLUMES: Final = frozenset({"emptyDir", "configMap", "downwardAPI", "ephemeral", "image"})
 
 
@@ -60,14 +71,18 @@ def way_back(
     if runtime is None or good.runtime is None:
         raise NoWayBack(f"the InferenceRuntime {good.runtime_name} was deleted, or is not valid")
     newest = wanted.runtime or runtime.spec
-    _check_access(good, wanted.model_copy(update={"runtime": newest}))
+    _check_access(_access_of(good), _access_of(wanted.model_copy(update={"runtime": newest})))
+    _check_access(_placement_of(good.runtime), _placement_of(runtime.spec))
     if wanted.runtime_name != good.runtime_name:
         # Naming another runtime must not preserve what an administrator has since taken from this one.
-        _check_access(good, good.model_copy(update={"runtime": runtime.spec}))
+        _check_access(_access_of(good), _access_of(good.model_copy(update={"runtime": runtime.spec})))
 
+    # Nor may the other runtime lend this one what it doesn't allow itself.
+    stricter = runtime.spec if runtime.spec.restricted else newest
+    admin_paths = [path for path in newest.allowed_admin_paths if path in runtime.spec.allowed_admin_paths]
     of_runtime = {
-        "pod_security": newest.pod_security or runtime.spec.pod_security,
-        "allowed_admin_paths": newest.allowed_admin_paths,
+        "pod_security": stricter.pod_security or runtime.spec.pod_security,
+        "allowed_admin_paths": admin_paths,
         "wake_paths": runtime.spec.wake_paths,
         "pod_template": _with_metadata(good.runtime.pod_template, runtime.spec.pod_template),
     }
@@ -118,11 +133,21 @@ def _with_metadata(old: PodTemplate | None, new: PodTemplate | None) -> PodTempl
     return template or None
 
 
-def _check_access(old: Inputs, new: Inputs) -> None:
-    before = set(_access_of(old))
-    after = set(_access_of(new))
+def _check_access(old: Iterator[_Access], new: Iterator[_Access]) -> None:
+    before = set(old)
+    after = set(new)
     if narrowed := (before - after) | {each for each in after - before if each.guards}:
         raise NoWayBack(f"the edit changed {min(narrowed).name}, and a rollback must not restore access")
+
+
+def _placement_of(runtime: InferenceRuntimeSpec) -> Iterator[_Access]:
+    for part in (runtime.accelerator.manifest(), (runtime.pod_template or {}).get("spec")):
+        if not isinstance(part, dict):
+            continue
+        for name in filter(part.get, _CONFINING_FIELDS):
+            yield _access(f"the runtime's {name}", part[name], guards=True)
+        for toleration in _entries(part, "tolerations"):
+            yield _access("the runtime's tolerations", toleration)
 
 
 def _access_of(inputs: Inputs) -> Iterator[_Access]:
