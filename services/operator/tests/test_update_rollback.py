@@ -265,6 +265,7 @@ async def test_a_missing_runtime_is_rolled_back_until_it_exists_and_the_former_o
         await cluster.settle()
         assert cluster.status()["resolvedRuntime"] == "next"
         assert "engine was deleted" in cluster.status()["update"]["limitation"]
+        assert cluster.condition("Degraded") == UPDATE_FAILED
 
 
 @pytest.mark.parametrize("kind", ["Deployment", "Pod"])
@@ -315,6 +316,7 @@ async def test_withdrawn_access_is_not_restored():
         await replica(cluster, waiting("CrashLoopBackOff"))
 
         assert state(cluster) == "Failed"
+        assert ". There is no rollback, because the edit changed --trust" in cluster.message("Degraded")
         assert "--trust-remote-code" not in str(template(cluster))
         assert cluster.condition("Degraded") == UPDATE_FAILED
 

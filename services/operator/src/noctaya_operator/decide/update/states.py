@@ -132,6 +132,9 @@ def _begin(stored: UpdateStatus | None, wanted: Wanted, now: datetime) -> Update
         state = UpdateState.VERIFIED
     else:
         state = _first_state(wanted)
+        if stored and stored.revision == wanted.revision and stored.attempt == wanted.attempt:
+            # Only the way back has changed. Nothing was repaired, so a failure stays visible.
+            return _enter(stored, state, now, retry_at=None)
     return UpdateStatus(
         state=state, revision=wanted.revision, since=time_text(now), message=_MESSAGES[state], last_good=good
     )
@@ -142,12 +145,16 @@ def _first_state(wanted: Wanted) -> UpdateState:
 
 
 def _fail(status: UpdateStatus, failure: Failure, *, can_go_back: bool, now: datetime) -> UpdateStatus:
-    outcome = "the last good revision runs" if can_go_back else f"can't be rolled back ({status.limitation})"
+    cause = failure.message[:_MAX_CAUSE_LENGTH]
+    if can_go_back:
+        message = f"the update failed, and the last good revision runs: {cause}"
+    else:
+        message = f"the update failed: {cause.rstrip('.')}. There is no rollback, because {status.limitation}"
     return _enter(
         status,
         UpdateState.ROLLED_BACK if can_go_back else UpdateState.FAILED,
         now,
-        message=f"the update failed, and {outcome}: {failure.message[:_MAX_CAUSE_LENGTH]}",
+        message=message,
         reason=str(failure.reason),
         failure=failure.engine,
         retry_at=time_text(now + RETRY_PAUSE) if failure.may_pass and can_go_back else None,
