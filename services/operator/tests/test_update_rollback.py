@@ -10,7 +10,7 @@ import pytest
 from cluster import NAMESPACE, SECONDS, Cluster, pod, raw_runtime, running, waiting
 from noctaya_api import names
 from noctaya_operator.decide.update.states import RETRY_PAUSE
-from noctaya_operator.kinds import INFERENCE_RUNTIMES, LLM_SERVICES
+from noctaya_operator.kinds import INFERENCE_RUNTIMES, LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.resources import DEPLOYMENTS, PODS
 from rollouts import BAD, NEW, OLD
@@ -353,3 +353,40 @@ async def test_any_series_of_edits_and_kills_ends_with_the_last_good_revision(se
             assert (cluster.condition("Degraded") == UPDATE_FAILED) == is_bad
             assert cluster.the(LLM_SERVICES, "chat")["spec"]["runtime"]["argsOverride"] == args
             good = template(cluster)
+
+
+async def test_a_trial_waits_for_a_large_image():
+    async with asleep(scaling={"activationTimeout": "20s"}) as cluster:
+        ready = {"conditions": [{"type": "Ready", "status": "True"}]}
+        cluster.server.set_status(SCALED_OBJECTS, NAMESPACE, "chat", ready)
+        await cluster.change(updatePolicy="Verify")
+        await cluster.change_runtime(container={"image": NEW})
+        placed = {"type": "PodScheduled", "status": "True", "lastTransitionTime": cluster.now().isoformat()}
+        pulls = pod(waiting("ContainerCreating") | {"conditions": [placed]}, **template(cluster)["metadata"])
+        cluster.server.put(merged(pulls, {"spec": {"nodeName": "a"}}))
+        assert cluster.status()["trial"]["state"] == "Running"
+        await cluster.scale(1)
+        cluster.clock_error += timedelta(minutes=8)
+        await cluster.settle(10)
+        assert state(cluster) == "Trying"
+        assert cluster.status()["trial"]["state"] == "Running"
+
+        cluster.clock_error += timedelta(hours=1)
+        await cluster.settle(10)
+        assert state(cluster) == "RolledBack"
+
+
+async def test_a_start_that_loses_its_node_is_tried_again():
+    async with asleep(scaling={"activationTimeout": "40s"}) as cluster:
+        await cluster.change_runtime(container={"image": NEW})
+        lost = {"conditions": [{"type": "Ready", "status": "Unknown"}]}
+        cluster.server.put({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "a"}, "status": lost})
+        began = cluster.now().strftime(SECONDS)
+        status = running(state={"running": {"startedAt": began}})
+        loads = pod(status, creationTimestamp=began, **template(cluster)["metadata"])
+        cluster.server.put(merged(loads, {"spec": {"nodeName": "a"}}))
+        await cluster.scale(1)
+        await cluster.settle(45)
+
+        assert cluster.status()["update"]["reason"] == "NodeLost"
+        assert "retryAt" in cluster.status()["update"]

@@ -185,18 +185,28 @@ def _of_time(snapshot: Snapshot, state: ServiceState, pods: Sequence[Object]) ->
     # A service that is never cold may well load for longer than its activationTimeout.
     is_awaited = not state.backend.ready and plan.min_replicas == 0
     limit = plan.scaling.activation_timeout.seconds if is_awaited else longest
-    within = "scaling.activationTimeout" if is_awaited else "the Deployment's progress deadline"
+    deadline = "the Deployment's progress deadline"
+    within = "scaling.activationTimeout" if is_awaited else deadline
     for pod in (pod for pod in pods if node_of([pod])):
         running = state_of(container_status(pod, names.CONTAINER_SERVING), "running")
         if running is None:
             on_node = _age(condition_of(pod, "PodScheduled").get("lastTransitionTime"), snapshot.now)
-            if on_node >= (longest if plan.replicas_download else limit):
+            # No request waits for a trial, so a large image may take its time.
+            may_take_long = plan.replicas_download or snapshot.trial.going_on
+            if on_node >= (longest if may_take_long else limit):
                 # A slow pull goes on without the Pod, so the next try may find the image.
-                message = f"its images and volumes were not ready within {within}"
+                message = (
+                    f"its images and volumes were not ready within {deadline if may_take_long else within}"
+                )
                 yield Failure(ObservationReason.START_FAILED, message, may_pass=True)
         # A supervisor's time includes its wait for the device, and it limits the load itself.
         elif plan.serving.standby is None and _age(running.get("startedAt"), snapshot.now) >= limit:
-            yield Failure(ObservationReason.START_FAILED, f"the engine was not ready within {within}")
+            if any(node.name == node_of([pod]) for node in snapshot.lost_nodes):
+                yield Failure(
+                    ObservationReason.NODE_LOST, "its node was lost during the start", may_pass=True
+                )
+            else:
+                yield Failure(ObservationReason.START_FAILED, f"the engine was not ready within {within}")
 
 
 def _age(time: str | None, now: datetime) -> float:

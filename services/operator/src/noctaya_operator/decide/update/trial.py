@@ -163,6 +163,8 @@ def _interruption(snapshot: FrontendSnapshot) -> str:
 def _overdue(trial: TrialStatus, snapshot: FrontendSnapshot) -> str:
     """Which time limit has passed; empty if none has."""
     if node_of(snapshot.backend_pods) and not waits_for_device(snapshot.status.standby):
+        if (update := _update(snapshot)) and update.state is UpdateState.TRYING:
+            return ""  # the update has its own time limits, which end with a result
         return "the start gave no result in time" if _is_too_slow(snapshot) else ""
     patience = NODE_WAIT if is_node_coming(snapshot.pod_wait) else PATIENCE
     placed = (changed_at(pod, "PodScheduled") for pod in snapshot.backend_pods if node_of([pod]))
