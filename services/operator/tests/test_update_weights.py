@@ -432,3 +432,19 @@ async def test_network_policies_for_downloads_select_the_second_job_too():
         usual = cluster.the(JOBS, USUAL)["spec"]["template"]["metadata"]["labels"]
         second = cluster.the(JOBS, SECOND)["spec"]["template"]["metadata"]["labels"]
         assert second["app.kubernetes.io/name"] == usual["app.kubernetes.io/name"]
+
+
+@pytest.mark.slow
+async def test_an_edit_repairs_a_service_whose_last_good_claim_is_gone():
+    async with asleep(strategy="SharedPVC", claimName="common") as (cluster, engines):
+        cluster.server.put(
+            cluster.the(PVCS, "common") | {"metadata": {"name": "next", "namespace": NAMESPACE}}
+        )
+        cluster.server.remove(PVCS, NAMESPACE, "common")
+        await edit(cluster, "hf://org/old", claimName="next")
+        assert state(cluster) == "Untried"
+        assert is_held(cluster)
+
+        await completes(cluster, SECOND)
+        await engines.scale(1)
+        assert state(cluster) == "Verified"

@@ -82,6 +82,7 @@ FOREIGN_RETRY: Final = 60.0
 """Seconds until the next look at an object that is in the way and that no watch shows."""
 SECRET_RECHECK: Final = 1800.0
 """Seconds until the next look at the demand Secret, which is not watched."""
+_DOWNLOAD_STEPS: Final = {StepReason.APPLY_CACHE_PVC, StepReason.APPLY_PREWARM_JOB}
 _NOT_WATCHED: Final = {
     StepReason.NAME_CONFLICT,
     StepReason.DEMAND_AUTHENTICATION,
@@ -209,6 +210,9 @@ def with_refused_update(
         return replace(refusal, status=with_update(refusal.status, stored, refusal.service, now))
     cause = failure_of(refusal.status)
     failure = refusal_failure(cause.reason, cause.message) if cause and is_final else None
+    if failure and update.status.state is UpdateState.DOWNLOADING and failure.reason not in _DOWNLOAD_STEPS:
+        # The last good revision is refused, so it can't answer meanwhile, and the edit may be its repair.
+        return _advanced(refusal, update, Seen(downloaded=True), now)
     return _advanced(refusal, update, Seen(failure=failure), now)
 
 
