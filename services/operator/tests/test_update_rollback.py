@@ -390,3 +390,25 @@ async def test_a_start_that_loses_its_node_is_tried_again():
 
         assert cluster.status()["update"]["reason"] == "NodeLost"
         assert "retryAt" in cluster.status()["update"]
+
+
+async def test_a_revision_that_is_too_large_to_remember_says_so():
+    noise = {"name": "NOISE", "value": Random(0).randbytes(30_000).hex()}
+    async with asleep({"container": {"env": [noise]}}) as cluster:
+        assert state(cluster) == "Verified"
+        assert "too large" in cluster.status()["update"]["limitation"]
+
+        await flags(cluster, CRASH)
+        assert state(cluster) == "Unproven"
+
+
+async def test_a_rollback_that_cannot_be_recorded_neither_happens_nor_spins():
+    async with asleep() as cluster:
+        await flags(cluster, CRASH)
+        cluster.server.faults.fail(
+            status=422, reason="Invalid", times=20, verb="update", resource=LLM_SERVICES, subresource="status"
+        )
+        await replica(cluster, waiting("CrashLoopBackOff"))
+
+        assert state(cluster) == "Untried"  # a loop would have used up the refusals
+        assert CRASH in str(template(cluster))

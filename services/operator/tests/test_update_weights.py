@@ -448,3 +448,22 @@ async def test_an_edit_repairs_a_service_whose_last_good_claim_is_gone():
         await completes(cluster, SECOND)
         await engines.scale(1)
         assert state(cluster) == "Verified"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("old", "cache"),
+    [("oci://registry.example/model:old", {}), ("hf://org/old", {"strategy": "PerReplica"})],
+    ids=["digest", "commit"],
+)
+async def test_a_rollback_knows_what_its_source_was_resolved_to(old: str, cache: Object):
+    async with asleep(old, **cache) as (cluster, engines):
+        good = template(cluster)
+        cluster.server.remove(PODS, NAMESPACE, f"{USUAL}-x")
+        await edit(cluster, old.replace("old", "new"))
+        await flags(cluster, CRASH)
+        await completes(cluster, SECOND)
+        assert "b" * 40 in str(template(cluster))
+
+        await engines.scale(1)
+        assert template(cluster) == good
