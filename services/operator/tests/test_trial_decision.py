@@ -6,10 +6,11 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 import pytest
-from cluster import EPOCH
+from cluster import EPOCH, pod
 from noctaya_api.conditions import WaitCause
 from noctaya_api.keep import time_text
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus, PodWait
+from noctaya_operator.decide.update.evidence import AUTOSCALER_DELAY
 from noctaya_operator.decide.update.trial import PATIENCE, decide_trial, is_due
 from noctaya_operator.snapshot import Snapshot
 from samples import TOKEN, plan, raw_service
@@ -78,3 +79,18 @@ def test_a_trial_waits_longer_for_a_node_that_is_coming(seconds: int, waits: boo
 def test_a_request_that_ended_between_two_passes_keeps_the_replica() -> None:
     asked = facts("Verified", RUNNING, keda={"lastActiveTime": time_text(EPOCH)})
     assert decide_trial(asked, may_begin=True).status.message == "the model came into use"
+
+
+def test_a_trial_that_fits_no_node_lasts_until_it_is_judged() -> None:
+    too_large = PodWait.model_construct(cause=WaitCause.TOO_LARGE)
+    snapshot = replace(facts("Trying", RUNNING, seconds=AUTOSCALER_DELAY + 15), pod_wait=too_large)
+    assert decide_trial(snapshot, may_begin=True).starts
+
+
+@pytest.mark.parametrize(("timeouts", "waits"), [(2, True), (3, False)])
+def test_a_trial_has_time_to_pull_and_then_to_load(timeouts: int, waits: bool) -> None:
+    scheduled = {"type": "PodScheduled", "status": "True", "lastTransitionTime": time_text(EPOCH)}
+    placed = pod({"conditions": [scheduled]})
+    placed["spec"]["nodeName"] = "one"
+    snapshot = facts("Trying", RUNNING, seconds=timeouts * plan().scaling.activation_timeout.seconds)
+    assert decide_trial(replace(snapshot, pods=[placed]), may_begin=True).starts is waits

@@ -32,7 +32,7 @@ CONTROLLER_DELAY: Final = 5.0
 """Seconds for which a Deployment may still report the failure of its former template."""
 AUTOSCALER_DELAY: Final = 60.0
 """Seconds that a node autoscaler gets to offer a node for a Pod that fits none."""
-_FITS_NOWHERE: Final = frozenset({WaitCause.TOO_LARGE, WaitCause.NO_MATCHING_POOL})
+FITS_NOWHERE: Final = frozenset({WaitCause.TOO_LARGE, WaitCause.NO_MATCHING_POOL})
 _WRONG_IMAGE: Final = ("does not exist", "is not valid", "no registry has this name", OTHER_PROCESSOR)
 _ENGINE_STEPS: Final = frozenset(
     {
@@ -167,7 +167,7 @@ def _of_placement(snapshot: Snapshot, update: Update, pods: Sequence[Object]) ->
     """Waiting for a node is no failure, unless the edit asks for a node that the cluster can't have."""
     wait = snapshot.pod_wait
     former = update.good_plan
-    if wait is None or wait.cause not in _FITS_NOWHERE or former is None:
+    if wait is None or wait.cause not in FITS_NOWHERE or former is None:
         return
     has_same_size = former.service.spec.resources == update.wanted.resources
     if has_same_size and former.runtime.spec.accelerator == snapshot.plan.runtime.spec.accelerator:

@@ -21,6 +21,7 @@ from noctaya_api.v1alpha1.llmservice_update import (
 )
 
 from noctaya_operator.decide.turns.contenders import NODE_WAIT, changed_at
+from noctaya_operator.decide.update.evidence import AUTOSCALER_DELAY, FITS_NOWHERE
 from noctaya_operator.kube.objects import Object, condition_holds
 from noctaya_operator.kube.pods import node_of
 from noctaya_operator.plan.autoscaling import last_active
@@ -35,7 +36,7 @@ from noctaya_operator.snapshot import FrontendSnapshot, Snapshot, engines
 PATIENCE: Final = 30.0
 """Seconds that a trial waits for capacity. A node autoscaler says in this time that it adds a node."""
 VERDICT_MARGIN: Final = 60.0
-"""Seconds by which a trial outlasts `activationTimeout`, so that a start that is too slow is judged first."""
+"""Seconds by which a trial outlasts the limits of a start, so that one that is too slow is judged first."""
 STOP_MARGIN: Final = 60.0
 """Seconds beyond `drainTimeout` after which the next trial no longer waits for this one's Pod to go."""
 RETRY_MINUTES: Final = (1, 2, 5, 15, 60)
@@ -167,6 +168,8 @@ def _overdue(trial: TrialStatus, snapshot: FrontendSnapshot) -> str:
             return ""  # the update has its own time limits, which end with a result
         return "the start gave no result in time" if _is_too_slow(snapshot) else ""
     patience = NODE_WAIT if is_node_coming(snapshot.pod_wait) else PATIENCE
+    if snapshot.pod_wait is not None and snapshot.pod_wait.cause in FITS_NOWHERE:
+        patience += AUTOSCALER_DELAY  # only then is such a revision rolled back
     placed = (changed_at(pod, "PodScheduled") for pod in snapshot.backend_pods if node_of([pod]))
     since = max(placed, default=datetime.fromisoformat(trial.since).timestamp())
     return "no capacity was free for its replica" if snapshot.now.timestamp() >= since + patience else ""
@@ -174,7 +177,8 @@ def _overdue(trial: TrialStatus, snapshot: FrontendSnapshot) -> str:
 
 def _is_too_slow(snapshot: FrontendSnapshot) -> bool:
     now = snapshot.now.timestamp()
-    limit = snapshot.plan.scaling.activation_timeout.seconds + VERDICT_MARGIN
+    # A revision gets the timeout for its images and volumes, and again to load.
+    limit = 2 * snapshot.plan.scaling.activation_timeout.seconds + VERDICT_MARGIN
     placed = (pod for pod in snapshot.backend_pods if node_of([pod]))
     return any(now >= changed_at(pod, "PodScheduled") + download_time(pod, now) + limit for pod in placed)
 
