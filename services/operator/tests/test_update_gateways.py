@@ -1,12 +1,18 @@
 """What gateways are told while a revision is tried and rolled back."""
 
 import json
+from dataclasses import replace
+from unittest.mock import Mock
 
 import pytest
-from cluster import Cluster, waiting
+from cluster import NAMESPACE, Cluster, waiting
 from noctaya_api import names
+from noctaya_api.v1alpha1.llmservice_status import StandbyState, StandbyStatus
+from noctaya_operator.kinds import SCALED_OBJECTS
 from noctaya_operator.kube.objects import Object, annotations_of
 from noctaya_operator.kube.resources import DEPLOYMENTS, PODS
+from noctaya_operator.report import notices
+from noctaya_operator.report.update_notice import update_hold
 from rollouts import Replica
 from shared import document, shared_gateway
 from updates import CRASH, HANG, flags, served, state
@@ -100,3 +106,40 @@ async def test_an_llmgateway_routes_the_names_of_both_revisions():
         assert document(cluster).items() >= {"models": ["new"], "aliases": ["fast", "old"]}.items()
         await engines.scale(1)
         assert document(cluster).items() >= {"models": ["old"], "aliases": ["fast", "new"]}.items()
+
+
+async def test_a_pod_that_never_ends_keeps_no_request_for_ever(monkeypatch: pytest.MonkeyPatch):
+    async with served() as (cluster, engines):
+        await cluster.gateway_pod()
+        (old,) = engines.pods
+        await flags(cluster, *NEW)
+        await cluster.until(lambda: old.gone is not None)
+        monkeypatch.setattr(engines, "_advance", lambda pod, now: None)  # its node is lost
+        await cluster.settle(30)
+        assert told(cluster, names.ANNOTATION_PREWARMING)["update"]
+        await cluster.settle(200)
+        assert state(cluster) == "Trying"
+        assert "update" not in told(cluster, names.ANNOTATION_PREWARMING)
+
+
+async def test_a_wait_for_a_device_keeps_no_request_for_ever(monkeypatch: pytest.MonkeyPatch):
+    spy = Mock(wraps=update_hold)
+    monkeypatch.setattr(notices, "update_hold", spy)
+    async with served() as (cluster, _):
+        await flags(cluster, HANG)
+        await cluster.settle(120)
+    snapshot, observed = spy.call_args.args
+    assert update_hold(snapshot, observed)
+    standby = StandbyStatus.model_construct(state=StandbyState.WAITING)
+    status = snapshot.status.model_copy(update={"standby": standby})
+    assert update_hold(replace(snapshot, status=status), observed) is None
+
+
+async def test_helm_does_not_wait_for_the_trial_of_a_paused_service():
+    async with served(updatePolicy="Verify") as (cluster, engines):
+        await engines.scale(0)
+        pause = {"metadata": {"annotations": {names.ANNOTATION_KEDA_PAUSED: "true"}}}
+        await cluster.user.patch_merge(SCALED_OBJECTS, NAMESPACE, "chat", pause)
+        await flags(cluster, *NEW)
+        assert state(cluster) == "Untried"
+        assert "Reconciling" not in {each["type"] for each in cluster.status()["conditions"]}

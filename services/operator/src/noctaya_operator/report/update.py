@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from noctaya_api.conditions import ConditionType, KeepReason, ObservationReason
+from noctaya_api.conditions import ConditionType, KeepReason, ObservationReason, Reason
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 from noctaya_api.v1alpha1.llmservice_update import UpdatePolicy, UpdateState, UpdateStatus
 
@@ -68,4 +68,6 @@ def _is_result_coming(update: UpdateStatus, status: LLMServiceStatus, service: O
         return update.state in {UpdateState.DOWNLOADING, UpdateState.TRYING}
     if any(each.reason == KeepReason.ASLEEP for each in status.conditions):
         return False
-    return bool(status.replicas) or service["spec"].get("updatePolicy") == UpdatePolicy.VERIFY
+    is_paused = any(each.reason == Reason.SCALED_OBJECT_PAUSED for each in status.conditions)
+    gets_trial = service["spec"].get("updatePolicy") == UpdatePolicy.VERIFY and not is_paused
+    return bool(status.replicas) or gets_trial

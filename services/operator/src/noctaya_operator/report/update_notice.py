@@ -7,14 +7,16 @@ The operator times such a start itself. The gateways' timeouts stand still meanw
 from __future__ import annotations
 
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Final
 
 from noctaya_api.messages.turns import TurnNotice
 from noctaya_api.turn_limits import RENEW_SECONDS
 from noctaya_api.v1alpha1.llmservice_update import UpdateState
 
+from noctaya_operator.kube.objects import metadata_of, time_of
 from noctaya_operator.kube.pods import node_of
+from noctaya_operator.report.standby import waits_for_device
 from noctaya_operator.report.state import ServiceState
 from noctaya_operator.snapshot import FrontendSnapshot, Snapshot
 
@@ -22,6 +24,8 @@ TIME_TO_JUDGE: Final = 75.0
 """Seconds within which a revision is rolled back if its Pod is refused or fits no node."""
 TIME_TO_GO_BACK: Final = 15.0
 """Seconds after a rollback in which the failed Pod goes, and its Deployment stops reporting it."""
+STUCK_AFTER: Final = timedelta(seconds=30)
+"""A Pod that outlasts its grace period by this much may never go, as on a lost node."""
 _TRYING: Final = "a new revision of the model is starting"
 _GOING_BACK: Final = "the new revision of the model has failed, and the last good one is starting"
 
@@ -57,7 +61,15 @@ def update_hold(snapshot: FrontendSnapshot, state: ServiceState) -> UpdateHold |
             return UpdateHold(message=_GOING_BACK, hides_failures=True, requeue_after=TIME_TO_GO_BACK - age)
         case UpdateState.UNTRIED | UpdateState.TRYING:
             is_young = update.status.state is UpdateState.UNTRIED or age < TIME_TO_JUDGE
-            # A longer wait for a node ends in no rollback, so it must not keep requests for ever.
-            if is_young or node_of(backend.pods) or state.terminating:
+            # A longer wait for capacity ends in no rollback, so it must not keep requests for ever.
+            if is_young or _is_start_under_way(snapshot, state):
                 return UpdateHold(message=_TRYING, hides_failures=is_young, requeue_after=RENEW_SECONDS)
     return None
+
+
+def _is_start_under_way(snapshot: FrontendSnapshot, state: ServiceState) -> bool:
+    """Tell whether a replica has its capacity, or a former one is about to free it."""
+    if node_of(state.backend.pods) and not waits_for_device(snapshot.status.standby):
+        return True
+    ends = (time_of(metadata_of(pod).get("deletionTimestamp")) for pod in state.terminating)
+    return any(end is not None and snapshot.now < end + STUCK_AFTER for end in ends)
