@@ -11,7 +11,7 @@ from noctaya_cli.models.file.reading import read_models_file
 
 from .conftest import TOKEN, Deploy
 from .samples import Object
-from .store import GATEWAYS, OWN_SERVICES, READY, Store, specs
+from .store import GATEWAYS, OWN_SERVICES, READY, SECRETS, Store, specs
 
 CHAT = f"{OWN_SERVICES}/chat"
 SCHEMA = f"/openapi/v3{SERVICES}"
@@ -159,3 +159,54 @@ def test_one_machine_says_that_the_policy_does_not_apply(tmp_path: Path) -> None
     assert warnings_here(read_models_file(file)) == (
         "`updatePolicy` is for clusters, and is ignored for chat",
     )
+
+
+def with_condition(base: Object, kind: str, value: str, reason: str) -> Object:
+    others = [each for each in base["conditions"] if each["type"] != kind]
+    return base | {"conditions": [*others, {"type": kind, "status": value, "reason": reason, "message": ""}]}
+
+
+def test_deploy_does_not_wait_for_a_second_try_that_needs_a_request() -> None:
+    retried = with_condition(status("Untried", reason="ImagePullBackOff"), "Degraded", "True", "UpdateFailed")
+    with pytest.raises(OptionError, match="ImagePullBackOff"):
+        followed("Rollback", retried)
+    assert followed("Verify", retried, status("Verified"))
+
+
+def test_deploy_does_not_wait_for_the_trial_of_a_paused_service() -> None:
+    paused = with_condition(status("Untried"), "AutoscalingReady", "False", "ScaledObjectPaused")
+    assert "the change is untried" in followed("Verify", paused)[-1]
+
+
+def test_a_secret_that_was_added_by_hand_goes_to_no_other_server(apply: Deploy, chat: Object) -> None:
+    source = chat["model"]["source"]
+    source["secretRef"] = {"name": "mine"}
+    apply(NEW)
+    assert source["secretRef"] == {"name": "mine"}
+    elsewhere = NEW.replace("hf:", "modelscope:")
+    assert "secretRef.name of the LLMService chat was edited" in apply(elsewhere, code=1).stderr
+    assert "secretRef" in apply(OLD, "--endpoint=https://mirror.invalid", code=1).stderr
+    apply(elsewhere, "--prune")
+    assert source == {"uri": "modelscope://org/new"}
+
+
+def test_keep_takes_no_secret_to_another_server(api: Store, deploy: Deploy) -> None:
+    api.objects[f"{SECRETS}/mine"] = {"kind": "Secret", "metadata": {"name": "mine"}, "data": {}}
+    assert deploy("--name=chat", "--secret=mine", uri="hf://org/old").exit_code == 0
+    deploy("--name=chat", "--keep", uri="hf://org/new")
+    assert specs(api)["chat"]["model"]["source"] == {"uri": "hf://org/new", "secretRef": {"name": "mine"}}
+    deploy("--name=chat", "--keep", uri="modelscope://org/new")
+    assert specs(api)["chat"]["model"]["source"] == {"uri": "modelscope://org/new"}
+
+
+def test_an_option_that_yields_to_an_edit_is_named(apply: Deploy, chat: Object) -> None:
+    chat["scaling"]["max"] = 3
+    said = apply(NEW + "defaults: {maxReplicas: 2}").stdout
+    assert "your edit of spec.scaling.max stays" in said
+
+
+def test_new_weights_are_refused_if_the_policy_asked_for_would_not_apply(apply: Deploy, chat: Object) -> None:
+    chat["updatePolicy"] = "Replace"
+    assert "spec.updatePolicy of the LLMService" in apply(NEW, "--update-policy=Verify", code=1).stderr
+    assert "spec.updatePolicy of the LLMService" in apply(NEW, "--update-policy=Rollback", code=1).stderr
+    assert chat["model"]["source"]["uri"] == "hf://org/old"

@@ -21,6 +21,7 @@ from noctaya_cli.deploy.ownership import (
     file_gateway,
     has_new_source,
     is_ours,
+    kept_edits,
     marked,
     record_of,
     service_patch,
@@ -181,9 +182,9 @@ def _unmet_notes(model: PlannedModel, service: Object, changed: Sequence[str]) -
         claim = f"{model.spec.name}-cache"
         yield f"note: the PVC {claim} stays; delete it once the replicas have their own weights"
     if "spec.model.source.uri" in changed:
-        for name, amount in model.manifest["spec"]["resources"].items():
-            if value_at(service, "spec.resources", Object()).get(name) != amount:
-                yield f"note: your edit of spec.resources.{name} stays; the new model would get {amount}"
+        for name, value in kept_edits(model, service).items():
+            shown = "other values" if isinstance(value, list) else value  # arguments may hold a key
+            yield f"note: your edit of {name} stays; the new model would get {shown}"
 
 
 def _with_policy_first(cluster: Cluster, live: Object, patch: Object, namespace: str) -> Object:

@@ -14,6 +14,7 @@ from noctaya_core.engine.settings import CommandLine
 
 from noctaya_cli.deploy.older_records import guess_request
 from noctaya_cli.deploy.ownership import options_of, record_of
+from noctaya_cli.models.file.sources import server_of
 from noctaya_cli.models.settings.declaration import Setting
 from noctaya_cli.models.settings.declared import SETTINGS
 from noctaya_cli.models.settings.kinds import SIZE, SWITCH
@@ -63,9 +64,7 @@ def last_run(name: str, live: Object, target: Target) -> LastRun | None:
 
 def keeping(last: LastRun, new: ModelSpec) -> ModelSpec:
     """The last run's options and the new ones. A new one also wins over those that contradict it."""
-    kept = last.spec.without(new.turned_off)
-    if new.uri != kept.uri:
-        kept = replace(kept, local_copy="")
+    kept = _for_source(last.spec.without(new.turned_off), new)
     if new.runtime:
         kept = kept.without(("engine", *_OF_RUNTIME))
     if any(map(new.has, _OF_RUNTIME)) or new.engine not in {None, last.family}:
@@ -99,6 +98,15 @@ def keeping(last: LastRun, new: ModelSpec) -> ModelSpec:
         endpoint_is_kept=bool(kept.endpoint) and not new.endpoint,
         engine_args=merged(kept.engine_args, new.engine_args),
     )
+
+
+def _for_source(kept: ModelSpec, new: ModelSpec) -> ModelSpec:
+    """Leave out the options that belong to another model, or to another model's server."""
+    if new.uri == kept.uri:
+        return kept
+    if server_of(new.uri, new.endpoint or kept.endpoint) != server_of(kept.uri, kept.endpoint):
+        kept = replace(kept, secret="", endpoint="")
+    return replace(kept, local_copy="")
 
 
 def dropped(last: LastRun, spec: ModelSpec, planned: Object, namespace: str) -> Iterator[str]:

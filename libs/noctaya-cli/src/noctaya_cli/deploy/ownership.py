@@ -11,8 +11,9 @@ from noctaya_api.v1alpha1.llmservice_delivery import Cache, CacheStrategy
 from noctaya_api.v1alpha1.llmservice_scaling import Endpoint, Scaling
 from noctaya_api.v1alpha1.task import Task
 
+from noctaya_cli.deploy.updates import rolls_back
 from noctaya_cli.errors import OptionError
-from noctaya_cli.models.file.sources import canonical_uri
+from noctaya_cli.models.file.sources import canonical_uri, server_of
 from noctaya_cli.models.settings.declared import SETTINGS
 from noctaya_cli.planner.arguments import masked, unmasked
 from noctaya_cli.planner.engines import ENV_LABEL, SELECTOR_LABEL
@@ -34,6 +35,8 @@ _RECORDED: Final = tuple(name for name, each in SETTINGS.items() if "deploy" in 
 
 _OF_MODEL: Final = ("model", "runtime")
 """The parts of a spec that may name a model's files, so that an edit of them can't stay for another model."""
+_SOURCE: Final = ("spec", "model", "source")
+_POLICY: Final = ("spec", "updatePolicy")
 _RETAIN: Final = ("spec", "cache", "retain")
 _REPLACE_STRANDED: Final = ("spec", "cache", "replaceStranded")
 _CLASS: Final = ("spec", "cache", "storageClassName")
@@ -201,6 +204,8 @@ def service_patch(model: PlannedModel, live: Object, record: Record) -> tuple[Ob
     is_new_model = has_new_source(spec, live)
     if is_new_model:
         changed = [path for path in changed if path[1] in _OF_MODEL or not _is_edited(path, before, now)]
+        needed = (path for path in _needed_as_planned(model, live) if path not in changed)
+        changed += [path for path in needed if after.get(path) != now.get(path)]
     edited = [".".join(path) for path in changed if _is_edited(path, before, now)]
     if edited and not model.overwrites_edits:
         raise OptionError(
@@ -234,6 +239,27 @@ def service_patch(model: PlannedModel, live: Object, record: Record) -> tuple[Ob
         annotations[PRELOADED] = None
     patch.setdefault("metadata", {})["annotations"] = annotations
     return patch, [".".join(path) for path in changed]
+
+
+def kept_edits(model: PlannedModel, service: Object) -> dict[str, Any]:
+    """Find the planned values that an updated service lacks, apart from those of its cache."""
+    now = dict(_leaves(service))
+    planned = _leaves({"spec": model.manifest["spec"]})
+    return {".".join(path): value for path, value in planned if path[1] != "cache" and now.get(path) != value}
+
+
+def _needed_as_planned(model: PlannedModel, live: Object) -> Iterator[FieldPath]:
+    """Yield the fields in which an edit would send a token to another server, or cost the old weights."""
+    spec = model.spec
+    record = record_of(live)
+    uri = value_at(live, "spec.model.source.uri", "")
+    # An endpoint that was set by hand stays for another model of the same hub.
+    endpoint = value_at(record.fields if record else {}, "spec.model.source.endpoint", "")
+    if server_of(uri, endpoint) != server_of(spec.uri, spec.endpoint):
+        yield (*_SOURCE, "secretRef", "name")
+        yield (*_SOURCE, "endpoint")
+    if spec.update_policy and rolls_back(model.manifest) and not rolls_back(live):
+        yield _POLICY
 
 
 def _is_edited(path: FieldPath, before: Mapping[FieldPath, Any], now: Mapping[FieldPath, Any]) -> bool:

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from noctaya_api.conditions import Reason
 from noctaya_api.v1alpha1.llmservice_update import UpdatePolicy, UpdateState
 
 from noctaya_cli.errors import OptionError
@@ -37,8 +38,12 @@ def awaits_verdict(service: Object) -> bool:
         return state in {UpdateState.DOWNLOADING, UpdateState.TRYING}
     is_awake = value_at(service, "status.replicas", 0) > 0
     gets_trial = value_at(service, "spec.updatePolicy", "") == UpdatePolicy.VERIFY
-    gets_trial = gets_trial and not _postponement(service)
+    gets_trial = gets_trial and not _postponement(service) and not _is_paused(service)
     return (is_awake or gets_trial) and not view_of(service).asleep
+
+
+def _is_paused(service: Object) -> bool:
+    return any(each.reason == Reason.SCALED_OBJECT_PAUSED for each in view_of(service).problems)
 
 
 def _postponement(service: Object) -> str:
@@ -50,7 +55,10 @@ def _postponement(service: Object) -> str:
 def check_update(service: Object) -> None:
     """Raise OptionError with the cause if the update has failed."""
     state = update_state(service)
-    if state not in {UpdateState.ROLLED_BACK, UpdateState.FAILED}:
+    # A failed revision is Untried again after a pause, and the service stays Degraded until it has served.
+    is_retried = state == UpdateState.UNTRIED and value_at(service, "status.update.reason", "")
+    needs_request = is_retried and not awaits_verdict(service)
+    if state not in {UpdateState.ROLLED_BACK, UpdateState.FAILED} and not needs_request:
         return
     view = view_of(service)
     update = service["status"]["update"]
