@@ -115,6 +115,26 @@ def test_an_undone_edit_needs_no_room(api: Store, apply: Deploy, chat: Object) -
     assert chat["cache"]["size"] == "21Gi"
 
 
+@pytest.mark.usefixtures("chat")
+def test_a_second_bad_edit_keeps_the_name_of_the_weights_that_answer(api: Store, apply: Deploy) -> None:
+    apply(NEW)
+    api.objects[CHAT]["status"] = status("RolledBack")
+    apply(NEW.replace("org", "gated"), code=1)
+    assert "org/old" in api.objects[f"{GATEWAYS}/models"]["spec"]["aliases"]
+
+
+@pytest.mark.parametrize(
+    ("wanted", "moved", "written"), [("old", "new", "old"), ("old", "old", "old"), ("third", "old", "new")]
+)
+def test_only_weights_that_have_served_wait_for_their_new_name(
+    api: Store, apply: Deploy, wanted: str, moved: str, written: str
+) -> None:
+    apply(NEW)
+    api.objects[CHAT]["status"] = status("RolledBack")
+    apply(f"models: {{chat: hf://org/{wanted}, other: hf://org/{moved}}}", "--no-wait")
+    assert specs(api)["chat"]["model"]["source"]["uri"] == f"hf://org/{written}"
+
+
 def test_edited_arguments_give_way_only_with_prune(apply: Deploy, chat: Object) -> None:
     chat["runtime"]["argsOverride"] = ["--mine"]
     text = NEW + "defaults: {context: 4k}"
@@ -151,6 +171,13 @@ def test_a_rollback_is_a_failure_with_its_cause() -> None:
     rolled_back = status("RolledBack", reason="CrashLoopBackOff", failure={"message": "unknown flag"})
     with pytest.raises(OptionError, match=r"CrashLoopBackOff.*\nunknown flag"):
         followed("Verify", status("Trying"), rolled_back)
+
+
+def test_a_remedy_is_said_once() -> None:
+    rolled_back = status("RolledBack", message="it crashed; add memory", failure={"remedy": "add memory"})
+    with pytest.raises(OptionError) as raised:
+        followed("Verify", rolled_back)
+    assert str(raised.value).count("add memory") == 1
 
 
 def test_one_machine_says_that_the_policy_does_not_apply(tmp_path: Path) -> None:

@@ -21,6 +21,11 @@ def good_source(service: Object) -> str:
     return value_at(service, "status.update.lastGood.source", "")
 
 
+def served_source(service: Object) -> str:
+    """Name the weights that clients rely on: the last good ones, or else those of the spec."""
+    return good_source(service) or value_at(service, "spec.model.source.uri", "")
+
+
 def update_state(service: Object) -> str:
     """Return the state of the update; empty without a policy, or if the status is of an earlier spec."""
     return "" if view_of(service).stale else value_at(service, "status.update.state", "")
@@ -63,10 +68,11 @@ def check_update(service: Object) -> None:
     view = view_of(service)
     update = service["status"]["update"]
     outcome = "was rolled back" if state == UpdateState.ROLLED_BACK else "failed"
+    remedy = value_at(update, "failure.remedy", "")
     lines = (
         f"the update {outcome} ({update.get('reason') or state}): {update.get('message')}",
         value_at(update, "failure.message", ""),
-        value_at(update, "failure.remedy", ""),
+        "" if remedy in update.get("message", "") else remedy,
         f"correct or undo the change, and deploy again; `noctaya explain {view.name} -n {view.namespace}` "
         "says more",
     )

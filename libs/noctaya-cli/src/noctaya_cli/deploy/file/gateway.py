@@ -72,6 +72,7 @@ def wanted_aliases(
     # The file still has these models, so an alias that it lacks has been deleted, unless a hub gave it.
     on_hubs = {
         name: hub_names(value_at(services[name], "spec.model.source.uri", ""))
+        + hub_names(good_source(services[name]))
         for name in unwritten & services.keys()
     }
     kept = {

@@ -19,7 +19,7 @@ from noctaya_cli.deploy.lookup import look_up, stored_model
 from noctaya_cli.deploy.new_weights import with_new_weights
 from noctaya_cli.deploy.ownership import PRELOADED, annotations_of, has_new_source, record_of
 from noctaya_cli.deploy.target import may_create_runtimes, with_rules
-from noctaya_cli.deploy.updates import serves_former
+from noctaya_cli.deploy.updates import served_source, serves_former
 from noctaya_cli.errors import OptionError
 from noctaya_cli.manifests.templates import literal
 from noctaya_cli.models.file.key_file import read_key_file
@@ -237,7 +237,8 @@ def plan_file(
             )
     if server:
         uris = {each.name: each.uri for each in asked.models}
-        old = {name: value_at(services[name], "spec.model.source.uri", "") for name in result.replaced}
+        served = {name: served_source(services[name]) for name in result.replaced}
+        old = {name: uri for name, uri in served.items() if uri != uris[name]}  # an undo gives up nothing
         _spare_sources(result, uris, old)
         _await_successors(result, uris, old)
     return result
@@ -309,7 +310,7 @@ def _spare_sources(result: FilePlan, uris: Mapping[str, str], old: Mapping[str, 
 def _await_successors(result: FilePlan, uris: Mapping[str, str], old: Mapping[str, str]) -> None:
     """Replace no service before its model is ready under its new name, since a download may fail."""
     names = {uri: name for name, uri in uris.items()} | {uris[name]: name for name in result.ready}
-    successors = {name: names[old[name]] for name in result.replaced if old[name] in names}
+    successors = {name: names[old[name]] for name in result.replaced if old.get(name) in names}
     for name, successor in successors.items():
         if successor not in result.ready and not _is_in_circle(name, successors):
             result.replaced.remove(name)
