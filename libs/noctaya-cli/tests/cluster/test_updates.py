@@ -59,6 +59,14 @@ def test_each_view_tells_a_rollback_with_its_cause(api: FakeApi, cluster: Cluste
     assert "unknown flag" in " ".join(" ".join(narrow).split())
 
 
+def test_logs_name_the_cause_of_an_update_that_started_no_engine(api: FakeApi, told: Command) -> None:
+    service = updated("RolledBack")
+    del service["status"]["update"]["failure"]
+    service["status"]["update"]["reason"] = "ImagePullFailed"
+    put(api, service)
+    assert WORDS in told("logs", "chat", "--failed", code=1)
+
+
 def test_json_leaves_out_the_record_and_the_log(api: FakeApi, told: Command) -> None:
     put(api, updated("RolledBack"))
     (row,) = json.loads(told("status", "-o", "json"))

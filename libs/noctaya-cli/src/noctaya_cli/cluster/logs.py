@@ -66,8 +66,11 @@ def read_logs(
     failure = status.get("lastFailure")
     query = {} if tail is None else {"tailLines": str(tail)}
     if failed:
+        update = status.get("update") or {}
         # `lastFailure` is cleared once the last good revision serves again.
-        failure = failure or (status.get("update") or {}).get("failure")
+        failure = failure or update.get("failure")
+        if not failure and update.get("reason"):
+            raise ClusterError(f"{namespace}/{name} has no log of a failed engine; {update.get('message')}")
         if not failure:
             raise ClusterError(f"{namespace}/{name} has no failed start on record")
         yield from _failure_log(cluster, namespace, name, failure, tail=tail, remark=remark)
