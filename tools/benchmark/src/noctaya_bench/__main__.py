@@ -37,6 +37,7 @@ MEASURES: Final = {
     "C4": "turns:under_dra",
     "C5": "turns:warm_yield",
     "C6": "new_nodes:measure",
+    "C7": "updates:measure",
     "S1": "swaps:measure",
     "S2": "standby:swap",
     "S3": "standby:rest",
@@ -76,6 +77,7 @@ MEASURES: Final = {
     "N1": "rented_nodes:measure",
     "O1": "operator_scale:measure",
     "O2": "operator_scale:measure_burst",
+    "O3": "updates:measure_sleepers",
     "D1": "downloads:measure",
 }
 SUBJECTS: Final[dict[str, str | tuple[str, ...]]] = {
@@ -92,6 +94,7 @@ SUBJECTS: Final[dict[str, str | tuple[str, ...]]] = {
     "together": "S4",
     "day": ("S5", "S8", "S9"),
     "many": ("S6", "S7"),
+    "updates": ("C7", "O3"),
     "all": "",
 }
 """How the names of a subject's measures begin."""
