@@ -32,13 +32,13 @@ def measure(lab: Lab) -> None:
     opened = lab.stack.enter_context(open_lab(start_cluster(lab), report=say))
     with opened.scene("bench") as scene, accelerators(scene) as runtime, History().record(scene) as history:
         lab.versions["Kubernetes"] = scene.api.get("/version")["gitVersion"].removeprefix("v")
-        # With the default times, a wait for the drain or for the idle time would show.
+        # The drain and the trial's idle time are longer than the targets, so a wait for them would show.
         scene.deploy(runtime=runtime, updatePolicy="Rollback", scaling={"drainTimeout": None})
         added = [added_by_bad_update(scene, history, number) for number in rounds]
         scene.change(
-            updatePolicy="Verify", runtime={"argsOverride": None}, scaling={"scaleDownStabilization": None}
+            updatePolicy="Verify", runtime={"argsOverride": None}, scaling={"scaleDownStabilization": "30s"}
         )
-        await_state(scene, "Verified")
+        wake_and_sleep(scene)
         kept = [kept_by_trial(scene, history, number) for number in rounds]
     target = "a bad update adds at most 5 s to the two starts, at the median"
     lab.at_most(target, median(added), 5, "s", f"max {max(added):.2f}")
