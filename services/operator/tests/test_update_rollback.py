@@ -9,6 +9,7 @@ from random import Random
 import pytest
 from cluster import NAMESPACE, SECONDS, Cluster, pod, raw_runtime, running, waiting
 from noctaya_api import names
+from noctaya_api.gateway_activations import ActivationList, ListedActivation
 from noctaya_operator.decide.update.states import RETRY_PAUSE
 from noctaya_operator.kinds import INFERENCE_RUNTIMES, LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.objects import Object
@@ -412,3 +413,30 @@ async def test_a_rollback_that_cannot_be_recorded_neither_happens_nor_spins():
 
         assert state(cluster) == "Untried"  # a loop would have used up the refusals
         assert CRASH in str(template(cluster))
+
+
+@pytest.mark.parametrize(("is_edited", "expected"), [(False, "Verified"), (True, "Unproven")])
+async def test_a_replica_that_answers_and_yields_before_its_probe_proves_its_own_revision(
+    is_edited, expected
+):
+    async with Cluster() as cluster:
+        await cluster.idle_service(updatePolicy="Rollback")
+        await cluster.gateway_pod(address="10.0.0.9")
+        requested = cluster.now()
+        replica = pod(running(), annotations=template(cluster)["metadata"]["annotations"])
+        cluster.server.put(replica)
+        await cluster.scale(1)
+        if is_edited:
+            await flags(cluster, CRASH)
+
+        now = cluster.now()
+        answered = ListedActivation(id="a" * 32, requested=requested, ready=now, first_byte=now)
+        cluster.progress[f"http://10.0.0.9:8080{names.PATH_ACTIVATIONS}"] = lambda: ActivationList(
+            now=cluster.now(), activations=[answered]
+        ).to_json()
+        await cluster.settle()  # until the operator has asked the gateway
+        assert state(cluster) == "Unproven"
+        cluster.server.put(merged(replica, {"metadata": {"deletionTimestamp": now.strftime(SECONDS)}}))
+        await cluster.scale(0)
+        assert cluster.status()["lastActivation"]["outcome"] == "Succeeded"
+        assert state(cluster) == expected

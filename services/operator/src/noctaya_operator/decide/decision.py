@@ -193,7 +193,9 @@ def decide(snapshot: Snapshot) -> Decision:
     )
     if (update := snapshot.update) is None:
         return decision
-    seen = staging.seen or seen_in_pass(snapshot, update, state, stamp=stamp)
+    seen = staging.seen or seen_in_pass(
+        snapshot, update, state, stamp=stamp, start=new_status.last_activation
+    )
     return _advanced(decision, update, seen, now)
 
 

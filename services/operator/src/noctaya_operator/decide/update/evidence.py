@@ -10,7 +10,7 @@ from typing import Final
 from noctaya_api import names
 from noctaya_api.conditions import ObservationReason, StepReason, WaitCause
 from noctaya_api.keep import time_text
-from noctaya_api.v1alpha1.llmservice_status import ActivationOutcome
+from noctaya_api.v1alpha1.llmservice_status import ActivationOutcome, ActivationRecord
 from noctaya_api.v1alpha1.llmservice_update import MAX_INPUTS_LENGTH, GoodRevision, UpdateState
 from noctaya_core.cluster.deletion import BEING_RECREATED
 from noctaya_core.cluster.pull_failure import OTHER_PROCESSOR
@@ -26,7 +26,7 @@ from noctaya_operator.report.admission import ENGINE, is_refusal_of, replica_fai
 from noctaya_operator.report.diagnose import diagnose_pod, refusal
 from noctaya_operator.report.engine_failure import OUT_OF_MEMORY, last_crash
 from noctaya_operator.report.state import ServiceState
-from noctaya_operator.snapshot import Snapshot
+from noctaya_operator.snapshot import Snapshot, engines
 
 CONTROLLER_DELAY: Final = 5.0
 """Seconds for which a Deployment may still report the failure of its former template."""
@@ -48,12 +48,14 @@ _ENGINE_STEPS: Final = frozenset(
 )
 
 
-def seen_in_pass(snapshot: Snapshot, update: Update, state: ServiceState, *, stamp: str) -> Seen:
+def seen_in_pass(
+    snapshot: Snapshot, update: Update, state: ServiceState, *, stamp: str, start: ActivationRecord | None
+) -> Seen:
     """Judge the wanted revision by what a pass has seen. Only Pods with the `stamp` count."""
     if update.runs_former:
         return Seen()
     pods = [pod for pod in snapshot.backend_pods if stamp_of(pod) == stamp]
-    if _has_served(snapshot, update, state, pods, stamp):
+    if _has_served(snapshot, update, state, pods, stamp) or _served_and_left(snapshot, start, stamp):
         return Seen(served=True, record=_remember(snapshot, update, stamp))
     failures = (
         *(failure for pod in pods for failure in _of_pod(snapshot, pod)),
@@ -84,6 +86,15 @@ def _has_served(
         return any(map(is_ready, pods))
     # The template is older than the policy, and the Pods of earlier templates have no stamp either.
     return not state.backend.rolling and (any(map(is_ready, pods)) or _served_before(snapshot, state))
+
+
+def _served_and_left(snapshot: Snapshot, start: ActivationRecord | None, stamp: str) -> bool:
+    """Tell whether a replica has answered a gateway, and was stopped before its probe could pass."""
+    if not stamp or start is None or start.outcome is not ActivationOutcome.SUCCEEDED or not start.ended:
+        return False
+    own = [pod for pod in snapshot.pods if key_of(pod).name == start.pod and stamp_of(pod) == stamp]
+    # With a Pod of another revision beside it, the gateway may have reached that one.
+    return bool(own and start.started) and all(stamp_of(pod) == stamp for pod in engines(snapshot.pods))
 
 
 def _served_before(snapshot: Snapshot, state: ServiceState) -> bool:
