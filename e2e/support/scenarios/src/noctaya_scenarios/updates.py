@@ -133,7 +133,12 @@ def served_models(
             scene.await_cold(models.client(name))
         for name in members:
             models.assert_answers(name)
+            scene.await_status(_has_started, name)  # before the next model takes the accelerator
         yield models
+
+
+def _has_started(status: Object) -> bool:
+    return bool(status["lastActivation"]["outcome"] == "Succeeded")
 
 
 def _tiny_weights() -> bytes:
