@@ -150,6 +150,8 @@ class Build:
     """How the installed program ended if it can't run at all, as a clause."""
     files: tuple[tuple[str, int, int], ...] = field(default=(), compare=False)
     """The path, size and time of the installed program and its libraries, from before it was asked."""
+    is_own: bool = False
+    """Whether a model's settings lead to it, so that it may not be the program on the run's PATH."""
 
 
 @dataclass(frozen=True, kw_only=True)

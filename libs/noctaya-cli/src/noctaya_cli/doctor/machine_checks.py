@@ -4,6 +4,7 @@ import os
 import shutil
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -17,11 +18,13 @@ from noctaya_cli.devices.visibility import VARIABLES
 from noctaya_cli.errors import ModelUnavailable, OptionError
 from noctaya_cli.machine.builds import EngineReport, check_engines, usable_cards, version_text
 from noctaya_cli.machine.hardware import Hardware, detect_hardware
-from noctaya_cli.models.file.reading import Entry, ModelsFile, default_path, read_models_file
+from noctaya_cli.machine.own_builds import OwnBuilds
+from noctaya_cli.models.file.reading import Entry, ModelsFile, default_path, read_models_file, settings_here
 from noctaya_cli.models.file.sources import EntryModels, Located
 from noctaya_cli.nodes.offers import Pool
 from noctaya_cli.planner.engines import installed_engine
 from noctaya_cli.planner.families import choose_families
+from noctaya_cli.planner.own_engines import own_engines
 from noctaya_cli.planner.spec import ModelSpec, entry_spec
 from noctaya_cli.planner.target import Target
 from noctaya_cli.text.sizes import GIB, size_text
@@ -74,7 +77,7 @@ def examine_machine(
         # A run may have another PATH and other variables than this shell, so its own state counts.
         if path.resolve() not in map(Path.resolve, followed):
             yield from (problem("models", text, remedy=_CORRECT) for text in validate([path]).problems)
-            yield from _check_models(models, engines, hardware.cards, downloads)
+            yield from _check_models(models, engines, hardware.cards, downloads, environment)
     yield from _check_cache(sum(downloads.values()))
     for run in runs:
         yield from _check_run(run)
@@ -137,7 +140,11 @@ def _check_engines(
 
 
 def _check_models(
-    file: ModelsFile, engines: Sequence[EngineReport], cards: Sequence[Device], downloads: dict[Path, int]
+    file: ModelsFile,
+    engines: Sequence[EngineReport],
+    cards: Sequence[Device],
+    downloads: dict[Path, int],
+    environment: Mapping[str, str],
 ) -> Iterator[Finding]:
     """Check that each model has an engine. Adds the bytes that are still to be fetched to `downloads`."""
     sources, models = EntryModels(file), list[tuple[Entry, Located]]()
@@ -146,11 +153,13 @@ def _check_models(
             models += ((entry, each) for each in sources.of(entry))
     pool = Pool(name="", cards=tuple(cards))
     installed = (installed_engine(each.family, each.build, pool, ()) for each in engines if each.build)
-    target = Target(is_machine=True, pools=(pool,), engines=tuple(installed))
+    own = partial(own_engines, OwnBuilds(environment, cards), pool, ())
+    target = Target(is_machine=True, pools=(pool,), engines=tuple(installed), own_engines=own)
     served: dict[Family, list[str]] = {}
     listings = Lookups().read((model for _, model in models), wait=SOURCE_WAIT)
     for (entry, model), found in zip(models, listings, strict=True):
-        name, settings = (model.name if model.is_one_of_many else entry.name), entry.settings
+        name = model.name if model.is_one_of_many else entry.name
+        settings = settings_here(file, entry)
         if not isinstance(found, Contents):
             yield _unavailable(name, model, found)
             continue

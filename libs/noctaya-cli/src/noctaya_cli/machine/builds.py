@@ -112,7 +112,8 @@ def find_command(family: Family, path: str) -> tuple[str, ...]:
 def is_replaced(family: Family, build: Build, path: str) -> bool:
     """Tell whether `path` now leads to another program, or to other files, than a build's. It runs none."""
     traits = FAMILIES[family]
-    programs = (shutil.which(name, path=path) for name in (*traits.command[:1], *traits.other_command[:1]))
+    names = build.command[:1] if build.is_own else (*traits.command[:1], *traits.other_command[:1])
+    programs = (shutil.which(name, path=path) for name in names)
     program = next(filter(None, programs), None)
     if not (program and build.command):
         return False
@@ -127,6 +128,13 @@ def installed_build(family: Family, environment: Mapping[str, str], cards: Seque
     """
     if not (command := find_command(family, environment.get("PATH", ""))):
         return Build()
+    return ask_build(family, command, environment, cards)
+
+
+def ask_build(
+    family: Family, command: tuple[str, ...], environment: Mapping[str, str], cards: Sequence[Device]
+) -> Build:
+    """Ask the program of this command what it can do."""
     files = own_files(Path(command[0]))
     return replace(_ask_program(family, command, environment, cards), files=files)
 
@@ -191,7 +199,9 @@ def build_problems(family: Family, build: Build, cards: Sequence[Device]) -> tup
     """List what is wrong with an installed build on a machine with these accelerators."""
     traits, problems = FAMILIES[family], []
     remedy = f"To get a better build: {install_command(family, cards)}"
-    if traits.other_command and build.command and Path(build.command[0]).name == PROGRAMS[family]:
+    if build.is_own:
+        remedy = f"The model's `program` or `env` chooses this build, {build.command[0]}"
+    elif traits.other_command and build.command and Path(build.command[0]).name == PROGRAMS[family]:
         remedy += f" (then remove {build.command[0]} from the PATH, or Noctaya keeps using it)"
     if build.crash:
         return (Problem("crash", f"{traits.title} can't run on this machine: {build.crash}", remedy),)

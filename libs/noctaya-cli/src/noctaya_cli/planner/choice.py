@@ -73,7 +73,8 @@ def choose_placement(
 def _first_that_fits(spec: ModelSpec, models: Mapping[Family, Model], target: Target) -> Placement:
     """A machine has one pool, so the order of its engines decides. A refusal is that of the first engine."""
     check_arguments(spec, FAMILIES[next(iter(models))])
-    engines, refused = {each.family: each for each in target.engines}, dict[str, Refusal]()
+    engines = {each.family: each for each in target.engines_for(spec)}
+    refused: dict[str, Refusal] = {}
     for family, model in models.items():
         each = _on_machine(spec, model, engines[family], target)
         if isinstance(each.result, Refusal):

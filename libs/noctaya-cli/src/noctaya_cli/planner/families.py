@@ -46,8 +46,8 @@ def choose_families(spec: ModelSpec, target: Target) -> dict[Family, Model]:
     if contents.ollama:
         # Only Ollama reads its templates, and some of its GGUF files.
         families = sorted(found, key=lambda family: not FAMILIES[family].imports_gguf)
-        has_ollama = any(each.traits.imports_gguf for each in target.engines)
-        builds = {each.family: each.build for each in target.engines}
+        has_ollama = any(each.traits.imports_gguf for each in target.engines_for(spec))
+        builds = {each.family: each.build for each in target.engines_for(spec)}
         found = {
             family: as_loaded(
                 contents, found[family], FAMILIES[family], builds.get(family, Build()), has_ollama=has_ollama
@@ -111,14 +111,20 @@ def _with_standby(spec: ModelSpec, found: dict[Family, Model], target: Target) -
 
 def _installed(spec: ModelSpec, found: dict[Family, Model], target: Target) -> list[Family]:
     """Keep the families that this machine has. Raises OptionError, which says what to install."""
-    installed = [each.family for each in target.engines]
+    installed = [each.family for each in target.engines_for(spec)]
     if usable := [family for family in found if family in installed]:
         return usable
     contents, families, model = spec.files, list(found), next(iter(found.values()))
+    if spec.program:
+        raise OptionError(
+            f"{contents.label} needs {either(families, target)}, but its `program` is taken for "
+            f"{either(installed, target)}.\nName another program, or say with `engine` what this one is."
+        )
+    where = "the PATH in its `env`" if "PATH" in spec.env else "PATH"
     missing = "none of them is" if len(families) > 1 else "it is not"
     purpose = "" if model.task in {None, Task.GENERATE} else f" to {model.task}"
     lines = [
-        f"{contents.label} needs {either(families, target)}{purpose}, and {missing} on PATH.",
+        f"{contents.label} needs {either(families, target)}{purpose}, and {missing} on {where}.",
         f"To install {FAMILIES[families[0]].title}: {install_command(families[0], target.pools[0].cards)}",
     ]
     as_gguf = Model(format=Format.GGUF, task=model.task)

@@ -1,6 +1,8 @@
 """The LLMService and the InferenceRuntime of a placed model, and the names that lead to it."""
 
 import math
+import re
+import shlex
 from collections.abc import Container, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace
@@ -74,7 +76,21 @@ def runtime_manifest_for(placement: Placement, launch: Launch) -> Object | None:
     fields = with_variables(fields, {**launch.env, **own})
     if stored and placement.model.is_imported:
         fields = fields | {"container": linking_container(stored, fields["container"])}
+    if placement.engine.build.is_own:
+        command = _own_command(placement, fields["container"].get("command", []))
+        fields = fields | {"container": fields["container"] | {"command": command}}
     return manifest | {"spec": fields}
+
+
+def _own_command(placement: Placement, usual: list[str]) -> list[str]:
+    """Make the command that starts a model's own build, in place of the `usual` one."""
+    command = placement.engine.build.command
+    if not placement.traits.imports_gguf:
+        return list(map(literal, command))
+    # A script imports the weights first, and calls the program several times.
+    call = re.compile(rf"(?<=[\s(]){placement.traits.command[0]}(?= )")
+    program = literal(shlex.quote(command[0]))
+    return [call.sub(lambda _: program, word) for word in usual]
 
 
 def service_manifest(

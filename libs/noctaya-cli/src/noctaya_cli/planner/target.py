@@ -21,6 +21,7 @@ from noctaya_cli.manifests.runtimes import runtime_manifest
 from noctaya_cli.models.engines import PROGRAMS
 from noctaya_cli.nodes.offers import Pool
 from noctaya_cli.nodes.storage import Growth
+from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.text.notes import Note
 from noctaya_cli.text.sizes import GIB
 
@@ -167,6 +168,8 @@ class Target:
     """The variables that its engines inherit."""
     find_binding: Callable[[Family, Build, CommandLine], Binding | None] = lambda *_: None
     """Finds the cards that a model's own arguments and variables name."""
+    own_engines: Callable[[ModelSpec], tuple[Engine, ...] | None] = lambda _: None
+    """Finds the builds that a model's own settings name; None if they name none."""
     capacity: Capacity | None = None
     """The memory that models share by their sizes; None if they take whole accelerators."""
     busy_memory: int = 0
@@ -240,6 +243,11 @@ class Target:
     def engine(self, name: str) -> Engine | None:
         """Find the engine whose runtime has this name."""
         return next((each for each in self.engines if each.runtime.name == name), None)
+
+    def engines_for(self, spec: ModelSpec) -> tuple[Engine, ...]:
+        """List the engines among which a model chooses. Raises OptionError if its program is missing."""
+        own = self.own_engines(spec)
+        return self.engines if own is None else own
 
     def name_of(self, family: Family) -> str:
         """Name a family as its user knows it: by its program, or as in a runtime."""

@@ -124,6 +124,11 @@ def source_problem(source: str, folder: Path = Path(), local_copy: str = "") -> 
 def _problem(entry: Entry, gateway: str, folder: Path) -> str:
     if entry.service == gateway:
         return "the LLMGateway has this name; rename the model, or give another --gateway"
+    if entry.settings.program:
+        return (
+            "`program` is for one machine; on a cluster, name the build's image in an InferenceRuntime, "
+            "and choose that with --runtime"
+        )
     return source_problem(entry.source, folder, entry.settings.local_copy)
 
 

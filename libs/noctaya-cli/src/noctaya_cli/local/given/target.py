@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from noctaya_api.v1alpha1.inference_runtime import Family
@@ -19,10 +20,12 @@ from noctaya_cli.local.options import RunOptions
 from noctaya_cli.machine.binding import CardFinder
 from noctaya_cli.machine.builds import installed_families
 from noctaya_cli.machine.hardware import Hardware
+from noctaya_cli.machine.own_builds import OwnBuilds, has_own_build
 from noctaya_cli.manifests.rendering import PlanError, resolve_runtime
 from noctaya_cli.nodes.offers import Accelerator, Pool
 from noctaya_cli.planner.engines import installed_engine
 from noctaya_cli.planner.families import choose_families
+from noctaya_cli.planner.own_engines import own_engines
 from noctaya_cli.planner.planning import Plan, plan
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Target
@@ -53,6 +56,7 @@ class MachineReader:
         """The memory that models share by their sizes; None if they take whole accelerators."""
         self.card_finder = CardFinder(hardware, environment, most=options.accelerators, standby=standby)
         self._builds: dict[Family, Build] = {}
+        self._own_builds = OwnBuilds(environment, hardware.cards)
 
     def ask(self, families: Iterable[Family]) -> bool:
         """Ask these engines what they can do; returns whether any had not been asked before."""
@@ -68,12 +72,13 @@ class MachineReader:
         """
         target = self._read(specs, written)
         known = {name: model.spec for name, model in previous.models.items()}
-        for spec in (each for each in specs if each != known.get(each.name)):
+        for spec in (each for each in specs if each != known.get(each.name) and not has_own_build(each)):
             with suppress(OptionError):  # the plan reports it
                 self.ask(list(choose_families(spec, target))[:1])
         while True:
             result = plan(specs, self._read(specs, written), previous)
-            if not self.ask(each.alone.family for each in result.models.values()):
+            engines = (each.alone.engine for each in result.models.values())
+            if not self.ask(each.family for each in engines if not each.build.is_own):
                 return result
 
     def _read(self, specs: Sequence[ModelSpec], written: Manifests) -> Target:
@@ -95,6 +100,7 @@ class MachineReader:
             engines=tuple(installed_engine(*each, pool, self.environment) for each in builds.items()),
             environment=self.environment,
             find_binding=self.card_finder.find,
+            own_engines=partial(own_engines, self._own_builds, pool, self.environment),
             capacity=steady,
             busy_memory=steady.host.usable - self.capacity.host.usable if steady and self.capacity else 0,
             accelerators=options.accelerators or 0,

@@ -206,7 +206,9 @@ def _plan_given(
 ) -> ServicePlan:
     """Plan the processes of a model that the planner has written the objects for. Raises PlanError."""
     placement, traits, fit = model.placement, model.placement.traits, model.placement.fit
-    plan = plan_service(service, model.runtime, replace(here, volumes=volumes_of(model)))
+    plan = plan_service(
+        service, model.runtime, replace(here, volumes=volumes_of(model), build=placement.engine.build)
+    )
     plan = without_inherited(_with_fixed_model(plan), traits, options, shell=options.shell)
     plan = with_thread_limit(plan, placement.family, shell=options.shell, given=placement)
     has_key = has_own_key(placement.line.words, placement.line.env, placement.family)

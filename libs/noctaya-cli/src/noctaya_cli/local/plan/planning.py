@@ -22,6 +22,7 @@ from noctaya_api.v1alpha1.llmgateway import CaRef
 from noctaya_api.v1alpha1.llmservice_scaling import EngineKeyRef, SecretKeyRef
 from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_core.engine.described import description_environment, with_idle_time
+from noctaya_core.engine.description import Build
 from noctaya_core.engine.families import FAMILIES
 from noctaya_core.engine.options import options
 from noctaya_core.engine.plan import EnginePlan
@@ -99,6 +100,7 @@ class Provisions:
     `path`: where programs are looked up (the value of PATH). `accelerators`: how many there are, None when
     they are not counted. `expose_engines`: engines listen where their manifests say, not on loopback.
     `capacity`: the memory that models share by their sizes, None when they take whole accelerators.
+    `build`: the program that the planner has found for a given model, None for a manifest's.
     """
 
     volumes: Mapping[str, Path] = field(default_factory=dict)
@@ -107,6 +109,7 @@ class Provisions:
     accelerators: int | None = None
     expose_engines: bool = False
     capacity: Capacity | None = None
+    build: Build | None = None
 
 
 def _cluster_only_notes(service: LLMService) -> Iterator[Note]:
@@ -151,7 +154,9 @@ def plan_service(
     notes += (note("engine", text) for text in (*engine.notes, engine.models_warning) if text)
     notes += (warning("mistake", mistake) for mistake in mistakes)
     container = plan_container(service, runtime, engine, note=differs)
-    check_program(runtime, container, provisions)
+    # A given model whose program has gone since, as during a rebuild, must not hold up the others' edits.
+    if provisions.build is None:
+        check_program(runtime, container, provisions)
     if container.fixed_port:
         differs(f"argument {container.fixed_port} is replaced by a free port at each start")
     elif not container.refers_to_port:
@@ -354,7 +359,10 @@ def plan_endpoint(
         | concurrency_environment(scaling)
         | room_environment(runtime.spec.family, replace(line, env={**os.environ, **line.env}))
         | priority_environment(
-            service.spec.model.task, family, line, lambda: installed_build(family, os.environ).version
+            service.spec.model.task,
+            family,
+            line,
+            lambda: (provisions.build or installed_build(family, os.environ)).version,
         )
         | model_environment(engine.models)
         | adapter_environment(engine.adapter_separator)

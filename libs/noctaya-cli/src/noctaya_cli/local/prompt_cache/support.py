@@ -1,6 +1,7 @@
 """Which models can keep their prompt cache on disk."""
 
 import os
+from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import Final
@@ -15,6 +16,7 @@ from noctaya_cli.local.plan.service_plan import DiskCache, ServicePlan
 from noctaya_cli.local.prompt_cache.fingerprint import version_line
 from noctaya_cli.local.prompt_cache.folders import owner_of
 from noctaya_cli.machine.answers import Questions
+from noctaya_cli.machine.own_builds import build_variables
 from noctaya_cli.planner.placement import Placement
 from noctaya_cli.planner.planning import PlannedModel
 from noctaya_cli.text.notes import note
@@ -71,7 +73,7 @@ def _obstacle(placement: Placement, line: CommandLine) -> str:
     # Builds without the cache in host memory don't list their slots by default.
     if build.flags and not {SAVE_PATH.flags[0], _HOST_CACHE.flags[0]} <= build.flags:
         return "this build of llama.cpp is too old"
-    if _saves_checkpoints(build):
+    if _saves_checkpoints(build, os.environ | build_variables(placement.spec)):
         # Its files lack the adapters' scales, so the next request takes the slot for another adapter's.
         has_adapter = line.has(Option("--lora", "--lora-scaled"))
         return "with an adapter, this build of llama.cpp discards what it has restored" if has_adapter else ""
@@ -98,8 +100,8 @@ def _argument_obstacle(line: CommandLine) -> str:
     return ""
 
 
-def _saves_checkpoints(build: Build) -> bool:
+def _saves_checkpoints(build: Build, environment: Mapping[str, str]) -> bool:
     """Tell whether a build is release 1.0.0 or newer. Builds before the releases print a plain number."""
-    printed = version_line(Questions(build.command, os.environ).recall("--version")) if build.command else ""
+    printed = version_line(Questions(build.command, environment).recall("--version")) if build.command else ""
     major, dot, _ = printed.partition(".")
     return bool(dot) and major.isdecimal() and int(major) >= 1

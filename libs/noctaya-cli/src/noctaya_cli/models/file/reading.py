@@ -296,6 +296,8 @@ def settings_here(file: ModelsFile, entry: Entry) -> GivenSettings:
     if entry.stays_loaded:  # a fallback that had to start first would spare no request its wait
         given = settings.given | {"preload", "sleep_after"}
         settings = replace(settings, preload=True, sleep_after=duration_text(YEAR), given=given)
+    if "/" in settings.program:  # as in a shell, a bare name is looked up on PATH
+        settings = replace(settings, program=str(path_in(file.path, settings.program)))
     arguments = arguments_in(folder, settings.engine_args)
     return replace(settings, engine_args=arguments, env=variables_in(folder, settings.env))
 

@@ -68,6 +68,17 @@ class Settings:
         dropped="the engine is chosen anew",
         in_manifest="spec.runtime",
     )
+    program: str = setting(
+        default="",
+        kind=kinds.PROGRAM,
+        restarts=True,
+        file=InFile(
+            "program",
+            "On one machine: the path of the engine's program, such as a second build of llama-server.",
+            manual="the path of [another build](#another-build) of the engine; `deploy` refuses it",
+            default="the program on your `PATH`",
+        ),
+    )
     runtime: str = setting(
         default="",
         kind=kinds.OBJECT_NAME,

@@ -85,6 +85,12 @@ def _path(value: Any) -> str:
     return value
 
 
+def _program(value: Any) -> str:
+    if not isinstance(value, str) or not value.strip().isprintable():
+        raise ValueError("expected the path of one program; its flags go in args")
+    return value.strip()
+
+
 def _cluster_name(value: Any) -> str | None:
     if not isinstance(value, str):
         raise ValueError("expected one name of lower-case letters, digits and dashes")  # noqa: TRY004
@@ -269,6 +275,7 @@ SWITCH: Final = Kind(_switch, "", _any_of("boolean", "null"))
 TEXT: Final = Kind(str, "TEXT")
 REGISTRY: Final = Kind(_registry, "HOST")
 PATH: Final = Kind(_path, "PATH", _any_of("string", "null"))
+PROGRAM: Final = PATH._replace(parse=_program)
 OBJECT_NAME: Final = Kind(str, "NAME")
 """The name of a Kubernetes object, which the command checks."""
 CLUSTER_NAME: Final[Kind[str]] = Kind(_cluster_name, "NAME", _any_of("string", "null"))
