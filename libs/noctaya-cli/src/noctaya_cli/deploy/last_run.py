@@ -11,10 +11,10 @@ from noctaya_api.v1alpha1.llmservice_update import UpdatePolicy
 from noctaya_core.cluster.queues import VOLCANO
 from noctaya_core.engine.families import FAMILIES
 from noctaya_core.engine.settings import CommandLine
+from noctaya_core.source_server import server_of
 
 from noctaya_cli.deploy.older_records import guess_request
 from noctaya_cli.deploy.ownership import options_of, record_of
-from noctaya_cli.models.file.sources import server_of
 from noctaya_cli.models.settings.declaration import Setting
 from noctaya_cli.models.settings.declared import SETTINGS
 from noctaya_cli.models.settings.kinds import SIZE, SWITCH

@@ -10,10 +10,11 @@ from noctaya_api import names
 from noctaya_api.v1alpha1.llmservice_delivery import Cache, CacheStrategy
 from noctaya_api.v1alpha1.llmservice_scaling import Endpoint, Scaling
 from noctaya_api.v1alpha1.task import Task
+from noctaya_core.source_server import server_of
 
 from noctaya_cli.deploy.updates import rolls_back
 from noctaya_cli.errors import OptionError
-from noctaya_cli.models.file.sources import canonical_uri, server_of
+from noctaya_cli.models.file.sources import canonical_uri
 from noctaya_cli.models.settings.declared import SETTINGS
 from noctaya_cli.planner.arguments import masked, unmasked
 from noctaya_cli.planner.engines import ENV_LABEL, SELECTOR_LABEL

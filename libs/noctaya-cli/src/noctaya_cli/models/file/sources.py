@@ -85,13 +85,6 @@ def canonical_uri(source: str) -> str:
         return source
 
 
-def server_of(uri: str, endpoint: str) -> tuple[str, str, str]:
-    """Identify the server that a source's credentials are sent to."""
-    scheme, _, rest = canonical_uri(uri).lower().partition("://")
-    registry = rest.partition("/")[0] if scheme == "oci" else ""
-    return scheme, registry, endpoint
-
-
 def resolve_source(text: str, base: Path | None = None) -> list[Located]:
     """The models of a source, at least one; a relative path begins at `base`. Raises OptionError."""
     if not text or "\0" in text:

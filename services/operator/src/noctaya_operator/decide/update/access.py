@@ -17,6 +17,7 @@ from noctaya_api.v1alpha1.inference_runtime import InferenceRuntimeSpec
 from noctaya_api.v1alpha1.llmservice import RuntimeRef
 from noctaya_api.v1alpha1.llmservice_delivery import Cache, CacheStrategy, InlineSource, Model
 from noctaya_api.v1alpha1.pod_template import PodTemplate
+from noctaya_core.source_server import server_of
 
 from noctaya_operator.plan.revision import CACHE_LAYOUT, Inputs, inputs_of
 
@@ -108,14 +109,10 @@ def _with_credentials(model: Model, new: InlineSource | None) -> Model:
     old = model.source
     if old is None or (new is not None and new.secret_ref == old.secret_ref):
         return model
-    secret = new.secret_ref if new is not None and _server_of(new) == _server_of(old) else None
+    secret = None
+    if new is not None and server_of(new.uri, new.endpoint) == server_of(old.uri, old.endpoint):
+        secret = new.secret_ref
     return model.model_copy(update={"source": old.model_copy(update={"secret_ref": secret})})
-
-
-def _server_of(source: InlineSource) -> tuple[str, str, str | None]:
-    scheme, _, rest = source.uri.lower().partition("://")
-    registry = rest.partition("/")[0] if scheme == "oci" else ""
-    return scheme, registry, source.endpoint
 
 
 def _with_layout(new: Cache, old: Cache) -> Cache:
