@@ -43,6 +43,7 @@ async def test_a_sleeping_model_wakes_after_a_bad_edit_and_takes_the_correction(
         assert [reason for kind, reason, _ in cluster.events() if kind == "Warning"] == ["UpdateFailed"]
 
         await flags(cluster, "--fine")
+        assert "BackendRecovered" not in [reason for _, reason, _ in cluster.events()]
         await engines.scale(1)
         assert state(cluster) == "Verified"
         assert cluster.condition("Degraded") == ("False", "Healthy")
@@ -364,6 +365,7 @@ async def test_a_trial_waits_for_a_large_image():
         await cluster.change_runtime(container={"image": NEW})
         placed = {"type": "PodScheduled", "status": "True", "lastTransitionTime": cluster.now().isoformat()}
         pulls = pod(waiting("ContainerCreating") | {"conditions": [placed]}, **template(cluster)["metadata"])
+        pulls["metadata"]["name"] = "chat-new"
         cluster.server.put(merged(pulls, {"spec": {"nodeName": "a"}}))
         assert cluster.status()["trial"]["state"] == "Running"
         await cluster.scale(1)
@@ -440,3 +442,26 @@ async def test_a_replica_that_answers_and_yields_before_its_probe_proves_its_own
         await cluster.scale(0)
         assert cluster.status()["lastActivation"]["outcome"] == "Succeeded"
         assert state(cluster) == expected
+
+
+async def test_a_pod_is_not_proved_by_an_answer_from_before_it_existed():
+    async with Cluster() as cluster:
+        await cluster.idle_service(updatePolicy="Rollback")
+        await cluster.gateway_pod(address="10.0.0.9")
+        await cluster.scale(1)
+        now = cluster.now()
+        answered = ListedActivation(id="a" * 32, requested=now, ready=now, first_byte=now)
+        cluster.progress[f"http://10.0.0.9:8080{names.PATH_ACTIVATIONS}"] = lambda: ActivationList(
+            now=cluster.now(), activations=[answered]
+        ).to_json()
+        await cluster.settle(10)
+
+        later = cluster.now().strftime(SECONDS)
+        annotations = template(cluster)["metadata"]["annotations"]
+        replica = pod(running(), annotations=annotations, creationTimestamp=later)
+        cluster.server.put(replica)
+        await cluster.settle()
+        cluster.server.put(merged(replica, {"metadata": {"deletionTimestamp": later}}))
+        await cluster.scale(0)
+        assert cluster.status()["lastActivation"]["outcome"] == "Succeeded"
+        assert state(cluster) == "Unproven"

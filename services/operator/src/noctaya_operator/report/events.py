@@ -25,6 +25,7 @@ from noctaya_api.v1alpha1.llmservice_status import (
     LLMServiceStatus,
     TurnState,
 )
+from noctaya_api.v1alpha1.llmservice_update import UpdateState
 
 from noctaya_operator.report.activation_record import records_of
 from noctaya_operator.report.conditions import failure_of
@@ -49,7 +50,7 @@ def events_of(old: LLMServiceStatus, new: LLMServiceStatus) -> Iterator[Event]:
     was, now = failure_of(old), failure_of(new)
     if now is not None and now.reason in _WARNED_OF and (was is None or was.reason != now.reason):
         yield Event("Warning", now.reason, EventAction.OBSERVE_BACKEND_FAILURE, now.message)
-    if (reason := open_failure(old)) and not open_failure(new):
+    if (reason := open_failure(old)) and not open_failure(new) and not _is_unproven_repair(reason, new):
         note = f"{reason} is over"
         yield Event("Normal", EventReason.BACKEND_RECOVERED, EventAction.OBSERVE_BACKEND_RECOVERY, note)
     yield from _verification(old, new)
@@ -86,6 +87,13 @@ def finished_activations(
     for record in reversed(records_of(new)):
         if record.outcome is not ActivationOutcome.IN_PROGRESS:
             yield record, known.get((record.outcome, record.requested))
+
+
+def _is_unproven_repair(reason: str, status: LLMServiceStatus) -> bool:
+    """Tell whether a failed update was only edited again. UpdateVerified reports it if that edit serves."""
+    if reason != ObservationReason.UPDATE_FAILED or status.update is None:
+        return False
+    return status.update.state is not UpdateState.VERIFIED
 
 
 def _verification(old: LLMServiceStatus, new: LLMServiceStatus) -> Iterator[Event]:

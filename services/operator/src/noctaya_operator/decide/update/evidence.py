@@ -25,6 +25,7 @@ from noctaya_operator.plan.revision import Record, Update, stamp_of
 from noctaya_operator.report.admission import ENGINE, is_refusal_of, replica_failure
 from noctaya_operator.report.diagnose import diagnose_pod, refusal
 from noctaya_operator.report.engine_failure import OUT_OF_MEMORY, last_crash
+from noctaya_operator.report.pod_wait import created_at
 from noctaya_operator.report.state import ServiceState
 from noctaya_operator.snapshot import Snapshot, engines
 
@@ -93,6 +94,9 @@ def _served_and_left(snapshot: Snapshot, start: ActivationRecord | None, stamp: 
     if not stamp or start is None or start.outcome is not ActivationOutcome.SUCCEEDED or not start.ended:
         return False
     own = [pod for pod in snapshot.pods if key_of(pod).name == start.pod and stamp_of(pod) == stamp]
+    ready = time_of(start.ready)
+    if ready is None or any(created_at(pod, snapshot.now) > ready for pod in own):
+        return False  # an earlier Pod has answered
     # With a Pod of another revision beside it, the gateway may have reached that one.
     return bool(own and start.started) and all(stamp_of(pod) == stamp for pod in engines(snapshot.pods))
 
