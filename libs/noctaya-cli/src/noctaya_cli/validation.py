@@ -34,9 +34,15 @@ from noctaya_cli.manifests.rendering import (
 from noctaya_cli.manifests.shared_gateway import gateway_of
 from noctaya_cli.manifests.standby import standby_errors
 from noctaya_cli.models.file.key_file import keys_in, read_key_file
-from noctaya_cli.models.file.reading import is_models_file, read_models_file, settings_here
+from noctaya_cli.models.file.reading import (
+    ModelsFile,
+    command_here,
+    is_models_file,
+    read_models_file,
+    settings_here,
+)
 from noctaya_cli.models.file.remote import read_remote_key
-from noctaya_cli.models.file.sources import EntryModels
+from noctaya_cli.models.file.sources import EntryModels, missing_program
 from noctaya_cli.planner.arguments import check_arguments
 from noctaya_cli.planner.spec import ModelSpec, entry_spec
 from noctaya_cli.text.status_text import schedule_lines
@@ -62,6 +68,16 @@ def validate(paths: list[Path], *, recursive: bool = False) -> Report:
         problems=tuple(line for each in reports for line in each.problems),
         summary=tuple(line for each in reports for line in each.summary),
     )
+
+
+def _validate_commands(file: ModelsFile) -> Report:
+    problems = (
+        printable(f"{entry.place}: {entry.name}: {problem}")
+        for entry in file.commands
+        if (problem := missing_program(file, entry))
+    )
+    summary = (f"{entry.service}: {shlex.join(command_here(file, entry))}" for entry in file.commands)
+    return Report(problems=tuple(problems), summary=tuple(summary))
 
 
 def _validate_models_file(path: Path) -> Report:
@@ -92,6 +108,10 @@ def _validate_models_file(path: Path) -> Report:
             summary.append(f"  replicas: {spec.min_replicas or 0} to {spec.max_replicas or 1}")
         summary += [f"  fallback: {spec.fallback}"] if spec.fallback else []
         names.update(name for each in models for name in (each.name, *each.former))
+    commands = _validate_commands(file)
+    names.update(entry.service for entry in file.commands)
+    problems += commands.problems
+    summary += commands.summary
     for remote in file.remotes:
         names.add(remote.service)
         summary.append(f"{remote.service}: the remote model {remote.model} at {remote.url}")

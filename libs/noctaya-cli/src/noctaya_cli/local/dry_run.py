@@ -11,6 +11,7 @@ from noctaya_core.manifests.loading import ManifestError, Manifests, load_manife
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.options import RunOptions
+from noctaya_cli.local.plan.commands import CommandModel
 from noctaya_cli.local.plan.loading import check_standby_applies, plan_run, start_warnings, volumes_of
 from noctaya_cli.local.plan.sharing import describe_sharing, sleep_warning
 from noctaya_cli.models.naming import unique_name
@@ -43,7 +44,7 @@ def dry_run(options: RunOptions, *, path: str) -> DryRun:
         summary += (f"  {note}" for note in plan.notes)
         summary += [f"  warning: {plan.warning}"] if plan.warning else []
     summary += describe_sharing(plans, options)
-    claims = [f"{name}={folder}" for model in options.models for name, folder in volumes_of(model).items()]
+    claims = [f"{name}={folder}" for model in options.given for name, folder in volumes_of(model).items()]
     words = [f"--volume {shlex.quote(claim)}" for claim in claims]
     gateway, secrets = _remote_gateway(options)
     words += (f"--secret {shlex.quote(f'{name}={folder}')}" for name, folder in secrets.items())
@@ -53,7 +54,7 @@ def dry_run(options: RunOptions, *, path: str) -> DryRun:
     if options.models_file is not None:
         words += [f"--api-key-file {shlex.quote(str(options.key_file))}"] if options.key_file else []
     objects = [_as_written(each) for each in (*written.gateways, *written.runtimes, *written.services)]
-    objects += _given_objects(options.models, written)
+    objects += _given_objects(options.given, written)
     objects += [gateway] if options.remotes else []
     return DryRun(summary=tuple(summary), options=tuple(words), manifests=yaml_text(objects))
 
@@ -73,7 +74,9 @@ def _remote_gateway(options: RunOptions) -> tuple[dict[str, Any], dict[str, Path
     return object_manifest("LLMGateway", "remote-models", "", {"remoteModels": remotes}), secrets
 
 
-def _given_objects(models: Sequence[PlannedModel], written: Manifests) -> Iterator[dict[str, Any]]:
+def _given_objects(
+    models: Sequence[PlannedModel | CommandModel], written: Manifests
+) -> Iterator[dict[str, Any]]:
     """Equal runtimes are printed once, and different ones get different names."""
     specs = {runtime.name: runtime.spec for runtime in written.runtimes}
     for model in models:

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from noctaya_api.v1alpha1.vendor import Vendor
 
     from noctaya_cli.fit.size import Capacity
+    from noctaya_cli.local.plan.commands import CommandModel
     from noctaya_cli.local.snapshot import Snapshot
     from noctaya_cli.machine.binding import CardFinder
     from noctaya_cli.models.file.reading import ModelsFile
@@ -65,6 +66,8 @@ class RunOptions:
     """Manifests, and directories of them."""
     models: tuple[PlannedModel, ...] = ()
     """Models that were given by URI or path, or in the models file."""
+    commands: tuple[CommandModel, ...] = ()
+    """The models file's models with a `command`, except those that are left out."""
     remotes: tuple[RemoteEntry, ...] = ()
     """The remote models of the models file, except those that are left out."""
     models_file: Path | None = None
@@ -121,6 +124,11 @@ class RunOptions:
     """Whether engines listen where their manifests say, instead of on loopback."""
     engine_key: str = field(default="", repr=False)
     """What the llama-servers of given models ask of the gateway; empty for no key."""
+
+    @property
+    def given(self) -> tuple[PlannedModel | CommandModel, ...]:
+        """The models whose objects the run has written itself."""
+        return (*self.models, *self.commands)
 
     @property
     def key_file(self) -> Path | None:

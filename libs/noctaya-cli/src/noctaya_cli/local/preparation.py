@@ -114,7 +114,7 @@ def plan_entry(file: ModelsFile, entry: Entry, environment: Mapping[str, str]) -
         asked=options,
         defaults=ModelSpec(uri="", name=""),
         lookups=Lookups(newest=True),
-    ).planned(replace(file, aliases={}, remotes=()), written, wait=None, entries=[entry])
+    ).planned(replace(file, aliases={}, remotes=(), commands=()), written, wait=None, entries=[entry])
     reasons = list(lineup.plan.failures.values() or lineup.left_out.values())
     if not lineup.plan.models:
         kept_weights = "the newest version can't be used, so the earlier weights stay"

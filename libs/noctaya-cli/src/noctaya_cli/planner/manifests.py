@@ -144,7 +144,7 @@ def service_manifest(
         resources=resources,
         scaling=scaling | _given(standby=spec.standby, priority=spec.priority, concurrency=concurrency),
         cache=cache,
-        endpoint=_endpoint(spec, target, stored) | _fallback(spec, model) | isolation,
+        endpoint=_endpoint(spec, target, stored) | _fallback(spec, model.task or "") | isolation,
         updatePolicy="" if target.is_machine else _update_policy(spec, target, stored),
     )
     description = ModelDescription(engine=placement.family)
@@ -163,6 +163,18 @@ def service_manifest(
     check_labels(spec.common_labels, target)
     manifest = object_manifest("LLMService", spec.name, spec.namespace, fields, **metadata)
     return with_labels(manifest, spec.common_labels)
+
+
+def command_fields(spec: ModelSpec) -> Object:
+    """Return the `scaling` and the `endpoint` of a model with a `command`. Raises OptionError."""
+    machine = Target(is_machine=True)
+    scaling = {
+        "activationTimeout": f"{START_SECONDS}s",
+        **idle_times(spec, machine),
+        **replica_fields(spec, machine, scales=False),
+        **_given(priority=spec.priority, concurrency=spec.concurrency),
+    }
+    return {"scaling": scaling, "endpoint": _endpoint(spec, machine, None) | _fallback(spec, spec.task or "")}
 
 
 def _update_policy(spec: ModelSpec, target: Target, stored: StoredModel | None) -> str:
@@ -435,11 +447,11 @@ def _endpoint(spec: ModelSpec, target: Target, stored: StoredModel | None) -> Ob
     return {name: value for name, value in limits.items() if name in written or name not in present}
 
 
-def _fallback(spec: ModelSpec, model: Model) -> Object:
+def _fallback(spec: ModelSpec, task: str) -> Object:
     """Return the endpoint's fields for a fallback. Raises OptionError if the model's files rule that out."""
     if not spec.fallback:
         return {}
-    if problem := fallback_problem(spec.name, spec.fallback, [model.task or ""], [spec.fallback]):
+    if problem := fallback_problem(spec.name, spec.fallback, [task], [spec.fallback]):
         raise OptionError(f"{problem}; remove `fallback`")
     return _given(
         fallback=spec.fallback,

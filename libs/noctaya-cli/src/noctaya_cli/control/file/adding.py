@@ -84,6 +84,8 @@ def add_model(addition: Addition, *, say: Callable[[str], None]) -> None:
                 f"{entry.place}: the name {entry.name} is taken by {entry.source}; "
                 "choose another --name, or add --replace"
             )
+        if entry is not None and entry.command:
+            return with_value(text, ("models", entry.name), {"source": source, **settings})
         return with_model(text, entry.name if entry else name, {"source": source, **settings})
 
     after = editor.preview(change)
@@ -114,9 +116,11 @@ def add_model(addition: Addition, *, say: Callable[[str], None]) -> None:
 def _with_source_of_name(addition: Addition, file: ModelsFile) -> Addition:
     """Let a model's name stand for its source, as in `noctaya pull chat`. A path of that name wins."""
     name = name_meant(addition.source, [each.name for each in file.models])
-    entry = next((each for each in file.entries if each.name == name), None)
+    entry = next((each for each in (*file.entries, *file.commands) if each.name == name), None)
     if entry is None or os.path.lexists(addition.source):
         return addition
+    if entry.command:
+        raise OptionError(f"{entry.place}: {entry.name} has a command and no source; change it in the file")
     local = path_in(file.path, entry.source)
     source = str(local) if os.path.lexists(local) else entry.source
     return replace(addition, source=source, name=addition.name or entry.name)

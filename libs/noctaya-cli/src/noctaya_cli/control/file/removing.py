@@ -46,7 +46,9 @@ def remove_entries(
     file: ModelsFile, entries: Sequence[Entry | RemoteEntry], *, say: Callable[[str], None]
 ) -> None:
     """Remove all in one edit, and wait for the file's runs. Raises OptionError."""
-    models = _models(EntryModels(file), [each for each in entries if isinstance(each, Entry)])
+    models = _models(
+        EntryModels(file), [each for each in entries if isinstance(each, Entry) and not each.command]
+    )
     services = {each.service for each in entries} | {each.name for each in models}
 
     def change(text: str) -> str:
@@ -57,7 +59,7 @@ def remove_entries(
     after, names = edit_file(file.path, change), dict.fromkeys(each.name for each in entries)
     for name in names:
         say(f"{name} was removed from {file.path}")
-    for other in file.entries:
+    for other in (*file.entries, *file.commands):
         if other.settings.fallback in services and other.name not in names:
             say(f"{other.name} has no fallback any more, so its requests wait for it to start")
     for each in entries:

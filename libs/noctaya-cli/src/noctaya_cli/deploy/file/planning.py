@@ -85,6 +85,11 @@ def file_request(file: ModelsFile, options: ModelSpec, endpoint_of: Callable[[st
         for entry in file.entries
         if (problem := _problem(entry, shared.gateway, file.path.parent))
     ]
+    problems += (
+        f"{entry.place}: {entry.name}: `command` is for one machine; on a cluster, put the server's image "
+        "in an InferenceRuntime, and use `noctaya deploy SOURCE --runtime NAME`"
+        for entry in file.commands
+    )
     remote_keys: dict[str, bytes] = {}
     for remote in file.remotes:
         try:

@@ -11,6 +11,7 @@ from noctaya_core.engine.settings import CommandLine
 from noctaya_core.manifests.loading import Manifests, load_manifests
 
 from noctaya_cli.errors import ModelUnavailable, OptionError
+from noctaya_cli.local.given.commands import Commands
 from noctaya_cli.local.given.target import MachineReader
 from noctaya_cli.local.open_files import check_open_files
 from noctaya_cli.local.options import RunOptions, with_edited_keys
@@ -54,6 +55,7 @@ class Lineup:
     """The place and the reason of each source that names no model, and of each unusable key file."""
     remotes: tuple[RemoteEntry, ...] = ()
     """The file's remote models that can be served."""
+    commands: Commands = field(default_factory=Commands)
     plan: Plan = field(default_factory=Plan)
     left_out: Mapping[str, str] = field(default_factory=dict)
     pending: tuple[str, ...] = ()
@@ -67,6 +69,7 @@ class Lineup:
     def entries(self) -> Mapping[str, str]:
         """See Editable."""
         own = {name: entry.service for name, (entry, _) in self.sources.items()}
+        own |= {name: name for name in self.commands.models}
         return own | {each.service: each.service for each in self.remotes}
 
     @property
@@ -106,6 +109,8 @@ class Lineup:
         others = {*self.asked.left_out, *(spec.name for spec in self.given)}
         others |= {service.name for service in written.services}
         others |= {each.service for each in file.remotes} if file else set()
+        commands = self.commands.following(file, self.defaults, self.machine)
+        others |= {*commands.models, *commands.failures}
         sources, problems = (
             self._sources(file, entries or file.entries, others, waits=wait is None) if file else ({}, {})
         )
@@ -131,13 +136,15 @@ class Lineup:
             sources=sources,
             problems=problems,
             remotes=tuple(each for each in remotes if each.service not in problems),
+            commands=commands,
             pending=pending,
         )
         return lineup._with_plan(lineup._make_plan(self.plan))
 
     def on_machine(self, machine: MachineReader, running: Collection[str]) -> "Lineup":
         """Fit all models anew. Those that are `running`, and those that no longer fit, keep their plans."""
-        lineup = replace(self, machine=machine)
+        commands = self.commands.following(self.file, self.defaults, machine, running)
+        lineup = replace(self, machine=machine, commands=commands)
         fresh = lineup._make_plan(Plan(may_sleep=self.plan.may_sleep))
         kept = {
             name: each for name, each in self.plan.models.items() if name in running or name in fresh.failures
@@ -151,16 +158,17 @@ class Lineup:
     def applied_to(self, options: RunOptions) -> RunOptions:
         """Return the options with these models."""
         models = tuple(self.plan.models.values())
-        options = replace(options, models=models, remotes=self.remotes)
+        commands = tuple(self.commands.models.values())
+        options = replace(options, models=models, commands=commands, remotes=self.remotes)
         return replace(options, left_out=self.left_out, aliases=self.aliases, lineup=self)
 
     def _make_plan(self, previous: Plan) -> Plan:
-        return self.machine.plan((*self.given, *self.specs), self.written, previous)
+        return self.machine.plan((*self.given, *self.specs), self.commands.beside(self.written), previous)
 
     def _with_plan(self, result: Plan) -> "Lineup":
         """Take a plan, with the names that it leaves out and the aliases that follow. Raises OptionError."""
         problems = {name: f"{place}: {text}" for name, (place, text) in self.problems.items()}
-        left_out = {**self.asked.left_out, **problems}
+        left_out = {**self.asked.left_out, **problems, **self.commands.failures}
         for name, reason in result.failures.items():
             left_out[name] = f"{self.sources[name][0].place}: {reason}" if name in self.sources else reason
         lineup = replace(self, plan=result, left_out=left_out)
@@ -170,7 +178,7 @@ class Lineup:
             absent = left_out.keys() - result.models.keys()
             return replace(lineup, aliases=without_absent(aliases, absent, remotes=self._remote_names))
         known = {*result.models, *left_out, *(each.name for each in self.written.services)}
-        known.update(self._remote_names)
+        known.update(self._remote_names, self.commands.models)
         return lineup._with_aliases(self.file, known)
 
     @property
@@ -264,7 +272,8 @@ class Lineup:
         # The names of an absent model stay its own, or a pattern would lead them to another.
         file_names = {model.alias: (name,) for name, (_, model) in self.sources.items() if model.alias}
         aliases = self._unused_hub_names() | file_names | aliases
-        aliases |= without_absent(aliases, left_out.keys() - models.keys(), remotes=self._remote_names)
+        absent = left_out.keys() - models.keys() - self.commands.models.keys()
+        aliases |= without_absent(aliases, absent, remotes=self._remote_names)
         return replace(self, left_out=left_out, aliases=aliases, origins=origins)
 
     def _unused_hub_names(self) -> dict[str, tuple[str, ...]]:
@@ -273,6 +282,7 @@ class Lineup:
         used = {
             *models,
             *self.sources,
+            *self.commands.models,
             *(each.service for each in self.remotes),
             *(alias for each in models.values() for alias in hub_names(each.spec.uri)),
         }

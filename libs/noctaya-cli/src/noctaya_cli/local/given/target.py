@@ -58,6 +58,11 @@ class MachineReader:
         self._builds: dict[Family, Build] = {}
         self._own_builds = OwnBuilds(environment, hardware.cards)
 
+    @property
+    def card_count(self) -> int:
+        """How many of the accelerators that were found the run may use. CPUs count as one."""
+        return min(self.hardware.count, self._options.accelerators or self.hardware.count)
+
     def ask(self, families: Iterable[Family]) -> bool:
         """Ask these engines what they can do; returns whether any had not been asked before."""
         new = [family for family in dict.fromkeys(families) if family not in self._builds]

@@ -19,6 +19,7 @@ from noctaya_cli.local.manifest_cards import manifest_binding
 from noctaya_cli.local.open_files import check_open_files
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.cards import counted_on, with_binding
+from noctaya_cli.local.plan.commands import CommandModel, plan_command
 from noctaya_cli.local.plan.engine_environment import (
     has_own_key,
     inherits_key,
@@ -60,7 +61,7 @@ def make_plans(options: RunOptions, *, path: str) -> list[ServicePlan]:
 
 def plan_run(written: Manifests, options: RunOptions, *, path: str) -> list[ServicePlan]:
     """The same for manifests that were read already, without touching the cache. Raises OptionError."""
-    manifests = replace(written, services=(*written.services, *(model.service for model in options.models)))
+    manifests = replace(written, services=(*written.services, *(model.service for model in options.given)))
     remotes = [name for each in written.gateways for name in each.spec.remote_models]
     remotes += (each.service for each in options.remotes)
     if not (manifests.services or remotes):
@@ -68,9 +69,10 @@ def plan_run(written: Manifests, options: RunOptions, *, path: str) -> list[Serv
             return []
         raise OptionError("no LLMService in " + ", ".join(map(str, options.files)))
     _check_names(written, options, remotes)
+    taken = {*remotes, *(model.spec.name for model in options.commands)}
     on_hubs = hub_aliases({model.spec.name: model.spec.uri for model in options.models})
     aliases = {
-        **{alias: targets for alias, targets in on_hubs.items() if alias not in remotes},
+        **{alias: targets for alias, targets in on_hubs.items() if alias not in taken},
         **aliases_of(manifests.services, manifests.gateways),
         **options.aliases,
     }
@@ -81,7 +83,7 @@ def plan_run(written: Manifests, options: RunOptions, *, path: str) -> list[Serv
     apart = any(gateway.spec.operations_port for gateway in manifests.gateways)
     leading_to = aliases_by_target(aliases)
     plans = [replace(plan, aliases=leading_to[plan.name], operations_apart=apart) for plan in plans]
-    given = {model.service.name for model in options.models}
+    given = {model.service.name for model in options.given}
     origin = Origin.MODELS_FILE if options.models_file else Origin.OPTIONS
     plans = [replace(plan, origin=origin) if plan.name in given else plan for plan in plans]
     plans = with_alias_notes(plans, aliases)
@@ -140,7 +142,7 @@ def _check_names(written: Manifests, options: RunOptions, remotes: Sequence[str]
     for name, count in names.items():
         if count > 1:
             raise OptionError(f"LLMService {name} exists in two namespaces; run one of them at a time")
-    for model in options.models:
+    for model in options.given:
         if model.service.name in names:
             raise OptionError(f"LLMService {model.service.name}: {model.spec.uri} has this name already")
         names[model.service.name] = 1
@@ -172,7 +174,7 @@ def _plan_all(written: Manifests, options: RunOptions, *, path: str) -> list[Ser
     )
     services = behind_gateways(written.services, written.gateways)
     runtimes = [resolve_runtime(service, written.runtimes) for service in services]
-    given_runtimes = [model.runtime for model in options.models]
+    given_runtimes = [model.runtime for model in options.given]
     only_cpus = all(runtime.spec.vendor is Vendor.CPU for runtime in (*runtimes, *given_runtimes))
     plans = [
         _plan_written(service, runtime, here, options, only_cpus=only_cpus)
@@ -192,11 +194,17 @@ def _plan_all(written: Manifests, options: RunOptions, *, path: str) -> list[Ser
             said = note("turns", f"one model is {limited} at a time; --accelerators N allows N")
             plan = replace(plan, notes=(*plan.notes, said))
         plans.append(plan)
+    for command in options.commands:
+        (service,) = behind_gateways([command.service], written.gateways)
+        plan = _with_fixed_model(plan_command(command, service, here))
+        plans.append(_on_named_cards(plan, service, command.runtime, options))
     return plans
 
 
-def volumes_of(model: PlannedModel) -> dict[str, Path]:
+def volumes_of(model: PlannedModel | CommandModel) -> dict[str, Path]:
     """Return the claim that stands for the folder of a given model's weights, if they need no download."""
+    if isinstance(model, CommandModel):
+        return {model.spec.name: model.folder}
     contents = model.spec.files
     return {} if contents.source else {model.spec.name: contents.directory}
 
@@ -259,12 +267,18 @@ def _plan_written(
     plan = plan_service(service, runtime, here, only_cpus=only_cpus)
     plan = naming_inherited(plan, FAMILIES[runtime.spec.family], options, shell=os.environ)
     plan = with_thread_limit(plan, runtime.spec.family, shell=os.environ)
+    plan = _on_named_cards(plan, service, runtime, options)
+    return replace(plan, preload=options.preload, notes=(*plan.notes, *warnings))
+
+
+def _on_named_cards(
+    plan: ServicePlan, service: LLMService, runtime: InferenceRuntime, options: RunOptions
+) -> ServicePlan:
+    """Count a service with the size that its owner has stated, on the cards that they have named."""
     binding = manifest_binding(service, runtime, options.card_finder, options.secrets)
     plan = with_binding(replace(plan, turns=counted_on(plan.turns, binding)), binding)
     size = plan.turns.size and replace(plan.turns.size, is_stated=True)
-    return replace(
-        plan, turns=replace(plan.turns, size=size), preload=options.preload, notes=(*plan.notes, *warnings)
-    )
+    return replace(plan, turns=replace(plan.turns, size=size))
 
 
 def hold_weights(plans: Sequence[ServicePlan]) -> None:

@@ -32,6 +32,11 @@ _PUBLISHED_PORT: Final = re.compile(
 _OPEN_PORT: Final = re.compile(
     r"""\s(?:-P\s|--publish-all|(?:-p|--publish)[=\s"']*(?!127\.|\[::1\])[\d$[])"""
 )
+_WRAPPED: Final = "a frozen container would keep running; make docker or podman itself the command"
+_EXPOSED: Final = (
+    f"the container publishes a port beyond {LOOPBACK}, where it can be reached without an API key"
+)
+CONTAINER_RISKS: Final = (_WRAPPED, _EXPOSED)
 
 
 def on_loopback(engine: EnginePlan, runtime: InferenceRuntime, *, note: Callable[[str], None]) -> EnginePlan:
@@ -40,7 +45,7 @@ def on_loopback(engine: EnginePlan, runtime: InferenceRuntime, *, note: Callable
     line = " ".join(words)
     if container := _CONTAINER_RUN.search(line):
         if container.start() > len(words[0]):
-            note("a frozen container would keep running; make docker or podman itself the command")
+            note(_WRAPPED)
         if not _HOST_NETWORK.search(line):
             return _publish_on_loopback(engine, note)
     script = _script_index(words)
@@ -84,7 +89,7 @@ def _publish_on_loopback(engine: EnginePlan, note: Callable[[str], None]) -> Eng
         )
     command, args = confine(engine.command), confine(engine.args)
     if _OPEN_PORT.search(" ".join((*command, *args))):
-        note(f"the container publishes a port beyond {LOOPBACK}, where it can be reached without an API key")
+        note(_EXPOSED)
     return replace(engine, command=command, args=args)
 
 

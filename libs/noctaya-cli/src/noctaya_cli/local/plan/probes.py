@@ -8,6 +8,10 @@ says whether the replica is ready. How and when an attempt is made is in replica
 from dataclasses import dataclass, field
 from enum import StrEnum
 
+NOT_FOUND = "status 404"
+NOT_FOUND_LIMIT = 30
+"""So many answers of 404 end a start with `start_advice`. Some servers add their routes a little late."""
+
 
 class ProbeKind(StrEnum):
     """The three probes of a container."""
@@ -86,6 +90,8 @@ class Probes:
     """Whether a probe that times out passes while the engine makes progress, which no kubelet can see."""
     lazy_model: LazyModel | None = None
     """What to load before the container first counts as ready."""
+    start_advice: str = ""
+    """What to check if the startup probe fails. Only a server whose health path may be wrong has it."""
 
     def of(self, kind: ProbeKind) -> Probe | None:
         """The probe of that kind."""
@@ -110,6 +116,7 @@ class Health:
     failure: str | None = None
     grace: float | None = None
     """That of the probe that has failed."""
+    _not_found: int = 0
     _streaks: dict[ProbeKind, tuple[bool, int]] = field(default_factory=dict)
     """The last result of each probe, and how often it came in a row."""
 
@@ -131,7 +138,10 @@ class Health:
         last, count = self._streaks.get(kind, (success, 0))
         count = count + 1 if success == last else 1
         self._streaks[kind] = success, count
-        if count < (probe.success_threshold if success else probe.failure_threshold):
+        advice = self.probes.start_advice if kind is ProbeKind.STARTUP else ""
+        self._not_found = self._not_found + 1 if advice and reason.endswith(NOT_FOUND) else 0
+        threshold = probe.success_threshold if success else probe.failure_threshold
+        if count < threshold and self._not_found < NOT_FOUND_LIMIT:
             return
         if kind is ProbeKind.READINESS:
             self.ready = success
@@ -142,6 +152,8 @@ class Health:
             self.failure = (
                 f"{kind} probe failed {count} times: {reason}" if reason else f"{kind} probe failed"
             )
+            if advice:
+                self.failure += f"; {advice}"
 
     def _start(self) -> None:
         if not self.started:

@@ -1,5 +1,6 @@
 """What will be run for one LLMService: plain values, everything resolved. Made by planning.py."""
 
+import math
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from itertools import pairwise
@@ -74,6 +75,8 @@ class ContainerPlan:
     probes: Probes = NO_PROBES
     drain: float = 0.0
     grace: float = 30.0
+    exit_limit: float = math.inf
+    """The most seconds from SIGTERM to SIGKILL, however much of the grace is left."""
     hold: Hold | None = None
     withheld: frozenset[str] = frozenset()
     """Variables of the run's environment that the process does not inherit."""

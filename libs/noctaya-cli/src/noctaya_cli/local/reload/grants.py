@@ -113,7 +113,7 @@ def read_manifest_grants(snapshot: Snapshot, options: RunOptions) -> Grants:
         except (OSError, UnusableFile, YamlError, ValueError):
             is_whole = False
     models, aliases = dict[str, Grant](), dict[str, tuple[str, ...]]()
-    given = [model.service for model in options.models]
+    given = [model.service for model in options.given]
     for service in behind_gateways([*given, *services], gateways):
         models[service.name] = _grant_of(service.spec.endpoint, options.secrets)
     for gateway in gateways:

@@ -356,6 +356,8 @@ class Replica:
                     await self._end(child, ended, grace=health.grace or self._plan.grace)
             for task in (probing, stopped, killing, confirming):
                 task.cancel()
+        if health.failure and not health.started and health.probes.start_advice:
+            self._hopeless = True  # so that requests get the advice now, and not after a second start
         self.reason = health.failure or str(ended.result())
         return self.reason
 
@@ -412,6 +414,7 @@ class Replica:
         self._emit(EventKind.REPLICA_STOPPING)
         if not self._kill.is_set():
             child.terminate()
+            grace = min(grace, self._plan.exit_limit)
             killed = asyncio.ensure_future(self._kill.wait())
             await asyncio.wait({ended, killed}, timeout=grace, return_when=asyncio.FIRST_COMPLETED)
             killed.cancel()

@@ -22,6 +22,7 @@ from pydantic import (
 )
 from pydantic.alias_generators import to_camel
 
+from noctaya_cli.models.file.command import HEALTH_PATH, command_words, health_path_of
 from noctaya_cli.models.settings.declaration import Kind
 from noctaya_cli.models.settings.declared import FALLBACK_SETTINGS, FILE_SETTINGS, SETTINGS, GivenSettings
 from noctaya_cli.models.settings.kinds import TOKENS
@@ -133,6 +134,15 @@ class ModelFields(SettingFields):
     """An hf://, modelscope://, s3:// or ollama:// URI, a GGUF file, or a folder."""
 
 
+class CommandFields(SettingFields):
+    """On one machine: a model whose server is started by a command of your own."""
+
+    command: Annotated[tuple[str, ...], BeforeValidator(command_words, str | list[str | float | bool])]
+    """The program and its arguments, with ${PORT} in place of its port. No shell runs it."""
+    health_path: Annotated[str, BeforeValidator(health_path_of, str | None)] = HEALTH_PATH
+    """The path that answers with 200 once the server is ready."""
+
+
 class RemoteFields(_Fields):
     """A model on another server with OpenAI's API."""
 
@@ -158,14 +168,19 @@ def is_remote(value: Any) -> bool:
     return "url" in value or ("source" not in value and any(means_url(str(each)) for each in value))
 
 
-def _model(value: Any) -> ModelFields | RemoteFields:
+_AnyFields = ModelFields | CommandFields | RemoteFields
+
+
+def _model(value: Any) -> _AnyFields:
     if is_remote(value):
         return RemoteFields.model_validate(value)
+    if isinstance(value, dict) and "command" in value:
+        return CommandFields.model_validate(value)
     long_form = {"source": value} if isinstance(value, str) else {} if value is None else value
     return ModelFields.model_validate(long_form)
 
 
-_Model = Annotated[ModelFields | RemoteFields, PlainValidator(_model, str | ModelFields | RemoteFields)]
+_Model = Annotated[_AnyFields, PlainValidator(_model, str | _AnyFields)]
 
 
 class FileFields(_Fields):

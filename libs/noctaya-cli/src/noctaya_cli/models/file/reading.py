@@ -19,11 +19,13 @@ from noctaya_service.text.yaml_documents import Document, YamlError, read_docume
 from pydantic import ValidationError
 
 from noctaya_cli.errors import OptionError
+from noctaya_cli.models.file.command import command_problems
 from noctaya_cli.models.file.fields import (
     FALLBACK_FIELDS,
     MAX_MODELS,
     SETTING_FIELDS,
     SLEEP_AFTER_NAMES,
+    CommandFields,
     FileFields,
     ModelFields,
     RemoteFields,
@@ -50,7 +52,7 @@ DEFAULT_KEY_FILE: Final = "keys.txt"
 _MAX_PROBLEMS: Final = 20
 _KEYS_FIELD: Final = re.compile(r"(api[-_]?)?keys?([-_]?file)?", re.IGNORECASE)
 _SECRET_FIELD: Final = re.compile("key|token|secret|auth|password", re.IGNORECASE)
-_MAY_HOLD_SECRETS: Final = frozenset({"args", "env", "url", "keyFile"})
+_MAY_HOLD_SECRETS: Final = frozenset({"args", "command", "env", "url", "keyFile"})
 _MISPLACED_KEYS: Final = (
     "write `keys:` at the start of its line; indented, it would leave the models open to anyone"
 )
@@ -73,11 +75,14 @@ _FOREIGN_WORDS: Final = {
     "use concurrency": "parallel nparallel numparallel np slots maxnumseqs maxrunningrequests "
     "concurrencylimit maxconcurrentrequests",
     "use sleepAfter": "ttl keepalive keepwarm idletimeout unloadafter",
-    "use source and args; Noctaya writes the command": "cmd command flags parameters",
+    "use source and args; Noctaya writes the command": "flags parameters",
+    "use source and args, or command for a server of your own": "cmd",
+    "use healthPath, beside command": "checkendpoint",
+    "it belongs under a model that has command in place of source": "command healthpath",
     "aliases go at the top of the file, as NAME: MODEL": "alias aliases",
     "`noctaya keys add NAME` makes a key, and names its file in keys": "apikey apikeys",
     "models that fit run together by themselves": "groups",
-    "leave it out; Noctaya runs the engine": "proxy checkendpoint cmdstop healthchecktimeout startport",
+    "leave it out; Noctaya runs the engine": "proxy cmdstop healthchecktimeout startport",
     "use defaults, or YAML anchors in a section whose name begins with x-": "macros",
     "use preload: true": "hooks",
     "the model's name is the word before the colon; a comment can describe it": "name description",
@@ -111,7 +116,9 @@ class Entry:
     name: str
     """As it is written, and as clients ask for it."""
     source: str
-    """As it is written; a relative path begins at the file's folder."""
+    """As it is written; a relative path begins at the file's folder. For a command, it names the program."""
+    command: tuple[str, ...] = ()
+    health_path: str = ""
     settings: GivenSettings
     """With the file's defaults. `fallback` is the name of a service."""
     stays_loaded: bool = False
@@ -128,7 +135,9 @@ class ModelsFile:
 
     path: Path
     entries: tuple[Entry, ...]
-    """The models that run here."""
+    """The models that have a source."""
+    commands: tuple[Entry, ...] = ()
+    """The models that have a command."""
     remotes: tuple[RemoteEntry, ...] = ()
     aliases: Targets
     """The file's, and the entries' names that are not those of their services."""
@@ -143,7 +152,8 @@ class ModelsFile:
     def entry(self, name: str) -> Entry | None:
         """Find the entry that has this name in any case and punctuation."""
         label = distinct_label(name)
-        return next((each for each in self.entries if label == distinct_label(each.name)), None)
+        own = (*self.entries, *self.commands)
+        return next((each for each in own if label == distinct_label(each.name)), None)
 
     def remote(self, name: str) -> RemoteEntry | None:
         """Find the remote model that has this name in any case and punctuation."""
@@ -153,7 +163,7 @@ class ModelsFile:
     @property
     def models(self) -> tuple[Entry | RemoteEntry, ...]:
         """All its models, remote or not."""
-        return (*self.entries, *self.remotes)
+        return (*self.entries, *self.commands, *self.remotes)
 
 
 def default_path() -> Path:
@@ -218,7 +228,7 @@ def parse_models_file(text: str, path: Path) -> ModelsFile:
         ]
         problems = [(each["loc"], _message(each, value)) for each in errors[:_MAX_PROBLEMS]]
         raise _mistakes(path, document, problems) from error
-    own = {name: each for name, each in fields.models.items() if isinstance(each, ModelFields)}
+    own = {name: each for name, each in fields.models.items() if not isinstance(each, RemoteFields)}
     stated = [each.settings for each in own.values()]
     if len(own) * size_of(fields.defaults.settings) + sum(map(size_of, stated)) > MAX_EXPANDED:
         raise _mistakes(path, document, [(("defaults",), TOO_LARGE)])
@@ -238,7 +248,9 @@ def parse_models_file(text: str, path: Path) -> ModelsFile:
     entries = tuple(
         Entry(
             name=name,
-            source=model.source.strip(),
+            source=model.source.strip() if isinstance(model, ModelFields) else f"command: {model.command[0]}",
+            command=model.command if isinstance(model, CommandFields) else (),
+            health_path=model.health_path if isinstance(model, CommandFields) else "",
             settings=_with_defaults(model, fields.defaults, service_of),
             stays_loaded=name in standing_in
             and model.model_fields_set.isdisjoint({"preload", "sleep_after", "min_replicas", "fallback"}),
@@ -275,7 +287,8 @@ def parse_models_file(text: str, path: Path) -> ModelsFile:
     commas = (printable(f"{path}:{line}: {text}") for line, text in reader.doubts[:_MAX_PROBLEMS])
     return ModelsFile(
         path=path,
-        entries=entries,
+        entries=tuple(each for each in entries if not each.command),
+        commands=tuple(each for each in entries if each.command),
         remotes=remotes,
         aliases=aliases,
         keys=None if is_open else keys,
@@ -300,6 +313,11 @@ def settings_here(file: ModelsFile, entry: Entry) -> GivenSettings:
         settings = replace(settings, program=str(path_in(file.path, settings.program)))
     arguments = arguments_in(folder, settings.engine_args)
     return replace(settings, engine_args=arguments, env=variables_in(folder, settings.env))
+
+
+def command_here(file: ModelsFile, entry: Entry) -> tuple[str, ...]:
+    """Return an entry's command, with its paths completed like those in `args`."""
+    return arguments_in(file.path.absolute().parent, entry.command)
 
 
 def size_of(settings: Settings) -> int:
@@ -382,6 +400,8 @@ def _inner_keys(value: Any, place: FieldPath) -> Iterator[FieldPath]:
             yield from [(*place, name)] if name == "keys" else _inner_keys(each, (*place, name))
     elif place[-1] == "args" and isinstance(value, str) and has_keys_line(value):
         yield place
+    elif place[-1] == "command" and isinstance(value, str) and has_keys_line(f"-- {value}"):
+        yield place  # the dashes keep it from being read as a Modelfile
 
 
 def _as_list(value: Any) -> list[Any]:
@@ -397,11 +417,16 @@ def _without_empty_sections(value: Any) -> Any:
     return {name: empty.get(name) if each is None else each for name, each in sections.items()}
 
 
-def _with_defaults(model: ModelFields, defaults: SettingFields, services: Mapping[str, str]) -> GivenSettings:
+def _with_defaults(
+    model: SettingFields, defaults: SettingFields, services: Mapping[str, str]
+) -> GivenSettings:
     """Return a model's settings. `services` has the service for each `fallback` as it is written."""
     own, shared = model.settings, defaults.settings
+    inherited = defaults.parsed
+    if isinstance(model, CommandFields):
+        inherited.pop("context_length", None)  # clients would be told a context that the server never got
     return replace(
-        GivenSettings.of(defaults.parsed | model.parsed),
+        GivenSettings.of(inherited | model.parsed),
         engine_args=(*shared.engine_args, *own.engine_args),
         env={**shared.env, **own.env},
         labels=selector_text(merged_labels(shared.labels, own.labels)),
@@ -424,17 +449,21 @@ def _name_problems(fields: FileFields) -> Iterator[tuple[FieldPath, str]]:
                 ("models", name),
                 "a name needs visible characters, and no * or comma; put a pattern under aliases",
             )
-        elif name in settings and isinstance(model, ModelFields) and {"/", "."}.isdisjoint(model.source):
+        ):
             yield ("models", name), "is a field, not a model; check its indentation"
         elif (other := first.setdefault(distinct_label(name), name)) != name:
             yield ("models", name), too_like(other)
 
 
 def _contradictions(
-    models: Mapping[str, ModelFields], defaults: SettingFields
+    models: Mapping[str, SettingFields], defaults: SettingFields
 ) -> Iterator[tuple[FieldPath, str]]:
     for name, model in models.items():
         settings = GivenSettings.of(defaults.parsed | model.parsed)
+        if isinstance(model, CommandFields):
+            settings = settings.without(["standby"])
+            for field, reason in command_problems(model.command, model.settings, defaults.settings.env):
+                yield ("models", name, field), reason
         if problem := replicas_problem(
             settings.min_replicas, settings.max_replicas, has_standby=bool(settings.standby), spell=str
         ):
@@ -485,7 +514,11 @@ def _unknown_field(place: FieldPath, document: Any) -> str:
         return _not_for_remote(name)
     if parents[:1] == ["models"] and name == "keyFile":
         return "is for a remote model, which has url in place of source"
+    if parents[:1] == ["models"] and name == "source":
+        return "a model has either source or command; for another build of its engine, use program"
     known = _field_names({"models": ModelFields}.get(parents[0], SettingFields) if parents else FileFields)
+    if parents[:1] == ["models"] and "command" in document["models"][parents[1]]:
+        known = _field_names(CommandFields)
     if not parents and (advice := _right_place(name, document)):
         return advice
     if parents and name in SLEEP_AFTER_NAMES:
@@ -507,7 +540,7 @@ def setting_meant_by(option: str) -> str | None:
 
 def _right_place(field: str, document: Any) -> str:
     """Say where a model's field belongs that stands at the top of the file; empty for another word."""
-    if field in {*FALLBACK_FIELDS, "source", "url"}:
+    if field in {*FALLBACK_FIELDS, "source", "url", "command", "healthPath"}:
         return "belongs under a model"
     if field in SETTING_FIELDS:
         return "belongs under defaults, or under a model"

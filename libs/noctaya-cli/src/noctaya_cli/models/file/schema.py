@@ -6,6 +6,7 @@ import sys
 from pathlib import Path
 from typing import Any, Final
 
+from noctaya_cli.models.file.command import COMMAND_SETTINGS
 from noctaya_cli.models.file.fields import FALLBACK_FIELDS, FileFields
 from noctaya_cli.models.settings.declared import FILE_SETTINGS, SETTINGS
 
@@ -20,7 +21,9 @@ def schema_text() -> str:
         schema["properties"][section]["type"] = ["object", "null"]
     schema["properties"]["defaults"] = _or_empty(schema["properties"]["defaults"])
     schema["patternProperties"] = {"^x-": {"description": "A place for YAML anchors, which Noctaya ignores."}}
-    for model, absent in {"Settings": FALLBACK_FIELDS, "ModelFields": ()}.items():
+    of_engines = tuple(each.name for name, each in FILE_SETTINGS.items() if name not in COMMAND_SETTINGS)
+    lacking = {"Settings": FALLBACK_FIELDS, "ModelFields": (), "CommandFields": of_engines}
+    for model, absent in lacking.items():
         fields = schema["$defs"][model]["properties"]
         for name, each in FILE_SETTINGS.items():
             fields |= dict.fromkeys((each.name, *each.other_names), _or_empty(_property(name)))

@@ -3,6 +3,7 @@
 import hashlib
 import os
 import re
+import sys
 from collections import Counter, defaultdict
 from collections.abc import Collection, Container, Iterable, Mapping, Sequence
 from contextlib import suppress
@@ -18,8 +19,9 @@ from noctaya_api.model_source import ModelSource, ModelSourceError, Scheme, pars
 from noctaya_service.text.labels import MAX_NAME_LENGTH
 
 from noctaya_cli.errors import OptionError
+from noctaya_cli.models.file.command import program_problem
 from noctaya_cli.models.file.numbered_names import name_in, numbered, numbered_names, remembered
-from noctaya_cli.models.file.reading import Entry, ModelsFile, size_of
+from noctaya_cli.models.file.reading import Entry, ModelsFile, command_here, settings_here, size_of
 from noctaya_cli.models.file.values import MAX_EXPANDED, TOO_LARGE
 from noctaya_cli.models.naming import full_name, service_name
 from noctaya_cli.models.on_disk.folders import models_in_folder
@@ -96,6 +98,13 @@ def resolve_source(text: str, base: Path | None = None) -> list[Located]:
         raise OptionError(f"{path}: there is no such file or folder")
     lack = "has no GGUF file, and no config.json beside weights" if path.is_dir() else "is not a GGUF file"
     raise OptionError(f"{path}: {lack}")
+
+
+def missing_program(file: ModelsFile, entry: Entry) -> str:
+    """Say why a run from this shell would not find the program of an entry's command; empty if it would."""
+    # A run also looks beside its own interpreter.
+    path = os.pathsep.join((*os.get_exec_path(), str(Path(sys.executable).parent)))
+    return program_problem(command_here(file, entry)[0], settings_here(file, entry).env.get("PATH", path))
 
 
 class EntryModels:

@@ -25,6 +25,7 @@ TOO_LARGE: Final = (
 _SEPARATE_VALUES: Final = (
     "gets its values as separate words; put one value with commas in quotes, or a space after each comma"
 )
+_WORDS: Final = ("args", "command")
 _FREE_TEXT: Final = "args[text]"
 """The field of a list's item that follows a flag which takes any text."""
 _TYPOGRAPHIC_QUOTES: Final = "\u201c\u201e\u2018"
@@ -48,13 +49,13 @@ class ValueReader:
         if isinstance(node, yaml.SequenceNode):
             items: list[Any] = []
             for each in zip(node.value, value, strict=True):
-                is_text = field == "args" and any(str(flag) in TEXT_FLAGS for flag in items[-1:])
+                is_text = field in _WORDS and any(str(flag) in TEXT_FLAGS for flag in items[-1:])
                 items.append(self._value(*each, field=_FREE_TEXT if is_text else f"{field}[]"))
-            return self._rejoined(node, items) if field in {"args", "env"} and node.flow_style else items
+            return self._rejoined(node, items) if field in {*_WORDS, "env"} and node.flow_style else items
         text = self._text(node, may_be_quote=field == _FREE_TEXT)
-        if field == "args" and node.style == ">" and has_comment(text):  # type: ignore[attr-defined]
-            raise _at(node, "args: > joins the lines, so a comment would hide the rest; write args: |")
-        is_engines = field in {"args[]", "env[]", _FREE_TEXT} and text
+        if field in _WORDS and node.style == ">" and has_comment(text):  # type: ignore[attr-defined]
+            raise _at(node, f"{field}: > joins the lines, so a comment would hide the rest; write {field}: |")
+        is_engines = field in {"args[]", "command[]", "env[]", _FREE_TEXT} and text
         return None if value is None and not is_engines else text
 
     def _mapping(self, node: yaml.MappingNode, value: Any, *, field: str) -> dict[str, Any]:

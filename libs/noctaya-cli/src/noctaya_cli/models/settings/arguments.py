@@ -68,7 +68,7 @@ def words_of(value: Any) -> list[str]:
     words: list[str] = []
     for each in value:
         _refuse_typography(each.split(maxsplit=1)[:1], only_dashes=True)
-        words += _split(each) if _FLAG_AND_VALUE.match(each) else [each]
+        words += split_words(each) if _FLAG_AND_VALUE.match(each) else [each]
     return _with_joined_splits(words)
 
 
@@ -97,7 +97,7 @@ def has_keys_line(text: str) -> bool:
 
 def variables_of(value: Any) -> dict[str, str]:
     """Read variables from a mapping, from a list of NAME=VALUE, or from such a line. Raises ValueError."""
-    items = _split(value) if isinstance(value, str) else value if isinstance(value, list) else [value]
+    items = split_words(value) if isinstance(value, str) else value if isinstance(value, list) else [value]
     variables: dict[str, Any] = {}
     for each in items:
         if isinstance(each, str) and "=" in each:
@@ -157,13 +157,13 @@ def _of_text(text: str) -> list[str]:
             advice = "variables go in env" if equals else "Noctaya adds the program's name itself"
             raise ValueError(f"begin with a flag, not with {word[:40]}; {advice}")
         return content.strip().splitlines()
-    words = _split(text)
+    words = split_words(text)
     if flag := next((each for each in words if re.fullmatch(r"--?[A-Za-z][\w-]*,", each)), None):
         raise ValueError(f"{flag} ends with a comma; leave the commas out, or put the list in brackets")
     return words
 
 
-def _split(text: str) -> list[str]:
+def split_words(text: str) -> list[str]:
     """Split at blanks. Unlike a shell, keep a backslash before a letter, as in a pattern such as \\d+."""
 
     def cleaned(part: re.Match[str]) -> str:

@@ -1,0 +1,91 @@
+"""Finds out which of a file's models with a `command` can run on this machine."""
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field, replace
+
+from noctaya_core.manifests.loading import Manifests
+from pydantic import ValidationError
+
+from noctaya_cli.errors import OptionError
+from noctaya_cli.local.given.target import MachineReader
+from noctaya_cli.local.plan.commands import CommandModel, plan_command
+from noctaya_cli.local.plan.planning import Provisions
+from noctaya_cli.manifests.rendering import PlanError
+from noctaya_cli.models.file.command import COMMAND_SETTINGS, program_problem
+from noctaya_cli.models.file.reading import ModelsFile, command_here, settings_here
+from noctaya_cli.models.settings.declared import FALLBACK_SETTINGS, SETTINGS
+from noctaya_cli.planner.spec import ModelSpec, entry_spec
+
+
+@dataclass(frozen=True, slots=True)
+class Commands:
+    """The models with a `command`, by their services' names."""
+
+    models: Mapping[str, CommandModel] = field(default_factory=dict)
+    failures: Mapping[str, str] = field(default_factory=dict)
+    """The place and the reason for each that can't run. One that is in `models` is as before its edit."""
+
+    def following(
+        self,
+        file: ModelsFile | None,
+        defaults: ModelSpec,
+        machine: MachineReader,
+        running: Collection[str] = (),
+    ) -> "Commands":
+        """Return the models as the file has them now. Those that are `running` keep their devices."""
+        if file is None:
+            return self
+        models: dict[str, CommandModel] = {}
+        failures: dict[str, str] = {}
+        for entry in file.commands:
+            name = entry.service
+            former = self.models.get(name)
+            spec = entry_spec(defaults, settings_here(file, entry), uri=entry.source, name=name)
+            model = CommandModel(
+                spec=spec.without(SETTINGS.keys() - COMMAND_SETTINGS),
+                words=command_here(file, entry),
+                health_path=entry.health_path,
+                folder=file.path.absolute().parent,
+                vendor=machine.hardware.vendor,
+                cards=machine.card_count,
+            )
+            if former and name in running:
+                model = replace(model, vendor=former.vendor, cards=min(former.cards, model.cards))
+            if not (problem := _problem(model, machine)):
+                models[name] = model
+                continue
+            failures[name] = f"{entry.place}: {problem}"
+            if former:
+                # Requests must not go on to a fallback that the owner has removed.
+                kept = replace(former, spec=former.spec.taking(spec, FALLBACK_SETTINGS))
+                if not _problem(kept, machine):
+                    models[name] = kept
+        return Commands(models, failures)
+
+    def beside(self, written: Manifests) -> Manifests:
+        """Add the objects of the models with a size, for which the planner is to leave memory."""
+        sized = [model for model in self.models.values() if model.spec.memory]
+        return replace(
+            written,
+            services=(*written.services, *(model.service for model in sized)),
+            runtimes=(*written.runtimes, *(model.runtime for model in sized)),
+        )
+
+
+def _problem(model: CommandModel, machine: MachineReader) -> str:
+    """Plan a model by itself, since its failure in the plan of the whole run would refuse every model."""
+    path = model.spec.env.get("PATH", machine.environment["PATH"])
+    if problem := program_problem(model.words[0], path) or model.spec.replicas_problem:
+        return problem
+    here = Provisions(path=path, accelerators=machine.card_count, capacity=machine.capacity)
+    try:
+        plan_command(model, model.service, here)
+    except PlanError as error:
+        is_size = error.field == "spec.resources.fraction.memory"
+        return error.message + ("; without `memory`, it gets all accelerators" if is_size else "")
+    except ValidationError as error:
+        first = error.errors()[0]
+        return f"{'.'.join(map(str, first['loc']))}: {first['msg']}"
+    except OptionError as error:
+        return str(error)
+    return ""

@@ -1,0 +1,71 @@
+"""The `command` of a model whose server its owner starts with a command line of their own."""
+
+import re
+import shutil
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import pairwise
+from typing import Any, Final
+
+from noctaya_cli.models.settings.arguments import TEXT_FLAGS, split_words, words_of
+from noctaya_cli.models.settings.declared import FALLBACK_SETTINGS, FILE_SETTINGS, GivenSettings
+
+PORT: Final = "${PORT}"
+HEALTH_PATH: Final = "/health"
+COMMAND_SETTINGS: Final = frozenset(
+    {
+        *("task", "context_length", "concurrency", "env", "memory"),
+        *("min_replicas", "max_replicas", "sleep_after", "preload", "priority"),
+        *FALLBACK_SETTINGS,
+    }
+)
+"""The settings that work without any knowledge of the engine."""
+_SHELL_OPERATORS: Final = frozenset({"|", "||", "&", "&&", ";", "<", ">", ">>", "2>", "2>&1"})
+_UNKNOWN_REFERENCE: Final = re.compile(r"\$\{(?!PORT\}|HOME\}/)[\w.-]{1,60}\}")
+
+
+def command_words(value: Any) -> tuple[str, ...]:
+    """Split a command into its words. Raises ValueError, whose message repeats no argument."""
+    words = split_words(value) if isinstance(value, str) else words_of(value or [])
+    if not words or not words[0] or words[0].startswith("-"):
+        raise ValueError(f"expected a program and its arguments, such as my-server --port {PORT}")
+    if re.match(r"\w+=", words[0]):
+        raise ValueError("begin with the program; variables go in env")
+    for before, word in pairwise(("", *words)):
+        if "\0" in word:
+            raise ValueError("a command can't hold a null character")
+        if before in TEXT_FLAGS or " " in word:  # free text, or the script of `sh -c`
+            continue
+        if word in _SHELL_OPERATORS:
+            raise ValueError(f"no shell runs the command, so {word} has no effect; put it in a script")
+        if found := _UNKNOWN_REFERENCE.search(word):
+            raise ValueError(f"only {PORT} is filled in; write out the value of {found[0]}")
+    return tuple(words)
+
+
+def health_path_of(value: Any) -> str:
+    """Check the path at which a server says that it is ready. Raises ValueError."""
+    if value is None:
+        return HEALTH_PATH
+    if not isinstance(value, str) or not re.fullmatch(r"/[!-~]{0,200}", value):
+        raise ValueError("expected a path that answers with 200 once the server is ready, such as /v1/models")
+    return value
+
+
+def command_problems(
+    words: Sequence[str], own: GivenSettings, shared: Mapping[str, str]
+) -> Iterator[tuple[str, str]]:
+    """Yield each field that is wrong, with the reason. `shared` are the variables under `defaults`."""
+    variables = {**shared, **own.env}
+    if not any(PORT in text for text in (*words, *variables.values())):
+        yield "command", f"needs {PORT}, as in --port {PORT}, since each start gets another port"
+    for name in filter(own.has, sorted(own.given - COMMAND_SETTINGS)):
+        yield FILE_SETTINGS[name].name, "does not apply beside `command`, which is the whole command line"
+
+
+def program_problem(program: str, path: str) -> str:
+    """Say why a command's program can't be started with this PATH; empty if it can."""
+    if shutil.which(program, path=path):
+        return ""
+    if "/" in program:
+        return f"{program} does not exist or is not executable; correct `command`, or use chmod +x"
+    return f"{program} is not on the PATH; install it, or write its whole path in `command`"

@@ -1,0 +1,154 @@
+"""Models that have a `command` in place of a source."""
+
+import shlex
+import signal
+import sys
+from pathlib import Path
+
+import httpx
+import pytest
+from noctaya_cli.errors import OptionError
+from noctaya_cli.local.dry_run import dry_run
+from noctaya_cli.local.plan.loading import make_plans
+from noctaya_cli.local.plan.probes import Health, ProbeKind
+from noctaya_cli.models.file.reading import default_path, parse_models_file
+from noctaya_kit import eventually
+
+from ..running import Run, ask
+from .conftest import Host
+from .test_file_commands import listed, noctaya
+from .test_file_commands import machine as machine  # noqa: PLC0414 - a fixture
+from .test_settings import cards
+
+MINE = "command: 'mine --port ${PORT}'"
+KEY = "sk-0123456789abcdef"
+
+
+def file_with(host: Host, text: str) -> str:
+    host.install("mine", "docker")
+    return str(host.write(str(default_path()), text.encode()))
+
+
+@pytest.mark.parametrize(
+    ("command", "expected"),
+    [
+        ("mine --port=${PORT} -m ~/a.bin", "mine --port=1 -m HOME/a.bin"),
+        ("mine ${PORT} '$(PORT) $$ {{ .X }}' *", "mine 1 '$(PORT) $$ {{ .X }}' *"),
+        ("[mine, '${PORT}', --port, 8000, --split, 3,1]", "mine 1 --port 8000 --split 3,1"),
+        ("|\n      mine\n      # --old\n      --port ${PORT}", "mine --port 1"),
+        ("docker run -p ${PORT}:8000 img --port 8000", "docker run -p 127.0.0.1:1:8000 img --port 8000"),
+    ],
+)
+def test_a_server_gets_only_the_words_of_its_command(host: Host, command: str, expected: str) -> None:
+    defaults = "defaults: {args: --jinja, program: other, standby: 1h, context: 8k}"
+    file = file_with(host, f"{defaults}\nmodels:\n  a:\n    command: {command}\n")
+    assert host.command(file) == shlex.split(expected.replace("HOME", str(Path.home())))
+
+
+@pytest.mark.parametrize(
+    ("fields", "said"),
+    [
+        ("command: mine --key secret", "command: needs ${PORT}"),
+        ("command:", "expected a program"),
+        ("command: KEY=secret mine ${PORT}", "variables go in env"),
+        ("command: mine secret ${PORT} > log", "no shell"),
+        ("command: mine ${PORT} -m ${models}/a", "the value of ${models}"),
+        ("command: |\n      mine ${PORT}\n      keys: keys.txt", "open to anyone"),
+        (f"{MINE}\n    source: a.gguf", "either source or command"),
+        (f"{MINE}\n    args: --jinja", "args: does not apply"),
+        (f"{MINE}\n    healthPath: none", "expected a path"),
+        ("source: a.gguf\n    healthPath: /", "has command in place of source"),
+        ("source: a.gguf\ndefaults:\n  command: mine ${PORT}", "belongs under a model"),
+    ],
+)
+def test_a_mistake_is_named_with_its_line(fields: str, said: str) -> None:
+    with pytest.raises(OptionError, match=r"models\.yaml:\d") as caught:
+        parse_models_file(f"models:\n  a:\n    {fields}\n", Path("models.yaml"))
+    assert said in str(caught.value)
+    assert "secret" not in str(caught.value)
+
+
+def test_a_server_takes_its_memory_or_every_card(host: Host) -> None:
+    cards(host, 24_564, 24_564)
+    text = f"""
+    models:
+      alone: {{{MINE}}}
+      sized: {{{MINE}, memory: 4Gi, context: 8k, task: embed}}
+      second: {{{MINE}, env: {{CUDA_VISIBLE_DEVICES: '1'}}}}
+      huge: {{{MINE}, memory: 40Gi}}
+    """
+    options = host.options(file_with(host, text))
+    alone, sized, second = (plan.turns for plan in make_plans(options, path=host.path))
+    assert (alone.accelerators, alone.size) == (2, None)
+    assert sized.size and sized.size.device == 4 << 30
+    assert second.cards == {"1"}
+    assert "without `memory`" in options.left_out["huge"]
+    host.write("printed.yaml", dry_run(options, path=host.path).manifests.encode())
+    noctaya("validate printed.yaml")
+
+
+def test_a_mistyped_program_keeps_the_former_command_but_not_its_fallback(host: Host) -> None:
+    options = host.options(file_with(host, f"models: {{a: {{{MINE}, fallback: b}}, b: ../../b.gguf}}"))
+    file_with(host, "models: {a: {command: 'mien ${PORT}'}, b: ../../b.gguf}")
+    assert options.lineup
+    edited = options.lineup.after_edit(options)
+    assert "mien is not on the PATH" in edited.left_out["a"]
+    _, kept = make_plans(edited, path=host.path)
+    assert (kept.container.command, kept.fallback) == (("mine",), "")
+
+    (host.folder / "bin/mine").unlink()
+    assert [plan.name for plan in make_plans(options.lineup.after_edit(options), path=host.path)] == ["b"]
+
+
+@pytest.mark.parametrize(("status", "attempts"), [(404, 30), (503, 600)])
+def test_a_server_that_never_gets_ready_fails_with_advice(host: Host, status: int, attempts: int) -> None:
+    (plan,) = host.plans(file_with(host, f"models: {{a: {{{MINE}}}}}"))
+    health = Health(plan.container.probes)
+    for _ in range(attempts):
+        assert not health.failure
+        health.result(ProbeKind.STARTUP, success=False, reason=f"GET /health: status {status}")
+    assert f"status {status}; check `healthPath`" in str(health.failure)
+
+
+def test_the_other_commands_know_such_a_model(host: Host) -> None:
+    file = file_with(host, f"models:\n  speech: {{{MINE}}}\n  gone: {{command: 'gone ${{PORT}}'}}\n")
+    assert listed("source") == {"speech": "command: mine", "gone": "command: gone"}
+    assert "gone is not on the PATH" in noctaya("validate", code=1)
+    assert "--runtime NAME" in noctaya(f"deploy {file} --dry-run", code=1)
+    assert "change it in the file" in noctaya("add speech", code=1)
+    assert "--replace" in noctaya("add a.gguf --name speech", code=1)
+    noctaya("add a.gguf --name speech --replace")
+    noctaya("remove gone")
+    assert listed("source") == {"speech": str(host.folder / "a.gguf")}
+
+
+@pytest.mark.slow
+async def test_servers_wake_take_turns_and_follow_edits(run: Run, client: httpx.AsyncClient) -> None:
+    stub = f"{sys.executable} -m noctaya_model_stub --host 127.0.0.1 --port ${{PORT}} --stub-token-count 1"
+    text = f"""
+    keys: keys.txt
+    models:
+      chat: {{command: '{stub}', memory: 1Gi}}
+      image: {{command: '{stub}', healthPath: /v1/models}}
+      gone: {{command: 'gone ${{PORT}}'}}
+    """
+    (run.directory / "keys.txt").write_text(KEY)
+    run.manifests = text
+    await run.start("--host-memory", "64Gi")
+    url = (await eventually(lambda: run.events("address")))[0]["url"]
+    headers = {"authorization": f"Bearer {KEY}"}
+
+    def services(event: str) -> list[str]:
+        return [each["service"] for each in run.events(event)]
+
+    assert (await ask(client, url, "chat")).status_code == 401
+    assert (await ask(client, url, "gone", **headers)).status_code == 503
+    await client.post(url.replace("/v1", "/sdapi/v1/txt2img"), json={"model": "image"}, headers=headers)
+    assert services("process_started") == ["image"]
+    assert (await ask(client, url, "chat", **headers)).is_success
+    assert services("replica_gone") == ["image"]
+
+    await run.edit(text.replace("count 1", "count 2"))
+    await eventually(lambda: "chat" in services("replica_gone"))
+    assert (await ask(client, url, "chat", **headers)).json()["usage"]["completion_tokens"] == 2
+    assert run.end(signal.SIGTERM) == 0
