@@ -159,6 +159,15 @@ async def test_a_drain_ends_with_the_drain_time_and_the_grace_includes_it(machin
     assert at_kill - stopped == pytest.approx(70, abs=0.1)
 
 
+async def test_an_idle_server_that_ignores_sigterm_is_killed_at_its_exit_limit(machine: FakeMachine) -> None:
+    machine.term_takes = None
+    replica, task = await start_ready(machine, replace(PLAN, exit_limit=10))
+    replica.stop()
+    await task
+    times = dict(machine.children[0].signals)
+    assert times["KILL"] - times["TERM"] == pytest.approx(10, abs=0.1)
+
+
 async def test_a_replica_that_never_was_ready_is_not_drained(machine: FakeMachine) -> None:
     machine.idle.clear()
     replica, task = await start(machine)

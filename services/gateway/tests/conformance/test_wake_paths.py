@@ -86,6 +86,15 @@ async def test_a_setting_adds_paths(lend: Lend) -> None:
     await wakes(rig, b"POST", b"/sdapi/v1/txt2img")
 
 
+async def test_a_fixed_model_stays_fixed_although_any_path_wakes_it(lend: Lend) -> None:
+    rig = await lend(healthy=False, NOCTAYA_WAKE_PATHS="/*", NOCTAYA_FIXED_MODEL="true")
+    for target in (b"/load", b"/lora-adapters", b"/api/push"):
+        assert (await rig.gateway.ask(target=target)).status == 403
+    await rig.gateway.ask(target=b"/api/show", body=b"{}")
+    await assert_asleep(rig)
+    await wakes(rig, b"POST", b"/sdapi/v1/txt2img")
+
+
 async def test_other_paths_pass_when_a_backend_is_ready(warm: Rig) -> None:
     methods = [b"POST", b"PUT", b"PATCH", b"DELETE"]
     for method in methods:

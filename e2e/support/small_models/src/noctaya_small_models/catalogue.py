@@ -1,4 +1,4 @@
-"""Two small language models, an embedder and a reranker in both formats, and a LoRA adapter."""
+"""Two small language models, an embedder, a reranker, a speech model, and a LoRA adapter."""
 
 import json
 import struct
@@ -13,6 +13,7 @@ from noctaya_parts.cache import locked
 from noctaya_small_models import weights
 from noctaya_small_models.bert_conversion import write_bert_gguf
 from noctaya_small_models.conversion import write_gguf
+from noctaya_small_models.whisper_conversion import write_whisper
 
 MAIN: Final = "main"
 NEIGHBOUR: Final = "neighbour"
@@ -20,12 +21,14 @@ MODELS: Final = dict(zip((MAIN, NEIGHBOUR), weights.MODELS, strict=True))
 """The model of each service."""
 EMBEDDER: Final = "sentence-transformers/all-MiniLM-L6-v2"
 RERANKER: Final = "cross-encoder/ms-marco-MiniLM-L6-v2"
+TRANSCRIBER: Final = "openai/whisper-tiny"
+GGML: Final = "ggml.bin"
 GGUF: Final = "model.gguf"
 ADAPTER_RANK: Final = 8
 
 
 def ensure_model(model: str) -> Path:
-    """A cached folder with the model's repository and its GGUF file. Raises ToolMissing."""
+    """A cached folder with the model's repository and its GGUF or GGML file. Raises ToolMissing."""
     folder = weights.models_directory() / "repositories" / weights.folder_of(model)
     with locked(Path(f"{folder}.lock"), waiting=lambda: None):
         if not folder.exists():
@@ -35,8 +38,12 @@ def ensure_model(model: str) -> Path:
                     weights.download(model, partial)
                 except weights.WeightsUnavailable as error:
                     raise ToolMissing(str(error)) from error
-                convert = write_bert_gguf if model in (EMBEDDER, RERANKER) else write_gguf
-                convert(partial, partial / GGUF)
+                if model == TRANSCRIBER:
+                    write_whisper(partial, partial / GGML)
+                elif model in (EMBEDDER, RERANKER):
+                    write_bert_gguf(partial, partial / GGUF)
+                else:
+                    write_gguf(partial, partial / GGUF)
                 partial.rename(folder)
     return folder
 

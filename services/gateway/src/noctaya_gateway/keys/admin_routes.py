@@ -53,8 +53,9 @@ WRITES: Final = ("/props", "/lora-adapters", "/models")
 MODEL_CHANGES: Final = (
     *("/api/pull", "/api/create", "/api/copy", "/api/delete", "/api/blobs/**"),
     *("/lora-adapters", "/update_weight*"),
+    "/load",  # whisper.cpp
 )
-"""Those among all these routes whose writes make a name answer with another model, or with none."""
+"""The routes whose writes make a name answer with another model, or with none."""
 
 _METHODS: Final = SAFE_METHODS | {b"POST", b"PUT", b"PATCH", b"DELETE"}
 _MOST_HEADERS: Final = 90
@@ -160,10 +161,15 @@ def _model_changes() -> _RouteSet:
     return _RouteSet(MODEL_CHANGES)
 
 
+def may_change_model(path: bytes) -> bool:
+    """Tell whether a path may reach one of `MODEL_CHANGES`."""
+    return len(path) > _LONGEST_PATH or _model_changes().matches(_decoded(path).lower())
+
+
 def refuse_model_change(request: Request) -> None:
     """Raise FixedModel if a request with an unsafe method may reach one of `MODEL_CHANGES`."""
     raw = request.target.partition(b"?")[0]
-    if len(raw) > _LONGEST_PATH or _model_changes().matches(_decoded(raw).lower()):
+    if may_change_model(raw):
         raise FixedModel(_text(b"%b %b" % (request.method, raw[:200])))
 
 

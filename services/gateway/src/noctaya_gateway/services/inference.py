@@ -8,7 +8,7 @@ NOCTAYA_WAKE_PATHS.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from functools import cache
 from typing import Final
 
@@ -113,15 +113,18 @@ def is_responses_socket(target: bytes, upgrade: bytes) -> bool:
 
 
 @cache
-def inference_paths(further: tuple[str, ...] = ()) -> InferencePaths:
+def inference_paths(
+    further: tuple[str, ...] = (), is_exempt: Callable[[bytes], bool] | None = None
+) -> InferencePaths:
     """One for all services with the same settings."""
-    return InferencePaths(further)
+    return InferencePaths(further, is_exempt)
 
 
 class InferencePaths:
-    """The paths of `APIS` and further ones, in which `*` is any text too."""
+    """The paths of `APIS` and further ones, in which `*` is any text too, unless the path `is_exempt`."""
 
-    def __init__(self, further: Iterable[str] = ()) -> None:
+    def __init__(self, further: Iterable[str] = (), is_exempt: Callable[[bytes], bool] | None = None) -> None:
+        self._is_exempt = is_exempt
         built_in = (path for api in APIS.values() for path in api)
         short = (path.removeprefix(VERSION) for path in OPENAI)
         paths = [path.encode("ascii") for path in (*built_in, *short, *further)]
@@ -136,7 +139,9 @@ class InferencePaths:
         if target in self._exact:  # nearly every one
             return True
         path = target.partition(b"?")[0]
-        return path in self._exact or self._pattern.fullmatch(path) is not None
+        if path in self._exact:
+            return True
+        return self._pattern.fullmatch(path) is not None and not (self._is_exempt and self._is_exempt(path))
 
     def lists(self, target: bytes) -> bool:
         """True for a path that is given without `*`, and so holds no id of a stored object."""

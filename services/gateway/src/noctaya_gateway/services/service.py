@@ -34,6 +34,7 @@ from noctaya_gateway.backends.pool import UpstreamPool
 from noctaya_gateway.bodies.budget import BufferBudget
 from noctaya_gateway.catalogue.model_list import ModelList
 from noctaya_gateway.catalogue.model_names import NO_NAMES, ModelNames, State
+from noctaya_gateway.catalogue.ollama import MANAGEMENT_PATHS, SHOW_PATH
 from noctaya_gateway.client.request import NOTABLE
 from noctaya_gateway.demand.delivery import SCALER_SILENCE_LIMIT, Delivery
 from noctaya_gateway.demand.load import LoadMeter, Requests
@@ -41,7 +42,7 @@ from noctaya_gateway.demand.meter import DemandMeter, MeterSource, NoDemand
 from noctaya_gateway.engines.room_reader import source_of
 from noctaya_gateway.errors import ActivationTimeout, GatewayError
 from noctaya_gateway.fallback.link import Fallback
-from noctaya_gateway.keys.admin_routes import admin_routes
+from noctaya_gateway.keys.admin_routes import admin_routes, may_change_model
 from noctaya_gateway.keys.authenticator import Authenticator, log_key_problem
 from noctaya_gateway.keys.cors import Cors
 from noctaya_gateway.keys.limits import Limiter
@@ -277,7 +278,9 @@ class Service:
             self.limits.share(self.auth.file.quotas)
         self.admin_routes = admin_routes(settings.allowed_admin_paths)
         self.notable = NOTABLE | self.auth.credential_headers
-        self.inference = inference_paths(settings.wake_paths)
+        self.inference = inference_paths(
+            settings.wake_paths, _is_about_model if settings.fixed_model else None
+        )
         self.refused_paths = refused_paths(settings.tasks, settings.wake_paths)
         self.models.task = settings.tasks[0] if settings.tasks else None
         self.models.describe(parse_description(settings.model_description), remote=bool(settings.remote_url))
@@ -571,3 +574,8 @@ class Service:
         self.counts.activation(outcome.value)
         if outcome is not Outcome.READY:
             self.held_requests.activation_failed(outcome, why)
+
+
+def _is_about_model(path: bytes) -> bool:
+    """Tell whether a path describes or changes a model. For a fixed model, the gateway answers these."""
+    return path == SHOW_PATH or path in MANAGEMENT_PATHS or may_change_model(path)

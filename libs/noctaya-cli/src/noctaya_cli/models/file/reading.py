@@ -449,7 +449,7 @@ def _name_problems(fields: FileFields) -> Iterator[tuple[FieldPath, str]]:
                 ("models", name),
                 "a name needs visible characters, and no * or comma; put a pattern under aliases",
             )
-        ):
+        elif name in settings and isinstance(model, ModelFields) and {"/", "."}.isdisjoint(model.source):
             yield ("models", name), "is a field, not a model; check its indentation"
         elif (other := first.setdefault(distinct_label(name), name)) != name:
             yield ("models", name), too_like(other)
