@@ -11,7 +11,7 @@ from noctaya_cli.models.file.reading import read_models_file
 from noctaya_cli.planner.spec import ModelSpec
 
 from .conftest import Host
-from .test_builds import CUDA, OLD_FLAGS, asked, llama
+from .test_builds import CUDA, OLD_FLAGS, RADEON, asked, llama
 from .test_settings import CHAT, cards, line
 from .test_together import RAM, plans
 
@@ -119,3 +119,12 @@ def test_deploy_points_to_a_runtime(host: Host) -> None:
     file = host.write("models.yaml", f"defaults: {{{PROGRAM}}}\nmodels: {{a: hf://org/a}}".encode())
     with pytest.raises(OptionError, match=r"`program` is for one machine.*InferenceRuntime"):
         file_request(read_models_file(file), ModelSpec(uri="", name=""), lambda _: "")
+
+
+def test_a_card_that_only_a_models_build_lists_is_used(host: Host, other: Host) -> None:
+    llama(host)
+    llama(other, f"Vulkan0: {RADEON}", build=9000)
+    usual, own = plans(host, models(host, PROGRAM))
+    assert usual.turns.vendor == "cpu"
+    assert own.turns.vendor == "amd"
+    assert own.engine_version == "9000"

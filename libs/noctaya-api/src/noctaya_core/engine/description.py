@@ -180,6 +180,8 @@ class Choice:
     """What an engine that spills must leave free on each device; 0 for its default."""
     split: tuple[int, ...] = ()
     """Each device's part of the layers; empty for even parts."""
+    reads_from_disk: bool = False
+    """Whether the weights on the host exceed its RAM."""
     spilled: int = 0
     """What the devices have no room for, and must stay in host memory."""
     max_sequences: int = 0

@@ -27,6 +27,8 @@ class MemoryUse:
     device_overhead: int = _GIB
     """On each device, beside weights, cache and compute buffers."""
     host_overhead: int = 3 * _GIB // 2
+    maps_host_weights: bool = False
+    """Whether its owner has put weights on the host, which it can read from disk as it needs them."""
     spills: bool = False
     """Whether it keeps in host memory what the devices can't hold."""
     margin: int = 0

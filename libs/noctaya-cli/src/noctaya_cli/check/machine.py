@@ -67,7 +67,7 @@ class Machine:
         version = ""
         with suppress(ValueError):  # a runtime of the user's has no version
             build = installed_build(Family(service.family), os.environ, self._hardware.cards)
-            version = version_text(build.version) or build.label
+            version = service.engine_version or version_text(build.version) or build.label
         self._report.facts["engine"] = f"{service.family or service.view.runtime} {version}".strip()
         self._report.facts.setdefault("flags", service.flags or "unknown")
 

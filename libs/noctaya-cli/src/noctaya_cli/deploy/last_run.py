@@ -17,7 +17,7 @@ from noctaya_cli.deploy.older_records import guess_request
 from noctaya_cli.deploy.ownership import options_of, record_of
 from noctaya_cli.models.settings.declaration import Setting
 from noctaya_cli.models.settings.declared import SETTINGS
-from noctaya_cli.models.settings.kinds import SIZE, SWITCH
+from noctaya_cli.models.settings.kinds import CONTEXT, SIZE, SWITCH, WHOLE_CONTEXT
 from noctaya_cli.models.settings.selector import merged_labels, selector_text
 from noctaya_cli.planner.arguments import flags_of, merged, without
 from noctaya_cli.planner.spec import ModelSpec
@@ -140,6 +140,8 @@ def dropped(last: LastRun, spec: ModelSpec, planned: Object, namespace: str) -> 
 def _as_typed(setting: Setting, value: Any) -> str:
     if setting.kind is SWITCH:
         return setting.flag("deploy")
+    if setting.kind is CONTEXT and value == WHOLE_CONTEXT:
+        value = 0
     return f"{setting.flag('deploy')} {size_text(value) if setting.kind is SIZE else value}"
 
 

@@ -18,7 +18,7 @@ from noctaya_cli.devices.visibility import VARIABLES
 from noctaya_cli.errors import ModelUnavailable, OptionError
 from noctaya_cli.machine.builds import EngineReport, check_engines, usable_cards, version_text
 from noctaya_cli.machine.hardware import Hardware, detect_hardware
-from noctaya_cli.machine.own_builds import OwnBuilds
+from noctaya_cli.machine.own_builds import OwnBuilds, has_own_build
 from noctaya_cli.models.file.reading import Entry, ModelsFile, default_path, read_models_file, settings_here
 from noctaya_cli.models.file.sources import EntryModels, Located
 from noctaya_cli.nodes.offers import Pool
@@ -59,7 +59,8 @@ def examine_machine(
     hardware = detect_hardware(environment)
     yield from _check_accelerators(hardware, has_run=bool(runs))
     engines = check_engines(environment, hardware.cards)
-    yield from _check_engines(engines, hardware.cards, has_run=bool(runs))
+    has_others = bool(runs) or _names_programs(file or default_path())
+    yield from _check_engines(engines, hardware.cards, has_others=has_others)
 
     followed = [Path(name) for each in runs if (name := each.run.state.models_file)]
     downloads: dict[Path, int] = {}
@@ -113,8 +114,15 @@ def _check_accelerators(hardware: Hardware, *, has_run: bool) -> Iterator[Findin
         yield good("accelerators", "none was found, so models run on the CPU")
 
 
+def _names_programs(path: Path) -> bool:
+    """Tell whether a models file has a model that needs no engine on the PATH."""
+    with suppress(OptionError):  # the check of the models reports it
+        return any(has_own_build(entry.settings) for entry in read_models_file(path).entries)
+    return False
+
+
 def _check_engines(
-    engines: Sequence[EngineReport], cards: Sequence[Device], *, has_run: bool
+    engines: Sequence[EngineReport], cards: Sequence[Device], *, has_others: bool
 ) -> Iterator[Finding]:
     for engine in engines:
         if (build := engine.build) is not None and build.crash:
@@ -134,7 +142,9 @@ def _check_engines(
     if len(missing) == len(engines):
         first = next(each for each in engines if each.family is Family.LLAMACPP)
         remedy = f"To install {_title(first.family)}: {first.install}"
-        yield (warning if has_run else problem)("engines", "no engine is on this shell's PATH", remedy=remedy)
+        yield (warning if has_others else problem)(
+            "engines", "no engine is on this shell's PATH", remedy=remedy
+        )
     elif missing:
         yield good("engines", f"not installed: {', '.join(_title(each.family) for each in missing)}")
 

@@ -59,7 +59,11 @@ def why_unbounded(fit: Fit) -> str:
     if layout.settings.has_unknown_room or not use.can_be_bounded:
         return "its engine can't be held to a size with these settings"
     is_split = layout.splits_layers and len(layout.devices) > 1
-    if fit.is_tight or (fit.estimate.spilled and (is_split or not use.takes_placement)):
+    if (
+        fit.is_tight
+        or layout.reads_from_disk
+        or (fit.estimate.spilled and (is_split or not use.takes_placement))
+    ):
         return "it needs all the memory"
     return "its engine splits it by each card's free memory" if is_split and not use.takes_placement else ""
 

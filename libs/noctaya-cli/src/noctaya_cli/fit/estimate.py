@@ -88,6 +88,8 @@ class Layout:
     """Whether each device takes whole layers by its room, instead of an equal part of each."""
     usual_input: int = 0
     """Tokens of an embedder's input for which the scores are counted; 0 for the longest input."""
+    reads_from_disk: bool = False
+    """Whether the weights on the host need not fit into its RAM."""
 
     @property
     def shares_host_memory(self) -> bool:
@@ -165,7 +167,7 @@ class Layout:
         """False only if the weights alone are known to be too large."""
         if not self.is_known or self.settings.has_unknown_room:
             return True
-        spare = self.spare_host_memory if self.host_memory else self.weights
+        spare = self.spare_host_memory if self.host_memory and not self.reads_from_disk else self.weights
         if self.spills or not self.devices or (self.shares_host_memory and self.host_weights):
             return self.weights <= self.device_capacity + spare
         return self.weights - self.host_weights <= self.device_capacity and self.host_weights <= spare
@@ -243,6 +245,8 @@ class Layout:
         if not self.is_known:
             return True
         estimate = self.estimate(tokens)
+        if self.reads_from_disk:
+            estimate = replace(estimate, host=replace(estimate.host, weights=0))
         margin = 0 if spilling else len(self.devices) * self.use.margin
         if estimate.main.total + margin > self.available or (estimate.spilled and not spilling):
             return False

@@ -139,6 +139,9 @@ def fit(
         for group in groups(model, traits, usable, settings.devices or constraints.accelerators)
     ]
     fits = [_fit_slots(each, traits, constraints) for each in layouts if each.holds_weights]
+    if not fits and constraints.is_installed:  # a Pod must request the memory for all its weights
+        mapped = (replace(each, reads_from_disk=True) for each in layouts if each.use.maps_host_weights)
+        fits = [_fit_slots(each, traits, constraints) for each in mapped if each.holds_weights]
     if not fits:
         roomiest = max(layouts, key=lambda each: each.device_capacity)
         return too_large(roomiest, traits, line, cards=len(usable), budget=constraints.host_budget)
@@ -257,6 +260,7 @@ def _fit(layout: Layout, traits: EngineTraits, constraints: Constraints) -> Fit:
         cache=cpu_cache,
         cache_tokens=_cache_tokens(layout, estimate, tokens) if constraints.share else 0,
         spilled=estimate.spilled,
+        reads_from_disk=layout.reads_from_disk,
         max_sequences=max_sequences(layout, estimate, cap),
         spare_host_memory=min(_spare(layout, estimate, constraints), DEFAULT_PROMPT_CACHE - use.prompt_cache),
         build=constraints.build,
@@ -380,7 +384,12 @@ def fit_warnings(best: Fit) -> Iterator[str]:
         remedy = f"; the model's limit is {most:,} tokens" if most < best.context else ""
         remedy += f"; a context of {shorter:,} tokens would fit" if shorter else ""
         yield f"it may not fit: {_excess(best)}{remedy}"
-    if estimate.spilled:
+    if layout.reads_from_disk:
+        yield (
+            f"{size_text(estimate.host.weights)} of its weights stay on the host, which has "
+            f"{size_text(layout.spare_host_memory)} of RAM, so the engine reads them from disk, slowly"
+        )
+    elif estimate.spilled:
         yield f"about {size_text(estimate.spilled)} of it stay in host memory, which makes it slower"
     if (
         best.is_tight

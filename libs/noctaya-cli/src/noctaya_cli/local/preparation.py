@@ -29,6 +29,7 @@ from noctaya_cli.local.runs import read_runs
 from noctaya_cli.local.snapshot import take_snapshot
 from noctaya_cli.machine.binding import CardFinder
 from noctaya_cli.machine.hardware import Hardware, detect_hardware
+from noctaya_cli.machine.own_builds import builds_in
 from noctaya_cli.models.engines import GGUF_FAMILIES
 from noctaya_cli.models.file.reading import Entry, ModelsFile, default_path, is_models_file, read_models_file
 from noctaya_cli.models.file.sources import Located, former_names
@@ -104,7 +105,7 @@ def with_arguments(
 
 def plan_entry(file: ModelsFile, entry: Entry, environment: Mapping[str, str]) -> list[ServicePlan]:
     """Plan the newest version of an entry's models, without the file's others. Raises OptionError."""
-    detect = partial(detect_hardware, environment)
+    detect = partial(detect_hardware, environment, own_builds=partial(builds_in, file, environment))
     hardware, written = detect(), load_manifests([])
     if any(run.live for run in read_runs()):  # its engines would pass for other programs
         hardware = replace(hardware, cards=tuple(replace(card, free_memory=0) for card in hardware.cards))
@@ -183,7 +184,13 @@ def _with_models(
     specs, optional, left_out = _look_up(named, defaults)
     standby = bool(options.standby) or _has_standby(written) or any(each.settings.standby for each in entries)
     may_be_gguf = file is not None or any(may_load(each, spec) for spec in specs for each in GGUF_FAMILIES)
-    detect = partial(detect_hardware, environment, standby=standby, asks_engine=may_be_gguf)
+    detect = partial(
+        detect_hardware,
+        environment,
+        standby=standby,
+        asks_engine=may_be_gguf,
+        own_builds=partial(builds_in, file, environment),
+    )
     lineup = Lineup(
         machine=MachineReader(options, detect(), environment, detect=detect, standby=standby),
         asked=replace(options, left_out=left_out),

@@ -67,6 +67,8 @@ class RunningService(_Document):
     events: tuple[Happening, ...]
     pids: tuple[int, ...] = ()
     """The first process of each replica."""
+    engine_version: str = ""
+    """Of a model's own build; empty for the program on the PATH."""
     family: str = ""
     """The kind of its engine."""
     flags: str = ""

@@ -142,6 +142,7 @@ class ServiceStatus:
             replicas=self.replica_names,
             pids=self.pids,
             family=plan.family,
+            engine_version=plan.engine_version,
             flags=public_flags(*plan.container.command, *plan.container.arguments),
             concurrency=int(plan.endpoint.optional.get(names.ENV_CONCURRENCY, 0)),
             description=plan.endpoint.optional.get(names.ENV_MODEL_DESCRIPTION, ""),

@@ -74,6 +74,9 @@ class CardFinder:
             return None
         if family is Family.LLAMACPP:
             return self._for_llamacpp(build, own)
+        # Unlike llama-server, which still reads prompts there, Ollama then leaves the cards alone.
+        if FAMILIES[family].settings(own).gpu_layers == 0:
+            return Binding(cards=())
         if VULKAN_VARIABLE in own.env and self.cards[0].id.startswith(VULKAN):
             return self._binding(list(self._seen_by_vulkan(build, own.env).values()))
         first = own.number(_FIRST_CARD)

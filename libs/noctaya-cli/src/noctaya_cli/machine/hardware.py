@@ -4,7 +4,7 @@ import glob
 import os
 import platform
 import shutil
-from collections.abc import Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from operator import attrgetter
 from pathlib import Path
@@ -73,12 +73,17 @@ class Hardware:
 
 
 def detect_hardware(
-    environment: Mapping[str, str], *, standby: bool = False, asks_engine: bool = True
+    environment: Mapping[str, str],
+    *,
+    standby: bool = False,
+    asks_engine: bool = True,
+    own_builds: Callable[[], Iterable[Build]] = tuple,
 ) -> Hardware:
     """Find the visible accelerators of the first vendor that has any. Raises OptionError.
 
     In a run with `standby`, engines number NVIDIA's cards as nvidia-smi does.
     With `asks_engine`, the engines' cards count where no vendor's tool finds any: Vulkan needs no tool.
+    `own_builds` yields the builds of llama.cpp that models name, which are asked last.
     """
     if standby:
         environment = {**environment, ORDER_VARIABLE: BUS_ORDER}
@@ -90,7 +95,11 @@ def detect_hardware(
     }
     is_apple_silicon = (platform.system(), platform.machine()) == ("Darwin", "arm64")
     if asks_engine and not is_apple_silicon and all(cards is None for cards in found.values()):
-        found |= _listed_cards(installed_build(Family.LLAMACPP, environment)) or _ollamas_cards(environment)
+        found |= (
+            _listed_cards(installed_build(Family.LLAMACPP, environment))
+            or _ollamas_cards(environment)
+            or next(filter(None, map(_listed_cards, own_builds())), {})
+        )
     notes += _tool_notes(tools, found)
     visible = {vendor: cards for vendor, cards in found.items() if cards is not None}
     limits = [len(visible_names(environment[name])) for name in _MASKS if name in environment]

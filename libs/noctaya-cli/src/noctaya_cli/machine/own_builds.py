@@ -2,7 +2,8 @@
 
 import os
 import shutil
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Final
@@ -15,6 +16,7 @@ from noctaya_cli.errors import OptionError
 from noctaya_cli.machine.answers import own_files
 from noctaya_cli.machine.builds import ask_build, find_command
 from noctaya_cli.models.engines import PROGRAMS
+from noctaya_cli.models.file.reading import ModelsFile, settings_here
 from noctaya_cli.models.settings.declared import Settings
 
 _BUILD_VARIABLES: Final = ("PATH", "LD_LIBRARY_PATH", "DYLD_LIBRARY_PATH", "GGML_BACKEND_PATH")
@@ -48,6 +50,16 @@ class OwnBuilds:
             build = ask_build(family, command, {**self._environment, **variables}, self._cards)
             self._known[key] = replace(build, is_own=True)
         return self._known[key]
+
+
+def builds_in(file: ModelsFile | None, environment: Mapping[str, str]) -> Iterator[Build]:
+    """Ask the builds that a file's models name, one by one, for the sake of the cards that they list."""
+    if file is None:
+        return
+    builds = OwnBuilds(environment)
+    for entry in (each for each in file.entries if has_own_build(each.settings)):
+        with suppress(OptionError):  # the model's plan reports it
+            yield from builds.of(settings_here(file, entry), [Family.LLAMACPP]).values()
 
 
 def has_own_build(settings: Settings) -> bool:

@@ -20,6 +20,7 @@ from noctaya_cli.fit.refusal import Cause, Refusal
 from noctaya_cli.fit.size import Size
 from noctaya_cli.machine.builds import usable_cards
 from noctaya_cli.manifests.templates import in_weights
+from noctaya_cli.models.settings.kinds import WHOLE_CONTEXT
 from noctaya_cli.nodes.offers import Accelerator, Pool
 from noctaya_cli.planner import standby
 from noctaya_cli.planner.arguments import without
@@ -366,7 +367,8 @@ def _constraints(
     if length := CommandLine(configured).value(option):
         first = (*first, *CommandLine(flags).default(option, length))
     env = {each.name: each.value for each in engine.runtime.spec.container.env if each.value is not None}
-    preset, tokens = traits.settings(CommandLine(words, env)).context, spec.context_length
+    preset = traits.settings(CommandLine(words, env)).context
+    tokens = model.max_context if spec.context_length == WHOLE_CONTEXT else spec.context_length
     is_stated = CommandLine((*configured, *flags), spec.env).has(option)
     if tokens and (is_stated or not option.flags):
         lack = f"{target.name_of(engine.family)} has no such setting"

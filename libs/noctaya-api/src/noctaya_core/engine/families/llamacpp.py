@@ -65,6 +65,14 @@ _GPU_LAYERS: Final = Option("--n-gpu-layers", "--gpu-layers", "-ngl", variable="
 _CPU_MOE: Final = Option("--cpu-moe", "-cmoe", variable="LLAMA_ARG_CPU_MOE")
 _N_CPU_MOE: Final = Option("--n-cpu-moe", "-ncmoe", variable="LLAMA_ARG_N_CPU_MOE")
 _OVERRIDE: Final = Option("--override-tensor", "-ot", variable="LLAMA_ARG_OVERRIDE_TENSOR")
+_MAPPING: Final = Option(variable="LLAMA_ARG_MMAP")
+_WHOLE_LOADS: Final = (
+    Option("--no-mmap", variable="LLAMA_ARG_NO_MMAP"),
+    Option("--mlock", variable="LLAMA_ARG_MLOCK"),
+    Option("--direct-io", "-dio", variable="LLAMA_ARG_DIO"),
+)
+"""With one of these, all weights on the host must fit into its RAM."""
+_NO_REPACK: Final = Option("--no-repack", "-nr", "--repack", variable="LLAMA_ARG_REPACK")
 _DEVICES: Final = Option("--device", "-dev", variable="LLAMA_ARG_DEVICE")
 _WHOLE_WINDOWS: Final = Option("--swa-full", variable="LLAMA_ARG_SWA_FULL")
 _FLASH_ATTENTION: Final = Option("--flash-attn", "-fa", variable="LLAMA_ARG_FLASH_ATTN")
@@ -180,6 +188,8 @@ def _launch(model: Model, choice: Choice, line: CommandLine, path: FilePath) -> 
     job = _chat(model, choice, line) if _task(model, line) is Task.GENERATE else _vectors(model, choice, line)
     args += job.args + _context_args(choice, line) + _bounds(model, choice, line)
     args += _device_args(choice, line) + _layer_args(model, choice, line)
+    if choice.reads_from_disk and _NO_REPACK.flags[0] in choice.build.flags:
+        args += line.default(_NO_REPACK)  # repacked weights are copies, which must stay in RAM
     args += parameter_args(model.stored_parameters, line, context=choice.context or model.max_context)
     # Slots that share a context all fail when they fill it together, so one request runs at a time.
     has_spare_slots = not choice.slots and _gets_spare_slots(model, choice.build, line)
@@ -339,6 +349,15 @@ def _vectors(model: Model, choice: Choice, line: CommandLine) -> Launch:
     return Launch(args=args, notes=notes)
 
 
+def _maps_host_weights(model: Model, line: CommandLine) -> bool:
+    """Tell whether the owner has put weights on the host, and lets the engine map them from their file."""
+    if any(map(line.is_on, _WHOLE_LOADS)) or (line.has(_MAPPING) and not line.is_on(_MAPPING)):
+        return False
+    moves_layers = line.value(_GPU_LAYERS).isdigit() and line.number(_GPU_LAYERS) < model.layer_count
+    moves_experts = line.is_on(_CPU_MOE) or line.number(_N_CPU_MOE) > 0
+    return moves_layers or moves_experts or "=CPU" in line.value(_OVERRIDE)
+
+
 def _memory_use(model: Model, _device: Device | None, build: Build, line: CommandLine) -> MemoryUse:
     use, can_fit = ggml_memory(), _has_option(build, _FIT_CONTEXT)
     fits = line.value(_FIT) != "off"
@@ -361,6 +380,7 @@ def _memory_use(model: Model, _device: Device | None, build: Build, line: Comman
         # Its fitting never exceeds the model's limit, which several slots would then divide.
         measures_context=can_fit and fits and _contexts(line) == 1,
         spills=spills,
+        maps_host_weights=_maps_host_weights(model, line),
         host_overhead=_PROCESS + (0 if model.is_encoder else prompts << 20),
         slots=_slots(line),
         own_slots=_own_slots(model, build, line),

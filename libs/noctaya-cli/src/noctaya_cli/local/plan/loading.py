@@ -34,7 +34,7 @@ from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.plan.sharing import fallback_warnings
 from noctaya_cli.local.plan.threads import with_thread_limit
 from noctaya_cli.local.prompt_cache.support import with_disk_cache
-from noctaya_cli.machine.builds import device_names
+from noctaya_cli.machine.builds import device_names, version_text
 from noctaya_cli.machine.hardware import describe_shortage
 from noctaya_cli.manifests.rendering import PlanError, resolve_runtime
 from noctaya_cli.manifests.shared_gateway import aliases_of, behind_gateways, ignored_aliases
@@ -224,6 +224,9 @@ def _plan_given(
     if options.engine_key and not has_key and traits.allows_any_origin:
         plan = with_engine_key(plan, options.engine_key)
     plan = with_binding(plan, placement.binding)
+    if (build := placement.engine.build).is_own:
+        version = version_text(build.version) or build.label or "of an unknown version"
+        plan = replace(plan, engine_version=version)
     cards = placement.cards or interchangeable(fit.choice.devices, placement.pool.cards)
     names = device_names(placement.family, placement.engine.build, placement.pool.cards, placement.line)
     turns = replace(plan.turns, memory=fit.estimate.host.total, has_given_size=bool(model.spec.memory))

@@ -238,6 +238,8 @@ class ServicePlan:
     container: ContainerPlan
     endpoint: EndpointPlan
     scaling: ScalingPolicy
+    engine_version: str = ""
+    """Of a model's own build; empty for the program on the PATH."""
     family: str = ""
     origin: Origin = Origin.MANIFEST
     notes: tuple[Note, ...] = ()

@@ -114,12 +114,12 @@ class Settings:
     )
     context_length: int = setting(
         default=0,
-        kind=kinds.TOKENS,
+        kind=kinds.CONTEXT,
         restarts=True,
         file=InFile(
             "context",
-            "The context in tokens, such as 65536 or 64k.",
-            manual="tokens, such as `32768` or `32k`",
+            "The context in tokens, such as 65536 or 64k, or 0 for the model's limit.",
+            manual="tokens, such as `32768` or `32k`, or `0` for the model's limit",
             default="[what fits](sizing.md#will-it-fit)",
         ),
         add=Flag("The context, such as 32768 or 32k."),

@@ -25,6 +25,8 @@ SWITCH_WORDS: Final = {
     **dict.fromkeys(("true", "yes", "on", "1", "t", "y"), True),
     **dict.fromkeys(("false", "no", "off", "0", "f", "n"), False),
 }
+WHOLE_CONTEXT: Final = -1
+"""The value of `context: 0`, which asks for the model's limit. A setting that is left out has 0."""
 _OFF: Final = frozenset({"false", "off", "no", "never", "none"})
 _NUMBER: Final = r"[0-9]{1,9}(\.[0-9]{1,9})?"
 _SCALAR: Final = {"type": ["string", "number", "boolean"]}
@@ -143,12 +145,16 @@ def _tokens(value: Any) -> int | None:
     return None if str(value).lower() == "auto" else tokens_of(str(value))
 
 
+def _context(value: Any) -> int | None:
+    return WHOLE_CONTEXT if str(value) == "0" else _tokens(value)
+
+
 def tokens_or_integer(text: str) -> int | None:
     """Extend a number of tokens to integers such as +4096."""
     with suppress(ValueError):
         if 1 <= int(text) <= 1 << 30:
             return int(text)
-    return _tokens(text)
+    return _context(text)
 
 
 def _bytes(value: Any) -> int:
@@ -285,6 +291,7 @@ ENGINE: Final = Kind(_engine, "NAME", choices=_engines)
 TASK: Final = Kind(_task, "NAME", choices=lambda: [*Task, *_TASK_WORDS])
 UPDATE_POLICY: Final = Kind(_update_policy, "POLICY", choices=_update_policies)
 TOKENS: Final[Kind[int]] = Kind(_tokens, "TOKENS", _any_of("integer", "string"))
+CONTEXT: Final = TOKENS._replace(parse=_context)
 SIZE: Final = Kind(_bytes, "SIZE")
 """In bytes."""
 SIZE_OR_OFF: Final = Kind(_bytes_or_off, "SIZE", _any_of("string", "boolean", "integer"))
