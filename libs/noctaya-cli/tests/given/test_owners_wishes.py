@@ -48,7 +48,9 @@ def test_weights_that_exceed_the_ram_are_read_from_disk(host: Host, args: str) -
     assert chat.turns.size is None
 
 
-@pytest.mark.parametrize("args", ["", "-cmoe --no-mmap", "-cmoe --mlock", "-ngl 99", "-ngl 27"])
+@pytest.mark.parametrize(
+    "args", ["", "-cmoe --no-mmap", "-cmoe --mlock", "-cmoe --load-mode dio", "-ngl 99", "-ngl 27"]
+)
 def test_weights_that_must_stay_in_memory_are_still_refused(host: Host, args: str) -> None:
     options = host.options(models(host, 61, chat=f"args: '{args}'"), env=SMALL_HOST)
     assert "does not fit" in options.left_out["chat"]

@@ -72,6 +72,8 @@ _WHOLE_LOADS: Final = (
     Option("--direct-io", "-dio", variable="LLAMA_ARG_DIO"),
 )
 """With one of these, all weights on the host must fit into its RAM."""
+_LOAD_MODE: Final = Option("--load-mode", "-lm", variable="LLAMA_ARG_LOAD_MODE")
+"""Newer builds have this in place of those."""
 _NO_REPACK: Final = Option("--no-repack", "-nr", "--repack", variable="LLAMA_ARG_REPACK")
 _DEVICES: Final = Option("--device", "-dev", variable="LLAMA_ARG_DEVICE")
 _WHOLE_WINDOWS: Final = Option("--swa-full", variable="LLAMA_ARG_SWA_FULL")
@@ -352,6 +354,8 @@ def _vectors(model: Model, choice: Choice, line: CommandLine) -> Launch:
 def _maps_host_weights(model: Model, line: CommandLine) -> bool:
     """Tell whether the owner has put weights on the host, and lets the engine map them from their file."""
     if any(map(line.is_on, _WHOLE_LOADS)) or (line.has(_MAPPING) and not line.is_on(_MAPPING)):
+        return False
+    if line.value(_LOAD_MODE) not in {"", "auto", "mmap"}:
         return False
     moves_layers = line.value(_GPU_LAYERS).isdigit() and line.number(_GPU_LAYERS) < model.layer_count
     moves_experts = line.is_on(_CPU_MOE) or line.number(_N_CPU_MOE) > 0
