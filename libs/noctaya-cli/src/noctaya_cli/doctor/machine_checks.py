@@ -16,6 +16,7 @@ from noctaya_cli.control.local import LocalControl
 from noctaya_cli.devices.host import HOST_MEMORY_VARIABLE, host_memory
 from noctaya_cli.devices.visibility import VARIABLES
 from noctaya_cli.errors import ModelUnavailable, OptionError
+from noctaya_cli.local.given.own_engines import own_engines
 from noctaya_cli.machine.builds import EngineReport, check_engines, usable_cards, version_text
 from noctaya_cli.machine.hardware import Hardware, detect_hardware
 from noctaya_cli.machine.own_builds import OwnBuilds, has_own_build
@@ -24,7 +25,6 @@ from noctaya_cli.models.file.sources import EntryModels, Located
 from noctaya_cli.nodes.offers import Pool
 from noctaya_cli.planner.engines import installed_engine
 from noctaya_cli.planner.families import choose_families
-from noctaya_cli.planner.own_engines import own_engines
 from noctaya_cli.planner.spec import ModelSpec, entry_spec
 from noctaya_cli.planner.target import Target
 from noctaya_cli.text.sizes import GIB, size_text

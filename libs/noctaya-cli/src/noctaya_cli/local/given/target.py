@@ -15,6 +15,7 @@ from noctaya_cli.devices.host import HostMemory, host_memory
 from noctaya_cli.errors import OptionError
 from noctaya_cli.fit.estimate import SHARED_SHARE
 from noctaya_cli.fit.size import Capacity, Demand, Memory, Size
+from noctaya_cli.local.given.own_engines import own_engines
 from noctaya_cli.local.manifest_cards import manifest_binding
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.machine.binding import CardFinder
@@ -25,7 +26,6 @@ from noctaya_cli.manifests.rendering import PlanError, resolve_runtime
 from noctaya_cli.nodes.offers import Accelerator, Pool
 from noctaya_cli.planner.engines import installed_engine
 from noctaya_cli.planner.families import choose_families
-from noctaya_cli.planner.own_engines import own_engines
 from noctaya_cli.planner.planning import Plan, plan
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Target
