@@ -11,14 +11,17 @@ from noctaya_parts import ensure
 from noctaya_small_models.catalogue import GGML, GGUF, MAIN, MODELS, TRANSCRIBER, ensure_model
 
 FILE = """
-defaults: {memory: 1Gi, context: 512}
+defaults: {memory: 1Gi, context: 512, env: {OMP_NUM_THREADS: 1}}
 models:
   chat: ~/chat.gguf
   older:
     source: ~/chat.gguf
     program: ~/older/llama-server
   speech:
-    command: whisper-server -m ~/speech.bin -t 1 --port ${PORT} --inference-path /v1/audio/transcriptions
+    command: |
+      whisper-server -m ~/speech.bin --port ${PORT} --inference-path /v1/audio/transcriptions
+      # A window of 5 seconds takes far less work than the usual 30.
+      --threads 1 --audio-ctx 256
     task: transcribe
 """
 BUDGET = "--host-memory=1536Mi"

@@ -117,7 +117,8 @@ def _check_accelerators(hardware: Hardware, *, has_run: bool) -> Iterator[Findin
 def _names_programs(path: Path) -> bool:
     """Tell whether a models file has a model that needs no engine on the PATH."""
     with suppress(OptionError):  # the check of the models reports it
-        return any(has_own_build(entry.settings) for entry in read_models_file(path).entries)
+        file = read_models_file(path)
+        return bool(file.commands) or any(has_own_build(entry.settings) for entry in file.entries)
     return False
 
 

@@ -26,6 +26,7 @@ EXIT_SECONDS: Final = 10.0
 """From SIGTERM to SIGKILL, as with `docker stop`. The first process of a container often ignores SIGTERM."""
 _START_ADVICE: Final = f"check `healthPath`, and that the server listens on {PORT}"
 _START_SECONDS: Final = 600
+_BUSY_SECONDS: Final = 600
 _UNUSED_PORT: Final = 65535
 """A run replaces the runtime's port after `--port`, so this must be none that a command names."""
 
@@ -68,6 +69,8 @@ class CommandModel:
         program, *arguments = self.words
         probe = {"httpGet": {"path": self.health_path, "port": _UNUSED_PORT}}
         startup = {**probe, "periodSeconds": 1, "failureThreshold": _START_SECONDS}
+        # A server with one thread answers no probe while it works.
+        readiness = {**probe, "timeoutSeconds": _BUSY_SECONDS}
         fields: Object = {
             "family": Family.CUSTOM.value,
             "vendor": self.vendor.value,
@@ -78,7 +81,7 @@ class CommandModel:
                 "env": [{"name": name, "value": _escaped(text)} for name, text in self.spec.env.items()],
                 "port": {"containerPort": _UNUSED_PORT},
             },
-            "health": {"startup": startup, "readiness": probe},
+            "health": {"startup": startup, "readiness": readiness},
             "lifecycle": {"preStopDrain": True},
             # Only the server knows which of its paths do work.
             "wakePaths": ["/*"],
