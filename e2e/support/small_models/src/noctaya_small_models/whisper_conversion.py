@@ -67,7 +67,8 @@ def _tensor(name: str, values: np.ndarray) -> bytes:
     if name.startswith("encoder.conv") and name.endswith(".bias"):
         values = values.reshape(-1, 1)
     head = _integers(values.ndim, len(name), is_half, *reversed(values.shape))
-    return head + name.encode() + values.astype("<f2" if is_half else "<f4").tobytes()
+    data: bytes = values.astype("<f2" if is_half else "<f4").tobytes()
+    return head + name.encode() + data
 
 
 def _integers(*numbers: int) -> bytes:
