@@ -11,7 +11,17 @@ from noctaya_browser.processes import Served, served
 from playwright.sync_api import Browser, BrowserContext, Page, expect
 
 KEY = "sk-0123456789abcdef0123"
-SERVICES = ("broken", "cancelled", "locked", "pressed", "untouched", "vectors", "weigher", "whisper")
+SERVICES = (
+    "broken",
+    "cancelled",
+    "locked",
+    "nearby",
+    "pressed",
+    "untouched",
+    "vectors",
+    "weigher",
+    "whisper",
+)
 TASKS = {"vectors": "embed", "weigher": "rerank", "whisper": "transcribe"}
 TIMEOUT = 120_000
 """Milliseconds; only a failure takes that long."""

@@ -68,6 +68,15 @@ def test_the_column_of_running_requests_moves_no_other(page: Page, running: Serv
     page.route(re.compile("/api/fleet"), lambda route: route.fulfill(json=fleet))
     for title, width in (("Running", "88px"), ("Queue", "62px"), ("Last start", "82px")):
         expect(page.locator("#models thead th", has_text=title)).to_have_css("width", width)
+    for header in page.locator("#models thead th").all():
+        assert header.evaluate("(cell) => getComputedStyle(cell, '::before').content") == "none"
+        assert header.evaluate("(cell) => cell.scrollWidth <= cell.clientWidth"), header.inner_text()
+
+
+def test_the_url_of_all_models_can_be_copied(page: Page, running: Served) -> None:
+    page.context.grant_permissions(["clipboard-read", "clipboard-write"])
+    page.get_by_role("button", name="Copy the URL of all models").click()
+    until(lambda: page.evaluate("navigator.clipboard.readText()") == running.gateway)
 
 
 def test_each_device_has_a_bar_and_says_the_same_in_words(page: Page, running: Served) -> None:

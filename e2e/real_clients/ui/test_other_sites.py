@@ -1,5 +1,6 @@
-"""What a page of another site gets from a `noctaya run`, in a real browser."""
+"""What pages of this machine and of other sites get from a `noctaya run`, in a real browser."""
 
+import json
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
@@ -9,6 +10,8 @@ from noctaya_browser.processes import Served
 from noctaya_kit import LocalServer, json_lines, until
 from playwright.sync_api import BrowserContext
 
+from .conftest import KEY, SERVICES
+from .engine import MARKUP
 from .test_page import EmptyPage
 
 pytestmark = pytest.mark.timeout(900)  # it may be the test that starts the run and the browser
@@ -33,6 +36,30 @@ WAYS = """async ([gateway, model]) => {
     socket.onopen = socket.onerror = (event) => done(event.type);
   });
 }"""
+CHAT_APP = """async ([gateway, key]) => {
+  const headers = {"content-type": "application/json", authorization: `Bearer ${key}`};
+  const list = await (await fetch(`${gateway}/models`, {headers, credentials: "include"})).json();
+  const body = JSON.stringify({model: "nearby", messages: [{role: "user", content: "hi"}], stream: true});
+  const answer = await fetch(`${gateway}/chat/completions`, {method: "POST", headers, body});
+  let stream = "";
+  for await (const part of answer.body.pipeThrough(new TextDecoderStream())) stream += part;
+  return {models: list.data.map((each) => each.id), stream};
+}"""
+
+
+def test_a_page_on_localhost_lists_the_models_and_streams_an_answer(
+    context: BrowserContext, running: Served, folder: Path
+) -> None:
+    (folder / "nearby").touch()
+    with LocalServer(EmptyPage) as app, context.new_page() as tab:
+        tab.goto(app.url.replace("127.0.0.1", "localhost"))
+        seen = tab.evaluate(CHAT_APP, [running.gateway, KEY])
+    assert set(seen["models"]) >= set(SERVICES)
+    lines = seen["stream"].splitlines()
+    chunks = [json.loads(line.removeprefix("data: ")) for line in lines if line.startswith("data: {")]
+    words = [choice["delta"].get("content") or "" for chunk in chunks for choice in chunk["choices"]]
+    assert "".join(words) == "".join(MARKUP)
+    assert "data: [DONE]" in lines
 
 
 def test_another_site_and_a_rebound_name_get_403_and_wake_nothing(

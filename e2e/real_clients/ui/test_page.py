@@ -46,7 +46,7 @@ def test_a_model_is_tried_with_the_keyboard_alone(page: Page, folder: Path) -> N
     keys, progress = page.keyboard, page.locator("#progress")
     keys.press("/")
     keys.type("lock")
-    expect(page.locator("#model-count")).to_have_text("1 of 8 models")
+    expect(page.locator("#model-count")).to_have_text("1 of 9 models")
     keys.press("ArrowDown")
     expect(button(page, "locked")).to_be_focused()
     keys.press("/")

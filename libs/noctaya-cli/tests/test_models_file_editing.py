@@ -105,6 +105,13 @@ def test_encoding_link_and_mode_stay(tmp_path: Path, mark: bytes, encoding: str)
     assert sorted(tmp_path.iterdir()) == [link, real]
 
 
+def test_only_a_new_file_lists_each_model_once(tmp_path: Path) -> None:
+    add = partial(ADD, name="Qwen3.5")
+    (tmp_path / "old.yaml").write_text("models:\n")
+    assert edit_file(tmp_path / "old.yaml", add).lists_all_names
+    assert not edit_file(tmp_path / "new.yaml", add).lists_all_names
+
+
 def test_concurrent_edits_of_a_new_file_lose_nothing(tmp_path: Path) -> None:
     path, names = tmp_path / "new" / "models.yaml", {f"m{index}" for index in range(20)}
     with ThreadPoolExecutor(10) as pool:

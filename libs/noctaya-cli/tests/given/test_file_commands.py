@@ -3,6 +3,7 @@
 import asyncio
 import json
 import os
+import pwd
 import signal
 import subprocess
 import sys
@@ -13,6 +14,7 @@ from pathlib import Path
 import httpx
 import pytest
 from noctaya_api.model_source import parse_model_source
+from noctaya_cli import state
 from noctaya_cli.commands.options import service_or_model
 from noctaya_cli.control.file.following import runs_of
 from noctaya_cli.main import app
@@ -338,3 +340,25 @@ def test_an_idle_time_of_0_is_at_once_and_both_readings_are_named(host: Host, co
     noctaya("add a.gguf --name chat --sleep-after 0")
     assert read_models_file(default_path()).entries[0].settings.sleep_after == "0s"
     assert "write 0s if you mean that, or never" in noctaya(command)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("has_home", [True, False])
+def test_without_a_writable_home_the_error_names_a_variable(
+    host: Host, monkeypatch: pytest.MonkeyPatch, has_home: bool
+) -> None:
+    def no_entry(uid: int) -> None:
+        raise KeyError(uid)
+
+    home = host.folder / "a.gguf/home"  # not even root can create it
+    for name in ("HOME", "XDG_CONFIG_HOME", "XDG_STATE_HOME", "XDG_CACHE_HOME"):
+        monkeypatch.delenv(name, raising=False)
+    if has_home:
+        monkeypatch.setenv("HOME", str(home))
+    else:
+        monkeypatch.setattr(pwd, "getpwuid", no_entry)
+        monkeypatch.setattr(state, "NO_HOME", home)
+    advice = "set" if has_home else "set HOME or"
+    assert f"{advice} XDG_STATE_HOME" in noctaya("run a.gguf --port 0", code=1)
+    assert f"{advice} XDG_CONFIG_HOME" in noctaya("add a.gguf", code=1)
+    assert f"{advice} XDG_CONFIG_HOME" in noctaya("keys add ada", code=1)

@@ -97,6 +97,22 @@ def test_without_arguments_the_default_file_is_served(host: Host, monkeypatch: p
     assert (plan.name, list(plan.aliases), plan.scaling.stabilization) == ("chat-8b", ["Chat:8b"], 3600)
 
 
+async def test_only_a_file_that_says_so_hides_derived_names(host: Host) -> None:
+    host.write("many/a/tiny.gguf", CHAT)
+    host.write("many/b/tiny.gguf", CHAT)
+    text = ONE + "  Qwen3.5-9B: chat.gguf\n  many: many\n  GPT.5: {url: 'http://127.0.0.1:1/v1'}\n"
+    text += "aliases: {fast: Qwen3.5-9B}\n"
+    run = Followed(host, text)
+    before = [(plan.engine, plan.aliases) for plan in run.plans]
+    assert not any(plan.listed_as for plan in run.plans)
+
+    assert not await run.edit(text + "listNames: written")
+    listed = {name for plan in run.plans for name in plan.listed_as}
+    assert listed == {"chat", "Qwen3.5-9B", "fast", "a-tiny", "b-tiny", "GPT.5"}
+    assert [(plan.engine, plan.aliases) for plan in run.plans] == before
+    assert "'written' or 'all'" in await run.edit(text + "listNames: once")
+
+
 def test_the_engine_gets_paths_that_begin_at_the_file(host: Host) -> None:
     host.write("sub/chat.jinja", b"")
     host.write("sub/m.yaml", b"models: {a: {source: ../chat.gguf, args: --chat-template-file chat.jinja}}")

@@ -23,7 +23,11 @@ async def test_a_run_waits_for_models_and_leaves_out_a_missing_one(
 ) -> None:
     host = Host(run.directory)
     stub = f'exec "{sys.executable}" -m noctaya_model_stub --host 127.0.0.1 --port $PORT --stub-token-count 1'
-    host.install("llama-server", script=f'[ "$1" = --version ] || {stub}')
+    # Like llama-server, the stub lists its model under the name that follows --alias.
+    alias = 'for word; do [ "$last" = --alias ] && name=$word; last=$word; done'
+    host.install(
+        "llama-server", script=f'{alias}\n[ "$1" = --version ] || {stub} --served-model-name "$name"'
+    )
     host.write("chat.gguf", CHAT)
     monkeypatch.setenv("PATH", host.path, prepend=os.pathsep)
     run.manifests = "models:"
@@ -58,7 +62,14 @@ async def test_a_run_waits_for_models_and_leaves_out_a_missing_one(
     assert (await ask(client, url, "通义", authorization=bearer)).json()["model"] == "通义"
     assert (await ask(client, url, "千问", authorization=bearer)).status_code == 503
     listed = await client.get(f"{url}/models", headers={"authorization": bearer})
-    assert "通义" in [each["id"] for each in listed.json()["data"]]
+    all_names = {each["id"] for each in listed.json()["data"]}
+    assert all_names > {"通义", "千问"}
+
+    await run.edit("listNames: written\nmodels: {通义: chat.gguf, 千问: gone.gguf}")
+    listed = await client.get(f"{url}/models", headers={"authorization": bearer})
+    assert {each["id"] for each in listed.json()["data"]} == {"通义", "千问"}
+    statuses = [(await ask(client, url, name, authorization=bearer)).status_code for name in all_names]
+    assert sorted(statuses) == [200, 200, 503, 503]
     assert run.end(signal.SIGTERM) == 0
 
 

@@ -147,6 +147,7 @@ def _one_service(
         name=models.listed[0],
         models=models,
         aggregated=bool(settings.demand_aggregator_url),
+        local_pages=settings.refuse_web_pages,
     )
     service.connect(pool=_pool_for(settings, pools), budget=context.budget)
     service.turn.on_expiry = partial(context.end_for_turn, service)
@@ -192,6 +193,7 @@ def _many_services(
             namespace=document.namespace,
             models=model_names(document),
             aggregated=bool(settings.demand_aggregator_url),
+            local_pages=settings.refuse_web_pages,
         )
         service.demand.on_rise = risen.set
         if peers is not None:
@@ -220,6 +222,7 @@ def _many_services(
         change_service=change_service,
         folder=ServiceFolder(settings.services_dir, defaults=defaults),
         supervisor=supervisor,
+        local_pages=settings.refuse_web_pages,
     )
     table.on_removed = context.end_for_removal
     if settings.demand_aggregator_url:

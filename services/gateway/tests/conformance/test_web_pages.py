@@ -27,6 +27,7 @@ PAGES = (
     (SITE,),
     (*CROSS_SITE, "origin: http://192.168.1.7:3000"),
     (*CROSS_SITE, "Origin: null"),
+    (*CROSS_SITE, "Origin: ipfs://bafybeig"),
     (*CROSS_SITE, "Origin: http://localhost.site.example"),
     (*CROSS_SITE, "Origin: http://127.0.0.1.site.example"),
     (*CROSS_SITE, "Sec-Fetch-Mode: no-cors", "Referer: https://site.example/"),
@@ -154,7 +155,37 @@ async def test_each_service_decides_by_its_keys_and_origins_also_after_edits(
     await eventually(lambda: is_served(port, ("Origin: null",), "open"))
 
 
+async def may_read(port: int, origin: str, model: str) -> bool:
+    """Whether a browser would send a page's chat request, and then show it the answer."""
+    page = (*CROSS_SITE, f"Origin: {origin}")
+    preflight = await ask(port, b"OPTIONS", **head(*page, "Access-Control-Request-Method: POST"), body=None)
+    answer = await ask(port, **head(*page), body=chat(model))
+    allowed = {reply.head.one("access-control-allow-origin") for reply in (preflight, answer)}
+    return preflight.status == 204 and allowed == {origin.encode()}
+
+
+async def test_local_pages_read_answers_and_errors_unless_other_origins_are_named(
+    serve: Serve, tmp_path: Path
+) -> None:
+    keys = tmp_path / "keys"
+    keys.write_text("sk-0123456789abcdef\n")
+    rig = serve(**GUARDED)
+    await rig.add("open")
+    await rig.add("locked", clientApiKeyFile=str(keys))
+    await rig.add("named", corsOrigins=["https://site.example"])
+    await rig.gateway.start()
+    port = rig.gateway.port
+
+    for origin in ("http://localhost:3000", "https://[::1]", "app://obsidian.md", "tauri://localhost"):
+        for model in ("open", "locked", "unknown"):
+            assert await may_read(port, origin, model), (origin, model)
+        assert not await may_read(port, origin, "named")
+    for origin in ("null", "http://localhost.site.example", "https://site.example"):
+        assert not await may_read(port, origin, "open"), origin
+
+
 async def test_only_a_gateway_with_the_setting_refuses_pages(start: Start) -> None:
     for settings, expected in (({}, 200), (GUARDED, 403)):
         gateway = (await start(**settings)).gateway
         assert {await status(gateway.port, (SITE,), target) for target in (CHAT, b"/metrics")} == {expected}
+        assert await may_read(gateway.port, "http://localhost:3000", "open") == (settings is GUARDED)

@@ -367,7 +367,9 @@ def _existing(kubeconfig: Path | None) -> tuple[str, bool]:
     """Where a kubeconfig was looked for, and whether there is any."""
     named = str(kubeconfig) if kubeconfig else os.environ.get("KUBECONFIG", "")
     paths = [part for part in named.split(os.pathsep) if part] or ["~/.kube/config"]
-    return ", ".join(paths), any(Path(part).expanduser().exists() for part in paths)
+    # Unlike pathlib, these raise nothing for a home that is missing or closed.
+    exists = any(os.path.exists(os.path.expanduser(part)) for part in paths)  # noqa: PTH110, PTH111
+    return ", ".join(paths), exists
 
 
 def _context(contexts: list[Object], name: str) -> Object:

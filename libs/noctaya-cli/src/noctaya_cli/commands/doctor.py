@@ -15,6 +15,7 @@ from noctaya_cli.cluster.access import Cluster, connect
 from noctaya_cli.commands.options import Context, Format, Kubeconfig, ModelsPath, Output
 from noctaya_cli.commands.output import exit_on_error, show, show_json, terminal_width
 from noctaya_cli.errors import NoCluster
+from noctaya_cli.state import home_directory
 
 if TYPE_CHECKING:
     from noctaya_cli.views.finding import Finding
@@ -60,7 +61,7 @@ def doctor(
 
 def _expects_cluster() -> bool:
     """Whether the user has named a kubeconfig or has one, although no cluster can be asked with it."""
-    return bool(os.environ.get("KUBECONFIG")) or Path("~/.kube/config").expanduser().exists()
+    return bool(os.environ.get("KUBECONFIG")) or os.access(home_directory() / ".kube/config", os.F_OK)
 
 
 def _examine_cluster(cluster: Cluster) -> Iterator[Finding]:

@@ -14,6 +14,7 @@ from typer.core import TyperCommand
 
 from noctaya_cli.commands.output import complain, fail, show
 from noctaya_cli.errors import OptionError
+from noctaya_cli.state import home_directory
 
 
 class Manager(StrEnum):
@@ -83,7 +84,7 @@ def service(
     if manager is Manager.SYSTEMD:
         text, place = units.systemd_unit(unit), f"~/{units.SECRETS_FILE} as NAME=VALUE"
     else:
-        text, place = units.launchd_plist(unit, Path.home()), "the plist's EnvironmentVariables"
+        text, place = units.launchd_plist(unit, home_directory()), "the plist's EnvironmentVariables"
     typer.echo(text.encode(), nl=False)
     command = shlex.join(["noctaya", "service", *chosen, *words])
     steps = (

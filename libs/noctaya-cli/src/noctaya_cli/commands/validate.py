@@ -1,5 +1,6 @@
 """`noctaya validate`."""
 
+import os
 from pathlib import Path
 from typing import Annotated
 
@@ -26,7 +27,7 @@ def validate(files: Files = None, recursive: Recursive = False) -> None:
     from noctaya_cli.models.file.sources import is_gguf  # noqa: PLC0415
     from noctaya_cli.validation import validate as validate_files  # noqa: PLC0415
 
-    if not files and not default_path().exists():
+    if not files and not os.path.lexists(default_path()):
         raise typer.BadParameter(f"name a FILE, since there is no {default_path()}")
     files = files or [default_path()]
     if model := next(filter(is_gguf, files), None):

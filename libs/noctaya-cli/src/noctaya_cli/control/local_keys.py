@@ -11,7 +11,7 @@ from noctaya_service.keys.key_file import KeyLine
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.runs import RunState, read_runs
-from noctaya_cli.models.file.editing import Editor, edit_file, locked, replace_file, with_keys
+from noctaya_cli.models.file.editing import Editor, edit_file, locked, not_changed, replace_file, with_keys
 from noctaya_cli.models.file.key_file import content_of, with_key, without_key
 from noctaya_cli.models.file.reading import DEFAULT_KEY_FILE, default_path, path_in, read_models_file
 
@@ -103,7 +103,7 @@ class LocalKeys:
                 content = change(content_of(target) if target.exists() else b"")
                 replace_file(target, content, private=True)
         except OSError as error:
-            raise OptionError(f"{self._path}: can't be changed: {error.strerror or error}") from error
+            raise not_changed(self._path, error) from error
         return content
 
 

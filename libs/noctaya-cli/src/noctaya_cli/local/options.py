@@ -94,6 +94,8 @@ class RunOptions:
     gateway_settings: Mapping[str, str] = field(default_factory=dict)
     aliases: Targets = field(default_factory=dict)
     """Further model names and patterns, each with the names of its services."""
+    listed_as: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """The names that clients' lists show, for each service that does not list all of its names."""
     shell: frozenset[str] = frozenset()
     """The names of the variables that the engines of given models would inherit."""
     accelerators: int | None = None
@@ -154,7 +156,7 @@ def parse_mapping(values: list[str], *, option: str) -> dict[str, Path]:
             raise OptionError(f"{option} {value}: expected NAME=DIR")
         if name in found:
             raise OptionError(f"{option} {name} is given twice")
-        path = Path(directory).expanduser().absolute()
+        path = Path(os.path.expanduser(directory)).absolute()  # noqa: PTH111 - never raises
         if not path.is_dir():
             raise OptionError(f"{option} {value}: {path} is not a directory")
         found[name] = path

@@ -221,7 +221,11 @@ def read_run(directory: Path) -> Run | None:
 
 def read_runs() -> list[Run]:
     """Every run whose directory is still there, the oldest first."""
-    return [run for directory in sorted(state_directory().glob("run-*")) if (run := read_run(directory))]
+    try:
+        directories = sorted(state_directory().glob("run-*"))
+    except PermissionError:  # HOME is another user's, so no run of this one is there
+        return []
+    return [run for directory in directories if (run := read_run(directory))]
 
 
 def born(pid: int) -> str:

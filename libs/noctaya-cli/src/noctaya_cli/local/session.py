@@ -51,7 +51,7 @@ from noctaya_cli.local.snapshot import Snapshot, can_be_read_again, take_snapsho
 from noctaya_cli.local.timeline import TimelineRecorder
 from noctaya_cli.local.usage import saving_recorder
 from noctaya_cli.planner.standby import HOST_SHARE
-from noctaya_cli.state import state_directory
+from noctaya_cli.state import how_to_move, state_directory
 from noctaya_cli.text.sizes import size_text
 from noctaya_cli.views.memory import DeviceMemory
 
@@ -184,6 +184,15 @@ def run_session(options: RunOptions) -> None:
         raise OptionError(f"{error.filename or 'noctaya run'}: {error.strerror or error}") from error
 
 
+def _new_directory() -> Path:
+    """Make the folder for this run's logs and state. Raises OptionError."""
+    root = state_directory()
+    try:
+        return make_run_directory(root, stamp=f"{time.strftime('%Y%m%d-%H%M%S')}-{os.getpid()}")
+    except OSError as error:
+        raise OptionError(f"{root}: {error.strerror or error}; {how_to_move('XDG_STATE_HOME')}") from error
+
+
 async def run_plans(
     plans: list[ServicePlan],
     options: RunOptions,
@@ -196,7 +205,7 @@ async def run_plans(
     pool = PortPool()
     operations = operations_address(options, plans, pool)
     listen = options.host, shared_port(options.host, options.port, pool)
-    directory = make_run_directory(state_directory(), stamp=f"{time.strftime('%Y%m%d-%H%M%S')}-{os.getpid()}")
+    directory = _new_directory()
     write_engine_key(directory, options.engine_key)
     async with contextlib.AsyncExitStack() as stack:
         stack.enter_context(reserving(directory))

@@ -50,6 +50,7 @@ def fleet(control: Control) -> dict[str, Any]:
     return {
         "now": now.isoformat(),
         "services": services,
+        "addresses": _addresses(found),
         "memory": memory_json(found.memory),
         "remarks": list(filter(None, [found.remark, *remarks])),
         "problems": list(found.file_problems),
@@ -86,6 +87,17 @@ def log(control: Control, name: str, *, failed: bool) -> dict[str, Any]:
             lines.append(plain(f"==> {replica} <=="))
         lines.append(plain(line))
     return {"lines": lines, "remarks": remarks}
+
+
+def _addresses(found: status.Fleet) -> list[dict[str, str]]:
+    """List the URLs that models share: a run's, or those of a cluster's gateways."""
+    if found.address:
+        return [{"label": "URL of all models", "url": found.address}]
+    return [
+        {"label": f"URL of the gateway {gateway.namespace}/{gateway.name}", "url": gateway.url}
+        for gateway in found.gateways
+        if gateway.url != "-"
+    ]
 
 
 def _note(view: ServiceView, now: datetime) -> str:

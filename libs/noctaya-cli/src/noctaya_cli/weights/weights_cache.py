@@ -26,6 +26,8 @@ from noctaya_api.model_source import ALL_FILES, FileFilter, ModelSource, cache_d
 from noctaya_api.names import READY_MARKER
 from noctaya_service.weights.hub_cache import are_unchanged
 
+from noctaya_cli.state import home_directory
+
 _ENTRY: Final = re.compile(
     r"(?P<entry>(?:hf|modelscope|s3|ollama)-[0-9a-f]{16})(?:\.source|\.partial|\.old-[0-9a-f]+|\.lock\.\d+)?"
 )
@@ -78,7 +80,7 @@ class Entry:
 def cache_directory() -> Path:
     """$XDG_CACHE_HOME/noctaya/weights, by default below ~/.cache. XDG ignores a relative value."""
     base = Path(os.environ.get("XDG_CACHE_HOME", ""))
-    return (base if base.is_absolute() else Path.home() / ".cache").resolve() / "noctaya" / "weights"
+    return (base if base.is_absolute() else home_directory() / ".cache").resolve() / "noctaya" / "weights"
 
 
 def marked_files(directory: Path) -> dict[str, int] | None:

@@ -188,7 +188,9 @@ class ModelList:
         Raises:
             ModelNotFound: the path names a model of another service.
         """
-        path, ids, created = target.partition(b"?")[0], self.names.ids, self.created
+        path = target.partition(b"?")[0]
+        ids = self.names.shown(self.names.ids)
+        created = self.created
         catalogue = self.catalogue or Catalogue()
         if path.rstrip(b"/") == LIST_PATH:
             entries = (

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import enum
 import json
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import filterfalse
@@ -67,6 +67,16 @@ class ModelNames:
     """The names in the engine's own list, base models first."""
     guess: str = ""
     """The one of them that is taken for the main model, if `served` is empty and they lack `listed[0]`."""
+    listed_as: tuple[str, ...] = ()
+    """The only names of the main model in the lists of models; empty for all. The others still answer."""
+
+    def shown(self, ids: Collection[str]) -> list[str]:
+        """Choose those of `ids` that the lists show. Further models of the engine, such as adapters, stay."""
+        if not any(name in ids for name in self.listed_as):
+            return list(ids)
+        chosen = [name for name in ids if name in self.listed_as]
+        further = [name for name in ids if name not in chosen and self.for_engine(name) != self.main]
+        return chosen + further
 
     @cached_property
     def main(self) -> str:

@@ -22,6 +22,8 @@ class ServiceDocument:
     """Further names that clients may use, and patterns with `*`."""
     alias_ranks: tuple[tuple[str, int], ...] = ()
     """Aliases and patterns that have a list of targets, each with this service's position in it."""
+    listed_as: tuple[str, ...] = ()
+    """The only names of the main model in the lists of models; empty for all. The others still answer."""
     hosts: tuple[str, ...] = ()
     """Hosts that lead here, in the form in which `hosts` compares them."""
     listen_addr: str = ""

@@ -205,6 +205,7 @@ class _Fields(ServiceSettings):
     created: Annotated[datetime, BeforeValidator(_moment)] | None = None
     models: _Names = ()
     aliases: _Names = ()
+    listed_as: _Names = ()
     alias_ranks: Annotated[dict[str, int], BeforeValidator(_ranks)] = Field(default_factory=dict)
     hosts: Annotated[Listed, AfterValidator(_hosts)] = ()
     listen_addr: ListenAddress = ""
@@ -274,6 +275,7 @@ def _service(
         models=fields.models,
         aliases=fields.aliases,
         alias_ranks=tuple(sorted(fields.alias_ranks.items())),
+        listed_as=fields.listed_as,
         hosts=fields.hosts,
         listen_addr=fields.listen_addr,
         leaving=fields.leaving,

@@ -2,7 +2,8 @@
 
 A preflight is answered here, before authentication: browsers send it without credentials. On real
 responses, the gateway's own headers replace those of the backend, so that a browser never sees two.
-With no origins configured nothing is added or removed and OPTIONS is a request like any other.
+With no origins configured, the gateway of a run allows this machine's pages and apps. Any other gateway
+then adds and removes nothing, and OPTIONS is a request like any other.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from noctaya_gateway.client.responses import Header, Reply
+from noctaya_gateway.keys.web_guard import is_local_page
 
 RESPONSE_HEADERS = frozenset(
     {
@@ -35,12 +37,13 @@ MAX_AGE = b"600"
 
 
 class Cors:
-    """The allowed origins; empty switches CORS off, `*` allows every origin."""
+    """The allowed origins; `*` allows all, and `local_pages` this machine's. With none, CORS is off."""
 
-    def __init__(self, origins: Sequence[str]) -> None:
+    def __init__(self, origins: Sequence[str], *, local_pages: bool = False) -> None:
         self._any = "*" in origins
         self._origins = frozenset(origin.encode("latin-1") for origin in origins)
-        self.enabled = bool(origins)
+        self.local_pages = local_pages
+        self.enabled = bool(origins) or local_pages
 
     def preflight(self, method: bytes, headers: Sequence[Header]) -> Reply | None:
         """The answer to a preflight, or None when this is none or CORS is off.
@@ -64,7 +67,7 @@ class Cors:
         granted: tuple[Header, ...] = ()
         if (allowed := self._allow(origin)) is not None:
             granted = (
-                (b"access-control-allow-origin", allowed),
+                *allowed,
                 (b"access-control-allow-methods", METHODS),
                 (b"access-control-allow-headers", requested_headers or b"authorization, content-type"),
                 (b"access-control-max-age", MAX_AGE),
@@ -82,7 +85,7 @@ class Cors:
                 if allowed is None:
                     return ((b"vary", b"Origin"),)
                 return (
-                    (b"access-control-allow-origin", allowed),
+                    *allowed,
                     (b"access-control-expose-headers", EXPOSED),
                     (b"vary", b"Origin"),
                 )
@@ -92,7 +95,12 @@ class Cors:
         """Whether pages of this origin may call."""
         return self._allow(origin) is not None
 
-    def _allow(self, origin: bytes) -> bytes | None:
+    def _allow(self, origin: bytes) -> tuple[Header, ...] | None:
+        """Return the headers that permit this origin, or None if it is not allowed."""
         if self._any:
-            return b"*"
-        return origin if origin in self._origins else None
+            return ((b"access-control-allow-origin", b"*"),)
+        permission = (b"access-control-allow-origin", origin)
+        if self.local_pages and is_local_page(origin):
+            # llama-server allows `credentials: "include"`, so pages that were written for it may send that.
+            return permission, (b"access-control-allow-credentials", b"true")
+        return (permission,) if origin in self._origins else None

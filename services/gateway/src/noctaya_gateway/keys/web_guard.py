@@ -41,7 +41,8 @@ _SIGNS: Final = frozenset(
 )
 _SCHEME: Final = re.compile(rb"([a-z][a-z0-9+.-]*)://([^/?#]*)")
 _AUTHORITY: Final = re.compile(rb"(?:\[([0-9a-f:.]{2,45})\]|([a-z0-9_.-]{1,253}))(?::[0-9]{1,5})?")
-_WEB_SCHEMES: Final = (b"http", b"https")
+_WEB_SCHEMES: Final = (b"http", b"https", b"ftp", b"ipfs", b"ipns")
+"""With these, a browser loads other people's pages. Any other scheme belongs to an installed app."""
 _CONTAINER_HOSTS: Final = ("host.docker.internal", "host.containers.internal")
 
 
@@ -138,7 +139,7 @@ class WebGuard:
         scheme, authority = _split(url)
         if not scheme:
             return (HIDDEN,)
-        if scheme not in _WEB_SCHEMES or _is_loopback(_host(authority)):
+        if is_local_page(url):
             return ()
         return () if authority == host and self._is_own(host) else (scheme + b"://" + authority,)
 
@@ -146,6 +147,14 @@ class WebGuard:
         """Whether a Host header is an address or a name of this machine, which no site can rebind."""
         host = _host(authority)
         return _is_loopback(host) or host in self._own_names or _address(host) is not None
+
+
+def is_local_page(url: bytes) -> bool:
+    """Tell whether a page comes from loopback, or from an app with a scheme of its own."""
+    scheme, authority = _split(url)
+    if scheme in _WEB_SCHEMES:
+        return _is_loopback(_host(authority))
+    return bool(scheme)
 
 
 def _split(url: bytes) -> tuple[bytes, bytes]:

@@ -28,7 +28,8 @@ def describe_service(
     """
     listed, models = names.listed(service.key), service.models
     leading = [name for name in service.names.ids if service.key in names.owners(name)]
-    ids = dict.fromkeys((*(name for name in listed.ids if name not in service.names.ids), *leading))
+    others = [name for name in listed.ids if name not in service.names.ids]
+    ids = service.names.shown(dict.fromkeys((*others, *leading)))
     if path == ollama.RUNNING_PATH:
         running = models.running(models.tag_names(ids)) if service.ready and service.remote is None else ()
         return [

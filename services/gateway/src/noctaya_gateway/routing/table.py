@@ -58,6 +58,7 @@ class ServiceTable:
         change_service: has a service go on as its document says now.
         folder: where the documents come from.
         supervisor: of the task that follows the folder.
+        local_pages: whether this machine's web pages may call where no CORS origins are named.
     """
 
     def __init__(
@@ -69,8 +70,12 @@ class ServiceTable:
         change_service: Callable[[Service, ServiceDocument], None],
         folder: ServiceFolder,
         supervisor: Supervisor,
+        local_pages: bool = False,
     ) -> None:
-        self.cors = Cors(defaults.cors_origins)
+        self._default_cors = Cors(
+            defaults.cors_origins, local_pages=local_pages and not defaults.cors_origins
+        )
+        self.cors = self._default_cors
         """For requests that name no service: the origins of all."""
         self.give_address: Callable[[Service, str], None] = lambda service, address: None
         """Lets a service listen at an address of its own, empty for none."""
@@ -150,13 +155,20 @@ class ServiceTable:
         self.catch_all = staying[0] if len(staying) == 1 and staying[0].key in self._catching else None
         self._by_host.clear()
         self.access.update(self)
-        self.cors = Cors(sorted({origin for service in self for origin in service.settings.cors_origins}))
+        self.cors = self._shared_cors()
         # Last, since the end of one request begins the next on its connection, which is routed at once.
         for service in filter(None, removed):
             self._close(service)
         if len(self._services) != before:
             log.info("services changed", extra={"services": len(self._services)})
         self.changed()
+
+    def _shared_cors(self) -> Cors:
+        """Allow each page that some service allows, since a preflight names no model."""
+        if not self._services:
+            return self._default_cors
+        origins = sorted({origin for service in self for origin in service.settings.cors_origins})
+        return Cors(origins, local_pages=any(service.cors.local_pages for service in self))
 
     def _changes_kind(self, document: ServiceDocument) -> bool:
         """Tell whether a local model becomes remote or the reverse. No waiting request may follow it."""
@@ -343,4 +355,10 @@ def model_names(document: ServiceDocument) -> ModelNames:
     """How the models of a document's service are called."""
     aliases = (*document.aliases, *(alias for alias, _ in document.alias_ranks))
     own = (document.name, document.key)
-    return ModelNames(document.public_models or (document.name,), document.models, aliases, own)
+    return ModelNames(
+        document.public_models or (document.name,),
+        document.models,
+        aliases,
+        own,
+        listed_as=document.listed_as,
+    )

@@ -80,12 +80,12 @@ class Service:
 
     # Attributes get slower in CPython when an object has more than 30 outside slots.
     __slots__ = (
-        "__weakref__", "_queue", "_ready_at", "_timers", "activation", "admin_routes", "admission",
-        "auth", "balancer", "budget", "cors", "cors_enabled", "counts", "delivery", "demand", "failures",
-        "fallback", "heartbeats", "held_requests", "inference", "key", "leaving", "limits", "line", "load",
-        "log_name", "models", "name", "names", "namespace", "notable", "pool", "prewarming", "prompt_cache",
-        "refused_paths", "reject_cold", "remote", "removed", "resumed", "room", "settings", "silence",
-        "source", "standby", "timeline", "turn", "unloading", "watch",
+        "__weakref__", "_local_pages", "_queue", "_ready_at", "_timers", "activation", "admin_routes",
+        "admission", "auth", "balancer", "budget", "cors", "cors_enabled", "counts", "delivery", "demand",
+        "failures", "fallback", "heartbeats", "held_requests", "inference", "key", "leaving", "limits",
+        "line", "load", "log_name", "models", "name", "names", "namespace", "notable", "pool", "prewarming",
+        "prompt_cache", "refused_paths", "reject_cold", "remote", "removed", "resumed", "room", "settings",
+        "silence", "source", "standby", "timeline", "turn", "unloading", "watch",
     )  # fmt: skip
 
     names: ModelNames
@@ -104,6 +104,7 @@ class Service:
         namespace: str = "",
         models: ModelNames = NO_NAMES,
         aggregated: bool = False,
+        local_pages: bool = False,
         jitter: Callable[[], float] = random.random,
     ) -> None:
         self.name = name
@@ -117,6 +118,8 @@ class Service:
         self.watch: ReplicaWatch | None = None
         """Finds and probes the replicas, from `start` on."""
         self._timers = timers
+        self._local_pages = local_pages
+        """Whether this machine's web pages may call while the settings name no CORS origins."""
         self.counts = Counts()
         self.silence = NO_SILENCE
         self.timeline = ActivationTimeline()
@@ -284,7 +287,7 @@ class Service:
         self.refused_paths = refused_paths(settings.tasks, settings.wake_paths)
         self.models.task = settings.tasks[0] if settings.tasks else None
         self.models.describe(parse_description(settings.model_description), remote=bool(settings.remote_url))
-        self.cors = Cors(settings.cors_origins)
+        self.cors = Cors(settings.cors_origins, local_pages=self._local_pages and not settings.cors_origins)
         self.cors_enabled = self.cors.enabled
         self.reject_cold = settings.coldstart_mode == "reject"
         """NOCTAYA_COLDSTART_MODE=reject: cold requests begin an activation and are refused at once."""

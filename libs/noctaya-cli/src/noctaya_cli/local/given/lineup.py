@@ -160,7 +160,20 @@ class Lineup:
         models = tuple(self.plan.models.values())
         commands = tuple(self.commands.models.values())
         options = replace(options, models=models, commands=commands, remotes=self.remotes)
+        options = replace(options, listed_as=self._listed_as())
         return replace(options, left_out=self.left_out, aliases=self.aliases, lineup=self)
+
+    def _listed_as(self) -> dict[str, tuple[str, ...]]:
+        """Find the name and the aliases that the owner gave to each model, if the file lists only those."""
+        if self.file is None or self.file.lists_all_names:
+            return {}
+        written = {service: model.alias or service for service, (_, model) in self.sources.items()}
+        written |= {each.service: each.name for each in self.file.models}
+        names = {service: {name} for service, name in written.items()}
+        for alias in {*self.file.aliases, *self.asked.aliases}:
+            for service in names.keys() & self.aliases.get(alias, ()):
+                names[service].add(alias)
+        return {service: tuple(sorted(each)) for service, each in names.items()}
 
     def _make_plan(self, previous: Plan) -> Plan:
         return self.machine.plan((*self.given, *self.specs), self.commands.beside(self.written), previous)

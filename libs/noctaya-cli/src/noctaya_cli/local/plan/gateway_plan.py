@@ -107,7 +107,9 @@ class Route:
     """The pin or sleep that is in force."""
 
 
-def left_out_route(name: str, aliases: Targets, *, keys: Path | None) -> Route:
+def left_out_route(
+    name: str, aliases: Targets, *, keys: Path | None, listed_as: tuple[str, ...] = ()
+) -> Route:
     """The route that refuses the requests for a model that is left out, which a pattern might else get."""
     plan = ServicePlan(
         name=name,
@@ -118,6 +120,7 @@ def left_out_route(name: str, aliases: Targets, *, keys: Path | None) -> Route:
         endpoint=EndpointPlan(api_key_file=keys),
         scaling=ScalingPolicy(minimum=0, maximum=1, target=1, stabilization=0),
         aliases={alias: targets for alias, targets in aliases.items() if name in targets},
+        listed_as=listed_as,
     )
     return Route(plan=plan, left_out=True, by_name=True)
 
@@ -177,9 +180,12 @@ def service_document(
 ) -> dict[str, object]:
     """What the gateway reads of one service. `overrides` win over the manifest."""
     service = route.plan
+    document: dict[str, object] = {"created": created.isoformat()}
+    if service.listed_as:
+        document["listedAs"] = list(service.listed_as)
     if service.remote is not None:
         environment = _remote_settings(service.endpoint, overrides)
-        return {"created": created.isoformat()} | remote_document(
+        return document | remote_document(
             service.name,
             service.remote,
             namespace=service.namespace,
@@ -191,11 +197,7 @@ def service_document(
         settings[names.ENV_STANDBY_PORT] = str(route.supervisor_port)
         settings[names.ENV_STANDBY_TOKEN_FILE] = str(token_file(directory))
     models = (settings.get(names.ENV_SERVICE_NAME, ""), *settings.get(names.ENV_MODEL_IDS, "").split(","))
-    document: dict[str, object] = {
-        "name": service.name,
-        "namespace": service.namespace,
-        "created": created.isoformat(),
-    }
+    document |= {"name": service.name, "namespace": service.namespace}
     if route.left_out:
         settings[names.ENV_PREWARMING_FILE] = str(left_out_notice_file(directory))
     elif not route.removed:

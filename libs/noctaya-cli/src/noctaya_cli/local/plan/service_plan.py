@@ -247,6 +247,8 @@ class ServicePlan:
     """What can be reached without a key, perhaps by mistake."""
     aliases: Targets = field(default_factory=dict)
     """The aliases that lead to this service, each with all of its services."""
+    listed_as: tuple[str, ...] = ()
+    """The only names of the main model in the lists of models; empty for all. The others still answer."""
     turns: TurnPolicy = TurnPolicy()
     operations_apart: bool = False
     """Whether an LLMGateway in the files asks for an operations port."""

@@ -279,7 +279,10 @@ class Fleet:
         )
         absent = [name for name in options.left_out if options.models_file and name not in self._slots]
         leading_to = aliases_by_target(options.aliases)
-        return [left_out_route(name, leading_to[name], keys=keys) for name in absent]
+        return [
+            left_out_route(name, leading_to[name], keys=keys, listed_as=options.listed_as.get(name, ()))
+            for name in absent
+        ]
 
     def _route(self, slot: Slot, *, by_name: bool) -> Route:
         port = self._ports.get(slot.name)

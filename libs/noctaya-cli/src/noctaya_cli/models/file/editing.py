@@ -17,11 +17,13 @@ from noctaya_service.text.labels import distinct_label
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.models.file.fields import FALLBACK_FIELDS, SLEEP_AFTER_NAMES
-from noctaya_cli.models.file.reading import ModelsFile, parse_models_file, read_file_text
+from noctaya_cli.models.file.reading import ModelsFile, default_path, parse_models_file, read_file_text
 from noctaya_cli.models.file.splicing import NotEditable, readable, value_of, with_value
 from noctaya_cli.models.naming import services_meant
+from noctaya_cli.state import how_to_move
 
 _SCHEMA: Final = Path(__file__).absolute().with_name("models.schema.json")
+_NEW_FILE: Final = f"# yaml-language-server: $schema={_SCHEMA.as_uri()}\nlistNames: written\n"
 _ENCODINGS: Final = {
     codecs.BOM_UTF8: ("utf-8", "surrogateescape"),
     codecs.BOM_UTF16_LE: ("utf-16-le", "surrogatepass"),
@@ -101,7 +103,8 @@ class Editor:
 
     def _edited(self, change: Callable[[str], str]) -> tuple[ModelsFile, bytes | None]:
         """Return the changed file and its bytes; None if they are the same."""
-        path, old = self._path, f"# yaml-language-server: $schema={_SCHEMA.as_uri()}\n".encode()
+        path = self._path
+        old = _NEW_FILE.encode()
         if exists := path.exists():
             if not path.is_file():
                 raise OptionError(f"{path} is not a regular file; name one such as models.yaml")
@@ -130,7 +133,15 @@ def _naming_errors(path: Path) -> Iterator[None]:
     except NotEditable as error:
         raise OptionError(f"{path}: {error}") from error
     except (OSError, UnicodeError) as error:
-        raise OptionError(f"{path}: can't be changed: {getattr(error, 'strerror', '') or error}") from error
+        raise not_changed(path, error) from error
+
+
+def not_changed(path: Path, error: OSError | UnicodeError) -> OptionError:
+    """Say why a file can't be written, and how to move the default folder if that is at fault."""
+    message = f"{path}: can't be changed: {getattr(error, 'strerror', '') or error}"
+    if path.parent == default_path().parent and not os.access(path.parent, os.W_OK):
+        message += f"; {how_to_move('XDG_CONFIG_HOME')}"
+    return OptionError(message)
 
 
 @contextmanager

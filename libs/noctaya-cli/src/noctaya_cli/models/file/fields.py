@@ -3,7 +3,7 @@
 import re
 from collections.abc import Callable
 from functools import partial
-from typing import Annotated, Any, Final
+from typing import Annotated, Any, Final, Literal
 
 from noctaya_api.aliases import is_model_name
 from noctaya_api.hub_page import read_address
@@ -196,5 +196,7 @@ class FileFields(_Fields):
         str, Annotated[Any, WithJsonSchema({"type": ["string", "array"], "items": {"type": "string"}})]
     ] = Field(default_factory=dict)
     """Further names or patterns. Each maps to a model, or to a list whose first awake model answers."""
+    list_names: Literal["written", "all"] | None = None
+    """The names that a run lists for clients: those written in this file, or by default all that answer."""
     keys: Annotated[str, Field(min_length=1)] | None = None
     """The path of the key file, relative to the models file. By default, or with none, no key is needed."""

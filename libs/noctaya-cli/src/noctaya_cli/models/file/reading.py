@@ -44,6 +44,7 @@ from noctaya_cli.models.settings.arguments import arguments_in, has_keys_line, v
 from noctaya_cli.models.settings.declared import FALLBACK_SETTINGS, FILE_SETTINGS, GivenSettings, Settings
 from noctaya_cli.models.settings.kinds import suggestion
 from noctaya_cli.models.settings.selector import merged_labels, selector_text
+from noctaya_cli.state import home_directory
 from noctaya_cli.text.amounts import YEAR, duration_text
 
 MAX_CHARACTERS: Final = 1 << 20
@@ -64,7 +65,7 @@ _ZERO_IDLE_TIME: Final = (
 )
 _MANIFEST_FIELD: Final = re.compile(r"""^[^#\n]*?\b(?:apiVersion|kind)["']?\s*:""", re.MULTILINE)
 _OWN_FIELD: Final = re.compile(
-    r"""^[ \t{]*["']?(?:models?|defaults|aliases|keys)["']?\s*:""", re.MULTILINE | re.IGNORECASE
+    r"""^[ \t{]*["']?(?:models?|defaults|aliases|keys|listNames)["']?\s*:""", re.MULTILINE | re.IGNORECASE
 )
 _FOREIGN_WORDS: Final = {
     "use source": "model path uri from file repo",
@@ -144,6 +145,8 @@ class ModelsFile:
     keys: Path | None
     is_open: bool = False
     """Whether it says `keys: none`. A file that only lacks `keys` may be half saved."""
+    lists_all_names: bool = True
+    """Whether clients' lists of models also have the names that Noctaya derives, such as a service's."""
     labels: str = ""
     """The labels under `defaults`."""
     warnings: tuple[str, ...] = ()
@@ -168,7 +171,7 @@ class ModelsFile:
 
 def default_path() -> Path:
     """The file of commands that are given none."""
-    return Path(os.environ.get("XDG_CONFIG_HOME") or Path.home() / ".config") / "noctaya" / "models.yaml"
+    return Path(os.environ.get("XDG_CONFIG_HOME") or home_directory() / ".config") / "noctaya" / "models.yaml"
 
 
 def path_in(file: Path, text: str) -> Path:
@@ -293,6 +296,7 @@ def parse_models_file(text: str, path: Path) -> ModelsFile:
         aliases=aliases,
         keys=None if is_open else keys,
         is_open=is_open,
+        lists_all_names=fields.list_names != "written",
         labels=fields.defaults.settings.labels,
         warnings=(*_with_lines(path, document, doubts), *commas),
     )

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from noctaya_cli.errors import OptionError
+from noctaya_cli.state import home_directory
 
 SCHEME: Final = "ollama://"
 LAYER_TYPE: Final = "application/vnd.ollama.image."
@@ -162,7 +163,10 @@ def store_folders(environment: Mapping[str, str]) -> list[Path]:
     """List the folders in which Ollama may keep its models."""
     if stated := environment.get("OLLAMA_MODELS", "").strip().strip("\"'"):  # as Ollama reads it
         return [Path(os.path.expanduser(stated)).absolute()]  # noqa: PTH111 - never raises
-    return [Path(environment.get("HOME") or Path.home(), ".ollama", "models"), *map(Path, SERVICE_STORES)]
+    return [
+        Path(environment.get("HOME") or home_directory(), ".ollama", "models"),
+        *map(Path, SERVICE_STORES),
+    ]
 
 
 def _searched(environment: Mapping[str, str]) -> str:

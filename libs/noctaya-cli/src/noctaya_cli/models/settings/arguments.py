@@ -8,6 +8,8 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any, Final
 
+from noctaya_cli.state import home_directory
+
 SPLIT_FLAGS: Final = frozenset({"--tensor-split", "-ts"})
 """llama-server's flags whose one value is a list of numbers."""
 _MANY_VALUED_FLAGS: Final = frozenset(
@@ -137,7 +139,7 @@ def _absolute(folder: Path, word: str, *, flag: str) -> str:
     if flag in TEXT_FLAGS or path.startswith(("/", "-")):
         return word
     if home := _HOME.match(path):
-        return f"{before}{Path.home()}{path[home.end() :]}"
+        return f"{before}{home_directory()}{path[home.end() :]}"
     may_be_path = _PATH_FLAG.match(flag) or (re.search("[./]", path) and re.search("[A-Za-z]", path))
     if path and may_be_path and os.path.lexists(folder / path):
         return f"{before}{folder / path}"

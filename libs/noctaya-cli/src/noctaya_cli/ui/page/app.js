@@ -6,7 +6,7 @@ import { events, explanation, waitingFor, withCode } from "./detail.js";
 import { $, draw, drawTail, h, isAtEnd, isSelected } from "./dom.js";
 import { clock, count, idOf, plural } from "./format.js";
 import { memoryBars } from "./memory.js";
-import { badge, matches, modelTable, summary } from "./models.js";
+import { addressLine, badge, matches, modelTable, summary } from "./models.js";
 import { fallbackUsage, keyUsage, serviceUsage, timeline, usageNotes } from "./usage.js";
 
 let place = null; // {id, title}
@@ -96,6 +96,7 @@ function showFleet() {
   const none = all.length ? "No model matches the filter." : fleet.data?.empty ?? "";
   const rows = shown.length && modelTable(shown, { chosen: chosen && idOf(chosen), label });
   draw($("model-table"), rows || h("p.empty", withCode(none)));
+  draw($("addresses"), fleet.data?.addresses.map(addressLine));
   draw($("file-problems"), fleet.data?.problems.map((text) => h("div.problem", h("p", withCode(text)))));
   const part = shown.length < all.length ? `${count(shown.length)} of ` : "";
   draw($("model-count"), part + plural(all.length, "model"));

@@ -19,6 +19,19 @@ export function matches(service, filter) {
   return filter.toLowerCase().split(/\s+/).every((word) => text.toLowerCase().includes(word));
 }
 
+/** A URL that models share, with a button that copies it. */
+export function addressLine({ label, url }) {
+  const copy = ({ target }) => {
+    // The selection shows what was copied, and leaves Ctrl+C where the browser denies the clipboard.
+    getSelection().selectAllChildren(target.previousSibling);
+    navigator.clipboard?.writeText(url).catch(() => {});
+  };
+  return h("p.title", { key: url },
+    h("span.quiet", label),
+    h("code", url),
+    h("button", { onclick: copy, "aria-label": `Copy the ${label}` }, "Copy"));
+}
+
 /** The table is one stop of the Tab key, at the chosen model; arrows move within it. */
 export function modelTable(services, { chosen, label }) {
   const stop = services.some((each) => idOf(each) === chosen) ? chosen : idOf(services[0]);
