@@ -11,10 +11,10 @@ from noctaya_core.manifests.loading import ManifestError, Manifests, load_manife
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.options import RunOptions
-from noctaya_cli.local.plan.commands import CommandModel
 from noctaya_cli.local.plan.loading import check_standby_applies, plan_run, start_warnings, volumes_of
 from noctaya_cli.local.plan.sharing import describe_sharing, sleep_warning
 from noctaya_cli.models.naming import unique_name
+from noctaya_cli.planner.commands import CommandModel
 from noctaya_cli.planner.manifests import object_manifest, without_services, yaml_text
 from noctaya_cli.planner.planning import PlannedModel
 

@@ -19,11 +19,11 @@ if TYPE_CHECKING:
     from noctaya_api.v1alpha1.vendor import Vendor
 
     from noctaya_cli.fit.size import Capacity
-    from noctaya_cli.local.plan.commands import CommandModel
     from noctaya_cli.local.snapshot import Snapshot
     from noctaya_cli.machine.binding import CardFinder
     from noctaya_cli.models.file.reading import ModelsFile
     from noctaya_cli.models.file.remote import RemoteEntry
+    from noctaya_cli.planner.commands import CommandModel
     from noctaya_cli.planner.planning import PlannedModel
 
 SETTING_PREFIX = "NOCTAYA_"

@@ -3,18 +3,19 @@
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 
+from noctaya_core.engine.storage import Storage
 from noctaya_core.manifests.loading import Manifests
 from pydantic import ValidationError
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.given.target import MachineReader
-from noctaya_cli.local.plan.commands import CommandModel, plan_command
-from noctaya_cli.local.plan.planning import Provisions
-from noctaya_cli.manifests.rendering import PlanError
+from noctaya_cli.manifests.rendering import PlanError, resolve_engine
 from noctaya_cli.models.file.command import COMMAND_SETTINGS, program_problem
 from noctaya_cli.models.file.reading import ModelsFile, command_here, settings_here
 from noctaya_cli.models.settings.declared import FALLBACK_SETTINGS, SETTINGS
+from noctaya_cli.planner.commands import CommandModel
 from noctaya_cli.planner.spec import ModelSpec, entry_spec
+from noctaya_cli.text.sizes import size_text
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,16 +74,18 @@ class Commands:
 
 
 def _problem(model: CommandModel, machine: MachineReader) -> str:
-    """Plan a model by itself, since its failure in the plan of the whole run would refuse every model."""
+    """Check a model by itself, since its failure in the plan of the whole run would refuse every model."""
     path = model.spec.env.get("PATH", machine.environment["PATH"])
     if problem := program_problem(model.words[0], path) or model.spec.replicas_problem:
         return problem
-    here = Provisions(path=path, accelerators=machine.card_count, capacity=machine.capacity)
+    devices = machine.capacity.devices if machine.capacity else ()
+    largest = max((device.total for device in devices), default=0)
+    if 0 < largest < model.spec.memory:
+        return f"the largest accelerator has only {size_text(largest)}; without `memory`, the model gets all"
     try:
-        plan_command(model, model.service, here)
+        resolve_engine(model.service, model.runtime, Storage(directory="/unused"), local=True)
     except PlanError as error:
-        is_size = error.field == "spec.resources.fraction.memory"
-        return error.message + ("; without `memory`, it gets all accelerators" if is_size else "")
+        return error.message
     except ValidationError as error:
         first = error.errors()[0]
         return f"{'.'.join(map(str, first['loc']))}: {first['msg']}"

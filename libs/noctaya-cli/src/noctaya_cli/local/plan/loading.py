@@ -19,7 +19,7 @@ from noctaya_cli.local.manifest_cards import manifest_binding
 from noctaya_cli.local.open_files import check_open_files
 from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.cards import counted_on, with_binding
-from noctaya_cli.local.plan.commands import CommandModel, plan_command
+from noctaya_cli.local.plan.commands import plan_command
 from noctaya_cli.local.plan.engine_environment import (
     has_own_key,
     inherits_key,
@@ -38,6 +38,7 @@ from noctaya_cli.machine.builds import device_names, version_text
 from noctaya_cli.machine.hardware import describe_shortage
 from noctaya_cli.manifests.rendering import PlanError, resolve_runtime
 from noctaya_cli.manifests.shared_gateway import aliases_of, behind_gateways, ignored_aliases
+from noctaya_cli.planner.commands import CommandModel
 from noctaya_cli.planner.manifests import hub_aliases
 from noctaya_cli.planner.notes import NO_STANDBY, no_standby
 from noctaya_cli.planner.planning import PlannedModel
