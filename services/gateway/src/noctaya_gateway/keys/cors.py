@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from noctaya_gateway.client.responses import Header, Reply
-from noctaya_gateway.keys.web_guard import is_local_page
+from noctaya_gateway.keys.origins import is_local_page
 
 RESPONSE_HEADERS = frozenset(
     {

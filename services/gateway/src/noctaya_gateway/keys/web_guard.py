@@ -10,9 +10,7 @@ rebinding). What a browser reveals of the page depends on the request:
 
 from __future__ import annotations
 
-import ipaddress
 import logging
-import re
 import socket
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final, Protocol
@@ -21,6 +19,7 @@ from starlette.responses import JSONResponse
 
 from noctaya_gateway.client.responses import Header, error_document
 from noctaya_gateway.errors import PERMISSION, GatewayError
+from noctaya_gateway.keys.origins import address_of, host_of, is_local_page, is_loopback, split_url
 
 if TYPE_CHECKING:
     from starlette.types import ASGIApp, Receive, Scope, Send
@@ -39,10 +38,6 @@ LOGGED_ORIGINS: Final = 20
 _SIGNS: Final = frozenset(
     (b"host", b"origin", b"referer", b"sec-fetch-mode", b"sec-fetch-site", b"upgrade", b"user-agent")
 )
-_SCHEME: Final = re.compile(rb"([a-z][a-z0-9+.-]*)://([^/?#]*)")
-_AUTHORITY: Final = re.compile(rb"(?:\[([0-9a-f:.]{2,45})\]|([a-z0-9_.-]{1,253}))(?::[0-9]{1,5})?")
-_WEB_SCHEMES: Final = (b"http", b"https", b"ftp", b"ipfs", b"ipns")
-"""With these, a browser loads other people's pages. Any other scheme belongs to an installed app."""
 _CONTAINER_HOSTS: Final = ("host.docker.internal", "host.containers.internal")
 
 
@@ -93,9 +88,9 @@ class WebGuard:
         origins = self._foreign_origins(headers)
         if not origins or any(cors.allows(origin) for cors in allowed for origin in origins):
             return None
-        scheme, authority = _split(origins[0])
+        scheme, authority = split_url(origins[0])
         # The message suggests a command, so it repeats only what is safe in a shell.
-        shown = f"{scheme.decode()}://{authority.decode()}" if _host(authority) else ""
+        shown = f"{scheme.decode()}://{authority.decode()}" if host_of(authority) else ""
         error = OriginNotAllowed(shown)
         if shown not in self._logged and len(self._logged) < LOGGED_ORIGINS:
             self._logged.add(shown)
@@ -124,7 +119,7 @@ class WebGuard:
         if (origin := signs.get(b"origin")) is not None:
             # WebSocket libraries name the server as their origin. A page can't change its agent there.
             library = not is_browser and signs.get(b"upgrade", b"").lower() == b"websocket"
-            return () if library and _split(origin)[1] == host else self._unless_local(origin, host)
+            return () if library and split_url(origin)[1] == host else self._unless_local(origin, host)
         if site == b"none":  # typed by the user, or sent by an app
             return ()
         if site != b"cross-site" and not self._is_own(host):
@@ -136,7 +131,7 @@ class WebGuard:
 
     def _unless_local(self, url: bytes, host: bytes) -> tuple[bytes, ...]:
         """The origin of `url`, unless it is an app's own scheme, loopback, or the engine's page at `host`."""
-        scheme, authority = _split(url)
+        scheme, authority = split_url(url)
         if not scheme:
             return (HIDDEN,)
         if is_local_page(url):
@@ -145,39 +140,5 @@ class WebGuard:
 
     def _is_own(self, authority: bytes) -> bool:
         """Whether a Host header is an address or a name of this machine, which no site can rebind."""
-        host = _host(authority)
-        return _is_loopback(host) or host in self._own_names or _address(host) is not None
-
-
-def is_local_page(url: bytes) -> bool:
-    """Tell whether a page comes from loopback, or from an app with a scheme of its own."""
-    scheme, authority = _split(url)
-    if scheme in _WEB_SCHEMES:
-        return _is_loopback(_host(authority))
-    return bool(scheme)
-
-
-def _split(url: bytes) -> tuple[bytes, bytes]:
-    """The scheme and the authority in lower case; empty if `url` has none."""
-    found = _SCHEME.match(url.strip().lower())
-    return (found[1], found[2]) if found else (b"", b"")
-
-
-def _host(authority: bytes) -> str:
-    """The name or address without the port; empty if it is malformed."""
-    found = _AUTHORITY.fullmatch(authority)
-    return (found[1] or found[2]).decode() if found else ""
-
-
-def _is_loopback(host: str) -> bool:
-    if host in ("127.0.0.1", "localhost") or host.endswith(".localhost"):
-        return True
-    address = _address(host)
-    return address is not None and (address.is_loopback or address.is_unspecified)
-
-
-def _address(host: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
-    try:
-        return ipaddress.ip_address(host)
-    except ValueError:
-        return None
+        host = host_of(authority)
+        return is_loopback(host) or host in self._own_names or address_of(host) is not None
