@@ -87,10 +87,14 @@ def test_a_trial_that_fits_no_node_lasts_until_it_is_judged() -> None:
     assert decide_trial(snapshot, may_begin=True).starts
 
 
-@pytest.mark.parametrize(("timeouts", "waits"), [(2, True), (3, False)])
-def test_a_trial_has_time_to_pull_and_then_to_load(timeouts: int, waits: bool) -> None:
+@pytest.mark.parametrize(
+    ("update", "timeouts", "waits"),
+    [("Unproven", 2, True), ("Unproven", 3, False), ("Trying", 3, True)],
+    ids=["in time", "too slow", "an update has its own limits"],
+)
+def test_a_trial_has_time_to_pull_and_then_to_load(update: str, timeouts: int, waits: bool) -> None:
     scheduled = {"type": "PodScheduled", "status": "True", "lastTransitionTime": time_text(EPOCH)}
     placed = pod({"conditions": [scheduled]})
     placed["spec"]["nodeName"] = "one"
-    snapshot = facts("Trying", RUNNING, seconds=timeouts * plan().scaling.activation_timeout.seconds)
+    snapshot = facts(update, RUNNING, seconds=timeouts * plan().scaling.activation_timeout.seconds)
     assert decide_trial(replace(snapshot, pods=[placed]), may_begin=True).starts is waits
