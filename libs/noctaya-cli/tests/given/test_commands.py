@@ -7,6 +7,7 @@ from pathlib import Path
 
 import httpx
 import pytest
+from noctaya_api.names import ENV_SERVICE_NAME
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.dry_run import dry_run
 from noctaya_cli.local.plan.loading import make_plans
@@ -108,6 +109,25 @@ def test_a_server_that_never_gets_ready_fails_with_advice(host: Host, status: in
         assert not health.failure
         health.result(ProbeKind.STARTUP, success=False, reason=f"GET /health: status {status}")
     assert f"status {status}; check `healthPath`" in str(health.failure)
+
+
+@pytest.mark.parametrize(
+    ("command", "served"),
+    [
+        ("llama-server -m ./a.gguf", None),
+        ("llama-server -m ./a.gguf --alias other", "other"),
+        ("vllm serve org/model", "org/model"),
+    ],
+)
+def test_a_model_keeps_its_name_whatever_its_server_calls_it(
+    host: Host, command: str, served: str | None
+) -> None:
+    host.install("llama-server", "vllm")
+    file = file_with(host, f"models: {{a: {{command: '{command} --port ${{PORT}}'}}}}")
+    Path(file).with_name("a.gguf").touch()
+    (plan,) = host.plans(file)
+    assert plan.endpoint.optional.get(ENV_SERVICE_NAME) == served
+    assert plan.aliases == ({"a": ("a",)} if served else {})
 
 
 def test_the_other_commands_know_such_a_model(host: Host) -> None:

@@ -3,7 +3,10 @@
 from dataclasses import replace
 from typing import Final
 
+from noctaya_api.names import ENV_SERVICE_NAME
 from noctaya_api.v1alpha1 import LLMService
+from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_core.engine.families import FAMILIES
 
 from noctaya_cli.local.plan.loopback import CONTAINER_RISKS
 from noctaya_cli.local.plan.planning import Provisions, plan_service
@@ -21,7 +24,7 @@ def plan_command(model: CommandModel, service: LLMService, here: Provisions) -> 
     """Plan the model's process. `service` is its own, with what an LLMGateway adds. Raises PlanError."""
     spec = model.spec
     here = replace(here, volumes={spec.name: model.folder}, path=spec.env.get("PATH", here.path))
-    plan = plan_service(service, model.runtime, here)
+    plan = _with_own_name(plan_service(service, model.runtime, here), model)
     # The other notes are about manifests, which the owner has not written.
     notes = [warning("container", each.text) for each in plan.notes if each.text in CONTAINER_RISKS]
     if here.capacity and not spec.memory:
@@ -36,3 +39,17 @@ def plan_command(model: CommandModel, service: LLMService, here: Provisions) -> 
         preload=spec.preload,
         notes=tuple(notes),
     )
+
+
+def _with_own_name(plan: ServicePlan, model: CommandModel) -> ServicePlan:
+    """Keep the model's name in the lists of models, which otherwise show what its server calls it."""
+    optional = dict(plan.endpoint.optional)
+    served = optional.get(ENV_SERVICE_NAME, plan.name)
+    if served == plan.name:
+        return plan
+    llama_server = FAMILIES[Family.LLAMACPP].program
+    if served.startswith(str(model.folder)) and llama_server and any(map(llama_server.search, model.words)):
+        # It answers to any name, and only some builds list the whole path of the weights.
+        del optional[ENV_SERVICE_NAME]
+        return replace(plan, endpoint=replace(plan.endpoint, optional=optional))
+    return replace(plan, aliases={plan.name: (plan.name,)})

@@ -83,7 +83,8 @@ def plan_run(written: Manifests, options: RunOptions, *, path: str) -> list[Serv
         raise OptionError(error.located(manifests.places)) from error
     apart = any(gateway.spec.operations_port for gateway in manifests.gateways)
     leading_to = aliases_by_target(aliases)
-    plans = [replace(plan, aliases=leading_to[plan.name], operations_apart=apart) for plan in plans]
+    plans = [replace(plan, aliases={**plan.aliases, **leading_to[plan.name]}) for plan in plans]
+    plans = [replace(plan, operations_apart=apart) for plan in plans]
     plans = [replace(plan, listed_as=options.listed_as.get(plan.name, ())) for plan in plans]
     given = {model.service.name for model in options.given}
     origin = Origin.MODELS_FILE if options.models_file else Origin.OPTIONS
