@@ -1,5 +1,8 @@
 """A model that names its own build is planned for that build."""
 
+import os
+import subprocess
+
 import pytest
 from noctaya_cli.deploy.file.planning import file_request
 from noctaya_cli.errors import OptionError
@@ -17,6 +20,10 @@ from .test_together import RAM, plans
 
 pytestmark = pytest.mark.slow
 PROGRAM = "program: other/bin/llama-server"
+OLLAMA = b"""#!/bin/sh
+[ "$OLLAMA_HOST" = 127.0.0.1:0 ] && echo "Listening on 127.0.0.1:1" && exec sleep 100
+echo "$1"
+"""
 
 
 @pytest.fixture(autouse=True)
@@ -65,7 +72,6 @@ def test_a_build_is_asked_with_the_models_libraries(host: Host, other: Host) -> 
         ("start", "checkpoint", "engine: sglang", "serve --model-path"),
         ("text-generation-launcher", "checkpoint", "", "--model-id"),
         ("llama", "a.gguf", "", "serve"),
-        ("ollama", "a.gguf", "", 'create "$NAME"'),
     ],
 )
 def test_any_engine_can_be_named(host: Host, name: str, source: str, more: str, following: str) -> None:
@@ -73,7 +79,23 @@ def test_any_engine_can_be_named(host: Host, name: str, source: str, more: str, 
     program.chmod(0o755)
     _, own = plans(host, models(host, f"program: '{program}', {more}", source))
     assert f"{program} {following}" in " ".join(words(own))
-    assert " ollama " not in " ".join(words(own))
+
+
+@pytest.mark.parametrize("name", ["new/ollama", "my builds/ollama", "new/ollama-nightly"])
+def test_another_ollama_imports_into_the_models_own_store(host: Host, name: str) -> None:
+    host.install("ollama")
+    _, usual = plans(host, models(host, "engine: ollama"))
+    program = host.write(name, OLLAMA)
+    program.chmod(0o755)
+    _, own = plans(host, models(host, f"program: '{program}'"))
+    assert own.engine_store is not None
+    assert own.engine_store == usual.engine_store
+    assert own.endpoint == usual.endpoint
+
+    own.engine_store.mkdir(parents=True)
+    environment = own.container.process_environment(port=1, base={"PATH": os.defpath})
+    said = subprocess.check_output(words(own), env=environment, text=True, timeout=60)
+    assert said.split() == ["create", "serve"]
 
 
 @pytest.mark.parametrize(

@@ -1,7 +1,6 @@
 """The LLMService and the InferenceRuntime of a placed model, and the names that lead to it."""
 
 import math
-import re
 import shlex
 from collections.abc import Container, Iterable, Mapping
 from contextlib import suppress
@@ -87,10 +86,14 @@ def _own_command(placement: Placement, usual: list[str]) -> list[str]:
     command = placement.engine.build.command
     if not placement.traits.imports_gguf:
         return list(map(literal, command))
-    # A script imports the weights first, and calls the program several times.
-    call = re.compile(rf"(?<=[\s(]){placement.traits.command[0]}(?= )")
+    name = placement.traits.command[0]
     program = literal(shlex.quote(command[0]))
-    return [call.sub(lambda _: program, word) for word in usual]
+    shell, flags, script, *arguments = usual
+    # The model's store and names are read from the script's calls, so a function keeps their usual name.
+    function = f'{name}() {{ {program} "$@"; }}\n'
+    # A server must get its signals itself, without a function's shell in between.
+    script = script.replace(f" {name} serve", f" {program} serve")
+    return [shell, flags, function + script, *arguments]
 
 
 def service_manifest(
