@@ -42,7 +42,7 @@ from noctaya_cli.models.file.reading import (
     settings_here,
 )
 from noctaya_cli.models.file.remote import read_remote_key
-from noctaya_cli.models.file.sources import EntryModels, missing_program
+from noctaya_cli.models.file.sources import EntryModels, command_problem
 from noctaya_cli.planner.arguments import check_arguments
 from noctaya_cli.planner.spec import ModelSpec, entry_spec
 from noctaya_cli.text.status_text import schedule_lines
@@ -74,7 +74,7 @@ def _validate_commands(file: ModelsFile) -> Report:
     problems = (
         printable(f"{entry.place}: {entry.name}: {problem}")
         for entry in file.commands
-        if (problem := missing_program(file, entry))
+        if (problem := command_problem(file, entry))
     )
     summary = (f"{entry.service}: {shlex.join(command_here(file, entry))}" for entry in file.commands)
     return Report(problems=tuple(problems), summary=tuple(summary))

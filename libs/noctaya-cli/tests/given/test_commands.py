@@ -49,7 +49,6 @@ def test_a_server_gets_only_the_words_of_its_command(host: Host, command: str, e
 @pytest.mark.parametrize(
     ("fields", "said"),
     [
-        ("command: mine --key secret", "command: needs ${PORT}"),
         ("command:", "expected a program"),
         ("command: KEY=secret mine ${PORT}", "variables go in env"),
         ("command: mine secret ${PORT} > log", "no shell"),
@@ -67,6 +66,40 @@ def test_a_mistake_is_named_with_its_line(fields: str, said: str) -> None:
         parse_models_file(f"models:\n  a:\n    {fields}\n", Path("models.yaml"))
     assert said in str(caught.value)
     assert "secret" not in str(caught.value)
+
+
+def test_a_command_without_a_port_leaves_only_its_model_out(host: Host) -> None:
+    text = f"""
+    models:
+      fixed: {{command: mine --port 8000 --key secret}}
+      flag: {{{MINE}}}
+      variable: {{command: mine, env: {{LISTEN: '127.0.0.1:${{PORT}}'}}}}
+    """
+    options = host.options(file_with(host, text))
+    assert [plan.name for plan in make_plans(options, path=host.path)] == ["flag", "variable"]
+    assert "models.yaml:3: `command` needs ${PORT}" in options.left_out["fixed"]
+    assert "secret" not in options.left_out["fixed"]
+    assert "needs ${PORT}" in noctaya("validate", code=1)
+
+
+@pytest.mark.parametrize(
+    ("fields", "is_open"),
+    [
+        ("command: 'mine --host 0.0.0.0 --port ${PORT}'", True),
+        ("command: mine, env: {LISTEN: '[::]:${PORT}'}", True),
+        ("command: 'docker run --network host img --host 0.0.0.0 --port ${PORT}'", True),
+        ("command: 'docker run -p ${PORT}:80 img --host 0.0.0.0'", False),
+        (MINE, False),
+    ],
+)
+def test_a_server_on_all_addresses_gets_a_warning(host: Host, fields: str, is_open: bool) -> None:
+    (plan,) = host.plans(file_with(host, f"models: {{a: {{{fields}}}}}"))
+    assert ("without an API key" in str(plan.notes)) == is_open
+
+
+def test_a_context_of_zero_tells_clients_none(host: Host) -> None:
+    (plan,) = host.plans(file_with(host, f"models: {{a: {{{MINE}, context: 0}}}}"))
+    assert plan.context is None
 
 
 def test_a_server_takes_its_memory_or_every_card(host: Host) -> None:

@@ -12,7 +12,7 @@ from noctaya_cli.control.file.following import runs_of
 from noctaya_cli.control.local import LocalControl
 from noctaya_cli.errors import ModelUnavailable, OptionError
 from noctaya_cli.models.file.reading import ModelsFile, read_models_file
-from noctaya_cli.models.file.sources import EntryModels, Located, missing_program, resolve_source
+from noctaya_cli.models.file.sources import EntryModels, Located, command_problem, resolve_source
 from noctaya_cli.views.model_list import ModelRow, rows_of
 from noctaya_cli.views.state import State
 from noctaya_cli.weights.contents import Neighbours, list_neighbours, read_contents
@@ -42,7 +42,7 @@ def file_rows(file: ModelsFile) -> Iterator[ModelRow]:
             yield replace(live, name=found.name, source=live.source or found.source, size=found.size)
     for entry in file.commands:
         row = ModelRow(name=entry.name, service=entry.service, source="", fallback=entry.settings.fallback)
-        if problem := missing_program(file, entry):
+        if problem := command_problem(file, entry):
             row = replace(row, unserved=State.LEFT_OUT, problem=problem)
         yield replace(served.pop(entry.service, row), name=entry.name, source=entry.source)
     for remote in file.remotes:

@@ -10,9 +10,10 @@ from pydantic import ValidationError
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.given.target import MachineReader
 from noctaya_cli.manifests.rendering import PlanError, resolve_engine
-from noctaya_cli.models.file.command import COMMAND_SETTINGS, program_problem
+from noctaya_cli.models.file.command import COMMAND_SETTINGS, start_problem
 from noctaya_cli.models.file.reading import ModelsFile, command_here, settings_here
 from noctaya_cli.models.settings.declared import FALLBACK_SETTINGS, SETTINGS
+from noctaya_cli.models.settings.kinds import WHOLE_CONTEXT
 from noctaya_cli.planner.commands import CommandModel
 from noctaya_cli.planner.spec import ModelSpec, entry_spec
 from noctaya_cli.text.sizes import size_text
@@ -42,6 +43,8 @@ class Commands:
             name = entry.service
             former = self.models.get(name)
             spec = entry_spec(defaults, settings_here(file, entry), uri=entry.source, name=name)
+            if spec.context_length == WHOLE_CONTEXT:  # only the server knows its model's limit
+                spec = replace(spec, context_length=0)
             model = CommandModel(
                 spec=spec.without(SETTINGS.keys() - COMMAND_SETTINGS),
                 words=command_here(file, entry),
@@ -75,8 +78,8 @@ class Commands:
 
 def _problem(model: CommandModel, machine: MachineReader) -> str:
     """Check a model by itself, since its failure in the plan of the whole run would refuse every model."""
-    path = model.spec.env.get("PATH", machine.environment["PATH"])
-    if problem := program_problem(model.words[0], path) or model.spec.replicas_problem:
+    path = machine.environment["PATH"]
+    if problem := start_problem(model.words, model.spec.env, path) or model.spec.replicas_problem:
         return problem
     devices = machine.capacity.devices if machine.capacity else ()
     largest = max((device.total for device in devices), default=0)

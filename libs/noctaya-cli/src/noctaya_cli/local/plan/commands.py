@@ -8,7 +8,7 @@ from noctaya_api.v1alpha1 import LLMService
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_core.engine.families import FAMILIES
 
-from noctaya_cli.local.plan.loopback import CONTAINER_RISKS
+from noctaya_cli.local.plan.loopback import ALL_INTERFACES, CONTAINER_RISKS, UNCONFINED
 from noctaya_cli.local.plan.planning import Provisions, plan_service
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.models.file.command import PORT
@@ -17,6 +17,7 @@ from noctaya_cli.text.notes import note, warning
 
 EXIT_SECONDS: Final = 10.0
 """From SIGTERM to SIGKILL, as with `docker stop`. The first process of a container often ignores SIGTERM."""
+_OPEN: Final = "the server listens on all addresses, where it answers without an API key; write 127.0.0.1"
 _START_ADVICE: Final = f"check `healthPath`, and that the server listens on {PORT}"
 
 
@@ -27,6 +28,9 @@ def plan_command(model: CommandModel, service: LLMService, here: Provisions) -> 
     plan = _with_own_name(plan_service(service, model.runtime, here), model)
     # The other notes are about manifests, which the owner has not written.
     notes = [warning("container", each.text) for each in plan.notes if each.text in CONTAINER_RISKS]
+    is_unconfined = any(each.text == UNCONFINED for each in plan.notes)
+    if is_unconfined and any(map(ALL_INTERFACES.search, (*model.words, *spec.env.values()))):
+        notes.append(warning("engine", _OPEN))
     if here.capacity and not spec.memory:
         notes.append(note("turns", "it runs alone; with `memory`, other models can run beside it"))
     probes = replace(plan.container.probes, spares_busy=True, start_advice=_START_ADVICE)

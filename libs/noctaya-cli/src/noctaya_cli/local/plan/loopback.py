@@ -21,7 +21,7 @@ _SHELLS: Final = frozenset({"sh", "bash", "dash", "ash", "ksh", "zsh"})
 _SCRIPT_FLAG: Final = re.compile(r"-[a-z]*c[a-z]*")
 _SHELL_COMMAND: Final = re.compile(r"(?:\\\n|[^;&|\n])+")
 _SHELL_WORD: Final = r"""(?:"[^"]*"|'[^']*'|\$\([^)]*\)|[^\s"');&|\\])+"""
-_ALL_INTERFACES: Final = re.compile(r"(?<![\w.:\]])(?:0\.0\.0\.0(?![\w.])|\[::\]|::(?![\w:]))")
+ALL_INTERFACES: Final = re.compile(r"(?<![\w.:\]])(?:0\.0\.0\.0(?![\w.])|\[::\]|::(?![\w:]))")
 _NAMES_LOOPBACK: Final = re.compile(r"127\.0\.0\.1|\blocalhost\b")
 _PORT_FLAG: Final = re.compile(r"(?<=\s)--port\b")
 _CONTAINER_RUN: Final = re.compile(r"\b(?:docker|podman|nerdctl)\s+(?:container\s+)?run\s")
@@ -35,6 +35,10 @@ _OPEN_PORT: Final = re.compile(
 _WRAPPED: Final = "a frozen container would keep running; make docker or podman itself the command"
 _EXPOSED: Final = (
     f"the container publishes a port beyond {LOOPBACK}, where it can be reached without an API key"
+)
+UNCONFINED: Final = (
+    f"can't tell this engine to listen on {LOOPBACK}; on any other address it can be reached "
+    "directly, without an API key"
 )
 CONTAINER_RISKS: Final = (_WRAPPED, _EXPOSED)
 
@@ -66,10 +70,7 @@ def on_loopback(engine: EnginePlan, runtime: InferenceRuntime, *, note: Callable
             rewritten[script] = _insert_flag(rewritten[script], traits)
 
     if not _is_confined(rewritten, env, traits):
-        note(
-            f"can't tell this engine to listen on {LOOPBACK}; on any other address it can be reached "
-            "directly, without an API key"
-        )
+        note(UNCONFINED)
     split = len(engine.command)
     return replace(engine, command=tuple(rewritten[:split]), args=tuple(rewritten[split:]), env=env)
 
@@ -133,7 +134,7 @@ def _rewrite_script(script: str, traits: EngineTraits) -> str:
     def rewrite_command(match: re.Match[str]) -> str:
         is_engine = _names_engine(match[0], traits)
         return _flag_pattern(traits.host_flag).sub(
-            lambda flag: flag[1] + LOOPBACK if is_engine or _ALL_INTERFACES.search(flag[2]) else flag[0],
+            lambda flag: flag[1] + LOOPBACK if is_engine or ALL_INTERFACES.search(flag[2]) else flag[0],
             match[0],
         )
 
@@ -142,7 +143,7 @@ def _rewrite_script(script: str, traits: EngineTraits) -> str:
             return match[1] + LOOPBACK
         # The port stays: a script may start a second server on another one. An empty host is every interface.
         return match[1] + re.sub(
-            r"""^(["']?):""", rf"\g<1>{LOOPBACK}:", _ALL_INTERFACES.sub(LOOPBACK, match[2])
+            r"""^(["']?):""", rf"\g<1>{LOOPBACK}:", ALL_INTERFACES.sub(LOOPBACK, match[2])
         )
 
     if traits.host_flag:
@@ -184,7 +185,7 @@ def _is_confined(words: Sequence[str], env: Sequence[EnvEntry], traits: EngineTr
     if traits.host_variable:
         return True
     text = " ".join((line, *(entry.get("value", "") for entry in env)))
-    return _NAMES_LOOPBACK.search(text) is not None and _ALL_INTERFACES.search(text) is None
+    return _NAMES_LOOPBACK.search(text) is not None and ALL_INTERFACES.search(text) is None
 
 
 def _has_flag(words: Sequence[str], flag: str) -> bool:

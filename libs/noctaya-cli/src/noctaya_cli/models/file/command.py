@@ -51,20 +51,18 @@ def health_path_of(value: Any) -> str:
     return value
 
 
-def command_problems(
-    words: Sequence[str], own: GivenSettings, shared: Mapping[str, str]
-) -> Iterator[tuple[str, str]]:
-    """Yield each field that is wrong, with the reason. `shared` are the variables under `defaults`."""
-    variables = {**shared, **own.env}
-    if not any(PORT in text for text in (*words, *variables.values())):
-        yield "command", f"needs {PORT}, as in --port {PORT}, since each start gets another port"
+def unfit_fields(own: GivenSettings) -> Iterator[tuple[str, str]]:
+    """Yield each field that a model with a command can't have, with the reason."""
     for name in filter(own.has, sorted(own.given - COMMAND_SETTINGS)):
         yield FILE_SETTINGS[name].name, "does not apply beside `command`, which is the whole command line"
 
 
-def program_problem(program: str, path: str) -> str:
-    """Say why a command's program can't be started with this PATH; empty if it can."""
-    if shutil.which(program, path=path):
+def start_problem(words: Sequence[str], variables: Mapping[str, str], path: str) -> str:
+    """Say why a run with this PATH can't start a command with these variables; empty if it can."""
+    if not any(PORT in text for text in (*words, *variables.values())):
+        return f"`command` needs {PORT}, as in --port {PORT}, since each start gets another port"
+    program = words[0]
+    if shutil.which(program, path=variables.get("PATH", path)):
         return ""
     if "/" in program:
         return f"{program} does not exist or is not executable; correct `command`, or use chmod +x"

@@ -19,7 +19,7 @@ from noctaya_service.text.yaml_documents import Document, YamlError, read_docume
 from pydantic import ValidationError
 
 from noctaya_cli.errors import OptionError
-from noctaya_cli.models.file.command import command_problems
+from noctaya_cli.models.file.command import unfit_fields
 from noctaya_cli.models.file.fields import (
     FALLBACK_FIELDS,
     MAX_MODELS,
@@ -466,7 +466,7 @@ def _contradictions(
         settings = GivenSettings.of(defaults.parsed | model.parsed)
         if isinstance(model, CommandFields):
             settings = settings.without(["standby"])
-            for field, reason in command_problems(model.command, model.settings, defaults.settings.env):
+            for field, reason in unfit_fields(model.settings):
                 yield ("models", name, field), reason
         if problem := replicas_problem(
             settings.min_replicas, settings.max_replicas, has_standby=bool(settings.standby), spell=str

@@ -19,7 +19,7 @@ from noctaya_api.model_source import ModelSource, ModelSourceError, Scheme, pars
 from noctaya_service.text.labels import MAX_NAME_LENGTH
 
 from noctaya_cli.errors import OptionError
-from noctaya_cli.models.file.command import program_problem
+from noctaya_cli.models.file.command import start_problem
 from noctaya_cli.models.file.numbered_names import name_in, numbered, numbered_names, remembered
 from noctaya_cli.models.file.reading import Entry, ModelsFile, command_here, settings_here, size_of
 from noctaya_cli.models.file.values import MAX_EXPANDED, TOO_LARGE
@@ -100,11 +100,11 @@ def resolve_source(text: str, base: Path | None = None) -> list[Located]:
     raise OptionError(f"{path}: {lack}")
 
 
-def missing_program(file: ModelsFile, entry: Entry) -> str:
-    """Say why a run from this shell would not find the program of an entry's command; empty if it would."""
+def command_problem(file: ModelsFile, entry: Entry) -> str:
+    """Say why a run from this shell could not start an entry's command; empty if it could."""
     # A run also looks beside its own interpreter.
     path = os.pathsep.join((*os.get_exec_path(), str(Path(sys.executable).parent)))
-    return program_problem(command_here(file, entry)[0], settings_here(file, entry).env.get("PATH", path))
+    return start_problem(command_here(file, entry), settings_here(file, entry).env, path)
 
 
 class EntryModels:
