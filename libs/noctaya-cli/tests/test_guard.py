@@ -51,6 +51,17 @@ async def test_a_command_that_does_not_exist_is_an_error(environment: dict[str, 
         await spawn_guarded(["no-such-program"], env=environment, log=log)
 
 
+@pytest.mark.parametrize("text", [b"#!/bin/sh\r\ntrue\r\n", b"#!/gone/python\n", b"true\n"])
+async def test_a_script_that_can_not_start_is_told_to_check_its_first_line(
+    environment: dict[str, str], log: Path, tmp_path: Path, text: bytes
+) -> None:
+    script = tmp_path / "serve"
+    script.write_bytes(text)
+    script.chmod(0o755)
+    with pytest.raises(CommandFailed, match="must begin with #!"):
+        await spawn_guarded([str(script)], env=environment, log=log)
+
+
 async def test_the_child_gets_exactly_the_given_environment(log: Path) -> None:
     child = await spawn("import os; print(sorted(os.environ))", {"ONLY": "this"}, log)
     await child.wait()

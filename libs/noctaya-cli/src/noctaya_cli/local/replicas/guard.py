@@ -19,6 +19,7 @@ the guard asks that daemon to kill it.
 """
 
 import contextlib
+import errno
 import os
 import select
 import signal
@@ -176,7 +177,11 @@ def execute(command: list[str], *, failure: int, guard: int) -> None:
         if os.getppid() == guard:  # else the guard died before the kernel knew to tell us
             os.execvp(command[0], command)  # noqa: S606 - running the given command is the purpose
     except OSError as error:
-        os.write(failure, (error.strerror or str(error)).encode())
+        reason = error.strerror or str(error)
+        # The kernel reports a missing interpreter as if the script itself were missing.
+        if error.errno in {errno.ENOENT, errno.ENOEXEC} and os.access(command[0], os.X_OK):
+            reason += "; a script must begin with #! and an installed interpreter, and have Unix line endings"
+        os.write(failure, reason.encode())
     os._exit(CANNOT_EXECUTE)
 
 
