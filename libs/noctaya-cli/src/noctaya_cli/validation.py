@@ -43,7 +43,7 @@ from noctaya_cli.models.file.reading import (
 )
 from noctaya_cli.models.file.remote import read_remote_key
 from noctaya_cli.models.file.sources import EntryModels, command_problem
-from noctaya_cli.planner.arguments import check_arguments
+from noctaya_cli.planner.arguments import check_arguments, masked
 from noctaya_cli.planner.spec import ModelSpec, entry_spec
 from noctaya_cli.text.status_text import schedule_lines
 
@@ -76,7 +76,7 @@ def _validate_commands(file: ModelsFile) -> Report:
         for entry in file.commands
         if (problem := command_problem(file, entry))
     )
-    summary = (f"{entry.service}: {shlex.join(command_here(file, entry))}" for entry in file.commands)
+    summary = (f"{entry.service}: {shlex.join(masked(command_here(file, entry)))}" for entry in file.commands)
     return Report(problems=tuple(problems), summary=tuple(summary))
 
 

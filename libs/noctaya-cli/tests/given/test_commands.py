@@ -205,3 +205,10 @@ async def test_servers_wake_take_turns_and_follow_edits(run: Run, client: httpx.
     await eventually(lambda: "chat" in services("replica_gone"))
     assert (await ask(client, url, "chat", **headers)).json()["usage"]["completion_tokens"] == 2
     assert run.end(signal.SIGTERM) == 0
+
+
+def test_validate_shows_a_command_without_its_key(host: Host) -> None:
+    file_with(host, "models: {a: {command: 'mine --port ${PORT} --api-key sesame'}}")
+    shown = noctaya("validate")
+    assert "mine --port" in shown
+    assert "sesame" not in shown
