@@ -22,6 +22,7 @@ from noctaya_api.v1alpha1.llmservice import Resources
 from noctaya_api.v1alpha1.llmservice_delivery import Cache, Model
 from noctaya_api.v1alpha1.llmservice_update import UpdatePolicy, UpdateState, UpdateStatus
 from noctaya_api.v1alpha1.pod_template import PodTemplate
+from noctaya_core.manifests.readable import mapping
 
 from noctaya_operator.kube.objects import Object, annotations_of
 from noctaya_operator.plan.prewarm import Precedent, is_per_replica
@@ -116,7 +117,7 @@ class Update:
 
 def has_update_policy(service: Object) -> bool:
     """Tell whether a service asks for rollbacks."""
-    return (service.get("spec") or {}).get("updatePolicy") in (UpdatePolicy.ROLLBACK, UpdatePolicy.VERIFY)
+    return mapping(service.get("spec")).get("updatePolicy") in (UpdatePolicy.ROLLBACK, UpdatePolicy.VERIFY)
 
 
 def inputs_of(service: LLMService, runtime: InferenceRuntime | None) -> Inputs:

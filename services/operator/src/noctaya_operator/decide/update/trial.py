@@ -19,6 +19,7 @@ from noctaya_api.v1alpha1.llmservice_update import (
     UpdateState,
     UpdateStatus,
 )
+from noctaya_core.manifests.readable import mapping
 
 from noctaya_operator.decide.turns.contenders import NODE_WAIT, changed_at
 from noctaya_operator.decide.update.evidence import AUTOSCALER_DELAY, FITS_NOWHERE
@@ -49,7 +50,7 @@ _UNDECIDED: Final = (UpdateState.UNPROVEN, UpdateState.UNTRIED, UpdateState.TRYI
 
 def verifies(service: Object) -> bool:
     """Whether an LLMService asks for trials."""
-    return (service.get("spec") or {}).get("updatePolicy") == UpdatePolicy.VERIFY
+    return mapping(service.get("spec")).get("updatePolicy") == UpdatePolicy.VERIFY
 
 
 def is_due(snapshot: FrontendSnapshot) -> bool:
