@@ -68,7 +68,7 @@ def test_a_new_runtime_is_tried_by_one_model_at_a_time(one_gateway: Fleet, sound
         service = pod["metadata"]["labels"][names.LABEL_LLMSERVICE]
         engines[service] += {"ADDED": 1, "DELETED": -1}.get(event["type"], 0)
         assert engines.total() <= 1, engines
-        assert STRICT in pod["spec"]["containers"][0]["env"], "the old revision was started for nobody"
+        assert STRICT in pod["spec"]["containers"][0]["env"], "the old revision started without a request"
     assert dict(engines) == dict.fromkeys(expected, 0)
 
     url = f"http://{fleet.node.resolve('all.models.svc', names.SERVICE_PORT)}/v1/chat/completions"

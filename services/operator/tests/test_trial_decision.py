@@ -11,7 +11,7 @@ from noctaya_api.conditions import WaitCause
 from noctaya_api.keep import time_text
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus, PodWait
 from noctaya_operator.decide.update.evidence import AUTOSCALER_DELAY
-from noctaya_operator.decide.update.trial import PATIENCE, decide_trial, is_due
+from noctaya_operator.decide.update.trial import CAPACITY_WAIT, decide_trial, is_due
 from noctaya_operator.snapshot import Snapshot
 from samples import TOKEN, plan, raw_service
 
@@ -61,12 +61,12 @@ def test_a_trial_is_stored_before_it_asks_for_a_replica() -> None:
 
 @pytest.mark.parametrize(("attempt", "minutes"), [(1, 1), (3, 5), (40, 60)])
 def test_a_trial_without_a_node_is_repeated_ever_later(attempt: int, minutes: int) -> None:
-    overdue = facts(trial={**RUNNING, "attempt": attempt}, seconds=PATIENCE)
+    overdue = facts(trial={**RUNNING, "attempt": attempt}, seconds=CAPACITY_WAIT)
     retry_at = decide_trial(overdue, may_begin=True).status.retry_at
     assert datetime.fromisoformat(retry_at) - overdue.now == timedelta(minutes=minutes)
     postponed = {"state": "Postponed", "retryAt": retry_at}
-    assert not is_due(facts(trial=postponed, seconds=PATIENCE + 60 * minutes - 1))
-    assert is_due(facts(trial=postponed, seconds=PATIENCE + 60 * minutes))
+    assert not is_due(facts(trial=postponed, seconds=CAPACITY_WAIT + 60 * minutes - 1))
+    assert is_due(facts(trial=postponed, seconds=CAPACITY_WAIT + 60 * minutes))
 
 
 @pytest.mark.parametrize(("seconds", "waits"), [(899, True), (900, False)])

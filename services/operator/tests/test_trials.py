@@ -10,7 +10,7 @@ import pytest
 from accelerators import START, STOP, Accelerators, Model, sharing
 from cluster import NAMESPACE, SECONDS, Cluster, raw_runtime
 from noctaya_api import names
-from noctaya_operator.decide.update.trial import PATIENCE
+from noctaya_operator.decide.update.trial import CAPACITY_WAIT
 from noctaya_operator.kinds import INFERENCE_RUNTIMES, LLM_SERVICES
 from samples import STANDBY_RUNTIME
 
@@ -170,7 +170,7 @@ async def test_a_trial_without_capacity_stops_no_busy_model_and_lets_the_others_
         await scene.edit(large, spec=VERIFY)
         await scene.reaches(large, "Running")
         await scene.edit(small, spec=VERIFY)
-        await scene.cluster.settle(PATIENCE + 20)
+        await scene.cluster.settle(CAPACITY_WAIT + 20)
         assert (scene.state(small), scene.trial(large)["state"], busy.stops) == ("Verified", "Postponed", [])
         assert scene.cluster.condition("Degraded", "large")[0] == "False"
         assert scene.failed_activations(large) == 0

@@ -3,6 +3,7 @@
 import json
 import os
 import subprocess
+from abc import ABC, abstractmethod
 from collections.abc import Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
 from functools import partial
@@ -43,7 +44,7 @@ CONFIG: Final = {
 RBAC: Final = {"ServiceAccount", "Role", "RoleBinding", "ClusterRole", "ClusterRoleBinding"}
 
 
-class DeployedFleet(Fleet):
+class DeployedFleet(Fleet, ABC):
     """The operator has the chart's rights. A subclass brings the nodes and their schedulers."""
 
     node_type = Kubelets
@@ -73,8 +74,9 @@ class DeployedFleet(Fleet):
         (self._operations_port,) = free_ports(1)
         self.restart_operator()
 
+    @abstractmethod
     def _start_nodes(self) -> None:
-        raise NotImplementedError
+        """Start what provides the nodes of this kind of fleet."""
 
     def clear(self) -> None:
         """Remove the models of a test."""

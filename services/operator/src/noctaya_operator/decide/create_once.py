@@ -117,7 +117,8 @@ def claim_conflicts(
     wanted, has = desired.get("storageClassName"), spec.get("storageClassName")
     if wanted is not None and wanted != has:
         yield f"storage class is {has or 'none'}, wanted is {wanted}"
-    size, has_size = desired["resources"]["requests"]["storage"], size_of(live)
+    size = desired["resources"]["requests"]["storage"]
+    has_size = size_of(live)
     if parse_quantity(size) == parse_quantity(has_size):
         return
     difference = f"size is {has_size}, wanted is {size}"

@@ -206,7 +206,7 @@ def _of_setting(title: str, name: str, value: object) -> Iterator[_Access]:
 
 
 def _entries(parent: Mapping[str, Any], field: str) -> list[Mapping[str, Any]]:
-    """Read a list of objects from a Pod template that nobody has validated yet."""
+    """Read a list of objects from a Pod template that is not validated yet."""
     entries = parent.get(field)
     return [entry for entry in entries if isinstance(entry, dict)] if isinstance(entries, list) else []
 

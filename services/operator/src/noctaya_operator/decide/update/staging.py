@@ -214,7 +214,7 @@ def _failure(status: PrewarmStatus, *, is_stuck: bool, is_growing: bool) -> Fail
 
 
 def _clean_up(snapshot: Snapshot, job: Object | None) -> Staging:
-    """Remove the weights that nobody needs, and leave SERVICE-prewarm as the only Job."""
+    """Remove unused weights, and leave SERVICE-prewarm as the only Job."""
     plan = snapshot.plan
     has_served = snapshot.update is not None and snapshot.update.status.state is UpdateState.VERIFIED
     keep = _directory_to_keep(plan, plan) if has_served else ""

@@ -34,7 +34,7 @@ from noctaya_operator.report.standby import waits_for_device
 from noctaya_operator.report.state import backend_state
 from noctaya_operator.snapshot import FrontendSnapshot, Snapshot, engines
 
-PATIENCE: Final = 30.0
+CAPACITY_WAIT: Final = 30.0
 """Seconds that a trial waits for capacity. A node autoscaler says in this time that it adds a node."""
 VERDICT_MARGIN: Final = 60.0
 """Seconds by which a trial outlasts the limits of a start, so that one that is too slow is judged first."""
@@ -96,7 +96,7 @@ def decide_trial(snapshot: FrontendSnapshot, *, may_begin: bool) -> TrialOrders:
 
 
 def keeps_template(snapshot: FrontendSnapshot) -> bool:
-    """Whether the Deployment must wait for KEDA, because another template would start a Pod for nobody."""
+    """Whether the Deployment must wait for KEDA, because another template would start a needless Pod."""
     return snapshot.trial.ends and backend_state(snapshot).desired > 0
 
 
@@ -168,12 +168,12 @@ def _overdue(trial: TrialStatus, snapshot: FrontendSnapshot) -> str:
         if (update := _update(snapshot)) and update.state is UpdateState.TRYING:
             return ""  # the update has its own time limits, which end with a result
         return "the start gave no result in time" if _is_too_slow(snapshot) else ""
-    patience = NODE_WAIT if is_node_coming(snapshot.pod_wait) else PATIENCE
+    limit = NODE_WAIT if is_node_coming(snapshot.pod_wait) else CAPACITY_WAIT
     if snapshot.pod_wait is not None and snapshot.pod_wait.cause in FITS_NOWHERE:
-        patience += AUTOSCALER_DELAY  # only then is such a revision rolled back
+        limit += AUTOSCALER_DELAY  # only then is such a revision rolled back
     placed = (changed_at(pod, "PodScheduled") for pod in snapshot.backend_pods if node_of([pod]))
     since = max(placed, default=datetime.fromisoformat(trial.since).timestamp())
-    return "no capacity was free for its replica" if snapshot.now.timestamp() >= since + patience else ""
+    return "no capacity was free for its replica" if snapshot.now.timestamp() >= since + limit else ""
 
 
 def _is_too_slow(snapshot: FrontendSnapshot) -> bool:
