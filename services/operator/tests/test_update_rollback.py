@@ -444,6 +444,34 @@ async def test_a_replica_that_answers_and_yields_before_its_probe_proves_its_own
         assert state(cluster) == expected
 
 
+async def test_a_pod_is_not_proved_by_an_answer_of_the_pod_that_it_replaced():
+    async with Cluster() as cluster:
+        await cluster.idle_service(updatePolicy="Rollback")
+        await cluster.gateway_pod(address="10.0.0.9")
+        requested = cluster.now()
+        former = pod(running(), annotations=template(cluster)["metadata"]["annotations"])
+        cluster.server.put(merged(former, {"metadata": {"name": "chat-former"}}))
+        await cluster.scale(1)
+        await flags(cluster, HANG)
+        annotations = template(cluster)["metadata"]["annotations"]
+        replica = pod(running(), annotations=annotations, creationTimestamp=cluster.now().strftime(SECONDS))
+        cluster.server.put(replica)
+        await cluster.settle(2)
+
+        now = cluster.now()
+        answered = ListedActivation(id="a" * 32, requested=requested, ready=now, first_byte=now)
+        cluster.progress[f"http://10.0.0.9:8080{names.PATH_ACTIVATIONS}"] = lambda: ActivationList(
+            now=cluster.now(), activations=[answered]
+        ).to_json()
+        await cluster.settle(2)
+        cluster.server.remove(PODS, NAMESPACE, "chat-former")
+        await cluster.settle()
+        cluster.server.put(merged(replica, {"metadata": {"deletionTimestamp": now.strftime(SECONDS)}}))
+        await cluster.scale(0)
+        assert cluster.status()["lastActivation"]["outcome"] == "Succeeded"
+        assert state(cluster) == "Unproven"
+
+
 async def test_a_pod_is_not_proved_by_an_answer_from_before_it_existed():
     async with Cluster() as cluster:
         await cluster.idle_service(updatePolicy="Rollback")

@@ -97,6 +97,8 @@ def _served_and_left(snapshot: Snapshot, start: ActivationRecord | None, stamp: 
     ready = time_of(start.ready)
     if ready is None or any(created_at(pod, snapshot.now) > ready for pod in own):
         return False  # an earlier Pod has answered
+    if snapshot.replica_removed is not None and snapshot.replica_removed > ready:
+        return False  # the Pod that has gone since may have answered
     # With a Pod of another revision beside it, the gateway may have reached that one.
     return bool(own and start.started) and all(stamp_of(pod) == stamp for pod in engines(snapshot.pods))
 
