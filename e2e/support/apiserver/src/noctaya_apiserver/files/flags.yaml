@@ -28,6 +28,8 @@ kube-apiserver:
   - --enable-admission-plugins=OwnerReferencesPermissionEnforcement
   - --audit-policy-file={policy}
   - --audit-log-path={folder}/audit.log
+  # In megabytes. The reader can't follow a rotation, which would otherwise come at 100.
+  - --audit-log-maxsize=100000
   - --audit-log-mode=blocking
   - --allow-privileged=true
   - --profiling=false
