@@ -61,8 +61,8 @@ def break_sleeping_models(models: Models) -> None:
         models.scene.await_zero(name)
         models.apply(name, **edit.changes)
     # Only a start shows these two faults. The download shows the third.
-    models.await_state("red", "Untried")
-    models.await_state("green", "Untried")
+    models.await_untried("red")
+    models.await_untried("green")
     for name, edit in edits.items():
         models.assert_answers(name)
         models.assert_rolled_back(name, edit)
@@ -70,7 +70,7 @@ def break_sleeping_models(models: Models) -> None:
     # The weights that served must outlast a second bad edit too.
     models.scene.await_zero("blue")
     models.apply("blue", **BAD_WEIGHTS.changes)
-    models.await_state("blue", "Untried")
+    models.await_untried("blue")
     models.assert_answers("blue")
     models.assert_rolled_back("blue", BAD_WEIGHTS)
 
@@ -139,7 +139,7 @@ def test_a_request_is_answered_though_the_operator_is_killed_during_an_update(
         models.await_state("chat", "Downloading", "Untried")
         kill_the_leader()
 
-        models.await_state("chat", "Untried")
+        models.await_untried("chat")
         waiting = models.client("chat").stream(model="chat")
         models.await_state("chat", "Trying", "RolledBack")
         kill_the_leader()

@@ -367,6 +367,8 @@ class Scene(World):
                 for item in self.api.items(self._path(kind)):
                     status = json.dumps(item.get("status"))
                     lines.append(f"{kind.rpartition('/')[2]}/{item['metadata']['name']}: {status:.700}")
+                    if update := (item.get("status") or {}).get("update"):
+                        lines.append(f"  update {update['state']} at {update['since']}: {update['message']}")
             except (Refused, httpx.HTTPError) as error:
                 lines.append(f"{kind}: {error}")
         return "\n".join(lines)

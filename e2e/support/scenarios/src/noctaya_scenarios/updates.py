@@ -20,7 +20,7 @@ from noctaya_scenarios.hub import Hub
 from noctaya_scenarios.manifests import MISSING_IMAGE, merged, service_spec
 from noctaya_scenarios.release import REPOSITORY
 from noctaya_scenarios.scarcity import offered
-from noctaya_scenarios.scene import Scene
+from noctaya_scenarios.scene import READY_SECONDS, Scene
 
 GATEWAY: Final = "models"
 SCALING: Final = {"activationTimeout": "5m", "drainTimeout": "30s", "minRunTime": "0s"}
@@ -74,6 +74,20 @@ class Models:
         """Wait for one of these states, and return `status.update`."""
         status = self.scene.await_status(lambda found: found.get("update", {}).get("state") in states, name)
         return dict(status["update"])
+
+    def await_untried(self, name: str) -> None:
+        """Wait until a request would start the new revision.
+
+        After a download, the status changes one pass before the Deployment. A request between the two
+        starts the last good revision, and the change stays untried.
+        """
+        revision = self.await_state(name, "Untried")["revision"]
+
+        def has_revision() -> bool:
+            template = self.scene.await_object("apps/v1/deployments", name)["spec"]["template"]
+            return bool(template["metadata"]["annotations"][names.ANNOTATION_REVISION] == revision)
+
+        self.scene.until(has_revision, within=READY_SECONDS, what=f"the new Pod template of {name}")
 
     def assert_rolled_back(self, name: str, edit: "BadEdit") -> None:
         """Assert that the status names the edit's cause, and that GitOps sees a failure."""
