@@ -237,3 +237,19 @@ def test_new_weights_are_refused_if_the_policy_asked_for_would_not_apply(apply: 
     assert "spec.updatePolicy of the LLMService" in apply(NEW, "--update-policy=Verify", code=1).stderr
     assert "spec.updatePolicy of the LLMService" in apply(NEW, "--update-policy=Rollback", code=1).stderr
     assert chat["model"]["source"]["uri"] == "hf://org/old"
+
+
+@pytest.mark.parametrize("consent", ["--prune", "--update-policy=Replace"])
+@pytest.mark.parametrize("has_policy", [True, False])
+def test_weights_that_no_revision_keeps_are_given_up_only_with_consent(
+    api: Store, apply: Deploy, consent: str, *, has_policy: bool
+) -> None:
+    if not has_policy:
+        api.objects[SCHEMA] = {"keepWarm": {}}
+    apply(OLD)
+    api.objects.pop(SCHEMA, None)
+    api.objects[CHAT]["status"] = status("Unproven", lastGood={})
+    assert "with --prune" in apply(NEW, code=1).stderr
+    assert specs(api)["chat"]["model"]["source"]["uri"] == "hf://org/old"
+    apply(NEW, consent)
+    assert specs(api)["chat"]["model"]["source"]["uri"] == "hf://org/new"

@@ -101,7 +101,7 @@ def deploy(  # noqa: PLR0917 - typer turns parameters into options
     ] = False,
     prune: Annotated[
         bool,
-        typer.Option("--prune", help="Delete models that left the file, and old weights that leave no room."),
+        typer.Option("--prune", help="Delete models that left the file, and old weights that can't be kept."),
     ] = False,
 ) -> None:
     """Deploy a model or a models file on a cluster. The same command again changes nothing."""

@@ -16,6 +16,7 @@ from noctaya_cli.cluster.objects import condition
 from noctaya_cli.deploy.fallbacks import lost_fallback_notes
 from noctaya_cli.deploy.gateways import alias_patch, aliases_of, recorded_aliases, update_gateway
 from noctaya_cli.deploy.lookup import find
+from noctaya_cli.deploy.new_weights import require_way_back
 from noctaya_cli.deploy.ownership import (
     digest_of,
     file_gateway,
@@ -108,6 +109,7 @@ def check_plan(
     namespace = spec.namespace or cluster.namespace
     if live is not None and (record := record_of(live)) is not None:
         patch, changed = service_patch(model, live, record)
+        require_way_back(model, live)
     secret, secret_exists = _secret(cluster, spec, namespace)
     wanted = [*new_objects, *([secret] if secret and not secret_exists else [])]
     wanted += [] if live else [model.manifest]
@@ -136,6 +138,7 @@ def apply_plan(
     before_writing()
     if live and patch:
         live = _with_policy_first(cluster, live, patch, namespace)
+        require_way_back(model, live)  # a service that had no policy tells only now
         if has_new_source(spec, live) and not good_source(live):
             report(f"warning: {spec.name} has no revision to go back to if the new model fails")
     created: list[Object] = []

@@ -76,8 +76,25 @@ def with_new_weights(
         model,
         manifest=model.manifest | {"spec": fields},
         cache_changes=changes,
-        overwrites_edits=prune,
+        may_prune=prune,
         notes=notes,
+    )
+
+
+def require_way_back(model: PlannedModel, live: Object) -> None:
+    """Raise OptionError if the plan costs downloaded weights that the update policy is expected to keep."""
+    has_consent = model.may_prune or model.spec.update_policy == UpdatePolicy.REPLACE
+    if has_consent or not rolls_back(live) or good_source(live):
+        return
+    deletes = "replace" in model.cache_changes and not value_at(live, "spec.cache.claimName", "")
+    if not deletes or value_at(live, "status.prewarm.state", "") != "Complete":
+        return
+    name = model.spec.name
+    option = "--prune" if model.spec.from_file else "--update-policy Replace"
+    raise OptionError(
+        f"{name} keeps its model, which is not known to have served, so an update would delete its weights\n"
+        f"start it once with `noctaya wake {name} -n {live['metadata']['namespace']}` and deploy again, "
+        f"or give up the old weights with {option}"
     )
 
 

@@ -208,7 +208,7 @@ def service_patch(model: PlannedModel, live: Object, record: Record) -> tuple[Ob
         needed = (path for path in _needed_as_planned(model, live) if path not in changed)
         changed += [path for path in needed if after.get(path) != now.get(path)]
     edited = [".".join(path) for path in changed if _is_edited(path, before, now)]
-    if edited and not model.overwrites_edits:
+    if edited and not model.may_prune:
         raise OptionError(
             f"{', '.join(edited)} of the LLMService {spec.name} was edited since it was deployed; nothing "
             "was changed\nedit the service itself, or delete it and deploy again"

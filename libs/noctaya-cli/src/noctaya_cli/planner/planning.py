@@ -69,8 +69,8 @@ class PlannedModel:
     notes: tuple[Note, ...]
     cache_changes: Object = field(default_factory=dict)
     """For a new source, the fields of the existing cache to set, or with None to remove."""
-    overwrites_edits: bool = False
-    """Whether a new source may replace a model or a runtime that was edited by hand."""
+    may_prune: bool = False
+    """Whether a new source may cost the old weights, and edits of the model or the runtime."""
 
 
 @dataclass(frozen=True, kw_only=True)
