@@ -6,7 +6,13 @@ from collections.abc import AsyncIterator, Mapping
 from dataclasses import replace
 
 import pytest
-from noctaya_api.gateway_services import FailingReplica, ListedService, ServiceState, UnresponsiveReplica
+from noctaya_api.gateway_services import (
+    FailingReplica,
+    ListedReplica,
+    ListedService,
+    ServiceState,
+    UnresponsiveReplica,
+)
 from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_cli.local.plan.planning import plan_probes
@@ -173,3 +179,18 @@ async def test_a_stop_waits_for_an_engine_that_answers(engine) -> None:
 async def test_what_the_gateway_sees_of_a_ready_engine_is_shown(engine, numbers, reason) -> None:
     await engine.start(GIVEN)
     assert engine.reason(IDLE.model_copy(update=numbers)) == reason
+
+
+@pytest.mark.parametrize(
+    ("requests", "seconds", "reason"),
+    [(1, 45, None), (0, 45, "EngineUnresponsive"), (1, 600, "EngineUnresponsive")],
+)
+async def test_a_busy_server_has_as_long_as_its_probe_allows(engine, requests, seconds, reason) -> None:
+    assert EXAMPLE.readiness
+    await engine.start(Probes(readiness=replace(EXAMPLE.readiness, timeout=600), spares_busy=True))
+    address = engine.replica.address
+    seen = {
+        "replicas": (ListedReplica(address=address, requests=requests),),
+        "unresponsive": (UnresponsiveReplica(address=address, seconds=seconds),),
+    }
+    assert engine.reason(IDLE.model_copy(update=seen)) == reason

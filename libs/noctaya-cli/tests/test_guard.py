@@ -158,7 +158,13 @@ async def test_a_kill_is_carried_out_by_a_guard_that_was_suspended_with_its_chil
 
 
 @pytest.mark.parametrize(
-    ("words", "order"), [("run --rm image", "rm --force --volumes"), ("container run image", "kill")]
+    ("words", "order"),
+    [
+        ("run --rm image", "rm --force --volumes"),
+        ("container run image", "kill"),
+        ("--context x -D run image", "--context x -D kill"),
+        ("--root=/a container run image", "--root=/a kill"),
+    ],
 )
 async def test_a_container_is_killed_before_the_exit_is_reported(
     environment: dict[str, str], log: Path, words: str, order: str

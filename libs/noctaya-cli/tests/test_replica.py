@@ -241,3 +241,14 @@ async def test_the_time_at_a_hold_is_no_part_of_the_start(machine: FakeMachine) 
     await asyncio.sleep(1)
     assert (phase_of(replica), replica.restarts, hold.cleared) == (ReplicaPhase.READY, 0, 2)
     await finish(replica, task)
+
+
+@pytest.mark.parametrize("end", [Exit(code=0), Exit(signal=9)])
+async def test_a_command_that_detaches_is_told_to_stay_in_the_foreground(
+    machine: FakeMachine, end: Exit
+) -> None:
+    replica, task = await start(machine, replace(PLAN, probes=replace(READY, start_advice="check it")))
+    machine.children[0].exit(end)
+    await asyncio.sleep(0.01)
+    await finish(replica, task)
+    assert ("foreground" in str(machine.doomed)) is end.clean

@@ -6,9 +6,11 @@ from collections import Counter
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from noctaya_api.messages.turns import Activity
 from noctaya_api.turn_limits import RETRY_GAP
 from noctaya_cli.local.events import EventKind
 from noctaya_cli.local.replicas.accelerators import Accelerators, TooFewVisible
+from noctaya_cli.local.scaling.room import MachineRoom
 from noctaya_cli.local.sentences import describe
 from noctaya_kit.simulation.clock import now, virtual_time
 from noctaya_kit.simulation.run import AnswerCut, Model, simulation
@@ -308,3 +310,28 @@ def test_each_replica_learns_which_accelerators_are_its_own() -> None:
 def test_fewer_visible_accelerators_than_are_to_be_used_are_refused() -> None:
     with pytest.raises(TooFewVisible, match="--accelerators 2: CUDA_VISIBLE_DEVICES=3 names 1"):
         Accelerators(2, environment={"CUDA_VISIBLE_DEVICES": "3"})
+
+
+@virtual_time
+async def test_a_model_on_cpus_waits_for_memory() -> None:
+    async with simulation() as run:
+        one = run.add("one", vendor="cpu")
+        two = run.add("two", vendor="cpu")
+        one.ask(10)
+        await asyncio.sleep(2)
+        two.ask()
+        await asyncio.sleep(1)
+        assert "waits for the memory of one" in two.claim.explanation()
+
+
+@virtual_time
+async def test_the_last_request_is_remembered_when_the_gateway_leaves_a_service_out() -> None:
+    async with simulation() as run:
+        one = run.add("one", load=100)
+        one.ask()
+        await asyncio.sleep(5)
+        claim = one.claim
+        room = MachineRoom(run.rotation.limits, [claim.need], claim.holdings.values(), wanting=set())
+        claim.observe(Activity(idle_seconds=1), now())
+        claim.observe(Activity(), now())
+        assert claim.contender(now(), room, any_warm=False).idle_since == now() - 1

@@ -15,6 +15,7 @@ from noctaya_core.scaling.schedules import agenda_at, parse_schedules
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.plan.planning import local_command, plan_probes
+from noctaya_cli.machine.own_builds import find_program
 from noctaya_cli.manifests.gateway_validation import (
     describe_gateway,
     gateway_problems,
@@ -42,7 +43,7 @@ from noctaya_cli.models.file.reading import (
     settings_here,
 )
 from noctaya_cli.models.file.remote import read_remote_key
-from noctaya_cli.models.file.sources import EntryModels, command_problem
+from noctaya_cli.models.file.sources import EntryModels, command_problem, run_path
 from noctaya_cli.planner.arguments import check_arguments, masked
 from noctaya_cli.planner.spec import ModelSpec, entry_spec
 from noctaya_cli.text.status_text import schedule_lines
@@ -78,6 +79,19 @@ def _validate_commands(file: ModelsFile) -> Report:
     )
     summary = (f"{entry.service}: {shlex.join(masked(command_here(file, entry)))}" for entry in file.commands)
     return Report(problems=tuple(problems), summary=tuple(summary))
+
+
+def _program_warnings(file: ModelsFile) -> list[str]:
+    """Name each `program` that is missing. That is no error, since the file may be for another machine."""
+    warnings = []
+    for entry in file.entries:
+        settings = settings_here(file, entry)
+        try:
+            if settings.program:
+                find_program(settings.program, settings.env.get("PATH", run_path()))
+        except OptionError as error:
+            warnings.append(printable(f"warning: {entry.place}: {entry.name}: {error}"))
+    return warnings
 
 
 def _validate_models_file(path: Path) -> Report:
@@ -120,6 +134,7 @@ def _validate_models_file(path: Path) -> Report:
         except OptionError as error:
             problems.append(printable(f"{remote.place}: {remote.name}: {error}"))
     summary += (f"warning: {each}" for each in file.warnings)
+    summary += _program_warnings(file)
     written = {entry.name for entry in file.models}
     for alias, targets in file.aliases.items():
         if not (missing := set(targets) - names):

@@ -12,6 +12,7 @@ from noctaya_cli.errors import OptionError
 from noctaya_cli.local.dry_run import dry_run
 from noctaya_cli.local.plan.loading import make_plans
 from noctaya_cli.local.plan.probes import Health, ProbeKind
+from noctaya_cli.local.sentences import curl_line
 from noctaya_cli.models.file.reading import default_path, parse_models_file
 from noctaya_kit import eventually
 
@@ -38,6 +39,7 @@ def file_with(host: Host, text: str) -> str:
         ("[mine, '${PORT}', --port, 8000, --split, 3,1]", "mine 1 --port 8000 --split 3,1"),
         ("|\n      mine\n      # --old\n      --port ${PORT}", "mine --port 1"),
         ("docker run -p ${PORT}:8000 img --port 8000", "docker run -p 127.0.0.1:1:8000 img --port 8000"),
+        ("docker --context x -D run -p ${PORT}:80 img", "docker --context x -D run -p 127.0.0.1:1:80 img"),
     ],
 )
 def test_a_server_gets_only_the_words_of_its_command(host: Host, command: str, expected: str) -> None:
@@ -212,3 +214,24 @@ def test_validate_shows_a_command_without_its_key(host: Host) -> None:
     shown = noctaya("validate")
     assert "mine --port" in shown
     assert "sesame" not in shown
+
+
+@pytest.mark.parametrize(("task", "path"), [("", "/v1/models"), (", task: generate", "/v1/chat/completions")])
+def test_a_chat_is_suggested_only_if_the_server_is_known_to_chat(host: Host, task: str, path: str) -> None:
+    (plan,) = host.plans(file_with(host, f"models: {{a: {{{MINE}{task}}}}}"))
+    assert shlex.split(curl_line(plan, url="http://here/v1", keyed=True))[1] == f"http://here{path}"
+
+
+@pytest.mark.parametrize("flag", ["--api-key", "--name"])
+def test_a_server_with_its_own_key_gets_a_warning(host: Host, flag: str) -> None:
+    (plan,) = host.plans(file_with(host, f"models: {{a: {{command: 'mine ${{PORT}} {flag} sesame'}}}}"))
+    assert ("401" in str(plan.notes)) == (flag == "--api-key")
+    assert "sesame" not in str(plan.notes)
+
+
+def test_validate_warns_of_a_missing_program(host: Host) -> None:
+    text = "models: {a: {source: hf://org/a, program: gone}, b: {source: hf://org/b, program: mine}}"
+    file_with(host, text)
+    shown = noctaya("validate")
+    assert "a: `program`: gone is not on PATH" in shown
+    assert "mine is not" not in shown

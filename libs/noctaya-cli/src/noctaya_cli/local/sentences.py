@@ -12,7 +12,8 @@ from rich.filesize import decimal
 from noctaya_cli.local.events import Event, EventKind
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.weights import DownloadProgress
-from noctaya_cli.text.first_request import curl_arguments
+from noctaya_cli.text.first_request import curl_arguments, listing_arguments
+from noctaya_cli.views.origin import Origin
 from noctaya_cli.views.state import STATE_OF_PHASE, State
 
 SENTENCES = {
@@ -128,6 +129,9 @@ def curl_line(plan: ServicePlan, *, url: str, keyed: bool) -> str:
     )
     family = next(programs, Family.CUSTOM)
     task = stated_task(plan.endpoint.optional) or _likely_task(line.replace("=", " ").split(), family)
+    has_command = plan.family == Family.CUSTOM and plan.origin is Origin.MODELS_FILE
+    if has_command and family is Family.CUSTOM and not task:
+        return f"curl {listing_arguments(url=url, keyed=keyed)}"
     return f"curl {curl_arguments(plan.name, task, url=url, keyed=keyed, family=family)}"
 
 

@@ -197,8 +197,10 @@ def find_trouble(
 def _unanswered_probes(replica: Replica, stats: ListedService | None) -> str:
     """The gateway probes more often than the run, and so notices first."""
     if stats is not None and replica.phase is ReplicaPhase.READY:
+        is_busy = any(each.requests for each in stats.replicas if each.address == replica.address)
+        limit = max(UNRESPONSIVE_AFTER, replica.busy_limit if is_busy else 0)
         for each in stats.unresponsive:
-            if each.address == f"{LOOPBACK}:{replica.port}" and each.seconds >= UNRESPONSIVE_AFTER:
+            if each.address == replica.address and each.seconds >= limit:
                 return "it fails its health checks"
     return ""
 

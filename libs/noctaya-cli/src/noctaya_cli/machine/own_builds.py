@@ -37,7 +37,7 @@ class OwnBuilds:
         variables = build_variables(settings)
         path = {**self._environment, **variables}.get("PATH", "")
         if settings.program:
-            program = _find_program(settings.program, path)
+            program = find_program(settings.program, path)
             family = _family_of(program, settings.engine, loaders)
             commands = {family: (program, *_subcommand(family, program))}
         else:
@@ -72,7 +72,7 @@ def build_variables(settings: Settings) -> dict[str, str]:
     return {name: settings.env[name] for name in _BUILD_VARIABLES if name in settings.env}
 
 
-def _find_program(program: str, path: str) -> str:
+def find_program(program: str, path: str) -> str:
     """Return the path of a program. Raises OptionError."""
     if found := shutil.which(program, path=path):
         return found

@@ -9,6 +9,12 @@ from noctaya_api.v1alpha1.task import Task
 from noctaya_core.engine.families import FAMILIES
 
 _DOCUMENTS: Final = ("Paris is in France.", "Cats purr.")
+_KEY_HEADER: Final = ' -H "Authorization: Bearer $API_KEY"'
+
+
+def listing_arguments(*, url: str, keyed: bool) -> str:
+    """Ask the API at `url` for its models, which works whatever their servers do."""
+    return shlex.quote(f"{url.removesuffix('/v1')}/v1/models") + (_KEY_HEADER if keyed else "")
 
 
 def curl_arguments(
@@ -17,7 +23,7 @@ def curl_arguments(
     """For the API at `url`, which ends in `/v1`. With `keyed`, the key comes from $API_KEY. A model of an
     unknown task is asked to chat."""
     root = url.removesuffix("/v1")
-    key = ' -H "Authorization: Bearer $API_KEY"' if keyed else ""
+    key = _KEY_HEADER if keyed else ""
     body: dict[str, object]
     match task:
         case Task.TRANSCRIBE:

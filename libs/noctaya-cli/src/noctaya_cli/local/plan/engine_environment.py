@@ -90,6 +90,18 @@ def has_own_key(arguments: Sequence[str], environment: Mapping[str, str], family
     return has_flag or any(name in environment for name in FAMILIES[family].key_variables)
 
 
+def naming_own_key(plan: ServicePlan, options: RunOptions) -> ServicePlan:
+    """Warn of a key in a model's `command`, unless the user has the gateway send one."""
+    is_sent = names.ENV_ENGINE_API_KEY_FILE in options.gateway_settings
+    if is_sent or not has_own_key(plan.container.arguments, {}, Family.CUSTOM):
+        return plan
+    text = (
+        "the server asks for a key that Noctaya does not add, so clients may get 401; "
+        "take it out of `command`, and use `noctaya keys add NAME`"
+    )
+    return replace(plan, notes=(*plan.notes, warning("engine", text)))
+
+
 def with_engine_key(plan: ServicePlan, key: str) -> ServicePlan:
     """The plan of a llama-server that asks for the run's key."""
     container = replace(plan.container, environment=(*plan.container.environment, (VARIABLE, key)))

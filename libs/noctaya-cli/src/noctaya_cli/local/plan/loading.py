@@ -24,6 +24,7 @@ from noctaya_cli.local.plan.engine_environment import (
     has_own_key,
     inherits_key,
     naming_inherited,
+    naming_own_key,
     with_engine_key,
     without_inherited,
 )
@@ -200,6 +201,7 @@ def _plan_all(written: Manifests, options: RunOptions, *, path: str) -> list[Ser
     for command in options.commands:
         (service,) = behind_gateways([command.service], written.gateways)
         plan = _with_fixed_model(plan_command(command, service, here))
+        plan = naming_own_key(plan, options)
         plans.append(_on_named_cards(plan, service, command.runtime, options))
     return plans
 

@@ -24,7 +24,8 @@ _SHELL_WORD: Final = r"""(?:"[^"]*"|'[^']*'|\$\([^)]*\)|[^\s"');&|\\])+"""
 ALL_INTERFACES: Final = re.compile(r"(?<![\w.:\]])(?:0\.0\.0\.0(?![\w.])|\[::\]|::(?![\w:]))")
 _NAMES_LOOPBACK: Final = re.compile(r"127\.0\.0\.1|\blocalhost\b")
 _PORT_FLAG: Final = re.compile(r"(?<=\s)--port\b")
-_CONTAINER_RUN: Final = re.compile(r"\b(?:docker|podman|nerdctl)\s+(?:container\s+)?run\s")
+_GLOBAL_OPTIONS: Final = r"(?:-\S+\s+(?:(?!-|compose\s)\S+\s+)?)*"
+_CONTAINER_RUN: Final = re.compile(rf"\b(?:docker|podman|nerdctl)\s+{_GLOBAL_OPTIONS}(?:container\s+)?run\s")
 _HOST_NETWORK: Final = re.compile(r"""--net(?:work)?[=\s]+["']?host\b""")
 _PUBLISHED_PORT: Final = re.compile(
     r"""(^|-p|[\s="'])(?:0\.0\.0\.0:|127\.0\.0\.1:)?(\$[({]?PORT[)}]?:[\d$])"""

@@ -147,9 +147,10 @@ class Guard:
 @contextlib.contextmanager
 def ending_container(command: list[str]) -> Iterator[list[str]]:
     """Yield the command to start. If it runs a container, have it record the id, and kill that afterwards."""
-    verb = ["container", "run"] if command[1:2] == ["container"] else ["run"]
-    options = 1 + len(verb)
-    if command[0].rpartition("/")[2] not in CONTAINER_PROGRAMS or command[1:options] != verb:
+    start = subcommand_index(command)
+    verb = ["container", "run"] if command[start : start + 1] == ["container"] else ["run"]
+    options = start + len(verb)
+    if command[0].rpartition("/")[2] not in CONTAINER_PROGRAMS or command[start:options] != verb:
         yield command
         return
     import subprocess  # noqa: PLC0415 - these would slow the start of every other child
@@ -162,8 +163,17 @@ def ending_container(command: list[str]) -> Iterator[list[str]]:
         # Without the file no container was created, or it is removed already.
         with contextlib.suppress(OSError, subprocess.TimeoutExpired):
             order = ["rm", "--force", "--volumes"] if "--rm" in command else ["kill"]
-            words = [command[0], *order, id_file.read_text().strip()]
+            words = [*command[:start], *order, id_file.read_text().strip()]
             subprocess.run(words, capture_output=True, timeout=CONTAINER_KILL_SECONDS, check=False)  # noqa: S603
+
+
+def subcommand_index(command: list[str]) -> int:
+    """Find the first word after the global options, as in `docker --context NAME run`."""
+    for index, word in enumerate(command[1:], start=1):
+        may_be_option = word.startswith("-") or command[index - 1].startswith("-")
+        if word in {"run", "container", "compose"} or not may_be_option:
+            return index
+    return len(command)
 
 
 def execute(command: list[str], *, failure: int, guard: int) -> None:

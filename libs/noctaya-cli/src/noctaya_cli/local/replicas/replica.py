@@ -36,6 +36,7 @@ LEAST_GRACE = 2.0
 KILL_ALLOWANCE = 30.0
 """Seconds after SIGKILL by which a process is expected to be gone; freeing a model's memory takes a while."""
 HOLD_INTERVAL = 0.05
+_DETACHED = "exit code 0 before it was ready; keep the server in the foreground, without & or -d"
 
 
 class ReplicaPhase(StrEnum):
@@ -174,6 +175,12 @@ class Replica:
         suspension = self._freeze.suspension(UNRESPONSIVE_AFTER) if self._freeze else ""
         unready = self.was_ready and self.phase is not ReplicaPhase.READY and not self.stopping
         return suspension or ("it fails its health checks" if unready else "")
+
+    @property
+    def busy_limit(self) -> float:
+        """Seconds for which a request may keep it from answering health checks."""
+        probes = self._plan.probes
+        return probes.readiness.timeout if probes.spares_busy and probes.readiness else 0.0
 
     @property
     def restarts(self) -> int:
@@ -356,9 +363,13 @@ class Replica:
                     await self._end(child, ended, grace=health.grace or self._plan.grace)
             for task in (probing, stopped, killing, confirming):
                 task.cancel()
-        if health.failure and not health.started and health.probes.start_advice:
-            self._hopeless = True  # so that requests get the advice now, and not after a second start
-        self.reason = health.failure or str(ended.result())
+        failure = health.failure
+        if health.probes.start_advice and not health.started:
+            if not (failure or self.stopping) and ended.result().clean:
+                failure = _DETACHED
+            # Requests get the advice now, and not after a second start.
+            self._hopeless = bool(failure)
+        self.reason = failure or str(ended.result())
         return self.reason
 
     async def _confirm_files(self) -> None:

@@ -12,6 +12,7 @@ from typing import Final
 from noctaya_api.keep import time_text
 from noctaya_api.messages.turns import Activity, TurnNotice
 from noctaya_api.v1alpha1.llmservice_status import TURN_SERVICES, TurnState, TurnStatus
+from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_core.turns import Contender, Obstacle, Option, Replica, Turn, Wait
 from noctaya_core.turns.messages import (
     MAX_NAMES,
@@ -117,6 +118,8 @@ class Claim:
         self._options: Sequence[Option] = ()
         self._start_waits = Stopwatch()
         self._idle: float | None = None
+        self._last_request: float | None = None
+        """When it last had a request. Without a ready replica, the gateway tells only during a turn."""
         self._busy = self._is_heard = False
         self._scaling = scaling
         self._changed = changed
@@ -181,7 +184,7 @@ class Claim:
     @property
     def room_name(self) -> str:
         """What it takes, for messages."""
-        return ACCELERATORS if self._size is None else MEMORY
+        return ACCELERATORS if self._size is None and self.vendor != Vendor.CPU else MEMORY
 
     @property
     def live(self) -> int:
@@ -420,6 +423,10 @@ class Claim:
         self._is_heard = activity is not None
         if activity is not None:
             self._activity = activity
+            if activity.idle_seconds is not None:
+                self._last_request = now - activity.idle_seconds
+            elif activity.running or activity.waiting:
+                self._last_request = now
             if activity.wanted and not self.wanted:
                 self._scaling.resume()
                 self.wanted = self._scaling.pushed(True, now=now)
@@ -448,9 +455,9 @@ class Claim:
     def _idle_since(self, activity: Activity | None, now: float) -> float | None:
         if activity is None or activity.busy:
             return None
-        ended = None if activity.idle_seconds is None else now - activity.idle_seconds
         if self._held_since is None:
-            return now if ended is None else ended
+            return now - (activity.idle_seconds or 0.0)
+        ended = self._last_request
         if ended is not None and ended > self._held_since:
             return ended
         return self._held_since if self._serving_since is None else self._serving_since
@@ -479,7 +486,7 @@ class Claim:
             shown = list(cause.kept_by.items())[:MAX_NAMES]
             text = f"waits for the {room} of " + ", ".join(f"{name} (kept by {by})" for name, by in shown)
             remedies = [f"`noctaya unpin {name} --local`" for name, by in shown if by is Keeper.PIN][:1]
-            remedies += ["a run with more --accelerators"] if room == ACCELERATORS else []
+            remedies += ["a run with more --accelerators"] if self._size is None else []
             text += f"; {' or '.join(remedies)} makes room" if remedies else ""
         return f"needs {cause.shortage}, and {text}" if cause.shortage else text
 

@@ -102,9 +102,12 @@ def resolve_source(text: str, base: Path | None = None) -> list[Located]:
 
 def command_problem(file: ModelsFile, entry: Entry) -> str:
     """Say why a run from this shell could not start an entry's command; empty if it could."""
-    # A run also looks beside its own interpreter.
-    path = os.pathsep.join((*os.get_exec_path(), str(Path(sys.executable).parent)))
-    return start_problem(command_here(file, entry), settings_here(file, entry).env, path)
+    return start_problem(command_here(file, entry), settings_here(file, entry).env, run_path())
+
+
+def run_path() -> str:
+    """Return the PATH of a run from this shell, which also looks beside its own interpreter."""
+    return os.pathsep.join((*os.get_exec_path(), str(Path(sys.executable).parent)))
 
 
 class EntryModels:
