@@ -29,6 +29,7 @@ _PLANNED_FLAGS: Final = frozenset(
         *("--model", "--ctx-size", "--parallel", "--kv-unified", "--cache-ram", "--jinja"),
         *("--fit-ctx", "--fit-target", "--n-gpu-layers", "--max-model-len", "--gpu-memory-utilization"),
         *("--kv-cache-memory-bytes", "--slot-prompt-similarity", "PARAMETER num_ctx"),
+        *("--kv-unified-per-slot", "--no-cache-idle-slots"),
         *("--scheduling-policy", "--enable-priority-scheduling"),
         *("--default-priority-value", "--disable-priority-preemption"),
     }

@@ -2,6 +2,8 @@
 
 import pytest
 from noctaya_cli.deploy import lookup
+from noctaya_cli.nodes.offers import read_nodes
+from noctaya_cli.planner.target import Target
 from noctaya_cli.text.notes import SHORTAGE_ANNOTATION
 
 from .conftest import Deploy
@@ -36,5 +38,12 @@ def test_the_shortage_is_kept_for_as_long_as_the_arguments(
 
 def test_a_large_card_has_a_context_for_each_slot() -> None:
     made = plan(gguf(), gpu_node(*A100))
-    assert args(made).endswith("--ctx-size 163840 --parallel 4 --cache-ram 5760")
+    pool = "--ctx-size 163840 --kv-unified --kv-unified-per-slot 40960 --no-cache-idle-slots"
+    assert args(made).endswith(f"{pool} --parallel 4 --cache-ram 5760")
     assert "concurrency" not in made.service["spec"]["scaling"]
+
+
+def test_an_older_operator_gets_no_pool_which_it_would_take_for_one_context() -> None:
+    pools = read_nodes([gpu_node(*A100)])
+    cluster = Target(pools=pools, storage_classes={"standard": True}, knows_slot_cap=False)
+    assert "--ctx-size 163840 --parallel 4" in args(plan(gguf(), inventory=cluster))

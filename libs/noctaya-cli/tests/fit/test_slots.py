@@ -2,7 +2,9 @@
 
 import pytest
 from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_cli.fit.conversations import with_room
 from noctaya_cli.fit.fitting import Constraints, Fit, fit
+from noctaya_cli.fit.size import Size
 from noctaya_cli.models.describe import describe
 from noctaya_cli.text.sizes import GIB
 from noctaya_core.engine.description import Build
@@ -46,3 +48,27 @@ def test_four_slots_with_32k(
     assert flags in " ".join(args)
     assert ("--kv-unified" in args) == ("--kv-unified" in flags)
     assert [warning in each for each in found.warnings] == [True] * bool(warning)
+
+
+def fit_with(words: str, context: int = 0) -> Fit:
+    constraints = Constraints(line=CommandLine(words.split()), context=context)
+    found = fit(LLAMA_8B, Family.LLAMACPP, [card(48)], 64 * GIB, constraints)
+    assert isinstance(found, Fit)
+    return found
+
+
+@pytest.mark.parametrize("spare", [0, GIB])
+def test_a_pool_needs_spare_memory_for_its_larger_mask(spare: int) -> None:
+    apart = fit_with("--parallel 4", context=32768)
+    room = Size(device=spare, host=32 * GIB)
+    grown = with_room(apart, room, in_pod=False, may_add_slots=False, may_pool=True)
+    assert grown.choice.is_pooled == bool(spare)
+    assert (grown.estimate.main.buffers > apart.estimate.main.buffers) == bool(spare)
+    assert grown.estimate.main.cache == apart.estimate.main.cache
+
+
+@pytest.mark.parametrize("words", ["-np 4 -kvu -c 65536", "-np 4 -kvu -c 12288", "-np 4 -c 65536"])
+def test_a_cap_does_not_shrink_a_cache_of_a_stated_size(words: str) -> None:
+    capped = fit_with(f"{words} --kv-unified-per-slot 8192")
+    assert capped.context == 8192
+    assert capped.estimate == fit_with(words).estimate

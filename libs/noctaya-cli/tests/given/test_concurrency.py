@@ -99,3 +99,28 @@ def test_bad_values(host: Host, fields: str, problem: str) -> None:
     except OptionError as error:
         said = str(error)
     assert problem in said
+
+
+POOL = "--kv-unified --kv-unified-per-slot 4096 --no-cache-idle-slots"
+RELEASE = """echo 'version: 1.0.0 (build 1, commit f5e6915)
+--host --ctx-size --parallel --fit-ctx --cache-ram --slot-save-path --kv-unified --kv-unified-per-slot'"""
+
+
+@pytest.mark.parametrize(
+    ("fields", "flags"),
+    [
+        ("context: 4096", f"--ctx-size 16384 {POOL} --parallel 4"),
+        ("context: 4000", f"--ctx-size 16384 {POOL} --parallel 4"),
+        ("context: 4096, concurrency: 3", f"--ctx-size 12288 {POOL}"),
+        ("context: 4096, promptCacheDisk: 1Gi", "--ctx-size 16384 --parallel 4"),
+        ("args: -np 2 -kvu --kv-unified-per-slot 4096", "--ctx-size 8192"),
+        ("context: 8192, args: --kv-unified-per-slot 4096", "--ctx-size 16384 --parallel 4"),
+        ("args: -c 16384 --kv-unified-per-slot 4096", "--parallel 4 --kv-unified"),
+    ],
+)
+def test_slots_in_a_pool_have_whole_contexts_and_no_limit(host: Host, fields: str, flags: str) -> None:
+    file = models_file(host, fields)
+    host.install("llama-server", script=RELEASE)
+    plan = host.plans(file, env=RAM)[0]
+    assert flags in line(plan)
+    assert limits(plan) == ("3" if "concurrency" in fields else None, None)

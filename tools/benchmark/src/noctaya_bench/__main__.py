@@ -72,6 +72,7 @@ MEASURES: Final = {
     "B6": "workloads:measure",
     "B7": "real_engines:llama_server",
     "B8": "real_engines:vllm",
+    "B9": "llama_slots:measure",
     "K1": "sleepers:measure",
     "K2": "keda_writes:measure",
     "N1": "rented_nodes:measure",

@@ -142,6 +142,7 @@ class Build:
     """The release and commit that llama.cpp prints, which name a build that has no number."""
     cuda: int = 0
     """The major version of CUDA, if the image's tag names one."""
+    is_vulkan_image: bool = False
     flags: frozenset[str] = frozenset()
     """All that its help lists."""
     devices: tuple[Device, ...] | None = None
@@ -168,6 +169,8 @@ class Choice:
     """Whether the engine's slots share one context, since there is no room for one each."""
     slots: int = 0
     """Slots that spare memory gives a context each; 0 if it gives none."""
+    is_pooled: bool = False
+    """Whether the slots keep their whole contexts in one KV cache."""
     memory_fraction: float = 0
     """The part of each device that the engine may take; 0 for no cap."""
     cache: int = 0

@@ -91,6 +91,12 @@ class Settings:
     """Tokens for each request."""
     contexts: int = 1
     """How many whole contexts the KV cache holds, each for a slot of its own."""
+    is_pooled: bool = False
+    """Whether those contexts are in one buffer, over which attention needs a mask."""
+    context_cap: int = 0
+    """The most tokens that a request gets, however large the KV cache is."""
+    buffer_tokens: int = 0
+    """The stated size of each buffer of the KV cache, where a cap keeps `context` from showing it."""
     auto_context: bool = False
     """Whether the engine is asked for the longest context that fits."""
     devices: int = 0

@@ -20,6 +20,7 @@ from noctaya_cli.views.objects import Object
 _QUEUE_FLAGS: Final = {
     *("--scheduling-policy", "--enable-priority-scheduling", "--default-priority-value"),
     *("--disable-priority-preemption", "--kv-unified", "--slot-prompt-similarity"),
+    *("--kv-unified-per-slot", "--no-cache-idle-slots"),
 }
 """The planner's flags that only order and place requests. A model can do as much without them."""
 

@@ -82,6 +82,7 @@ def read_target(cluster: Reader) -> Target:
         knows_spare_slots=not schema or "spare slots" in schema,
         has_replicas=not schema or '"scaleUpStabilization"' in schema,
         has_common_metadata=not schema or '"commonMetadata"' in schema,
+        knows_slot_cap=not schema or '"updatePolicy"' in schema,  # both came with 0.10.0
         has_update_policy=not schema or '"updatePolicy"' in schema,
         has_remote_models=not schema or '"remoteModels"' in schema,
         pools=with_node_pools(nodes, _node_pools(cluster, unreadable)),

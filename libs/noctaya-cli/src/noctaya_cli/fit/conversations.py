@@ -1,5 +1,6 @@
 """How one model spends spare memory on a prompt cache and on slots. Pure; sizes are bytes."""
 
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
 
@@ -14,8 +15,8 @@ _MOST_CONVERSATIONS: Final = 8
 """A small model's size counts no larger cache than for so many conversations of its greatest length."""
 
 
-def with_room(fit: Fit, room: Size, *, in_pod: bool, may_add_slots: bool) -> Fit:
-    """Spend the room on a cache for two conversations, then on slots, and then on a larger cache.
+def with_room(fit: Fit, room: Size, *, in_pod: bool, may_add_slots: bool, may_pool: bool) -> Fit:
+    """Spend the room on a cache for two conversations, then on slots and their pool, then on a larger cache.
 
     A Pod reserves its cache, so that holds only one conversation.
     """
@@ -27,8 +28,7 @@ def with_room(fit: Fit, room: Size, *, in_pod: bool, may_add_slots: bool) -> Fit
         most = max(least, min(many, DEFAULT_PROMPT_CACHE) if fit.choice.is_bounded else DEFAULT_PROMPT_CACHE)
     for_slots = room.host - _more_cache(fit, least, room.host)
     best, for_cache = fit, room.host
-    for count in layout.use.own_slots if may_add_slots and _has_final_context(fit) else ():
-        wider = _with_slots(fit, count)
+    for wider in _wider_fits(fit, may_add_slots=may_add_slots, may_pool=may_pool):
         added = added_size(fit, wider)
         host = added.host + added.device if layout.shares_host_memory else added.host
         if (
@@ -74,8 +74,29 @@ def _has_final_context(fit: Fit) -> bool:
     return bool(fit.choice.context) and not (may_grow or fit.estimate.spilled or why_unbounded(fit))
 
 
+def _wider_fits(fit: Fit, *, may_add_slots: bool, may_pool: bool) -> Iterator[Fit]:
+    """Yield the layouts of slots that spare memory may give, the best last. A pool has a larger mask."""
+    if not _has_final_context(fit):
+        return
+    if may_pool and fit.layout.settings.contexts > 1:
+        yield _pooled(fit)
+    for count in fit.layout.use.own_slots if may_add_slots else ():
+        wider = _with_slots(fit, count)
+        yield wider
+        if may_pool:
+            yield _pooled(wider)
+
+
+def _pooled(fit: Fit) -> Fit:
+    layout = replace(fit.layout, settings=replace(fit.layout.settings, is_pooled=True))
+    choice = replace(fit.choice, is_pooled=True)
+    return replace(fit, choice=choice, layout=layout, estimate=layout.estimate(fit.context))
+
+
 def _with_slots(fit: Fit, count: int) -> Fit:
     use = replace(fit.layout.use, slots=count, checkpoints=count * CHECKPOINTS)
-    layout = replace(fit.layout, use=use, settings=replace(fit.layout.settings, contexts=count))
+    layout = replace(
+        fit.layout, use=use, settings=replace(fit.layout.settings, contexts=count, is_pooled=False)
+    )
     choice = replace(fit.choice, slots=count, context=fit.context, context_is_minimum=False)
     return replace(fit, choice=choice, layout=layout, estimate=layout.estimate(fit.context))

@@ -187,13 +187,13 @@ class Layout:
         if not self.use.keeps_cache:
             return 0
         kv_cache = sum(self._cells(each, tokens) * self._cell_size(each) for each in self.model.layers)
-        own = self.settings.contexts * int(kv_cache) + self.use.slots * self.sequence_state
+        own = self._cache_buffers * int(kv_cache) + self.use.slots * self.sequence_state
         return own + (self._draft.cache(tokens) if self._draft else 0)
 
     def conversation(self, tokens: int) -> int:
         """Compute what one sequence of this length takes in a prompt cache, with its checkpoints."""
         use = replace(self.use, slots=1, checkpoints=CHECKPOINTS)
-        one = replace(self, use=use, settings=replace(self.settings, contexts=1))
+        one = replace(self, use=use, settings=replace(self.settings, contexts=1, buffer_tokens=0))
         return one.cache(tokens) + one._checkpoints()
 
     @property
@@ -216,8 +216,9 @@ class Layout:
         logits = 0 if model.is_encoder else _FLOAT * (model.vocabulary + 2 * model.hidden_size)
         scores = 0 if self.use.flash_attention else _FLOAT * model.heads
         windows = (self._cells(each, tokens) for each in model.layers if each.kind is CacheKind.WINDOW)
-        masks = _MASK_VALUE * (tokens + max(windows, default=0))
-        attention = masks + tokens * scores + _FLOAT * _LAYER_WIDTHS * model.hidden_size
+        span = self._buffer_tokens(tokens)
+        masks = _MASK_VALUE * (span + max(windows, default=0))
+        attention = masks + span * scores + _FLOAT * _LAYER_WIDTHS * model.hidden_size
         feed_forward = _FLOAT * ((2 if model.is_encoder else 3) * model.feed_forward + 2 * model.hidden_size)
         return batch * max(logits, attention, feed_forward) + (
             self._draft.buffers(tokens) if self._draft else 0
@@ -278,7 +279,7 @@ class Layout:
         layers, on_devices = self.model.layer_count, self.settings.gpu_layers
         host_cache = cache * max(0, layers - on_devices) // layers if layers and on_devices is not None else 0
         host_cache = cache if self.settings.cache_on_host else host_cache
-        mask = _FLOAT * batch * tokens if self.use.uses_ggml else 0
+        mask = _FLOAT * batch * self._buffer_tokens(tokens) if self.use.uses_ggml else 0
         return Estimate(
             devices=self._spread(self.weights - self.host_weights, cache - host_cache, tokens),
             host=Need(weights=self.host_weights, cache=host_cache, buffers=mask, engine=engine),
@@ -293,13 +294,22 @@ class Layout:
             replace(fixed, weights=weights * part // whole, cache=cache * part // whole) for part in parts
         )
 
+    @property
+    def _cache_buffers(self) -> int:
+        return 1 if self.settings.is_pooled else self.settings.contexts
+
+    def _buffer_tokens(self, tokens: int) -> int:
+        """How many tokens one buffer of the KV cache holds: one context, or in a pool all of them."""
+        return self.settings.buffer_tokens or tokens * self.settings.contexts // self._cache_buffers
+
     def _cells(self, layers: Layers, tokens: int) -> int:
-        """How many tokens these layers keep for one context."""
+        """How many tokens these layers keep in one buffer."""
+        whole = self._buffer_tokens(tokens)
         if layers.kind is not CacheKind.WINDOW or self.use.whole_windows:
-            return tokens
-        sharing = self.use.slots // self.settings.contexts
+            return whole
+        sharing = self.use.slots // self._cache_buffers
         cells = sharing * layers.window + (self.use.batch or tokens)
-        return min(tokens, -(-cells // _CELL_STEP) * _CELL_STEP)
+        return min(whole, -(-cells // _CELL_STEP) * _CELL_STEP)
 
     def _cell_size(self, layers: Layers) -> float:
         """One token in these layers. With more devices than KV heads, tensor parallelism copies the heads."""

@@ -237,6 +237,7 @@ def _fit_slots(layout: Layout, traits: EngineTraits, constraints: Constraints) -
 def _fit(layout: Layout, traits: EngineTraits, constraints: Constraints) -> Fit:
     model, use = layout.model, layout.use
     asked = constraints.context or layout.settings.context or model.stored_context
+    asked = min(asked, layout.settings.context_cap or asked)
     tokens, source = (asked, ContextSource.USER) if asked else _context(layout, constraints)
     own_memory = bool(layout.devices) and not layout.shares_host_memory
     # Only ggml reserves memory for a context that the model doesn't need or state.

@@ -103,7 +103,13 @@ def _grown(placement: Placement, shared: Size | None, target: Target) -> Placeme
     # A Pod on CPUs reserves what it gets, and a card that is not counted by sizes may have other users.
     has_own_memory = bool(fit.layout.devices) and not (fit.layout.shares_host_memory or target.shares_cards)
     may_add_slots = not spec.concurrency and (has_own_memory or target.capacity is not None)
-    grown = with_room(fit, room, in_pod=not target.is_machine, may_add_slots=may_add_slots)
+    may_pool = (
+        target.knows_slot_cap
+        # A saved conversation opens only in its own layout, and a pool comes and goes with the spare memory.
+        and not spec.prompt_cache_disk
+        and placement.traits.prefers_pool(placement.model, fit.choice, placement.line)
+    )
+    grown = with_room(fit, room, in_pod=not target.is_machine, may_add_slots=may_add_slots, may_pool=may_pool)
     if size and target.is_machine and (size.device or not spec.memory):
         added = added_size(fit, grown)
         device = size.device if spec.memory else size.device + added.device

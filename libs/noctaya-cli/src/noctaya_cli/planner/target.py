@@ -219,6 +219,8 @@ class Target:
     """Whether the CRDs have scaling.concurrency and endpoint.overflowAfter."""
     knows_spare_slots: bool = True
     """Whether the gateway guards llama-server's shared context without scaling.concurrency."""
+    knows_slot_cap: bool = True
+    """Whether the operator reads the cap of llama-server's slots, and doesn't take a pool for one context."""
     has_replicas: bool = True
     """Whether the CRDs have the metric load, scaling.scaleUpStabilization and the cache PerReplica."""
     may_add_sharing: bool = True

@@ -20,10 +20,11 @@ from noctaya_small_models.catalogue import GGUF, MAIN, MODELS, ensure_model
 from ..busy.clients import BATCH_TEAM, CHAT_TEAM, TEAM_KEYS
 from ..busy.replay import LEAST_THROUGHPUT, Outcome
 from ..busy.run import Run
+from ..cached_run import NATIVE_ENGINE
 from ..figures import percentile, written
 from ..lab import Lab
 from ..request import first_token
-from .swaps import ENGINE, engine_arguments, find_engine
+from .swaps import ENGINE, engine_arguments
 
 MODEL: Final = "chat"
 ALONE: Final = "the engine alone"
@@ -33,14 +34,20 @@ LIGHT_EVERY: Final = 2.0
 
 
 def llama_server(lab: Lab) -> None:
+    alone, ours = start_llama_servers(lab, NATIVE_ENGINE)
+    _compare(lab, alone=alone, ours=ours)
+
+
+def start_llama_servers(lab: Lab, build: str) -> tuple[int, int]:
+    """Start a build on its own defaults, and under `noctaya run`. Returns the ports in that order."""
     folder = ensure_model(MODELS[MAIN])
     (model := lab.folder / f"{MODEL}.gguf").symlink_to(folder / GGUF)
-    run = _start_run(lab, ENGINE, model)
+    run = _start_run(lab, build, model)
     (port,) = free_ports(1)
-    argv = [find_engine(lab), *engine_arguments(folder, name=MODEL, port=port)]
+    argv = [lab.program(build), *engine_arguments(folder, name=MODEL, port=port)]
     alone = lab.start(ENGINE, argv, port, LLAMA_ARG_THREADS="1")  # as `environment_of` sets it for the run
     until(lambda: lab.http.get(f"{alone.url}/health").is_success, what=f"{ENGINE} is ready", within=300)
-    _compare(lab, alone=port, ours=run.port())
+    return port, run.port()
 
 
 def vllm(lab: Lab) -> None:

@@ -188,6 +188,8 @@ class EngineTraits:
     splits_layers: bool = False
     """Whether it spreads its layers over any number of accelerators by itself."""
     sizing: Sizing = field(default_factory=Sizing)
+    prefers_pool: Callable[[Model, Choice, CommandLine], bool] = lambda *_: False
+    """Tells whether slots with a context each may have one KV cache, and are faster with it."""
     stated_room: Callable[[CommandLine], int] = lambda _line: 0
     """Requests at once by the command line, for an engine that doesn't report that number; 0 if unknown."""
     has_priorities: Callable[[CommandLine, Task | None], bool] = lambda *_: False
@@ -230,7 +232,11 @@ class EngineTraits:
     def image_build(self, image: str) -> Build:
         """Describe the engine in an image by its tag. An image without a version counts as the newest."""
         cuda = re.search(r"-cu(?:da)?(1[1-9])", image.rpartition("/")[2])
-        return Build(version=self.version_of(image), cuda=int(cuda[1]) if cuda else 0)
+        return Build(
+            version=self.version_of(image),
+            cuda=int(cuda[1]) if cuda else 0,
+            is_vulkan_image="-vulkan" in image.rpartition("/")[2],
+        )
 
     def version_of(self, image: str) -> tuple[int, ...]:
         """Read the engine's version from the tag of an official image; empty for another image."""

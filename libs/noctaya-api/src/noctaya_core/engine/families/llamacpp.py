@@ -14,6 +14,7 @@ from noctaya_core.engine import memory
 from noctaya_core.engine._model_files import Container, ModelArguments, literal, model_file
 from noctaya_core.engine.description import Build, CacheKind, Choice, Device, Format, Launch, Model
 from noctaya_core.engine.families._chat_formats import template_features, template_notes
+from noctaya_core.engine.families._llamacpp_pool import KEEP_IDLE_SLOTS, SLOT_CAP, skips_other_slots, slot_cap
 from noctaya_core.engine.families._traits import EngineTraits, FilePath, Naming
 from noctaya_core.engine.memory import MemoryUse, ggml_memory
 from noctaya_core.engine.modelfile import parameter_args
@@ -124,17 +125,31 @@ def _read_more(line: CommandLine, settings: Settings) -> Settings:
         place == "CPU" and "exps" in tensors and not re.search("[0-9]", tensors)
         for tensors, _, place in rules
     )
-    contexts = _contexts(line)
     return replace(
-        settings,
-        context=settings.context // contexts,
-        contexts=contexts,
+        _read_contexts(line, settings),
         kv_scale=sum(_BITS.get(line.value(option), 16) for option in _CACHE_TYPES) / 32,
         gpu_layers=gpu_layers,
         host_expert_layers=ALL_LAYERS if all_experts else line.number(_N_CPU_MOE),
         cache_on_host=line.is_on(Option("--no-kv-offload", "-nkvo")),
         tasks=frozenset(filter(None, [_asked_task(line)])),
         has_unknown_room=line.has(_REMOTE_DEVICES) or line.has(_UNIFIED_MEMORY),
+    )
+
+
+def _read_contexts(line: CommandLine, settings: Settings) -> Settings:
+    contexts = _contexts(line)
+    cap = line.number(SLOT_CAP)
+    if not cap:
+        return replace(settings, context=settings.context // contexts, contexts=contexts)
+    is_pooled = line.is_on(_SHARED_CACHE) or not line.number(_SIZING.max_sequences)
+    buffer_tokens = settings.context if is_pooled else settings.context // contexts
+    return replace(
+        settings,
+        context=min(cap, buffer_tokens) if line.has(_SIZING.context) else cap,
+        contexts=contexts,
+        is_pooled=is_pooled,
+        context_cap=cap,
+        buffer_tokens=buffer_tokens,
     )
 
 
@@ -145,6 +160,8 @@ def _slots(line: CommandLine) -> int:
 
 def _contexts(line: CommandLine) -> int:
     """Count the equal parts into which llama-server divides `--ctx-size`."""
+    if line.number(SLOT_CAP):
+        return _slots(line)
     return 1 if line.is_on(_SHARED_CACHE) else line.number(_SIZING.max_sequences) or 1
 
 
@@ -188,7 +205,7 @@ def _launch(model: Model, choice: Choice, line: CommandLine, path: FilePath) -> 
         args += (_ADAPTER.flags[0], path(file))
     sees = has_own or (model.sees_images and _PROJECTOR.flags[0] in args)
     job = _chat(model, choice, line) if _task(model, line) is Task.GENERATE else _vectors(model, choice, line)
-    args += job.args + _context_args(choice, line) + _bounds(model, choice, line)
+    args += job.args + _context_args(model, choice, line) + _bounds(model, choice, line)
     args += _device_args(choice, line) + _layer_args(model, choice, line)
     if choice.reads_from_disk and _NO_REPACK.flags[0] in choice.build.flags:
         args += line.default(_NO_REPACK)  # repacked weights are copies, which must stay in RAM
@@ -211,7 +228,24 @@ def _launch(model: Model, choice: Choice, line: CommandLine, path: FilePath) -> 
     if model.sees_images and not sees and not line.has(_NO_PROJECTOR):
         notes += (f"it reads no images, since llama.cpp needs a projector file; pass --mmproj FILE {_WHERE}",)
     features = job.features + (("images",) if sees else ())
-    return Launch(args=args, features=features, notes=notes, concurrency=1 if has_spare_slots else 0)
+    runs_one = has_spare_slots and not _holds_all_slots(line, _AUTO_SLOTS)
+    return Launch(args=args, features=features, notes=notes, concurrency=1 if runs_one else 0)
+
+
+def _holds_all_slots(line: CommandLine, slots: int) -> bool:
+    """Tell whether a cap keeps so many slots from filling the stated KV cache."""
+    return 0 < slots * line.number(SLOT_CAP) <= line.number(_SIZING.context)
+
+
+def _prefers_pool(model: Model, choice: Choice, line: CommandLine) -> bool:
+    own_layout = (_SIZING.context, _FIT_CONTEXT, _SHARED_CACHE, _OWN_CACHES, SLOT_CAP, KEEP_IDLE_SLOTS)
+    return (
+        _task(model, line) is Task.GENERATE
+        and not any(map(line.has, (*own_layout, _SAVED_SLOTS, _DRAFT, _REMOTE_DEVICES)))
+        and line.value(_FLASH_ATTENTION) not in {"off", "0", "false", "disabled"}
+        and "Vulkan" not in line.value(_DEVICES)
+        and skips_other_slots(choice.build, choice.devices)
+    )
 
 
 def _gets_spare_slots(model: Model, build: Build, line: CommandLine) -> bool:
@@ -249,6 +283,8 @@ def _prompt_cache(model: Model) -> int:
 
 def _stated_room(line: CommandLine) -> int:
     """Return 1 for the spare slots of `_launch`. Slots that the owner asked for are all meant to be used."""
+    if _holds_all_slots(line, _slots(line)):
+        return 0
     return 1 if line.is_on(_SHARED_CACHE) and line.value(_SLOT_SIMILARITY) == _ANY_SIMILARITY else 0
 
 
@@ -265,9 +301,14 @@ def _version_by_help(text: str) -> tuple[int, ...]:
     return (max(builds, default=1),) if is_old else ()
 
 
-def _context_args(choice: Choice, line: CommandLine) -> tuple[str, ...]:
+def _context_args(model: Model, choice: Choice, line: CommandLine) -> tuple[str, ...]:
     if not choice.context or line.has(_SIZING.context):
         return ()
+    contexts = choice.slots or _contexts(line)
+    if choice.is_pooled:
+        cap = slot_cap(choice.context, model.max_context)
+        pool = line.default(_SIZING.context, contexts * cap) + line.default(_SHARED_CACHE)
+        return pool + line.default(SLOT_CAP, cap) + line.default(KEEP_IDLE_SLOTS)
     if choice.shares_context:
         return line.default(_SIZING.context, choice.context) + line.default(_SHARED_CACHE)
     can_fit = bool(choice.devices) and line.value(_FIT) != "off" and _has_option(choice.build, _FIT_CONTEXT)
@@ -275,7 +316,7 @@ def _context_args(choice: Choice, line: CommandLine) -> tuple[str, ...]:
     is_capped = choice.memory_fraction or any(device.shares_host_memory for device in choice.devices)
     if can_fit and (line.has(_FIT_CONTEXT) or (choice.context_is_minimum and not is_capped)):
         return line.default(_FIT_CONTEXT, choice.context)
-    return line.default(_SIZING.context, choice.context * (choice.slots or _contexts(line)))
+    return line.default(_SIZING.context, choice.context * contexts)
 
 
 def _device_args(choice: Choice, line: CommandLine) -> tuple[str, ...]:
@@ -487,6 +528,7 @@ TRAITS: Final = EngineTraits(
     splits_layers=True,
     model_option=_MODEL,
     sizing=_SIZING,
+    prefers_pool=_prefers_pool,
     stated_room=_stated_room,
     read_more=_read_more,
     memory_use=_memory_use,

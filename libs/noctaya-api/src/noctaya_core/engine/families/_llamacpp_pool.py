@@ -1,0 +1,50 @@
+"""Where llama-server's slots are faster in one KV cache, the pool, than with a cache each.
+
+With a cache each, a pass through the model takes only neighbouring slots, and equally many tokens from each.
+A pool has no such limit, but long prompts are slower in it unless attention skips the other slots' tokens.
+"""
+
+import re
+from collections.abc import Sequence
+from typing import Final
+
+from noctaya_api.v1alpha1.vendor import Vendor
+
+from noctaya_core.engine.description import Build, Device
+from noctaya_core.engine.settings import Option
+
+SLOT_CAP: Final = Option("--kv-unified-per-slot", variable="LLAMA_ARG_KV_UNIFIED_PER_SLOT")
+KEEP_IDLE_SLOTS: Final = Option(
+    "--no-cache-idle-slots", "--cache-idle-slots", variable="LLAMA_ARG_CACHE_IDLE_SLOTS"
+)
+"""Without it, each request moves a pool's idle conversations to the prompt cache, which may be too small."""
+_FIRST_BUILD: Final = (12359,)
+"""Release 1.0.0."""
+_RELEASE: Final = re.compile(r"[1-9]\d*\.")
+"""The label of release 1.0.0 or newer. A build from a shallow clone has no number."""
+_TURING: Final = (7, 5)
+_CELL_STEP: Final = 256
+
+
+def skips_other_slots(build: Build, devices: Sequence[Device]) -> bool:
+    """Tell whether flash attention is known to read only a slot's own tokens, and the build has a cap."""
+    if build.flags and SLOT_CAP.flags[0] not in build.flags:
+        return False
+    is_recent = build.version >= _FIRST_BUILD or bool(_RELEASE.match(build.label))
+    return is_recent and all(_has_kernel(build, each) for each in devices)
+
+
+def slot_cap(context: int, model_limit: int) -> int:
+    """Round a context up as llama-server does for a slot with its own cache, so that no token is lost."""
+    rounded = -(-context // _CELL_STEP) * _CELL_STEP
+    return max(context, min(rounded, model_limit or rounded))
+
+
+def _has_kernel(build: Build, device: Device) -> bool:
+    names = [each.id for each in build.devices or ()]
+    if device.is_vulkan or build.is_vulkan_image:
+        return False
+    if device.vendor is Vendor.CPU:  # Apple's GPU, or one of an unknown maker
+        return any(name.startswith(("MTL", "Metal")) for name in names)
+    has_cuda = not build.command or any(name.startswith("CUDA") for name in names)
+    return device.vendor is Vendor.NVIDIA and device.capability >= _TURING and has_cuda
