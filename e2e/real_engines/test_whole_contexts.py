@@ -41,7 +41,7 @@ def test_no_request_takes_anothers_context(tmp_path: Path, build: str, write: Ca
         assert continued.distance(desk.ask("chat", go_on(messages), cache_prompt=False)) < ROUNDING
 
         def fill_slot(topic: str) -> int:
-            body = {"model": "chat", "messages": begin(topic, 440), "ignore_eos": True}
+            body = {"model": "chat", "messages": begin(topic, 440)}
             answer = desk.client.post("/chat/completions", json=body).raise_for_status().json()
             return int(answer["usage"]["total_tokens"])
 
