@@ -14,6 +14,7 @@ from noctaya_operator.decide.update.states import RETRY_PAUSE
 from noctaya_operator.kinds import INFERENCE_RUNTIMES, LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.resources import DEPLOYMENTS, PODS
+from noctaya_operator.observe.caches import REMOVAL_MAX_AGE
 from rollouts import BAD, NEW, OLD
 from samples import STANDBY_RUNTIME, merged, standby_spec
 from updates import CRASH, HANG, flags, served, state, template
@@ -444,7 +445,8 @@ async def test_a_replica_that_answers_and_yields_before_its_probe_proves_its_own
         assert state(cluster) == expected
 
 
-async def test_a_pod_is_not_proved_by_an_answer_of_the_pod_that_it_replaced():
+@pytest.mark.parametrize("end", ["removed", "finished", pytest.param("forgotten", marks=pytest.mark.slow)])
+async def test_a_pod_is_not_proved_by_an_answer_of_the_pod_that_it_replaced(end):
     async with Cluster() as cluster:
         await cluster.idle_service(updatePolicy="Rollback")
         await cluster.gateway_pod(address="10.0.0.9")
@@ -464,7 +466,14 @@ async def test_a_pod_is_not_proved_by_an_answer_of_the_pod_that_it_replaced():
             now=cluster.now(), activations=[answered]
         ).to_json()
         await cluster.settle(2)
-        cluster.server.remove(PODS, NAMESPACE, "chat-former")
+        if end == "finished":
+            cluster.server.set_status(PODS, NAMESPACE, "chat-former", {"phase": "Succeeded"})
+        else:
+            cluster.server.remove(PODS, NAMESPACE, "chat-former")
+        if end == "forgotten":
+            await cluster.settle(REMOVAL_MAX_AGE.total_seconds() + 1)
+            cluster.server.put(pod(running(), name="other-abc", service="other"))
+            cluster.server.remove(PODS, NAMESPACE, "other-abc")
         await cluster.settle()
         cluster.server.put(merged(replica, {"metadata": {"deletionTimestamp": now.strftime(SECONDS)}}))
         await cluster.scale(0)

@@ -205,14 +205,14 @@ class Removals:
 
     def __init__(self, pods: Reflector, now: Callable[[], datetime]) -> None:
         self._now = now
-        self._started = now()
+        self._known_since = now()
         self._times: dict[Key, datetime] = {}
         """Oldest first."""
         pods.subscribe(self._changed)
 
     def last(self, service: Key) -> datetime:
-        """The time of a recent removal, or else the operator's start, before which it saw none."""
-        return self._times.get(service, self._started)
+        """The time of a recent removal, or else the time since which it knows that there was none."""
+        return self._times.get(service, self._known_since)
 
     def _changed(self, old: Object | None, new: Object | None) -> None:
         if old is None or new is not None or names.LABEL_RUNTIME not in labels_of(old):
@@ -223,4 +223,4 @@ class Removals:
         self._times.pop(service, None)
         self._times[service] = now
         while now - self._times[oldest := next(iter(self._times))] > REMOVAL_MAX_AGE:
-            del self._times[oldest]
+            self._known_since = self._times.pop(oldest)

@@ -18,7 +18,7 @@ from noctaya_core.cluster.quotas import is_quota_full
 
 from noctaya_operator.decide.update.pods import live_stamp
 from noctaya_operator.decide.update.states import Failure, Seen
-from noctaya_operator.kube.objects import Object, condition_of, key_of, metadata_of, time_of
+from noctaya_operator.kube.objects import Object, condition_of, key_of, labels_of, metadata_of, time_of
 from noctaya_operator.kube.pods import MAIN, container_status, container_statuses, is_ready, node_of, state_of
 from noctaya_operator.plan.download import JobState
 from noctaya_operator.plan.revision import Record, Update, stamp_of
@@ -27,7 +27,7 @@ from noctaya_operator.report.diagnose import diagnose_pod, refusal
 from noctaya_operator.report.engine_failure import OUT_OF_MEMORY, last_crash
 from noctaya_operator.report.pod_wait import created_at
 from noctaya_operator.report.state import ServiceState
-from noctaya_operator.snapshot import Snapshot, engines
+from noctaya_operator.snapshot import Snapshot
 
 CONTROLLER_DELAY: Final = 5.0
 """Seconds for which a Deployment may still report the failure of its former template."""
@@ -99,8 +99,9 @@ def _served_and_left(snapshot: Snapshot, start: ActivationRecord | None, stamp: 
         return False  # an earlier Pod has answered
     if snapshot.replica_removed is not None and snapshot.replica_removed > ready:
         return False  # the Pod that has gone since may have answered
-    # With a Pod of another revision beside it, the gateway may have reached that one.
-    return bool(own and start.started) and all(stamp_of(pod) == stamp for pod in engines(snapshot.pods))
+    # The gateway may have reached a Pod of another revision, even one that has finished by now.
+    stamps = {stamp_of(pod) for pod in snapshot.pods if names.LABEL_RUNTIME in labels_of(pod)}
+    return bool(own and start.started) and stamps == {stamp}
 
 
 def _served_before(snapshot: Snapshot, state: ServiceState) -> bool:
