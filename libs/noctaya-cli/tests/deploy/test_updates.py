@@ -17,6 +17,7 @@ CHAT = f"{OWN_SERVICES}/chat"
 SCHEMA = f"/openapi/v3{SERVICES}"
 OLD = "models: {chat: hf://org/old}\n"
 NEW = "models: {chat: hf://org/new}\n"
+STARTED = {"lastActivation": {"outcome": "Succeeded"}}
 FIXED = {"provisioner": "ebs.csi.aws.com"}
 EXPANDS = FIXED | {"allowVolumeExpansion": True}
 
@@ -248,8 +249,21 @@ def test_weights_that_no_revision_keeps_are_given_up_only_with_consent(
         api.objects[SCHEMA] = {"keepWarm": {}}
     apply(OLD)
     api.objects.pop(SCHEMA, None)
-    api.objects[CHAT]["status"] = status("Unproven", lastGood={})
+    api.objects[CHAT]["status"] = status("Unproven", lastGood={}) | STARTED
+    before = dict(specs(api)["chat"])
     assert "with --prune" in apply(NEW, code=1).stderr
     assert specs(api)["chat"]["model"]["source"]["uri"] == "hf://org/old"
-    apply(NEW, consent)
+    assert specs(api)["chat"] == before
+    assert "your edit" not in apply(NEW, consent).stdout
     assert specs(api)["chat"]["model"]["source"]["uri"] == "hf://org/new"
+
+
+def test_an_older_service_that_never_started_holds_up_no_other_model(api: Store, apply: Deploy) -> None:
+    api.objects[SCHEMA] = {"keepWarm": {}}
+    apply(OLD)
+    del api.objects[SCHEMA]
+    api.objects[CHAT]["status"] = status("Unproven", lastGood={})
+    api.writes.clear()
+    assert "with --prune" in apply("models: {chat: hf://org/new, other: hf://org/other}", code=1).stderr
+    assert "other" in specs(api)
+    assert ("PATCH", CHAT) not in api.writes

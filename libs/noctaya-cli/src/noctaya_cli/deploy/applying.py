@@ -109,7 +109,7 @@ def check_plan(
     namespace = spec.namespace or cluster.namespace
     if live is not None and (record := record_of(live)) is not None:
         patch, changed = service_patch(model, live, record)
-        require_way_back(model, live)
+        require_way_back(model, live, patch)
     secret, secret_exists = _secret(cluster, spec, namespace)
     wanted = [*new_objects, *([secret] if secret and not secret_exists else [])]
     wanted += [] if live else [model.manifest]
@@ -137,8 +137,7 @@ def apply_plan(
     wanted, patch, changed, secret = check_plan(cluster, model, new_objects, live)
     before_writing()
     if live and patch:
-        live = _with_policy_first(cluster, live, patch, namespace)
-        require_way_back(model, live)  # a service that had no policy tells only now
+        live = _with_policy_first(cluster, model, live, patch, namespace)
         if has_new_source(spec, live) and not good_source(live):
             report(f"warning: {spec.name} has no revision to go back to if the new model fails")
     created: list[Object] = []
@@ -190,7 +189,9 @@ def _unmet_notes(model: PlannedModel, service: Object, changed: Sequence[str]) -
             yield f"note: your edit of {name} stays; the new model would get {shown}"
 
 
-def _with_policy_first(cluster: Cluster, live: Object, patch: Object, namespace: str) -> Object:
+def _with_policy_first(
+    cluster: Cluster, model: PlannedModel, live: Object, patch: Object, namespace: str
+) -> Object:
     """Write a new policy before a change of the engine, so that the operator records the former revision.
 
     Returns the service as it is then. Raises OptionError and ClusterError.
@@ -212,7 +213,15 @@ def _with_policy_first(cluster: Cluster, live: Object, patch: Object, namespace:
                 "recorded a revision to go back to; check it with `noctaya doctor`, and deploy again"
             )
         time.sleep(0.2)
-    return written | {"status": seen["status"]}
+    written |= {"status": seen["status"]}
+    try:
+        require_way_back(model, written, patch)
+    except OptionError:
+        # The next run would take the policy for its owner's edit.
+        former = {"metadata": {}, "spec": {"updatePolicy": live["spec"].get("updatePolicy")}}
+        _update(cluster, written, former, namespace)
+        raise
+    return written
 
 
 def _secret(cluster: Cluster, spec: ModelSpec, namespace: str) -> tuple[Object | None, bool]:

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 from noctaya_api.model_source import parse_model_source
 from noctaya_api.quantity import parse_quantity
 from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
+from noctaya_api.v1alpha1.llmservice_status import ActivationOutcome
 from noctaya_api.v1alpha1.llmservice_update import UpdatePolicy
 
 from noctaya_cli.cluster.access import Reader, core_path
@@ -81,11 +82,13 @@ def with_new_weights(
     )
 
 
-def require_way_back(model: PlannedModel, live: Object) -> None:
+def require_way_back(model: PlannedModel, live: Object, patch: Object) -> None:
     """Raise OptionError if the plan costs downloaded weights that the update policy is expected to keep."""
     has_consent = model.may_prune or model.spec.update_policy == UpdatePolicy.REPLACE
-    if has_consent or not rolls_back(live) or good_source(live):
+    if has_consent or good_source(live) or not (rolls_back(live) or rolls_back(patch)):
         return
+    if not rolls_back(live) and _may_have_served(live):
+        return  # the operator tells once the service has its policy
     deletes = "replace" in model.cache_changes and not value_at(live, "spec.cache.claimName", "")
     if not deletes or value_at(live, "status.prewarm.state", "") != "Complete":
         return
@@ -96,6 +99,11 @@ def require_way_back(model: PlannedModel, live: Object) -> None:
         f"start it once with `noctaya wake {name} -n {live['metadata']['namespace']}` and deploy again, "
         f"or give up the old weights with {option}"
     )
+
+
+def _may_have_served(live: Object) -> bool:
+    has_started = value_at(live, "status.lastActivation.outcome", "") == ActivationOutcome.SUCCEEDED
+    return has_started or value_at(live, "status.replicas", 0) > 0
 
 
 def _require_claim(spec: ModelSpec, cluster: Reader, claims: str) -> None:
