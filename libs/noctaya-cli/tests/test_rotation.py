@@ -6,11 +6,9 @@ from collections import Counter
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from noctaya_api.messages.turns import Activity
 from noctaya_api.turn_limits import RETRY_GAP
 from noctaya_cli.local.events import EventKind
 from noctaya_cli.local.replicas.accelerators import Accelerators, TooFewVisible
-from noctaya_cli.local.scaling.room import MachineRoom
 from noctaya_cli.local.sentences import describe
 from noctaya_kit.simulation.clock import now, virtual_time
 from noctaya_kit.simulation.run import AnswerCut, Model, simulation
@@ -322,16 +320,3 @@ async def test_a_model_on_cpus_waits_for_memory() -> None:
         two.ask()
         await asyncio.sleep(1)
         assert "waits for the memory of one" in two.claim.explanation()
-
-
-@virtual_time
-async def test_the_last_request_is_remembered_when_the_gateway_leaves_a_service_out() -> None:
-    async with simulation() as run:
-        one = run.add("one", load=100)
-        one.ask()
-        await asyncio.sleep(5)
-        claim = one.claim
-        room = MachineRoom(run.rotation.limits, [claim.need], claim.holdings.values(), wanting=set())
-        claim.observe(Activity(idle_seconds=1), now())
-        claim.observe(Activity(), now())
-        assert claim.contender(now(), room, any_warm=False).idle_since == now() - 1

@@ -118,8 +118,6 @@ class Claim:
         self._options: Sequence[Option] = ()
         self._start_waits = Stopwatch()
         self._idle: float | None = None
-        self._last_request: float | None = None
-        """When it last had a request. Without a ready replica, the gateway tells only during a turn."""
         self._busy = self._is_heard = False
         self._scaling = scaling
         self._changed = changed
@@ -423,10 +421,6 @@ class Claim:
         self._is_heard = activity is not None
         if activity is not None:
             self._activity = activity
-            if activity.idle_seconds is not None:
-                self._last_request = now - activity.idle_seconds
-            elif activity.running or activity.waiting:
-                self._last_request = now
             if activity.wanted and not self.wanted:
                 self._scaling.resume()
                 self.wanted = self._scaling.pushed(True, now=now)
@@ -455,9 +449,9 @@ class Claim:
     def _idle_since(self, activity: Activity | None, now: float) -> float | None:
         if activity is None or activity.busy:
             return None
+        ended = None if activity.idle_seconds is None else now - activity.idle_seconds
         if self._held_since is None:
-            return now - (activity.idle_seconds or 0.0)
-        ended = self._last_request
+            return now if ended is None else ended
         if ended is not None and ended > self._held_since:
             return ended
         return self._held_since if self._serving_since is None else self._serving_since
