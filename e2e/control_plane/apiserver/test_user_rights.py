@@ -201,7 +201,10 @@ def test_a_deployer_deploys_a_model_and_a_file_and_prunes(
         before = world.api.get(world.path("chat"))
         hub.create("org/next", {"config.json": "{}", "model.safetensors": "1"})
         file.write_text("keys: keys.txt\nmodels: {chat: 'hf://org/next'}")
-        deploy(str(file), "--no-wait", "--prune")  # it has never served, so no revision keeps its weights
+        # It has never served, so no revision keeps its weights, and their loss needs consent.
+        assert person.run("deploy", str(file), "--no-wait", "--runtime=engine", "-n", world.namespace) != 0
+        assert world.api.get(world.path("chat"))["spec"] == before["spec"]
+        deploy(str(file), "--no-wait", "--prune")
     after = world.api.get(world.path("chat"))
     assert after["metadata"]["uid"] == before["metadata"]["uid"]
     assert after["spec"]["model"]["source"]["uri"] == "hf://org/next"
