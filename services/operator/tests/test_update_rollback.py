@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
-from datetime import timedelta
+from datetime import datetime, timedelta
 from random import Random
 
 import pytest
@@ -22,6 +22,15 @@ from updates import CRASH, HANG, flags, served, state, template
 pytestmark = pytest.mark.looptime
 
 UPDATE_FAILED = ("True", "UpdateFailed")
+
+
+def report_answer(cluster: Cluster, *, requested: datetime) -> None:
+    """Let the gateway at 10.0.0.9 say that a replica has just answered."""
+    now = cluster.now()
+    answered = ListedActivation(id="a" * 32, requested=requested, ready=now, first_byte=now)
+    cluster.progress[f"http://10.0.0.9:8080{names.PATH_ACTIVATIONS}"] = lambda: ActivationList(
+        now=cluster.now(), activations=[answered]
+    ).to_json()
 
 
 @pytest.mark.slow
@@ -433,10 +442,7 @@ async def test_a_replica_that_answers_and_yields_before_its_probe_proves_its_own
             await flags(cluster, CRASH)
 
         now = cluster.now()
-        answered = ListedActivation(id="a" * 32, requested=requested, ready=now, first_byte=now)
-        cluster.progress[f"http://10.0.0.9:8080{names.PATH_ACTIVATIONS}"] = lambda: ActivationList(
-            now=cluster.now(), activations=[answered]
-        ).to_json()
+        report_answer(cluster, requested=requested)
         await cluster.settle()  # until the operator has asked the gateway
         assert state(cluster) == "Unproven"
         cluster.server.put(merged(replica, {"metadata": {"deletionTimestamp": now.strftime(SECONDS)}}))
@@ -461,10 +467,7 @@ async def test_a_pod_is_not_proved_by_an_answer_of_the_pod_that_it_replaced(end)
         await cluster.settle(2)
 
         now = cluster.now()
-        answered = ListedActivation(id="a" * 32, requested=requested, ready=now, first_byte=now)
-        cluster.progress[f"http://10.0.0.9:8080{names.PATH_ACTIVATIONS}"] = lambda: ActivationList(
-            now=cluster.now(), activations=[answered]
-        ).to_json()
+        report_answer(cluster, requested=requested)
         await cluster.settle(2)
         if end == "finished":
             cluster.server.set_status(PODS, NAMESPACE, "chat-former", {"phase": "Succeeded"})
@@ -486,11 +489,7 @@ async def test_a_pod_is_not_proved_by_an_answer_from_before_it_existed():
         await cluster.idle_service(updatePolicy="Rollback")
         await cluster.gateway_pod(address="10.0.0.9")
         await cluster.scale(1)
-        now = cluster.now()
-        answered = ListedActivation(id="a" * 32, requested=now, ready=now, first_byte=now)
-        cluster.progress[f"http://10.0.0.9:8080{names.PATH_ACTIVATIONS}"] = lambda: ActivationList(
-            now=cluster.now(), activations=[answered]
-        ).to_json()
+        report_answer(cluster, requested=cluster.now())
         await cluster.settle(10)
 
         later = cluster.now().strftime(SECONDS)
