@@ -15,6 +15,7 @@ pytestmark = pytest.mark.looptime
 
 ERROR = "torch.OutOfMemoryError: CUDA out of memory in layer private-name"
 REFUSAL = "error: invalid argument: --private-flag"
+GONE = "unable to retrieve container logs for containerd://1"
 LOG = "\n".join(
     [
         "INFO 12-26 10:48:14 [startup.py:96] non-default args: {'api_key': ['very-secret']}",
@@ -165,6 +166,36 @@ async def test_an_engine_that_has_just_ended_has_its_log_in_the_current_containe
         assert cluster.status()["lastFailure"]["message"] == "Error: this one"
 
 
+@pytest.mark.parametrize("shows_restart", [False, True])
+@pytest.mark.parametrize(
+    ("previous", "current"),
+    [(REFUSAL, ""), (REFUSAL, "loading"), (REFUSAL, None), (GONE, REFUSAL)],
+    ids=["restarted", "loading-again", "restarting", "crashed-again"],
+)
+async def test_the_first_error_is_found_when_the_kubelet_is_ahead_of_the_status(
+    previous: str, current: str | None, shows_restart: bool
+) -> None:
+    async with Cluster() as cluster:
+        await cluster.idle_service()
+        cluster.server.api.logs["chat-abc", True] = previous
+        if current is not None:
+            cluster.server.api.logs["chat-abc", False] = current
+        ended = {"terminated": {"exitCode": 2, "finishedAt": cluster.now().strftime(SECONDS)}}
+        if shows_restart:
+            await cluster.pod(running(restartCount=1, lastState=ended))
+        else:
+            await cluster.pod({"containerStatuses": [{"name": "serving", "state": ended}]})
+        assert cluster.status()["lastFailure"]["message"] == REFUSAL
+
+
+async def test_a_second_crash_does_not_get_the_error_of_the_first() -> None:
+    async with Cluster() as cluster:
+        await cluster.idle_service()
+        cluster.server.api.logs["chat-abc", True] = ERROR
+        await fail_to_start(cluster, REFUSAL, restarts=1)
+        assert cluster.status()["lastFailure"]["message"] == REFUSAL
+
+
 async def test_an_old_replica_that_serves_does_not_hide_the_error_of_a_new_one() -> None:
     async with Cluster() as cluster:
         await cluster.idle_service()
@@ -190,7 +221,7 @@ async def test_a_failed_probe_does_not_bring_back_a_crash_that_is_over() -> None
         ("", {"reason": "StartError", "message": 'exec: "vlm": not found'}, 'exec: "vlm": not found'),
         ("", {}, "it printed nothing"),
         (None, {}, "its log could not be read"),
-        ("unable to retrieve container logs for containerd://1", {}, "its log is gone"),
+        (GONE, {}, "its log is gone"),
     ],
 )
 async def test_failures_without_an_error_line(log: str | None, end: dict[str, object], message: str) -> None:

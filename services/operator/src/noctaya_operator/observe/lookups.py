@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from datetime import datetime
 from functools import partial
 from typing import Final
@@ -18,8 +19,8 @@ from noctaya_core.engine.errors import MAX_LOG
 from noctaya_core.standby.plan import pod_security_problem
 
 from noctaya_operator.kube.client import KubeClient
-from noctaya_operator.kube.errors import ApiError, Forbidden, NotFound
-from noctaya_operator.kube.objects import Object, condition_of, key_of, labels_of, metadata_of, uid_of
+from noctaya_operator.kube.errors import ApiError, BadRequest, Forbidden, NotFound
+from noctaya_operator.kube.objects import Key, Object, condition_of, key_of, labels_of, metadata_of, uid_of
 from noctaya_operator.kube.pods import container_runs, is_ready
 from noctaya_operator.kube.resources import EVENTS, NAMESPACES, NODES
 from noctaya_operator.observe.devices import ClaimedDevices
@@ -109,22 +110,39 @@ class Lookups:
     async def _read_failure(self, crash: Crash) -> EngineFailure:
         try:
             async with asyncio.timeout(LOG_TIMEOUT):
-                # With more than is searched, the line that was cut is recognised and dropped.
-                end = await self._client.log(
-                    crash.pod,
-                    names.CONTAINER_SERVING,
-                    previous=crash.previous,
-                    lines=LOG_LINES,
-                    size=4 * MAX_LOG + 4,
-                )
+                text = await self._log_of_crash(crash)
         except Forbidden:
             return engine_failure(crash, "", unreadable="the operator may not read its log (rbac.engineLogs)")
         except (ApiError, TimeoutError) as error:
             log.info("the log of Pod %s can't be read: %r", crash.pod, error)
             return engine_failure(crash, "", unreadable="its log could not be read")
-        if (text := end.decode(errors="replace")).startswith(_NO_LOG):
+        if text.startswith(_NO_LOG):
             return engine_failure(crash, "", unreadable="its log is gone")
         return engine_failure(crash, text)
+
+    async def _log_of_crash(self, crash: Crash) -> str:
+        """Read the log of the container that has ended, although the kubelet may be ahead of the status.
+
+        A log can only be asked for as the current or the previous one. After a Pod's first crash, those
+        change within a second: the restart comes at once, and a second crash removes the first log.
+        """
+        if not crash.is_first:
+            return await self._log(crash.pod, previous=crash.previous)
+        text = _NO_LOG
+        # In this order, a missing previous log shows that the current one was not that of a new start.
+        for previous in (False, True):
+            with suppress(BadRequest):  # there is no such container
+                found = await self._log(crash.pod, previous=previous)
+                text = text if found.startswith(_NO_LOG) else found
+        return text
+
+    async def _log(self, pod: Key, *, previous: bool) -> str:
+        # With more than is searched, the line that was cut is recognised and dropped.
+        size = 4 * MAX_LOG + 4
+        end = await self._client.log(
+            pod, names.CONTAINER_SERVING, previous=previous, lines=LOG_LINES, size=size
+        )
+        return end.decode(errors="replace")
 
     async def images_pulled(self, pods: Sequence[Object]) -> Mapping[str, str]:
         """When the images of Pods were on their nodes, by Pod name. Read once, while the engine loads."""
