@@ -79,6 +79,7 @@ def correct_the_weights(models: Models, name: str) -> None:
     """Go on from a rollback of BAD_WEIGHTS, with a replica that stays to be inspected."""
     rolled_back = models.await_state(name, "RolledBack")
     models.apply(name, scaling=AWAKE, **BAD_WEIGHTS.changes)
+    models.await_state(name, "RolledBack")  # the new scaling is in force once the status has seen it
     models.assert_answers(name)
     assert models.await_state(name, "RolledBack") == rolled_back, "an edit of the scaling tries nothing again"
     assert models.loaded(name) == "first"

@@ -25,8 +25,10 @@ from noctaya_scenarios.scene import READY_SECONDS, Scene
 GATEWAY: Final = "models"
 SCALING: Final = {"activationTimeout": "5m", "drainTimeout": "30s", "minRunTime": "0s"}
 LIST_WEIGHTS: Final = """
-import pathlib, sys
-print(*(file.stem for folder in sys.argv[1:] for file in pathlib.Path(folder).rglob("*.gguf")))
+import os, sys
+for folder in sys.argv[1:]:
+    for _, _, files in os.walk(folder):  # unlike rglob, it survives a folder that is being deleted
+        print(*(file.removesuffix(".gguf") for file in files if file.endswith(".gguf")))
 """
 
 
