@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 
 import pytest
@@ -16,6 +17,7 @@ pytestmark = pytest.mark.looptime
 ERROR = "torch.OutOfMemoryError: CUDA out of memory in layer private-name"
 REFUSAL = "error: invalid argument: --private-flag"
 GONE = "unable to retrieve container logs for containerd://1"
+NO_FILE = 'failed to try resolving symlinks in path "/var/log/pods/chat/serving/0.log": no such file'
 LOG = "\n".join(
     [
         "INFO 12-26 10:48:14 [startup.py:96] non-default args: {'api_key': ['very-secret']}",
@@ -28,7 +30,8 @@ LOG = "\n".join(
 
 async def crash(cluster: Cluster, log: str | None = LOG, *, pod: str = "chat-abc", **end: object) -> None:
     if log is not None:
-        cluster.server.api.logs[pod, True] = log
+        # During a back-off, the current log and the previous one are the same.
+        cluster.server.api.logs.update({(pod, True): log, (pod, False): log})
     ended = {"exitCode": 1, "reason": "Error", "finishedAt": cluster.now().strftime(SECONDS), **end}
     await cluster.pod(waiting("CrashLoopBackOff", restartCount=1, lastState={"terminated": ended}), name=pod)
 
@@ -169,22 +172,32 @@ async def test_an_engine_that_has_just_ended_has_its_log_in_the_current_containe
 @pytest.mark.parametrize("shows_restart", [False, True])
 @pytest.mark.parametrize(
     ("previous", "current"),
-    [(REFUSAL, ""), (REFUSAL, "loading"), (REFUSAL, None), (GONE, REFUSAL)],
-    ids=["restarted", "loading-again", "restarting", "crashed-again"],
+    [(REFUSAL, ""), (REFUSAL, "loading"), (NO_FILE, REFUSAL), (GONE, REFUSAL)],
+    ids=["restarted", "loading-again", "being-removed", "crashed-again"],
 )
 async def test_the_first_error_is_found_when_the_kubelet_is_ahead_of_the_status(
-    previous: str, current: str | None, shows_restart: bool
+    previous: str, current: str, shows_restart: bool
 ) -> None:
     async with Cluster() as cluster:
         await cluster.idle_service()
         cluster.server.api.logs["chat-abc", True] = previous
-        if current is not None:
-            cluster.server.api.logs["chat-abc", False] = current
+        cluster.server.api.logs["chat-abc", False] = current
         ended = {"terminated": {"exitCode": 2, "finishedAt": cluster.now().strftime(SECONDS)}}
         if shows_restart:
             await cluster.pod(running(restartCount=1, lastState=ended))
         else:
             await cluster.pod({"containerStatuses": [{"name": "serving", "state": ended}]})
+        assert cluster.status()["lastFailure"]["message"] == REFUSAL
+
+
+async def test_the_error_is_found_when_a_second_crash_removes_the_log_during_the_reads() -> None:
+    async with Cluster() as cluster:
+        await cluster.idle_service()
+        logs = cluster.server.api.logs
+        logs.update({("chat-abc", False): "", ("chat-abc", True): GONE})
+        asyncio.get_running_loop().call_later(0.9, logs.update, {("chat-abc", False): REFUSAL})
+        ended = {"terminated": {"exitCode": 2, "finishedAt": cluster.now().strftime(SECONDS)}}
+        await cluster.pod({"containerStatuses": [{"name": "serving", "state": ended}]})
         assert cluster.status()["lastFailure"]["message"] == REFUSAL
 
 
@@ -232,7 +245,7 @@ async def test_failures_without_an_error_line(log: str | None, end: dict[str, ob
 
 
 @pytest.mark.parametrize("fault", ["forbidden", "silent"])
-async def test_a_log_that_can_not_be_read_holds_up_nothing(fault: str) -> None:
+async def test_a_log_that_can_not_be_read_does_not_hide_the_crash(fault: str) -> None:
     async with Cluster() as cluster:
         await cluster.idle_service()
         if fault == "forbidden":
@@ -240,5 +253,6 @@ async def test_a_log_that_can_not_be_read_holds_up_nothing(fault: str) -> None:
         else:
             cluster.server.faults.hang(resource=PODS, verb="get")
         await crash(cluster)
+        await cluster.settle(6)
         assert cluster.condition("Degraded") == ("True", "CrashLoopBackOff")
         assert ("rbac.engineLogs" in cluster.status()["lastFailure"]["message"]) is (fault == "forbidden")

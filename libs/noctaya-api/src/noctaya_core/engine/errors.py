@@ -23,6 +23,12 @@ LAST_LINES: Final = 24
 """An error further from the end than this many lines is one that the engine has survived."""
 ABORT_LINES: Final = 100
 """The same for an error on which llama.cpp aborts, since a backtrace follows it."""
+LOG_IS_GONE: Final = (
+    "unable to retrieve container logs",
+    "failed to try resolving symlinks in path",
+    'failed to open log file "/',
+)
+"""How a kubelet's answer begins, with status 200, when it has removed a container or its log."""
 
 _PREFIX: Final = re.compile(
     r"(?:\([\w-]{1,40} pid=\d{1,10}\) ?|\[rank\d{1,5}\]: ?){0,4}"

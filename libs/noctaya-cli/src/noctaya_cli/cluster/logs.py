@@ -15,6 +15,7 @@ from urllib.parse import quote
 from noctaya_api import names
 from noctaya_api.keep import time_text
 from noctaya_api.v1alpha1.llmservice_status import PrewarmState
+from noctaya_core.engine.errors import LOG_IS_GONE
 
 from noctaya_cli.cluster.absent import read_service
 from noctaya_cli.cluster.access import Cluster, core_path
@@ -111,7 +112,7 @@ def _failure_log(
             if source.engine and source.pod == failure.get("pod"):
                 lines = source.lines(cluster, query | ({"previous": "true"} if source.running else {}))
                 first = next(lines, None)
-    if first is None or first[1].startswith("unable to retrieve container logs"):
+    if first is None or first[1].startswith(LOG_IS_GONE):
         yield from _stored_log(failure, tail=tail, remark=remark)
     else:
         yield first

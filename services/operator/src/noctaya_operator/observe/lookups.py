@@ -8,14 +8,13 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Iterable, Mapping, Sequence
-from contextlib import suppress
 from datetime import datetime
 from functools import partial
 from typing import Final
 
 from noctaya_api import names
 from noctaya_api.v1alpha1.llmservice_status import EngineFailure
-from noctaya_core.engine.errors import MAX_LOG
+from noctaya_core.engine.errors import LOG_IS_GONE, MAX_LOG
 from noctaya_core.standby.plan import pod_security_problem
 
 from noctaya_operator.kube.client import KubeClient
@@ -35,8 +34,10 @@ REMEMBERED: Final = 1024
 LOG_LINES: Final = 1000
 LOG_TIMEOUT: Final = 3.0
 """Seconds that a pass waits for a log."""
-_NO_LOG: Final = "unable to retrieve container logs"
-"""How the kubelet answers, with status 200, for a container that it has removed."""
+FIRST_LOG_TIMEOUT: Final = 10.0
+"""The same for a Pod's first crash. A rollback deletes the Pod, so there may be no second chance."""
+KUBELET_DELAY: Final = 1.0
+"""Seconds for which the kubelet may still look for a log in a container that it has removed."""
 JOB_START_GRACE: Final = 10.0
 """Seconds that a new Job gets to create its Pod."""
 SHORTEST, LONGEST = 30.0, 600.0
@@ -109,32 +110,30 @@ class Lookups:
 
     async def _read_failure(self, crash: Crash) -> EngineFailure:
         try:
-            async with asyncio.timeout(LOG_TIMEOUT):
+            async with asyncio.timeout(FIRST_LOG_TIMEOUT if crash.is_first else LOG_TIMEOUT):
                 text = await self._log_of_crash(crash)
+                if text.startswith(LOG_IS_GONE):
+                    # The kubelet removes a container when the next one has crashed too.
+                    await asyncio.sleep(KUBELET_DELAY)
+                    text = await self._log(crash.pod, previous=False)
         except Forbidden:
             return engine_failure(crash, "", unreadable="the operator may not read its log (rbac.engineLogs)")
         except (ApiError, TimeoutError) as error:
             log.info("the log of Pod %s can't be read: %r", crash.pod, error)
             return engine_failure(crash, "", unreadable="its log could not be read")
-        if text.startswith(_NO_LOG):
+        if text.startswith(LOG_IS_GONE):
             return engine_failure(crash, "", unreadable="its log is gone")
         return engine_failure(crash, text)
 
     async def _log_of_crash(self, crash: Crash) -> str:
-        """Read the log of the container that has ended, although the kubelet may be ahead of the status.
-
-        A log can only be asked for as the current or the previous one. After a Pod's first crash, those
-        change within a second: the restart comes at once, and a second crash removes the first log.
-        """
-        if not crash.is_first:
-            return await self._log(crash.pod, previous=crash.previous)
-        text = _NO_LOG
-        # In this order, a missing previous log shows that the current one was not that of a new start.
-        for previous in (False, True):
-            with suppress(BadRequest):  # there is no such container
-                found = await self._log(crash.pod, previous=previous)
-                text = text if found.startswith(_NO_LOG) else found
-        return text
+        """Read the log of the container that has ended, even if the status doesn't show its restart yet."""
+        text = await self._log(crash.pod, previous=crash.previous)
+        if crash.previous or not crash.is_first:
+            return text
+        try:
+            return await self._log(crash.pod, previous=True)
+        except BadRequest:  # there is no previous container, so the first read was not of a new one
+            return text
 
     async def _log(self, pod: Key, *, previous: bool) -> str:
         # With more than is searched, the line that was cut is recognised and dropped.
