@@ -30,8 +30,7 @@ LOG = "\n".join(
 
 async def crash(cluster: Cluster, log: str | None = LOG, *, pod: str = "chat-abc", **end: object) -> None:
     if log is not None:
-        # During a back-off, the current log and the previous one are the same.
-        cluster.server.api.logs.update({(pod, True): log, (pod, False): log})
+        cluster.server.api.logs[pod, True] = log
     ended = {"exitCode": 1, "reason": "Error", "finishedAt": cluster.now().strftime(SECONDS), **end}
     await cluster.pod(waiting("CrashLoopBackOff", restartCount=1, lastState={"terminated": ended}), name=pod)
 
@@ -201,6 +200,30 @@ async def test_the_error_is_found_when_a_second_crash_removes_the_log_during_the
         assert cluster.status()["lastFailure"]["message"] == REFUSAL
 
 
+@pytest.mark.parametrize("restarts", [0, 1])
+async def test_the_log_of_a_new_start_does_not_replace_an_error_whose_log_is_gone(restarts: int) -> None:
+    async with Cluster() as cluster:
+        await cluster.idle_service()
+        await fail_to_start(cluster, REFUSAL, restarts=restarts)
+        assert log_requests(cluster) == 1
+        (crashed,) = cluster.server.all(PODS)
+        ended = crashed["status"]["containerStatuses"][0]["state"]
+        cluster.server.api.logs.update({("chat-abc", False): "loading", ("chat-abc", True): GONE})
+        await cluster.pod(running(restartCount=restarts + 1, lastState=ended))
+        assert cluster.status()["lastFailure"]["message"] == REFUSAL
+
+
+async def test_the_log_of_a_first_crash_gets_ten_seconds() -> None:
+    async with Cluster() as cluster:
+        await cluster.idle_service()
+        cluster.server.faults.hang(resource=PODS, verb="get")
+        await fail_to_start(cluster, REFUSAL)
+        await cluster.settle(4)
+        assert "lastFailure" not in cluster.status()
+        await cluster.settle(2)
+        assert cluster.status()["lastFailure"]["message"] == "its log could not be read"
+
+
 async def test_a_second_crash_does_not_get_the_error_of_the_first() -> None:
     async with Cluster() as cluster:
         await cluster.idle_service()
@@ -234,6 +257,7 @@ async def test_a_failed_probe_does_not_bring_back_a_crash_that_is_over() -> None
         ("", {"reason": "StartError", "message": 'exec: "vlm": not found'}, 'exec: "vlm": not found'),
         ("", {}, "it printed nothing"),
         (None, {}, "its log could not be read"),
+        ('failed to open log file "/var/log/pods/chat/serving/0.log": no such file', {}, "its log is gone"),
         (GONE, {}, "its log is gone"),
     ],
 )
@@ -245,7 +269,7 @@ async def test_failures_without_an_error_line(log: str | None, end: dict[str, ob
 
 
 @pytest.mark.parametrize("fault", ["forbidden", "silent"])
-async def test_a_log_that_can_not_be_read_does_not_hide_the_crash(fault: str) -> None:
+async def test_a_log_that_can_not_be_read_holds_up_nothing(fault: str) -> None:
     async with Cluster() as cluster:
         await cluster.idle_service()
         if fault == "forbidden":
@@ -253,6 +277,5 @@ async def test_a_log_that_can_not_be_read_does_not_hide_the_crash(fault: str) ->
         else:
             cluster.server.faults.hang(resource=PODS, verb="get")
         await crash(cluster)
-        await cluster.settle(6)
         assert cluster.condition("Degraded") == ("True", "CrashLoopBackOff")
         assert ("rbac.engineLogs" in cluster.status()["lastFailure"]["message"]) is (fault == "forbidden")

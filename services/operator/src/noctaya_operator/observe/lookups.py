@@ -8,13 +8,14 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime
 from functools import partial
 from typing import Final
 
 from noctaya_api import names
 from noctaya_api.v1alpha1.llmservice_status import EngineFailure
-from noctaya_core.engine.errors import LOG_IS_GONE, MAX_LOG
+from noctaya_core.engine.errors import LOG_IS_GONE, MAX_LOG, known_cause
 from noctaya_core.standby.plan import pod_security_problem
 
 from noctaya_operator.kube.client import KubeClient
@@ -35,7 +36,7 @@ LOG_LINES: Final = 1000
 LOG_TIMEOUT: Final = 3.0
 """Seconds that a pass waits for a log."""
 FIRST_LOG_TIMEOUT: Final = 10.0
-"""The same for a Pod's first crash. A rollback deletes the Pod, so there may be no second chance."""
+"""The same for a Pod's first log. A rollback deletes the Pod, so there may be no second chance."""
 KUBELET_DELAY: Final = 1.0
 """Seconds for which the kubelet may still look for a log in a container that it has removed."""
 JOB_START_GRACE: Final = 10.0
@@ -109,10 +110,14 @@ class Lookups:
         return self._failures[crash]
 
     async def _read_failure(self, crash: Crash) -> EngineFailure:
+        before_restart = self._failures.get(replace(crash, previous=False))
+        if crash.is_first and before_restart and before_restart.log:
+            return before_restart
+        is_first_read = crash.is_first and before_restart is None
         try:
-            async with asyncio.timeout(FIRST_LOG_TIMEOUT if crash.is_first else LOG_TIMEOUT):
+            async with asyncio.timeout(FIRST_LOG_TIMEOUT if is_first_read else LOG_TIMEOUT):
                 text = await self._log_of_crash(crash)
-                if text.startswith(LOG_IS_GONE):
+                if crash.is_first and text.startswith(LOG_IS_GONE):
                     # The kubelet removes a container when the next one has crashed too.
                     await asyncio.sleep(KUBELET_DELAY)
                     text = await self._log(crash.pod, previous=False)
@@ -128,7 +133,7 @@ class Lookups:
     async def _log_of_crash(self, crash: Crash) -> str:
         """Read the log of the container that has ended, even if the status doesn't show its restart yet."""
         text = await self._log(crash.pod, previous=crash.previous)
-        if crash.previous or not crash.is_first:
+        if crash.previous or not crash.is_first or known_cause(text):
             return text
         try:
             return await self._log(crash.pod, previous=True)

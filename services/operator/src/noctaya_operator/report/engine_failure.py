@@ -39,7 +39,7 @@ class Crash:
     previous: bool
     """Whether the Pod has gone on to another container."""
     is_first: bool
-    """Whether it may have been the Pod's first container, which the kubelet restarts without a back-off."""
+    """Whether it was the Pod's first container, which the kubelet restarts without a back-off."""
 
 
 def last_crash(pods: Iterable[Object]) -> Crash | None:
@@ -124,6 +124,7 @@ def _crashes(pods: Iterable[Object]) -> Iterator[Crash]:
         status = container_status(pod, names.CONTAINER_SERVING)
         current = state_of(status, "terminated")
         end = current or state_of(status, "terminated", "lastState")
+        runs_again = container_runs(pod, names.CONTAINER_SERVING)
         loaded = is_ready(pod) or (engine_started(pod) and current is None)
         if end and not loaded and (time := time_of(end.get("finishedAt"))) is not None:
             yield Crash(
@@ -133,5 +134,5 @@ def _crashes(pods: Iterable[Object]) -> Iterator[Crash]:
                 reason=str(end.get("reason") or ""),
                 message=str(end.get("message") or ""),
                 previous=current is None,
-                is_first=int(status.get("restartCount") or 0) <= (0 if current else 1),
+                is_first=int(status.get("restartCount") or 0) == (1 if runs_again else 0),
             )
