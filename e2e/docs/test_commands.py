@@ -42,7 +42,7 @@ def test_the_printed_patch_frees_a_gateway_without_an_operator(stage: Stage) -> 
     stage.run("kubectl wait -n apps llmgateway/stuck --for=jsonpath='{.metadata.finalizers[0]}'")
     stage.run("helm uninstall noctaya -n noctaya-system")
     stage.run("kubectl delete -n apps llmgateway/stuck --wait=false")
-    (patch,) = fences("docs/operate/platform.md")
+    (patch,) = (fence for fence in fences("docs/operate/platform.md") if "finalizers" in fence.content)
     stage.run(patch.content.replace("NAME -n NAMESPACE", "stuck -n apps"))
     assert "stuck" not in stage.run("kubectl get -n apps llmgateways")
     stage.prepare(installed=True)
