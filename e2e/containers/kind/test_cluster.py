@@ -100,7 +100,8 @@ def test_the_example_of_many_models_runs_on_one_node(installed: User, hub: str |
 
     assert ANSWER.search(printed)
     assert "data: [DONE]" in printed
-    installed.await_report(Example("noctaya status", shown="qwen2-5 asleep …\nqwen3 awake …"))
+    guide = examples_of("docs/guides/many-models.md")
+    installed.await_report(next(each for each in guide if each.command == "noctaya status"))
 
 
 def download_from(hub: str, kustomization: Path) -> None:
