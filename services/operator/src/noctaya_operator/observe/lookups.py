@@ -36,7 +36,7 @@ LOG_LINES: Final = 1000
 LOG_TIMEOUT: Final = 3.0
 """Seconds that a pass waits for a log."""
 FIRST_LOG_TIMEOUT: Final = 10.0
-"""The same for a Pod's first log. A rollback deletes the Pod, so there may be no second chance."""
+"""Seconds that a pass waits for the log of a Pod's first crash, which a rollback would delete."""
 KUBELET_DELAY: Final = 1.0
 """Seconds for which the kubelet may still look for a log in a container that it has removed."""
 JOB_START_GRACE: Final = 10.0
