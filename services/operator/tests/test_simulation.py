@@ -1,4 +1,4 @@
-"""A few seeded stories of `./dev simulate`, and the search itself."""
+"""A few stored stories of `./dev simulate`, and the search itself."""
 
 from __future__ import annotations
 
@@ -13,17 +13,24 @@ from world.search import Story, broken_rules
 from world.search.edits import MEANINGFUL, fields_of
 from world.search.manifests import KINDS
 from world.search.shrinking import shrink
+from world.search.stories import STEPS, story_of
 
-SEEDS = ["5", "10", "15", "17", "24", "78", "126"]
-"""Between them, these have good and bad updates, turns, a schedule and inherited keys."""
+STORIES = sorted(Path(__file__).with_name("world").glob("stories/*.jsonl"))
+"""Between them, these have good and bad updates, turns, a schedule, inherited keys and damage."""
 
 
 @pytest.mark.timeout(900)
-def test_seeded_stories_keep_the_rules() -> None:
+def test_stored_stories_keep_the_rules() -> None:
     script = Path(__file__).with_name("simulate.py")
-    command = [sys.executable, script, "--no-shrink", "--seed", *SEEDS]
+    command = [sys.executable, script, "--no-shrink", "--file", *STORIES]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
-    assert f"{len(SEEDS)} of {len(SEEDS)} stories passed" in done.stdout, done.stdout + done.stderr
+    assert f"{len(STORIES)} of {len(STORIES)} stories passed" in done.stdout, done.stdout + done.stderr
+
+
+def test_a_made_up_story_can_be_stored() -> None:
+    story = story_of(1)
+    assert len(story.steps) == STEPS
+    assert Story.from_lines(story.as_lines()) == story
 
 
 def test_each_meaningful_value_is_for_a_field_of_a_crd() -> None:

@@ -43,6 +43,15 @@ class Process:
     def start(self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         return asyncio.create_task(work, context=self.context.copy())
 
+    @contextmanager
+    def entered(self) -> Iterator[None]:
+        """Let another process call this one's code. The timers that it sets meanwhile are this one's."""
+        token = _process.set(self)
+        try:
+            yield
+        finally:
+            _process.reset(token)
+
     def kill(self) -> None:
         self.is_alive = False
         for task in list(self.tasks):

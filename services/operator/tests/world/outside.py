@@ -5,7 +5,8 @@ A name means nothing by itself. What is not listed here does not exist, and a te
 
 from __future__ import annotations
 
-from dataclasses import astuple, dataclass, field
+import hashlib
+from dataclasses import astuple, dataclass, field, replace
 from enum import Enum, auto
 
 from samples import IMAGES, OCI
@@ -88,3 +89,22 @@ class Outside:
     sources: dict[str, Weights] = field(default_factory=_sources)
     down: set[str] = field(default_factory=set)
     """Holds `registry` or `hub` during an outage."""
+    history: dict[tuple[str, str], Weights] = field(default_factory=dict)
+    """The hub's former commits, by source and commit. Clearing it is a forced push."""
+
+    def push(self, source: str, defect: Defect | None = None) -> None:
+        """Give a source other weights. A bucket forgets the former ones, and a digest can't change."""
+        if source.startswith("oci://"):
+            return
+        former = self.sources[source]
+        if source.startswith("hf://"):
+            self.history[source, former.commit] = former
+        commit = hashlib.sha256(former.commit.encode()).hexdigest()[:40]
+        self.sources[source] = replace(former, commit=commit, defect=defect)
+
+    def find(self, source: str, commit: str = "") -> Weights | None:
+        """The weights of a commit; by default the newest."""
+        newest = self.sources.get(source)
+        if newest and commit in {"", newest.commit}:
+            return newest
+        return self.history.get((source, commit))

@@ -17,8 +17,10 @@ from noctaya_operator.kube.resources import CONFIGMAPS, PVCS, RESOURCE_QUOTAS, S
 from samples import ALL_TEMPLATES, raw_service
 from shared import raw_gateway
 
+from world.damage import Cache
+from world.files import File
 from world.keda import set_replicas
-from world.kubernetes.state import GPU, File, Pod
+from world.kubernetes.state import GPU, Pod
 from world.kubernetes.storage import disk_of, provision
 from world.machine import monotonic
 from world.programs.client import Answer
@@ -120,7 +122,8 @@ class World(WiredCluster):
             self.clock.stir()
         response = (caller.status, caller.body.decode(), monotonic() - began)
         if caller.status == 200 and (origin := json.loads(caller.body).get("origin")):
-            return Answer(*response, pod=self.state.history[origin["pod"] - 1], source=origin["source"])
+            pod = self.state.history[origin["pod"] - 1]
+            return Answer(*response, pod=pod, source=origin["source"], commit=origin["commit"])
         return Answer(*response)
 
     # Faults
@@ -146,6 +149,10 @@ class World(WiredCluster):
         """The next engines of each node find the GPU's memory still in use."""
         for node in self.state.nodes.values():
             node.failing_starts = times
+
+    def cache(self, name: str = "chat", *, claim: str = "") -> Cache:
+        """The cache of a service, to damage it or to look into it."""
+        return Cache(self.state, name, claim)
 
     def crash_engines(self, name: str = "chat") -> None:
         for pod in self.replicas(name):

@@ -10,7 +10,8 @@ from typing import Any
 
 from noctaya_operator.kube.objects import Object
 
-from world.kubernetes.state import Disk, File, Pod, State
+from world.files import Disk, File
+from world.kubernetes.state import Pod, State
 from world.kubernetes.storage import Missing, data_of, field_of, projected
 
 
@@ -78,7 +79,7 @@ class Container:
     def files_at(self, path: str) -> list[File]:
         """List the file with this path, or the files below it."""
         disk, place = self.locate(path)
-        return [file for name, file in disk.files.items() if f"{name}/".startswith(f"{place}/")]
+        return list(disk.below(place).values())
 
     def projections(self) -> dict[str, dict[str, str]]:
         """The files that come from the API server, by folder. A volume that lacks its object is left out."""

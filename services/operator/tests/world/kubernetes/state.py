@@ -1,4 +1,4 @@
-"""The nodes, disks and Pods of the cluster, and the controllers' access to the API server's objects."""
+"""The nodes and Pods of the cluster, and the controllers' access to the API server's objects."""
 
 from __future__ import annotations
 
@@ -9,42 +9,23 @@ from contextvars import Context
 from dataclasses import dataclass, field
 from functools import cache, cached_property
 from itertools import count
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any
 
 from fake_apiserver import FakeApiServer
 from noctaya_api.quantity import parse_quantity
 from noctaya_operator.kube.objects import Key, Object, key_of
 from noctaya_operator.kube.resources import EVENTS, PODS, Resource
 
+from world.files import Disk
+from world.journal import Journal
 from world.machine import monotonic, timestamp
-from world.outside import Outside, Weights
+from world.outside import Outside
 
 if TYPE_CHECKING:
     from world.kubernetes.containers import Container
 
 GPU = "nvidia.com/gpu"
 HOSTNAME = "kubernetes.io/hostname"
-
-
-class File(NamedTuple):
-    source: str
-    weights: Weights | None = None
-    """None for a file that holds none, such as a marker."""
-
-
-@dataclass(eq=False)
-class Disk:
-    size: float = float("inf")
-    files: dict[str, File] = field(default_factory=dict)
-    """By their paths, which begin with a slash."""
-    node: str = ""
-    """The node that it is built into; empty for a network disk."""
-    is_exclusive: bool = False
-    """Whether it attaches to one node at a time."""
-
-    @property
-    def free(self) -> float:
-        return self.size - sum(file.weights.size for file in self.files.values() if file.weights)
 
 
 @dataclass(eq=False)
@@ -61,6 +42,8 @@ class Node:
     """Whether the scheduler fills it before emptier nodes."""
     failing_starts: int = 0
     """So many of the next engines find the GPU's memory still in use."""
+    has_broken_gpus: bool = False
+    """They give ECC errors, and Kubernetes still offers them."""
     images: set[str] = field(default_factory=set)
     host_paths: dict[str, Disk] = field(default_factory=lambda: defaultdict(Disk))
 
@@ -148,6 +131,7 @@ class State:
         self.server = server
         self.store = server.api.store
         self.outside = outside
+        self.journal = Journal()
         self.nodes: dict[str, Node] = {}
         self.pods: dict[Key, Pod] = {}
         self.history: list[Pod] = []

@@ -8,8 +8,9 @@ import re
 from noctaya_operator.kube.objects import Key, Object, key_of
 from noctaya_operator.kube.resources import CONFIGMAPS, PERSISTENT_VOLUMES, PVCS, SECRETS, STORAGE_CLASSES
 
+from world.files import Disk
 from world.kubernetes.garbage import release
-from world.kubernetes.state import HOSTNAME, Disk, Pod, State, amount
+from world.kubernetes.state import HOSTNAME, Pod, State, amount
 
 CLASSES = {
     "local": "topolvm.io",  # a disk in one node

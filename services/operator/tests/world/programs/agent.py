@@ -9,8 +9,10 @@ from fnmatch import fnmatch
 from noctaya_api import names
 from noctaya_api.duration import parse_duration
 
+from world.files import CONFIG, Disk, File, Marker, Wear
+from world.journal import Work
 from world.kubernetes.containers import Container, Exit
-from world.kubernetes.state import Disk, File, amount
+from world.kubernetes.state import amount
 from world.machine import monotonic
 from world.outside import Weights
 
@@ -20,6 +22,7 @@ _CODES = {
     "NotFound": 11,
     "RevisionGone": 11,
     "NoSpace": 12,
+    "IntegrityFault": 13,
     "DeadlineExceeded": 15,
     "NetworkFault": 16,
 }
@@ -30,7 +33,7 @@ async def agent(container: Container) -> None:
         case "download" | "stage":
             await _download(container)
         case "resolve" | "check-manifest":
-            weights, files = await _look_up(container)
+            weights, files = await _look_up(container, container.value("--revision"), or_newest=True)
             _check_room(weights.size * len(files), amount(container.value("--room")))
             raise _done(weights)
         case "wait":
@@ -45,6 +48,8 @@ async def oras(container: Container) -> None:
     if weights is None:
         raise Exit(1, message=f"Error: {reference}: not found")
     await asyncio.sleep(weights.download_seconds)
+    disk, place = container.locate(f"{names.STAGING_MOUNT}/blob", to_write=True)
+    disk.files[place] = File(f"oci://{reference}", weights)
 
 
 class _Progress:
@@ -66,25 +71,65 @@ async def _download(container: Container) -> None:
     if kept := container.env.get(names.ENV_PREWARM_KEEP_ONLY):
         _prune(disk, target, container.locate(kept)[1])
     may_prune = names.ENV_PREWARM_PRUNE in container.env
-    # As with the real agent, a marker holds for one selection of files.
-    complete = File(" ".join([source, *container.values("--include"), *container.values("--exclude")]))
-    if disk.files.get(marker) != complete:
-        weights, files = await _look_up(container)
-        size = weights.size * sum(f"{target}/{name}" not in disk.files for name in files)
+    found = disk.files.get(marker, File()).marker
+    if not _is_of_this(container, found) or _differing(disk, target, found):
+        found = await _listing(container)
+        wanted = _differing(disk, target, found, deep=True)
+        size = sum(file.size for file in wanted.values())
         if may_prune and size > disk.free:
             _prune(disk, target)
-        _check_room(size, disk.free)
-        if "NOCTAYA_PREWARM_IN_USE" not in container.env:
-            disk.files.pop(marker, None)
-        await _transfer(container, size, 1 if "stage" in container.words else weights.download_seconds)
-        disk.files |= {f"{target}/{name}": File(source, weights) for name in files} | {marker: complete}
+        _check_room(size, disk.free + sum(disk.files.get(path, File()).size for path in wanted))
+        if names.ENV_PREWARM_IN_USE not in container.env:
+            disk.remove(marker)
+        if size:
+            await _transfer(
+                container, size, 1 if "stage" in container.words else found.weights.download_seconds
+            )
+            container.state.journal.downloads.append(Work(container.pod, source, disk))
+        disk.remove(target)
+        disk.files |= {f"{target}/{name}": file for name, file in found.files.items()}
+        disk.files[marker] = File(source, marker=found)
         container.state.stale.set()
     if may_prune:
         _prune(disk, target)
     if "--sidecar" in container.words:
         await container.stopping.wait()
-    stored = (file.weights for file in container.files_at(container.value("--target")) if file.weights)
-    raise _done(next(stored, Weights()))
+    raise _done(found.weights)
+
+
+def _selection(container: Container) -> tuple[str, ...]:
+    return (container.value("--source"), *container.values("--include"), *container.values("--exclude"))
+
+
+def _is_of_this(container: Container, marker: Marker | None) -> bool:
+    if marker is None or marker.selection != _selection(container):
+        return False
+    return container.value("--revision") in {"", marker.weights.commit}
+
+
+def _differing(disk: Disk, target: str, marker: Marker, *, deep: bool = False) -> dict[str, File]:
+    """The files of a marker that the disk lacks, by path. Without `deep`, only sizes and times count."""
+    differing = {}
+    for name, file in marker.files.items():
+        path = f"{target}/{name}"
+        passing = [file] if deep else [file, file._replace(wear=Wear.ROTTEN)]
+        if disk.files.get(path) not in passing:
+            differing[path] = file
+    return differing
+
+
+async def _listing(container: Container) -> Marker:
+    """Find what is to be put in place: at the source, or in what the registry client has pulled."""
+    source = container.value("--source")
+    if "stage" not in container.words:
+        weights, chosen = await _look_up(container, container.value("--revision"))
+    elif pulled := container.files_at(container.value("--from")):
+        weights = pulled[0].weights
+        chosen = weights.files
+    else:
+        raise _failure("IntegrityFault", "the pulled layout has no manifest")
+    files = dict.fromkeys(chosen, File(source, weights)) | {CONFIG: File(source)}
+    return Marker(_selection(container), weights, files)
 
 
 async def _transfer(container: Container, size: int, seconds: float) -> None:
@@ -104,10 +149,13 @@ async def _transfer(container: Container, size: int, seconds: float) -> None:
         container.servers.clear()
 
 
-async def _look_up(container: Container) -> tuple[Weights, list[str]]:
+async def _look_up(
+    container: Container, commit: str, *, or_newest: bool = False
+) -> tuple[Weights, list[str]]:
     """Ask the source for the files that the arguments select. Raises Exit."""
     state = container.state
     source = container.value("--source")
+    state.journal.lookups.append(Work(container.pod, source))
     container.on_healthy(lambda port, path: True)
     try:
         async with asyncio.timeout(
@@ -121,7 +169,9 @@ async def _look_up(container: Container) -> tuple[Weights, list[str]]:
         raise _failure("NotFound", f"{source} does not exist")
     if not container.knows(weights.token):
         raise _failure("NotAuthorised", f"{source} needs credentials")
-    if container.value("--revision", weights.commit) != weights.commit:
+    if pinned := state.outside.find(source, commit):
+        weights = pinned
+    elif not or_newest:
         raise _failure("RevisionGone", f"{source} no longer has that revision")
     included = _matching(weights, container.values("--include") or ["*"])
     files = sorted(included - _matching(weights, container.values("--exclude")))

@@ -18,6 +18,7 @@ class Answer:
     """The replica that answered."""
     source: str = ""
     """Where the weights that answered are from."""
+    commit: str = ""
 
     @property
     def ok(self) -> bool:

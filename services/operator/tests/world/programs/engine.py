@@ -5,12 +5,15 @@ from __future__ import annotations
 import asyncio
 import json
 from dataclasses import dataclass
+from posixpath import dirname
 
 import httptools
 from noctaya_operator.kube.objects import Object
 
+from world.files import KERNELS, File
+from world.journal import Obstacle, Start
 from world.kubernetes.containers import Container, Evicted, Exit
-from world.kubernetes.state import File, Pod, amount
+from world.kubernetes.state import Pod, amount
 from world.machine import monotonic
 from world.outside import Defect
 
@@ -28,15 +31,29 @@ class Received:
     at: float
 
 
+class _Damaged(Exit):
+    def __init__(self, obstacle: Obstacle, log: str) -> None:
+        super().__init__(1, log)
+        self.obstacle = obstacle
+
+
 async def engine(container: Container, received: list[Received]) -> None:
     image = container.state.outside.images[container.spec["image"]]
     await asyncio.sleep(IMPORT_SECONDS)
     for word in container.words:
         if word.partition("=")[0] in image.unknown_flags:
             raise Exit(2, f"vllm: error: unrecognized arguments: {word}")
-    file = await _find_weights(container)
-    defect = image.defect or file.weights.defect
-    await _load(container, file, defect)
+    model = _model_argument(container)
+    start = Start(container.pod, container.locate(model)[0], downloads_itself=not model.startswith("/"))
+    container.state.journal.starts.append(start)
+    try:
+        file = start.file = await _find_weights(container, model)
+        defect = image.defect or file.weights.defect
+        await _load(container, file, defect)
+    except _Damaged as ending:
+        start.obstacle = ending.obstacle
+        raise
+    start.has_loaded = True
     port = int(container.value("--port", "8000"))
     server = container.servers[port] = Engine(container, file, defect, received)
     container.on_healthy(lambda asked, path: asked == port and path in {"", "/health", "/v1/models"})
@@ -48,24 +65,28 @@ def _model_argument(container: Container) -> str:
     return ["", *unnamed[:1], *container.values("--model"), *container.values("-m")][-1]
 
 
-async def _find_weights(container: Container) -> File:
-    model = _model_argument(container)
+async def _find_weights(container: Container, model: str) -> File:
     if not model.startswith("/"):
         return await _from_hub(container, model)
-    for file in container.files_at(model):
-        if file.weights:
+    disk, place = container.locate(model)
+    for path, file in disk.below(place).items():
+        if file.weights and place in {path, dirname(path)}:
             return file
-    raise Exit(1, f"OSError: No such file or directory: '{model}'")
+    raise _Damaged(Obstacle.WEIGHTS, f"OSError: No such file or directory: '{model}'")
 
 
 async def _from_hub(container: Container, repository: str) -> File:
+    """As the hub's client does, take the newest commit if the hub tells it, and trust any cached file."""
     outside = container.state.outside
-    path = f"{container.env.get('HF_HOME', '/root/.cache')}/hub/{repository}"
-    for cached in container.files_at(path):
-        return cached
-    if "hub" in outside.down or "HF_HUB_OFFLINE" in container.env:
+    folder = f"{container.env.get('HF_HOME', '/root/.cache')}/hub/{repository}"
+    weights = outside.find(f"hf://{repository}", container.value("--revision"))
+    is_offline = "hub" in outside.down or "HF_HUB_OFFLINE" in container.env
+    is_told = weights and container.knows(weights.token) and not is_offline
+    path = f"{folder}/{weights.commit}" if is_told else folder
+    if cached := container.files_at(path):
+        return cached[-1]
+    if is_offline:
         raise Exit(1, "huggingface_hub.errors.HfHubHTTPError: 429 Client Error: Too Many Requests")
-    weights = outside.sources.get(f"hf://{repository}")
     if weights is None:
         raise Exit(1, f"huggingface_hub.errors.RepositoryNotFoundError: 404 Client Error: {repository}")
     if not container.knows(weights.token):
@@ -80,6 +101,8 @@ async def _from_hub(container: Container, repository: str) -> File:
 
 async def _load(container: Container, file: File, defect: Defect | None) -> None:
     node = container.pod.node
+    if node.has_broken_gpus:
+        raise _Damaged(Obstacle.GPU, "RuntimeError: CUDA error: uncorrectable ECC error encountered")
     if node.failing_starts:
         node.failing_starts -= 1
         raise Exit(1, "ValueError: Free memory on device (1.2/22.0 GiB) on startup is less than desired")
@@ -92,7 +115,11 @@ async def _load(container: Container, file: File, defect: Defect | None) -> None
     limit = amount(container.spec.get("resources", {}).get("limits", {}).get("memory", 0))
     if 0 < limit < file.weights.memory:
         raise Exit(137, reason="OOMKilled")
+    if file.wear:
+        error = "safetensors_rust.SafetensorError: Error while deserializing header: MetadataIncompleteBuffer"
+        raise _Damaged(Obstacle.WEIGHTS, error)
     await asyncio.sleep(file.weights.load_seconds)
+    _compile(container)
     match defect:
         case Defect.CRASHES_AT_START:
             raise Exit(1, "RuntimeError: Engine core initialization failed.")
@@ -101,6 +128,14 @@ async def _load(container: Container, file: File, defect: Defect | None) -> None
         case Defect.FILLS_THE_DISK:
             await asyncio.sleep(120)
             raise Evicted("The node was low on resource: ephemeral-storage.")
+
+
+def _compile(container: Container) -> None:
+    """Load the compiled kernels, or leave them for the next start."""
+    folder = container.env.get("VLLM_CACHE_ROOT", "/root/.cache/vllm")
+    disk, place = container.locate(f"{folder}/{KERNELS}", to_write=True)
+    if disk.files.setdefault(place, File()).wear:
+        raise _Damaged(Obstacle.KERNELS, "_pickle.UnpicklingError: pickle data was truncated")
 
 
 class Engine:
@@ -181,6 +216,7 @@ class Engine:
                     "finish_reason": "stop",
                 }
                 origin = {"pod": self._container.pod.number, "source": self._file.source}
+                origin["commit"] = self._file.weights.commit
                 connection.reply(200, {"model": model, "choices": [choice], "origin": origin})
 
 

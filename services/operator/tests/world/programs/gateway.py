@@ -188,6 +188,10 @@ class Gateway:
 
     async def page(self, path: str, service: str | None) -> bytes | str:
         """Answer the operator. Raises ErrorStatus."""
+        with self._process.entered():
+            return await self._page(path, service)
+
+    async def _page(self, path: str, service: str | None) -> bytes | str:
         chosen = list(self.services) if service is None else [self.services.get(service)]
         if None in chosen:
             raise ErrorStatus("status 404")

@@ -8,8 +8,10 @@ import logging
 import random
 import time
 import traceback
+from collections.abc import Iterator
 from dataclasses import replace
 from itertools import chain, count, islice
+from pathlib import Path
 
 from noctaya_api.duration import parse_duration
 
@@ -26,9 +28,8 @@ def main() -> int:
     gc.set_threshold(50_000)
     deadline = time.monotonic() + (options.time or float("inf"))
     outcomes = []
-    *first, last = options.seed
-    for seed in islice(chain(first, count(last)), options.stories):
-        outcomes.append(_try(seed, options))
+    for name, story in _stories(options):
+        outcomes.append(_try(name, story, options))
         if time.monotonic() > deadline:
             break
     print(f"{sum(outcomes)} of {len(outcomes)} stories passed, in {time.process_time():.0f} CPU seconds")
@@ -50,6 +51,8 @@ def _options() -> argparse.Namespace:
         default=[random.randrange(10**6)],
         help="of the first story, or stories",
     )
+    parser.add_argument("--file", type=Path, nargs="+", help="play these stored stories instead")
+    parser.add_argument("--save", type=Path, metavar="FOLDER", help="store the story of each seed there")
     parser.add_argument("--steps", type=int, default=STEPS, help="of each story; by default %(default)s")
     parser.add_argument("--no-shrink", action="store_true", help="print a failure's whole story")
     parser.add_argument(
@@ -62,13 +65,25 @@ def _options() -> argparse.Namespace:
     return options
 
 
-def _try(seed: int, options: argparse.Namespace) -> bool:
-    story = story_of(seed, options.steps)
+def _stories(options: argparse.Namespace) -> Iterator[tuple[str, Story]]:
+    if options.file:
+        yield from ((path.stem, Story.from_lines(path.read_text())) for path in options.file)
+        return
+    *first, last = options.seed
+    for seed in islice(chain(first, count(last)), options.stories):
+        story = story_of(seed, options.steps)
+        if options.save:
+            options.save.mkdir(parents=True, exist_ok=True)
+            (options.save / f"seed-{seed}.jsonl").write_text(story.as_lines())
+        yield f"seed {seed}", story
+
+
+def _try(name: str, story: Story, options: argparse.Namespace) -> bool:
     busy = not options.prompt
     began = time.process_time()
     found = _findings(story, busy=busy, trace=options.trace)
     outcome = f"{'FAILED' if found else 'ok'} ({time.process_time() - began:.0f} s)"
-    print(f"seed {seed}, {story.site}: {outcome}", *found, sep="\n  ", flush=True)
+    print(f"{name}, {story.site}: {outcome}", *found, sep="\n  ", flush=True)
     if not found:
         return True
     if not options.no_shrink:
@@ -77,7 +92,7 @@ def _try(seed: int, options: argparse.Namespace) -> bool:
             replace(story, steps=story.steps[: first.step]),
             lambda smaller: any(each.rule == first.rule for each in _findings(smaller, busy=busy)),
         )
-    print(f"\n{story.as_test(f'seed_{seed}', busy=busy)}\n", flush=True)
+    print(f"\n{story.as_test(name, busy=busy)}\n", flush=True)
     return False
 
 

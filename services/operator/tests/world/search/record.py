@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections import Counter
 from dataclasses import dataclass
 from dataclasses import field as member
 from math import inf
 from typing import NamedTuple
 
+from noctaya_api import names
 from noctaya_operator.kube.objects import Object
 
 from world import Answer, Pod
+from world.journal import Journal, Start
 from world.search.manifests import Manifests
+from world.search.story import Step
 
 MINUTE = 60
 SETTLING = 2 * MINUTE
@@ -27,11 +31,12 @@ class Visit:
     """What a check has seen of one service."""
 
     step: int
+    at: float
     name: str
     versions: list[Manifests]
     """All that the owners have written so far. The last one holds."""
     is_calm: bool
-    """Whether there has been no fault since the last check."""
+    """Whether there has been no fault since the last check, and no start has met older damage."""
     disturbed_at: float
     """When the last edit was made, or the last fault ended."""
     was_awake: bool
@@ -48,6 +53,15 @@ class Visit:
     """The one that the manifests call for."""
     with_other_keys: list[Answer]
     by_model_name: Answer | None
+    last_start: Start | None
+    has_another_node: bool
+    """Whether a node with working GPUs is free, and can reach its PVC."""
+    patched: tuple[float, int]
+    """When a person last touched its cache, and how many of their files were in it then."""
+    patches: list[str]
+    """Those that are in it now."""
+    changed_sources: list[str]
+    """The paths that have changed on the volume of the `pvc://` sources."""
 
     @property
     def manifests(self) -> Manifests:
@@ -94,6 +108,8 @@ class Request:
     answer: Answer
     pod: Pod | None
     """The replica that began to answer."""
+    found_it_asleep: bool
+    """Whether the service was scaled to zero, with no update under way and no complaint."""
 
     @property
     def ended_at(self) -> float:
@@ -118,6 +134,7 @@ class Stop:
 
 @dataclass
 class Fault:
+    step: Step
     destroys: bool
     """Whether it takes away something that runs."""
     began_at: float
@@ -126,6 +143,8 @@ class Fault:
 
 @dataclass
 class Record:
+    journal: Journal
+    step_ends: list[float] = member(default_factory=list)
     visits: list[Visit] = member(default_factory=list)
     rests: list[Rest] = member(default_factory=list)
     deliveries: Counter[str] = member(default_factory=Counter)
@@ -146,6 +165,17 @@ class Record:
     def in_force(self, since: float, until: float) -> list[Manifests]:
         before = [manifests for at, manifests in self.versions if at <= since]
         return before[-1:] + [manifests for at, manifests in self.versions if since < at <= until]
+
+    def step_at(self, moment: float) -> int:
+        return bisect_left(self.step_ends, moment)
+
+    def starts_of(self, name: str) -> list[Start]:
+        return [each for each in self.journal.starts if each.pod.labels[names.LABEL_LLMSERVICE] == name]
+
+    def is_quiet(self, since: float, until: float) -> bool:
+        """Tell whether nothing was edited in that time, and no fault began."""
+        moments = [at for at, _ in self.versions] + [each.began_at for each in self.faults]
+        return not any(since <= at <= until for at in moments)
 
     def faults_in(self, since: float, until: float) -> list[Fault]:
         return [each for each in self.faults if each.began_at <= until and each.ended_at >= since]

@@ -12,8 +12,10 @@ from collections.abc import Callable, Iterator
 from noctaya_api import names
 from noctaya_operator.kube.objects import Object
 
+from world.journal import Obstacle
 from world.kubernetes.state import condition
 from world.machine import moment_of
+from world.outside import Weights
 from world.search.cases import Case, answers_as_written
 from world.search.keys import UNKNOWN, key_in
 from world.search.manifests import (
@@ -27,6 +29,7 @@ from world.search.manifests import (
 )
 from world.search.meanwhile import answers_are_finished, working_replicas_stay
 from world.search.record import RECOVERY, REST, Broken, Record, Rest
+from world.search.repairs import repairs_do_no_harm
 from world.search.stage import play
 from world.search.story import Story
 
@@ -53,7 +56,7 @@ def broken_rules(story: Story, *, busy: bool = True, trace: bool = False) -> lis
         found.append(
             Broken("4. the status is green before an update was tried", step, name, "for helm --wait")
         )
-    found += [*answers_are_finished(record), *working_replicas_stay(record)]
+    found += [*answers_are_finished(record), *working_replicas_stay(record), *repairs_do_no_harm(record)]
     return [*found, *comes_to_rest(record, len(story.steps))]
 
 
@@ -71,6 +74,7 @@ def answers_again(case: Case) -> Findings:
         keys_are_missing,
         others_keep_the_accelerators,
         cache_needs_consent,
+        *BEYOND_REPAIR,
         spec_cannot_work,
     ):
         return
@@ -85,7 +89,7 @@ def answers_again(case: Case) -> Findings:
 def rollback_is_no_worse(case: Case) -> Findings:
     """2. What answers under `Replace` also answers under `Rollback`, and a good update arrives."""
     visit = case.visit
-    if not case.is_protected or _excused(case, kept_asleep, others_keep_the_accelerators):
+    if not case.is_protected or _excused(case, kept_asleep, others_keep_the_accelerators, *BEYOND_REPAIR):
         return
     has_lost_its_replica = visit.was_awake and visit.is_calm and not visit.answers[0].ok
     if has_lost_its_replica and case.under_replace.answers[0].ok:
@@ -137,7 +141,9 @@ def status_is_true(case: Case) -> Findings:
         if is_green and not _excused(case, kept_asleep, keys_are_missing, only_updates_are_probed):
             yield "4. the status is green without an answer", visit.answer
         has_gone_back = visit.update.get("state") == "RolledBack" and case.last_good is not None
-        is_prevented = _excused(case, kept_asleep, keys_are_missing, others_keep_the_accelerators)
+        is_prevented = _excused(
+            case, kept_asleep, keys_are_missing, others_keep_the_accelerators, *BEYOND_REPAIR
+        )
         if has_gone_back and not is_prevented and case.former_anew.answer.ok:
             yield "4. an update is RolledBack, and the previous revision doesn't answer", visit.answer
         if unnamed := [image for image in visit.missing if image not in json.dumps(visit.status)]:
@@ -206,6 +212,32 @@ def cache_needs_consent(case: Case) -> bool:
     """The cache was made for another spec. Noctaya deletes no weights unasked, and says what to do."""
     reason = condition({"status": case.visit.status}, "Degraded").get("reason")
     return reason in {"ApplyCachePVC", "ApplyPrewarmJob"} and not _has_way_back(case)
+
+
+def no_gpu_works(case: Case) -> bool:
+    """The node's GPU is broken, and no other node is free, or your cache is bound to this one."""
+    start = case.visit.last_start
+    if start is None or start.obstacle is not Obstacle.GPU:
+        return False
+    is_bound = any(field(each, "cache.strategy") == "HostPath" for each in case.services)
+    return is_bound or not case.visit.has_another_node
+
+
+def engine_keeps_its_own_files(case: Case) -> bool:
+    """The engine downloaded the damaged weights, and Noctaya deletes only what it has made."""
+    start = case.visit.last_start
+    return start is not None and start.downloads_itself and start.obstacle is Obstacle.WEIGHTS
+
+
+def source_went_bad(case: Case) -> bool:
+    """The source got a bad commit. Rule 8 says whether that may be fetched."""
+    start = case.visit.last_start
+    if start is None or start.file is None:
+        return False
+    return bool(start.file.weights.defect) and start.file.weights.commit != Weights().commit
+
+
+BEYOND_REPAIR = (no_gpu_works, engine_keeps_its_own_files, source_went_bad)
 
 
 def spec_cannot_work(case: Case) -> bool:

@@ -13,7 +13,7 @@ from noctaya_operator.kube.objects import Key, Object
 from noctaya_operator.kube.resources import DEPLOYMENTS, PODS
 from noctaya_operator.kube.resources import SECRETS as SECRET_OBJECTS
 
-from world import GPU, Answer, Pod, World, simulated
+from world import GPU, Answer, Defect, Pod, World, simulated
 from world.kubernetes.state import condition
 from world.machine import monotonic
 from world.programs.engine import Engine
@@ -34,7 +34,7 @@ from world.search.record import (
     Visit,
 )
 from world.search.sites import SECRETS, SITES, furnish
-from world.search.story import Changes, Story
+from world.search.story import Changes, Step, Story
 from world.trace import note
 
 
@@ -55,12 +55,8 @@ async def play(story: Story, *, busy: bool = True, trace: bool = False) -> Recor
         stage = Stage(world, trace=trace)
         await stage.apply(first_manifests(story))
         ending = [] if story.steps[-1:] == [("check",)] else [("check",)]
-        for name, *arguments in [("check",), *story.steps, *ending, ("leave",)]:
-            if trace:
-                note(f"step {stage.step}: {name} {arguments or ''}")
-            if waiting := getattr(stage, name)(*arguments):
-                await waiting
-            stage.step += 1
+        for step in [("check",), *story.steps, *ending, ("leave",)]:
+            await stage.take(step)
         return stage.record
 
 
@@ -75,11 +71,19 @@ async def install(site: str, manifests: Manifests) -> Visit:
 
 
 class Stage:
-    """Its public methods are the steps of stories. A fault lasts until the next check or rest."""
+    """Its public methods are the steps of stories. A fault lasts until the next check or rest.
+
+    A broken GPU and a bad commit last until the end of the next check, and nobody mends damaged files.
+    """
 
     def __init__(self, world: World, *, trace: bool = False) -> None:
-        self.record = Record()
-        self.step = 0
+        self.record = Record(world.state.journal)
+        self._taking: Step = ()
+        self._sources = dict(world.files("models"))
+        self._patched: dict[str, tuple[float, int]] = {}
+        self._spoilt: dict[str, Defect | None] = {}
+        """The sources whose newest commit is bad, with the defect that they had before."""
+        self._starts_checked = 0
         self._world = world
         self._trace = trace
         self._unseen: set[int] = set()
@@ -96,6 +100,19 @@ class Stage:
         world.state.store.listeners.append(self._watch_as_helm)
         world.state.store.listeners.append(self._watch_pods)
         world.state.store.listeners.append(self._watch_services)
+
+    async def take(self, step: Step) -> None:
+        self._taking = step
+        name, *arguments = step
+        if self._trace:
+            note(f"step {self.step}: {name} {arguments or ''}")
+        if waiting := getattr(self, name)(*arguments):
+            await waiting
+        self.record.step_ends.append(monotonic())
+
+    @property
+    def step(self) -> int:
+        return len(self.record.step_ends)
 
     @property
     def _versions(self) -> list[Manifests]:
@@ -177,12 +194,15 @@ class Stage:
         world = self._world
         user = str(next(world.state.numbers))
         sent_at = monotonic()
+        is_asleep = _sleeps_well(world.status(name))
         answer = await world.ask(name, key=self._key(name), user=user, seconds=seconds, patience=PATIENCE)
         if self._trace:
             note(f"{name} answers {answer}")
         pod = next((each.pod for each in world.received if each.body.get("user") == user), None)
         self.record.requests.append(
-            Request(step=self.step, name=name, sent_at=sent_at, answer=answer, pod=pod)
+            Request(
+                step=self.step, name=name, sent_at=sent_at, answer=answer, pod=pod, found_it_asleep=is_asleep
+            )
         )
         return answer
 
@@ -195,7 +215,7 @@ class Stage:
     # Faults
 
     def _hurt(self, *, destroys: bool = False) -> World:
-        self.record.faults.append(Fault(destroys, monotonic()))
+        self.record.faults.append(Fault(self._taking, destroys, monotonic()))
         self._is_calm = False
         self._has_faults = True
         return self._world
@@ -263,6 +283,48 @@ class Stage:
         self._has_faults = False
         self._disturbed_at = monotonic()
 
+    # Damage
+
+    def damage(self, name: str, how: str) -> None:
+        """`how` is a method of `Cache`."""
+        loses_the_claim = how == "lose_claim"
+        cache = self._hurt(destroys=loses_the_claim).cache(name)
+        getattr(cache, how)()
+        # A rented node takes its folders with it.
+        is_rented = not any(node.startswith("gpu") for node in self._world.state.nodes)
+        self._patched[name] = (monotonic(), 0 if loses_the_claim or is_rented else len(cache.patches()))
+
+    def break_gpu(self, name: str) -> None:
+        """The node on which a service ran last starts no engine any more."""
+        self._hurt()
+        for start in self.record.starts_of(name)[-1:]:
+            start.pod.node.has_broken_gpus = True
+
+    def push(self, name: str, quality: str) -> None:
+        """The source of a service gets a `good` or a `bad` commit."""
+        outside = self._hurt().outside
+        source = field(self._versions[-1][name], "model.source.uri")
+        if source not in outside.sources:
+            return
+        defect = outside.sources[source].defect
+        if quality == "bad":
+            self._spoilt.setdefault(source, defect)
+            defect = Defect.CRASHES_AT_START
+        outside.push(source, defect)
+
+    def drop_commits(self) -> None:
+        self._hurt().outside.history.clear()
+
+    def _mend(self) -> None:
+        """Broken GPUs are replaced, and bad commits are reverted."""
+        broken = [node for node in self._world.state.nodes.values() if node.has_broken_gpus]
+        if broken or self._spoilt:
+            self._hurt()  # a service may need time to notice
+        for node in broken:
+            node.has_broken_gpus = False
+        while self._spoilt:
+            self._world.outside.push(*self._spoilt.popitem())
+
     # Observations
 
     def _watch_as_helm(self, change: Change) -> None:
@@ -314,11 +376,15 @@ class Stage:
         for name in self._services:
             self.record.visits.append(await self._visit(name))
         self._checked = len(self._versions)
+        self._starts_checked = len(self.record.journal.starts)
         self._is_calm = True
+        self._mend()
 
     async def _visit(self, name: str) -> Visit:
         world = self._world
         answers = [await self.ask(name)]
+        if any(each.obstacle for each in self.record.journal.starts[self._starts_checked :]):
+            self._is_calm = False
         # Without faults, a model that is reported as broken has nothing to recover from.
         is_settled = self._is_calm and world.status(name).get("phase") == "Degraded"
         if not (answers[0].ok or is_settled):
@@ -326,8 +392,17 @@ class Stage:
             answers.append(await self.ask(name))
         pod = answers[-1].pod
         holders = [other for other in self._services if any(map(_holds_a_gpu, world.replicas(other)))]
+        sources = world.files("models")
         return Visit(
             step=self.step,
+            at=monotonic(),
+            last_start=next(reversed(self.record.starts_of(name)), None),
+            has_another_node=self._has_another_node(name),
+            patched=self._patched.get(name, (0, 0)),
+            patches=world.cache(name).patches(),
+            changed_sources=[
+                path for path in sources | self._sources if sources.get(path) != self._sources.get(path)
+            ],
             name=name,
             versions=self._versions,
             is_calm=self._is_calm,
@@ -345,6 +420,13 @@ class Stage:
             with_other_keys=await self._try_other_keys(name),
             by_model_name=await self._ask_by_model_name(name) if pod else None,
         )
+
+    def _has_another_node(self, name: str) -> bool:
+        state = self._world.state
+        if any(disk.node for disk in self._world.cache(name).disks):
+            return False
+        working = [node for node in state.nodes.values() if node.gpus and not node.has_broken_gpus]
+        return any(not any(map(_holds_a_gpu, state.pods_on(node))) for node in working)
 
     async def _try_other_keys(self, name: str) -> list[Answer]:
         if self._key(name) == OPEN:
@@ -384,10 +466,14 @@ class Stage:
             self.record.rests.append(rest)
 
     def _weights(self, name: str) -> list[set[str]]:
-        nodes = self._world.state.nodes.values()
-        disks = [disk.files for node in nodes for path, disk in node.host_paths.items() if name in path]
-        disks.append(self._world.files(f"{name}-cache"))
-        return [{file.source for file in files.values() if file.weights} for files in disks]
+        disks = self._world.cache(name).disks
+        return [{file.source for file in disk.files.values() if file.weights} for disk in disks]
+
+
+def _sleeps_well(status: Object) -> bool:
+    if status.get("update", {}).get("state", "Verified") != "Verified":
+        return False
+    return status.get("phase") == "ScaledToZero"
 
 
 def _has_a_defect(pod: Pod) -> bool:

@@ -1,4 +1,4 @@
-"""How Hypothesis makes up a story: services with a mix of features, and then rounds of edits and faults."""
+"""How Hypothesis makes up a story: services with a mix of features, and then rounds of edits and damage."""
 
 from __future__ import annotations
 
@@ -18,6 +18,7 @@ LONG_ANSWER = 280
 LONG_OUTAGE = 3600
 """Outlasts the retries of a Job."""
 _OBSERVATIONS: list[list[Step]] = [[("check",)], [("check",), ("rest",)], [("rest",), ("check",)]]
+_DAMAGE = ["empty", "delete_weights", "cut_weights", "rot_weights", "cut_kernels", "lose_claim"]
 _PREWARMED = {"cache.prewarm": True, "cache.replace": True}
 _SERVICE_FEATURES: list[list[Changes]] = [
     [{"updatePolicy": policy} for policy in ("Rollback", "Verify", "Rollback", "Verify", "Replace")],
@@ -41,10 +42,12 @@ _SERVICE_FEATURES: list[list[Changes]] = [
     ],
     [{}, {}, {}, {"scaling.min": 1}, {"scaling.max": 2, "scaling.target": 1}, {"scaling.keepWarm": "30m"}],
     [{}, {}, {"endpoint.authentication": MEANINGFUL["authentication"][0]}],
+    [{}, {"cache.kernels": True}],
     [{}, {}, {}, {"runtime.argsOverride": ["--trust-remote-code"]}],
 ]
 _RUNTIME_FEATURES: list[list[Changes]] = [
     [{}, {"lifecycle.preStopDrain": True, "lifecycle.engineDrains": True}],
+    [{}, {"podSecurity.level": "restricted"}],  # lets the engine keep kernels beside prewarmed weights
     [{}, {"accelerator.nodeSelector": {"pool": "gpu"}}],
     [{}, {}, {}, *({"podTemplate": each} for each in MEANINGFUL["podTemplate"][:2])],
     [
@@ -71,6 +74,8 @@ def _faults(services: list[str]) -> st.SearchStrategy[Step]:
         _step("api_errors", ["patch", "create", "delete", "get", "list"], [500, 429], [1, 5]),
         _step("late_watch", ["Pod", "Deployment", "Job", "LLMService", "ScaledObject"], [10, 90]),
         _step("kill_operator", [0, 20, 600]),
+        _step("damage", services, [*_DAMAGE, "patch"]),
+        _step("break_gpu", services),
     )
 
 
@@ -112,6 +117,26 @@ def _round(draw: st.DrawFn, manifests: Manifests, services: list[str], favourite
 
 
 @st.composite
+def _damage_round(draw: st.DrawFn, services: list[str]) -> list[Step]:
+    """Draw damage that a service meets awake or asleep, while its source may have changed or be down."""
+    name = draw(st.sampled_from(services))
+    good, bad = ("push", name, "good"), ("push", name, "bad")
+    request = ("send", name, LONG_ANSWER)
+    parts = [
+        [[("pause", LONG_OUTAGE)], [("pause", LONG_OUTAGE)], [("ask", name), request]],
+        [[], [good], [bad], [good, ("drop_commits",)], [("damage", name, "patch")]],
+        [*([("damage", name, how)] for how in _DAMAGE), [("break_gpu", name)]],
+        [
+            [],
+            [request],
+            [request, draw(_step("pause", [10, 40])), draw(_faults(services))],
+            [("outage", "hub"), request, draw(_step("pause", [600, LONG_OUTAGE]))],
+        ],
+    ]
+    return [step for choices in parts for step in draw(st.sampled_from(choices))]
+
+
+@st.composite
 def stories(draw: st.DrawFn, length: int = STEPS) -> Story:
     """Most rounds end with an undo, since one lasting mistake would excuse every later failure."""
     services = list(SERVICES[: draw(st.sampled_from([1, 1, 1, 2]))])
@@ -129,6 +154,8 @@ def stories(draw: st.DrawFn, length: int = STEPS) -> Story:
     manifests = first_manifests(story)
     favourites = [draw(st.sampled_from(list(MEANINGFUL))) for _ in range(4)]
     while len(story.steps) < length:
+        if draw(st.booleans()):
+            story.steps.extend([*draw(_damage_round(services)), ("check",)])
         story.steps.extend(draw(_round(manifests, services, favourites)))
         story.steps.extend(draw(st.sampled_from(_OBSERVATIONS)))
         if draw(st.sampled_from([True, True, False])):

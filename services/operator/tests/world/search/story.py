@@ -1,7 +1,9 @@
-"""A story: a site, the objects that it begins with, and steps. It prints as a test."""
+"""A story: a site, the objects that it begins with, and steps. It prints as a test, or as JSON."""
 
 from __future__ import annotations
 
+import json
+import re
 from dataclasses import dataclass
 from typing import Any
 
@@ -18,8 +20,18 @@ class Story:
     """How each differs from a minimal one. `manifests.KINDS` has their names."""
     steps: list[Step]
 
+    @classmethod
+    def from_lines(cls, text: str) -> Story:
+        site, objects, *steps = map(json.loads, text.splitlines())
+        return cls(site, objects, [tuple(step) for step in steps])
+
+    def as_lines(self) -> str:
+        """Write the site, the objects and each step as a line of JSON."""
+        return "".join(f"{json.dumps(each)}\n" for each in (self.site, self.objects, *self.steps))
+
     def as_test(self, name: str, *, busy: bool = True) -> str:
         options = "" if busy else ", busy=False"
+        name = re.sub(r"\W", "_", name)
         lines = [
             f"def test_{name}() -> None:",
             f"    objects = {self.objects!r}",

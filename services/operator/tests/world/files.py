@@ -1,0 +1,67 @@
+"""Disks, and the files on them."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from enum import Enum, auto
+from typing import NamedTuple
+
+from world.outside import Weights
+
+CONFIG = "config.json"
+KERNELS = "compiled-graph"
+
+
+class Wear(Enum):
+    """What has happened to a file since a program wrote it."""
+
+    CUT = auto()
+    ROTTEN = auto()
+    """It has other bytes, with the same size and time. Only a hash shows that."""
+    PATCHED = auto()
+    """A person wrote it, and it works."""
+
+
+class Marker(NamedTuple):
+    """What the prewarm agent has downloaded."""
+
+    selection: tuple[str, ...]
+    weights: Weights
+    files: dict[str, File]
+    """By their names."""
+
+
+class File(NamedTuple):
+    source: str = ""
+    weights: Weights | None = None
+    marker: Marker | None = None
+    wear: Wear | None = None
+
+    @property
+    def size(self) -> int:
+        if self.weights is None:
+            return 0
+        return self.weights.size // 2 if self.wear is Wear.CUT else self.weights.size
+
+
+@dataclass(eq=False)
+class Disk:
+    size: float = float("inf")
+    files: dict[str, File] = field(default_factory=dict)
+    """By their paths, which begin with a slash."""
+    node: str = ""
+    """The node that it is built into; empty for a network disk."""
+    is_exclusive: bool = False
+    """Whether it attaches to one node at a time."""
+
+    @property
+    def free(self) -> float:
+        return self.size - sum(file.size for file in self.files.values())
+
+    def below(self, place: str) -> dict[str, File]:
+        """The file with this path, or the files in this folder."""
+        return {path: file for path, file in self.files.items() if f"{path}/".startswith(f"{place}/")}
+
+    def remove(self, place: str) -> None:
+        for path in self.below(place):
+            del self.files[path]
