@@ -43,6 +43,20 @@ def test_one_copy_of_the_weights_counts(
     assert (model.format, model.weights) == (stored, weights)
 
 
+@pytest.mark.parametrize(
+    ("files", "weights"),
+    [
+        ({"model-00001-of-00003.safetensors": 9}, 50),
+        ({"model-00001-of-00003.safetensors": TENSORS[:-1]}, 50),
+        ({"model.safetensors": 51, "ema.safetensors": 52}, 50),
+        ({"head.safetensors": 1, "model.safetensors.index.json": {"weight_map": {"a": "gone"}}}, 51),
+        ({"head.safetensors": 1, "model.safetensors.index.json": {"weight_map": {"a": []}}}, 51),
+    ],
+)
+def test_a_sound_index_says_which_weights_count(tmp_path: Path, files: dict[str, Any], weights: int) -> None:
+    assert described(tmp_path, {"config.json": BERT, **SHARDS, **INDEX, **files}).weights == weights
+
+
 def test_mistrals_own_layout(tmp_path: Path) -> None:
     params = {"dim": 4096, "n_layers": 32, "n_heads": 32, "n_kv_heads": 8}
     model = described(tmp_path, {"params.json": params, "consolidated.safetensors": 7})

@@ -255,3 +255,37 @@ def test_patterns_choose_among_the_cached_files(machine: Machine) -> None:
     assert machine.files == MODEL
     machine.fetch(keep=("*",))
     assert machine.downloaded == {"original/consolidated.pth"}
+
+
+STALE = {f"model-0000{number}-of-00003.safetensors": "stale" for number in (1, 2, 3)}
+TRAINING = {"last-checkpoint/model.safetensors": "copy", "last-checkpoint/optimizer.pt": "state"}
+
+
+def test_leftovers_of_training_are_fetched_only_when_named(machine: Machine) -> None:
+    machine.hub.create("org/tuned", MODEL | STALE | TRAINING)
+    machine.fetch("hf://org/tuned")
+    assert machine.files == MODEL
+    machine.fetch("hf://org/tuned", keep=("last-checkpoint/",))
+    assert machine.files == MODEL | TRAINING
+
+
+def test_a_download_that_has_leftovers_stays_as_it_is(machine: Machine) -> None:
+    machine.hub.create("org/tuned", MODEL | STALE | TRAINING)
+    machine.fetch("hf://org/tuned", keep=("*",))
+    machine.fetch("hf://org/tuned")
+    assert (machine.files, machine.requests) == (MODEL | STALE | TRAINING, [])
+
+
+def test_a_snapshot_is_complete_without_leftovers(machine: Machine) -> None:
+    machine.hub.create("org/tuned", MODEL | STALE | TRAINING)
+    machine.fill(repository="org/tuned", allow_patterns=[*MODEL, min(STALE)])
+    machine.fetch("hf://org/tuned")
+    assert (machine.files, machine.requests) == (MODEL, [])
+
+
+def test_an_update_follows_the_new_index(machine: Machine) -> None:
+    machine.fetch()
+    index = {INDEX: json.dumps({"weight_map": {name: name for name in STALE}})}
+    machine.hub.repositories["org/m"].commit(MODEL | STALE | index)
+    machine.fetch(update=True)
+    assert machine.files.items() >= (STALE | index).items()

@@ -163,3 +163,23 @@ def test_the_command_prints_one_document(hub: Hub, served: Served, monkeypatch: 
     document = json.loads(subprocess.run(command, capture_output=True, check=True).stdout)
     assert document["revision"] == hub.repositories["org/model"].refs["main"]
     assert [file["path"] for file in document["leftOut"]] == ["empty.txt", "tokenizer/vocab.txt"]
+
+
+@pytest.mark.parametrize("source", ["hf://org/m", "modelscope://org/m", "s3://models/m"])
+def test_only_known_leftovers_are_left_out(hub: Hub, served: Served, source: str) -> None:
+    shard = "model-00001-of-00001.safetensors"
+    unindexed = ("head.safetensors", "model.safetensors")
+    unknown = ("last-checkpoint/chat_template.jinja", "checkpoints/vocoder.pt")
+    leftovers = {
+        "model-00001-of-00002.safetensors",
+        "last-checkpoint/model.safetensors.index.json",
+        "run/checkpoint-20/model.safetensors",
+        "global_step20/mp_rank_00_model_states.pt",
+    }
+    files: dict[str, Any] = dict.fromkeys(("config.json", shard, *unindexed, *unknown, *leftovers), "{}")
+    files["model.safetensors.index.json"] = json.dumps({"weight_map": {"a": shard}})
+    hub.create("org/m", files)
+    hub.bucket("models", {f"m/{name}": content for name, content in files.items()})
+    listing = listed(served, source)
+    assert {file.path for file in listing.left_out} == leftovers
+    assert listing.unindexed == unindexed

@@ -30,6 +30,8 @@ class ModelListing(_Document):
     """What `download` would fetch."""
     left_out: tuple[ListedFile, ...] = ()
     """The other files of the source."""
+    unindexed: tuple[str, ...] = ()
+    """The weights among `files` that the checkpoint's index passes over."""
     notes: tuple[str, ...] = ()
     """Sentences for the user: what was left out unasked, and patterns that match nothing."""
     config: dict[str, Any] | None = None

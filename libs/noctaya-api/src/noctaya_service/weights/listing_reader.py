@@ -21,6 +21,7 @@ from noctaya_service.weights.gguf_header import (
     read_header,
 )
 from noctaya_service.weights.listing import ListedFile, ModelListing
+from noctaya_service.weights.shard_index import MAX_INDEX_BYTES, unindexed_weights
 
 MAX_CONFIG_BYTES: Final = 4 * 2**20
 _MAX_TOKENIZER_BYTES: Final = 8 * 2**20
@@ -48,7 +49,9 @@ def read_details(listing: ModelListing, sizes: Mapping[str, int], open_file: Ope
     notes = [f"{path} can't be read: {why}" for path, why in files.damaged.items()]
     if details["config"] is not None or details["params"] is not None:
         details |= _checkpoint_details(files)
-        for file in [file for file in listing.files if _may_be_pointer(file)][:1]:
+        details["unindexed"] = unindexed = _unindexed(files, listing)
+        pointers = filter(_may_be_pointer, listing.files)
+        for file in [file for file in pointers if file.path not in unindexed][:1]:
             if what := impostor(files.content(file.path, MAX_CONFIG_BYTES) or b""):
                 files.damaged[file.path] = f"it is {what}"
     problems = {"damaged": files.damaged, "notes": (*listing.notes, *notes, *files.notes)}
@@ -96,6 +99,12 @@ class _Files:
 
     def object(self, path: str, limit: int = MAX_CONFIG_BYTES) -> Any:
         return self.document(path, dict, limit)
+
+
+def _unindexed(files: _Files, listing: ModelListing) -> tuple[str, ...]:
+    sizes = {file.path: file.size for file in listing.files}
+    found = unindexed_weights(sizes, lambda path: files.content(path, MAX_INDEX_BYTES) or b"")
+    return tuple(sorted(found))
 
 
 def _may_be_pointer(file: ListedFile) -> bool:

@@ -1,12 +1,13 @@
 """The files to download, from the URI, the patterns and what the source lists."""
 
 import re
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from typing import Final
 
 from noctaya_api.gguf_names import is_model
 from noctaya_api.model_source import ModelSource, Scheme
+from noctaya_service.weights.shard_index import unindexed_weights
 
 from noctaya_prewarm.cache.listing import Listing, RemoteFile
 from noctaya_prewarm.errors import NotFound
@@ -58,8 +59,17 @@ class Choice:
         return missing_part(chosen, left_out=[str(file.path) for file in self.left_out])
 
 
-def choose(listing: Listing, source: ModelSource, wanted: Wanted, *, former: Collection[str] = ()) -> Choice:
+def choose(
+    listing: Listing,
+    source: ModelSource,
+    wanted: Wanted,
+    *,
+    former: Collection[str] = (),
+    read: Callable[[RemoteFile], bytes] = lambda _: b"",
+) -> Choice:
     """Divide a listing. Where the agent chooses, the `former` files of a complete download stay chosen.
+
+    `read` returns the content of an index of shards, or nothing if that is out of reach.
 
     Raises:
         NotFound: the URI's file or quantisation isn't there, nothing is left, or a pattern that matches
@@ -71,7 +81,8 @@ def choose(listing: Listing, source: ModelSource, wanted: Wanted, *, former: Col
     named = _named_by_uri(source, paths)
     automatic = not (named or wanted.include or wanted.exclude)
     if automatic:
-        chosen, kept = paths - further_copies(paths), wanted.kept(paths) | paths.intersection(former)
+        chosen = paths - further_copies(paths, _unindexed(listing, read))
+        kept = wanted.kept(paths) | paths.intersection(former)
         if any(map(is_model, kept - chosen)):  # it replaces the default quantisation
             chosen -= gguf.other_quantizations(chosen, kept)
         chosen |= kept
@@ -101,6 +112,12 @@ def choose(listing: Listing, source: ModelSource, wanted: Wanted, *, former: Col
         notes=tuple(notes),
         model_file=models[0] if len(models) == 1 and models[0] in chosen else "",
     )
+
+
+def _unindexed(listing: Listing, read: Callable[[RemoteFile], bytes]) -> set[str]:
+    files = {str(file.path): file for file in listing.files}
+    sizes = {path: file.size for path, file in files.items()}
+    return unindexed_weights(sizes, lambda path: read(files[path]))
 
 
 def _named_by_uri(source: ModelSource, paths: Collection[str]) -> set[str]:

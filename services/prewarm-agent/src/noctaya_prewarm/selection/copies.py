@@ -29,6 +29,11 @@ _EXPORT: Final = re.compile(
     r"|openvino_model.*\.(?:bin|xml)|(?:optimizer|scheduler)\.pt|rng_state(?:_\d+)?\.pth"
 )
 _COPY_FOLDER: Final = re.compile(r"(?:original|onnx|openvino|coreml|metal|checkpoint-\d+)/|.*\.mlpackage/")
+_TRAINER_FOLDER: Final = re.compile(
+    r"(?:[\w-]+/)*"
+    r"(?:(?:last|best|final)[-_]checkpoint|(?:tmp-)?checkpoint[-_](?:\d+|last|best|final)|global_step_?\d+)/"
+)
+_MAIN_SHARD: Final = re.compile(r"(?:pytorch_)?model(?:\.safetensors)?-\d+-of-\d+\.\w+")
 
 
 def is_weights(path: str) -> bool:
@@ -36,13 +41,15 @@ def is_weights(path: str) -> bool:
     return _WEIGHTS.search(path) is not None
 
 
-def further_copies(paths: Collection[str]) -> set[str]:
-    """The files that repeat the weights in another format, precision or quantisation."""
+def further_copies(paths: Collection[str], unindexed: Collection[str]) -> set[str]:
+    """The files that repeat the weights in another format, precision, quantisation or state of training."""
     folders: dict[str, list[str]] = defaultdict(list)
     for path in paths:
         folder, slash, name = path.rpartition("/")
         folders[folder + slash].append(name)
     copies = {folder + name for folder, files in folders.items() for name in _copies_in_folder(files)}
+    # Other unindexed files stay: Transformers prefers a whole model.safetensors, and some models load a head.
+    copies.update(filter(_MAIN_SHARD.fullmatch, unindexed))
     ggufs = {path for path in paths if is_gguf(path)}
     is_pipeline = "model_index.json" in paths and any(
         folder and _has_main_copy(files) for folder, files in folders.items()
@@ -50,9 +57,15 @@ def further_copies(paths: Collection[str]) -> set[str]:
     if is_pipeline:  # Diffusers loads the folders; a checkpoint beside them is all of them in one file
         copies |= {name for name in folders[""] if name.endswith((".safetensors", ".ckpt"))}
     if is_pipeline or _has_main_copy(folders[""]):
+        copies.update(filter(_is_training_state, paths))
         return copies | ggufs | {path for path in paths if _COPY_FOLDER.match(path)}
     chosen = gguf.defaults(ggufs)
     return copies | (ggufs - chosen if chosen else set())
+
+
+def _is_training_state(path: str) -> bool:
+    """Whether a file holds or indexes weights in a trainer's checkpoint."""
+    return is_weights(path.removesuffix(".index.json")) and _TRAINER_FOLDER.match(path) is not None
 
 
 def _has_main_copy(files: Collection[str]) -> bool:

@@ -1,8 +1,9 @@
 """Where each file of a model comes from: Hugging Face's cache if it is there, else the source."""
 
 from collections.abc import Collection, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from functools import cached_property
+from functools import cached_property, partial
 from pathlib import Path, PurePosixPath
 from typing import Final
 
@@ -25,6 +26,7 @@ from noctaya_prewarm.selection import completeness
 from noctaya_prewarm.selection.choice import Choice, Wanted, choose
 from noctaya_prewarm.selection.copies import is_weights
 from noctaya_prewarm.selection.patterns import enumeration, matching
+from noctaya_prewarm.sources.reader import RemoteReader, open_client
 from noctaya_prewarm.sources.source import Source, open_source
 
 UNAVAILABLE: Final = (NetworkFault, NotAuthorised, NotFound, BadSettings)
@@ -163,12 +165,12 @@ class Origin:
         return listing
 
     def _with_cached(self, listing: Listing) -> Supply:
-        choice = self._choose(listing)
+        choice = self._choose(listing, may_ask=True)
         check(choice.listing)
         if self._cache is None or not self._cache.commits():
             return Supply(choice=choice)
         if self._snapshot is not None and self._snapshot.commit == listing.revision:
-            choice = self._choose(self._with_own_projector(listing, self._snapshot))
+            choice = self._choose(self._with_own_projector(listing, self._snapshot), may_ask=True)
         found = {
             str(file.path): self._cache.find(self._run, file, listing.revision)
             for file in choice.listing.files
@@ -215,7 +217,8 @@ class Origin:
             shards &= snapshot.listed.keys()  # some indexes name files that their repository never had
         if wanted.include:
             shards = matching(shards, wanted.include) | set(filter(is_model, shards))
-        main = _paths(choose(known, self._source, replace(wanted, keep=(), keep_gguf=False)).listing)
+        plain = replace(wanted, keep=(), keep_gguf=False)
+        main = _paths(choose(known, self._source, plain, read=partial(self._read, known.revision)).listing)
         named = matching(_paths(known), [pattern for pattern in wanted.keep if pattern != "*"])
         missing = (shards - matching(shards, wanted.exclude)) | set(filter(is_model, named))
         missing.update(filter(completeness.is_loaded, snapshot.broken & main))
@@ -256,8 +259,19 @@ class Origin:
     def _needs(self, file: RemoteFile) -> bool:
         return completeness.is_loaded(str(file.path)) or str(file.path) in self._wanted.include
 
-    def _choose(self, listing: Listing) -> Choice:
-        return choose(listing, self._source, self._wanted, former=self._former)
+    def _choose(self, listing: Listing, *, may_ask: bool = False) -> Choice:
+        read = partial(self._read, listing.revision, may_ask=may_ask)
+        return choose(listing, self._source, self._wanted, former=self._former, read=read)
+
+    def _read(self, revision: str, file: RemoteFile, *, may_ask: bool = False) -> bytes:
+        """A small file from the snapshot, else from the source if that may be asked, else nothing."""
+        if self._snapshot and self._snapshot.commit == revision:
+            with suppress(KeyError, OSError):
+                return self._snapshot.files[str(file.path)].location.read_bytes()
+        if file.obstacle or not may_ask:
+            return b""
+        with open_client(self._run) as client:
+            return RemoteReader(self._run, self.hub, client, file).read(file.size)
 
 
 def _listing(snapshot: Snapshot, sizes: Mapping[str, int]) -> Listing:

@@ -29,7 +29,7 @@ def describe(listing: ModelListing, *, prefer_gguf: bool = False) -> Model:
     stored = checkpoint_format(paths)
     if stored and not (ggufs and (prefer_gguf or stored is Format.ONNX)):
         settings = "params.json" if stored is Format.MISTRAL else "config.json"
-        _refuse_damaged(listing, settings, *weight_files(paths, stored))
+        _refuse_damaged(listing, settings, *weight_files(paths, stored, listing.unindexed))
         return describe_checkpoint(listing, stored, name=_name(listing.source))
     if not ggufs:
         raise ModelUnavailable(

@@ -53,9 +53,10 @@ def checkpoint_format(paths: Collection[str]) -> Format | None:
     return Format.ONNX if "config.json" in paths and _first_copy(paths, _ONNX_COPIES) else None
 
 
-def weight_files(paths: Collection[str], stored: Format) -> list[str]:
+def weight_files(paths: Collection[str], stored: Format, unindexed: Collection[str]) -> list[str]:
     """The one copy of the weights that an engine loads."""
-    return _first_copy(paths, _ONNX_COPIES if stored is Format.ONNX else _TORCH_COPIES)
+    copy = _first_copy(paths, _ONNX_COPIES if stored is Format.ONNX else _TORCH_COPIES)
+    return [path for path in copy if path not in unindexed] or copy
 
 
 def describe_checkpoint(listing: ModelListing, stored: Format, *, name: str) -> Model:
@@ -70,7 +71,7 @@ def describe_checkpoint(listing: ModelListing, stored: Format, *, name: str) -> 
     class_name = short_text(next(iter(outer.sequence("architectures")), ""))
     verdict = checkpoint_task(listing, whole, outermost, class_name=class_name, name=name)
     sizes = {file.path: file.size for file in listing.files}
-    weights = sum(sizes[path] for path in weight_files(sizes, stored))
+    weights = sum(sizes[path] for path in weight_files(sizes, stored, listing.unindexed))
     count = config.count(*_LAYER_KEYS, limit=MAX_LAYERS) or len(config.sequence("layers_block_type"))
     is_encoder = architecture.is_encoder or config.get("use_bidirectional_attention") is True
     layers = () if is_encoder else config_layers(config, architecture, count)

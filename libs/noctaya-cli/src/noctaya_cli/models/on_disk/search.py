@@ -8,6 +8,7 @@ from pathlib import Path
 
 from noctaya_api.gguf_names import gguf_models, shards
 from noctaya_api.model_source import ModelSourceError, parse_model_source
+from noctaya_service.weights.shard_index import unindexed_weights
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.models.describe.checkpoint import checkpoint_format, weight_files
@@ -64,7 +65,8 @@ def _complete_models(snapshot: Path) -> Iterator[tuple[str, int]]:
     """What follows the repository in each model's URI, and the size of its weights."""
     sizes = {str(file.relative_to(snapshot)): file.stat().st_size for file in files_below(snapshot)}
     if (stored := checkpoint_format(sizes)) and not incomplete_weights(snapshot, sizes):
-        weights = weight_files(sizes, stored)
+        unindexed = unindexed_weights(sizes, lambda path: (snapshot / path).read_bytes())
+        weights = weight_files(sizes, stored, unindexed)
         # Shards are numbered as those of GGUF are, and their index may not have arrived yet.
         if len(shards(f"{Path(weights[0]).stem}.gguf")) <= len(weights):
             yield "", sum(map(sizes.__getitem__, weights))
