@@ -103,6 +103,17 @@ def test_engines_in_the_order_of_preference(host: Host, files: str, architecture
     assert list(choose_families(spec, Target(is_machine=True, engines=engines))) == families.split()
 
 
+@pytest.mark.parametrize("program", ["llama-server", "ollama"])
+def test_the_ggufs_beside_a_checkpoint_are_named_to_their_engine(host: Host, program: str) -> None:
+    host.install(program)
+    host.write("m/config.json", b"{}")
+    host.write("m/model.safetensors", b"weights")
+    host.write("m/a-F16.gguf", CHAT[:30])
+    assert "a-F16.gguf can't be read" in host.refusal("m")
+    host.write("m/a-Q8_0.gguf", CHAT)
+    assert "several GGUF files: a-F16.gguf, a-Q8_0.gguf" in host.refusal("m")
+
+
 def test_an_engine_that_cannot_do_the_task_is_used_only_if_asked_for(host: Host) -> None:
     host.write("rank.gguf", RERANKER)
     host.install("ollama")

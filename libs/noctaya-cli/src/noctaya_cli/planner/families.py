@@ -3,8 +3,9 @@
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
+from itertools import chain
 
-from noctaya_api.gguf_names import gguf_models, is_shard
+from noctaya_api.gguf_names import gguf_models, is_shard, shards
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
 from noctaya_core.engine.description import Build, Format, Model
@@ -115,6 +116,8 @@ def _installed(spec: ModelSpec, found: dict[Family, Model], target: Target) -> l
     if usable := [family for family in found if family in installed]:
         return usable
     contents, families, model = spec.files, list(found), next(iter(found.values()))
+    if not spec.engine and any(family in GGUF_FAMILIES for family in installed):
+        _check_ggufs(contents)
     if spec.program:
         raise OptionError(
             f"{contents.label} needs {either(families, target)}, but its `program` is taken for "
@@ -143,12 +146,9 @@ def _models_in(contents: Contents, wanted: Family | None, target: Target) -> lis
     listing = contents.listing
     paths = [file.path for file in listing.files]
     has_checkpoint = checkpoint_format(paths) is not None
-    ggufs = [listing.model_file] if listing.model_file else gguf_models(paths)
-    if len(ggufs) > 1 and (wanted in GGUF_FAMILIES or not has_checkpoint):
-        raise OptionError(
-            f"{contents.label} has several GGUF files: {listed(ggufs, most=8)}\n"
-            f"Name one, as in {_file_of(contents, ggufs[0])}"
-        )
+    ggufs = _ggufs(contents)
+    if wanted in GGUF_FAMILIES or not has_checkpoint:
+        _check_ggufs(contents)
     # Only a machine can just try: a cluster would download the files and hold an accelerator for them.
     if target.is_machine and not (has_checkpoint or ggufs or wanted in {None, *GGUF_FAMILIES}):
         return [Model(format=Format.TRANSFORMERS, notes=("its format is unknown, so nothing was checked",))]
@@ -161,6 +161,24 @@ def _models_in(contents: Contents, wanted: Family | None, target: Target) -> lis
         with suppress(ModelUnavailable):
             models.append(describe(listing, prefer_gguf=True))
     return [with_projector_note(model, listing) for model in models]
+
+
+def _ggufs(contents: Contents) -> Sequence[str]:
+    listing = contents.listing
+    return [listing.model_file] if listing.model_file else gguf_models(file.path for file in listing.files)
+
+
+def _check_ggufs(contents: Contents) -> None:
+    """Raise OptionError if the files have several GGUF models, or a damaged one."""
+    ggufs = _ggufs(contents)
+    if len(ggufs) > 1:
+        raise OptionError(
+            f"{contents.label} has several GGUF files: {listed(ggufs, most=8)}\n"
+            f"Name one, as in {_file_of(contents, ggufs[0])}"
+        )
+    for file in chain.from_iterable(map(shards, ggufs)):
+        if why := contents.listing.damaged.get(file):
+            raise OptionError(f"{contents.label}: {file} can't be read: {why}")
 
 
 def _ranked(model: Model) -> list[Family]:
