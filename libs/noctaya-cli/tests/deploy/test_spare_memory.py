@@ -47,3 +47,11 @@ def test_an_older_operator_gets_no_pool_which_it_would_take_for_one_context() ->
     pools = read_nodes([gpu_node(*A100)])
     cluster = Target(pools=pools, storage_classes={"standard": True}, knows_slot_cap=False)
     assert "--ctx-size 163840 --parallel 4" in args(plan(gguf(), inventory=cluster))
+
+
+@pytest.mark.parametrize("flags", ["-ctk q8_0 -ctv q8_0", "--cache-type-v=q4_0", "-ctk bf16", "-ctk f16"])
+def test_cuda_gets_a_pool_only_of_the_type_that_its_kernel_reads(flags: str) -> None:
+    line = args(plan(gguf(), gpu_node(*A100), engine_args=tuple(flags.split())))
+    assert "--ctx-size 163840" in line
+    assert "--parallel 4" in line
+    assert ("--kv-unified" in line) == (flags == "-ctk f16")

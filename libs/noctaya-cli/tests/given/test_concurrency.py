@@ -111,6 +111,7 @@ RELEASE = """echo 'version: 1.0.0 (build 1, commit f5e6915)
     [
         ("context: 4096", f"--ctx-size 16384 {POOL} --parallel 4"),
         ("context: 4000", f"--ctx-size 16384 {POOL} --parallel 4"),
+        ("context: 4096, args: -ctk q8_0 -ctv q8_0", f"--ctx-size 16384 {POOL} --parallel 4"),
         ("context: 4096, concurrency: 3", f"--ctx-size 12288 {POOL}"),
         ("context: 4096, promptCacheDisk: 1Gi", "--ctx-size 16384 --parallel 4"),
         ("args: -np 2 -kvu --kv-unified-per-slot 4096", "--ctx-size 8192"),

@@ -59,7 +59,7 @@ def add(  # noqa: PLR0917 - typer turns parameters into options
     noctaya add hf://Qwen/Qwen3-8B-GGUF:Q4_K_M --name chat
     noctaya add ollama://llama3.2:3b
     noctaya add --from-ollama
-    noctaya add ./my-model.gguf --context 32k -- --cache-type-k q8_0
+    noctaya add ./my-model.gguf --context 32k -- -ctk q8_0 -ctv q8_0
     noctaya add https://api.example.com/v1 --name hosted --model qwen3-32b --key-file hosted.key
     """
     settings = _fields(typed, invocation.meta.get(ENGINE_ARGUMENTS))

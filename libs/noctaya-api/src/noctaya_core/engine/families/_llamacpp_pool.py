@@ -5,7 +5,7 @@ A pool has no such limit, but long prompts are slower in it unless attention ski
 """
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from noctaya_api.v1alpha1.vendor import Vendor
@@ -32,6 +32,12 @@ def skips_other_slots(build: Build, devices: Sequence[Device]) -> bool:
         return False
     is_recent = build.version >= _FIRST_BUILD or bool(_RELEASE.match(build.label))
     return is_recent and all(_has_kernel(build, each) for each in devices)
+
+
+def converts_pool(devices: Sequence[Device], cache_types: Iterable[str]) -> bool:
+    """Tell whether each token would cost a conversion of the pool. CUDA's kernel for it reads only f16."""
+    is_f16 = set(cache_types) <= {"", "f16"}
+    return not is_f16 and any(each.vendor is Vendor.NVIDIA for each in devices)
 
 
 def slot_cap(context: int, model_limit: int) -> int:

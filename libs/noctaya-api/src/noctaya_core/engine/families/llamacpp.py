@@ -14,7 +14,13 @@ from noctaya_core.engine import memory
 from noctaya_core.engine._model_files import Container, ModelArguments, literal, model_file
 from noctaya_core.engine.description import Build, CacheKind, Choice, Device, Format, Launch, Model
 from noctaya_core.engine.families._chat_formats import template_features, template_notes
-from noctaya_core.engine.families._llamacpp_pool import KEEP_IDLE_SLOTS, SLOT_CAP, skips_other_slots, slot_cap
+from noctaya_core.engine.families._llamacpp_pool import (
+    KEEP_IDLE_SLOTS,
+    SLOT_CAP,
+    converts_pool,
+    skips_other_slots,
+    slot_cap,
+)
 from noctaya_core.engine.families._traits import EngineTraits, FilePath, Naming
 from noctaya_core.engine.memory import MemoryUse, ggml_memory
 from noctaya_core.engine.modelfile import parameter_args
@@ -245,6 +251,7 @@ def _prefers_pool(model: Model, choice: Choice, line: CommandLine) -> bool:
         and line.value(_FLASH_ATTENTION) not in {"off", "0", "false", "disabled"}
         and "Vulkan" not in line.value(_DEVICES)
         and skips_other_slots(choice.build, choice.devices)
+        and not converts_pool(choice.devices, map(line.value, _CACHE_TYPES))
     )
 
 
