@@ -2,6 +2,7 @@
 
 import shlex
 import signal
+import subprocess
 import sys
 from pathlib import Path
 
@@ -235,3 +236,49 @@ def test_validate_warns_of_a_missing_program(host: Host) -> None:
     shown = noctaya("validate")
     assert "a: `program`: gone is not on PATH" in shown
     assert "mine is not" not in shown
+
+
+@pytest.mark.parametrize("flags", ["-d", "-itd", "--gpus all --detach=true", "--rm -dp 80:80"])
+def test_a_container_in_the_background_is_left_out(host: Host, flags: str) -> None:
+    file = file_with(host, f"models: {{a: {{command: 'docker run {flags} -p ${{PORT}}:80 img'}}}}")
+    assert "remove -d" in host.options(file).left_out["a"]
+
+
+@pytest.mark.parametrize(
+    ("start", "variables", "advice"),
+    [
+        ("docker run -it", "", ["remove -t or -it"]),
+        ("docker --context x container run --name=a --restart always", "", ["add --rm", "remove it"]),
+        ("mine docker run -e A -eB=1", "A: x, B: x, C: secret", ["add -e C after `run`"]),
+        ("docker run --name a --rm -i -d=false -v/data:/d", "DOCKER_HOST: x, CUDA_VISIBLE_DEVICES: '0'", []),
+        ("mine podman run --name a --replace --env 'HF_*'", "HF_TOKEN: x", []),
+        ("mine run -dt", "A: x", []),
+    ],
+)
+def test_options_that_spoil_a_container_get_a_warning(
+    host: Host, start: str, variables: str, advice: list[str]
+) -> None:
+    command = f"{start} -p ${{PORT}}:80 img -d -t 4 --name mine"
+    options = host.options(file_with(host, f'models: {{a: {{command: "{command}", env: {{{variables}}}}}}}'))
+    assert not options.left_out
+    assert [each.rpartition("; ")[2] for each in options.file_warnings] == advice
+    shown = noctaya("validate")
+    assert all(each in shown for each in advice)
+
+
+@pytest.mark.parametrize(
+    ("words", "module"),
+    [
+        ("-m srv", "srv.py"),
+        ("-m own.srv", "own/srv/__main__.py"),
+        ('-c "import srv" srv:app', "srv/__init__.py"),
+    ],
+)
+def test_python_finds_a_module_beside_the_file(host: Host, words: str, module: str) -> None:
+    fields = f"command: '{sys.executable} -S {words} ${{PORT}}', env: {{PYTHONPATH: /first}}"
+    file = file_with(host, f"models: {{a: {{{fields}}}}}")
+    assert dict(host.plans(file)[0].container.environment)["PYTHONPATH"] == "/first"
+    host.write(str(Path(file).parent / module), b"import sys; print(sys.path[1])")
+    server = host.plans(file)[0].container
+    environment = server.process_environment(port=1, base={})
+    assert subprocess.check_output(server.command_line(port=1), env=environment) == b"/first\n"

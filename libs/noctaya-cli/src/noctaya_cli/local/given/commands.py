@@ -10,7 +10,7 @@ from pydantic import ValidationError
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.given.target import MachineReader
 from noctaya_cli.manifests.rendering import PlanError, resolve_engine
-from noctaya_cli.models.file.command import COMMAND_SETTINGS, start_problem
+from noctaya_cli.models.file.command import COMMAND_SETTINGS, module_variables, start_problem
 from noctaya_cli.models.file.reading import ModelsFile, command_here, settings_here
 from noctaya_cli.models.settings.declared import FALLBACK_SETTINGS, SETTINGS
 from noctaya_cli.models.settings.kinds import WHOLE_CONTEXT
@@ -45,11 +45,15 @@ class Commands:
             spec = entry_spec(defaults, settings_here(file, entry), uri=entry.source, name=name)
             if spec.context_length == WHOLE_CONTEXT:  # only the server knows its model's limit
                 spec = replace(spec, context_length=0)
+            words = command_here(file, entry)
+            folder = file.path.absolute().parent
+            added = module_variables(words, folder, {**machine.environment, **spec.env})
+            spec = replace(spec, env={**spec.env, **added})
             model = CommandModel(
                 spec=spec.without(SETTINGS.keys() - COMMAND_SETTINGS),
-                words=command_here(file, entry),
+                words=words,
                 health_path=entry.health_path,
-                folder=file.path.absolute().parent,
+                folder=folder,
                 vendor=machine.hardware.vendor,
                 cards=machine.card_count,
             )

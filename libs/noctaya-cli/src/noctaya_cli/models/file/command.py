@@ -1,11 +1,14 @@
 """The `command` of a model whose server its owner starts with a command line of their own."""
 
+import os
 import re
 import shutil
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
+from pathlib import Path
 from typing import Any, Final
 
+from noctaya_cli.models.file.container import detaches
 from noctaya_cli.models.settings.arguments import TEXT_FLAGS, split_words, words_of
 from noctaya_cli.models.settings.declared import FALLBACK_SETTINGS, FILE_SETTINGS, GivenSettings
 
@@ -21,6 +24,7 @@ COMMAND_SETTINGS: Final = frozenset(
 """The settings that work without any knowledge of the engine."""
 _SHELL_OPERATORS: Final = frozenset({"|", "||", "&", "&&", ";", "<", ">", ">>", "2>", "2>&1"})
 _UNKNOWN_REFERENCE: Final = re.compile(r"\$\{(?!PORT\}|HOME\}/)[\w.-]{1,60}\}")
+_MODULE: Final = re.compile(r"(?P<module>\w+(?:\.\w+)*)(?P<application>:[A-Za-z_].*)?")
 
 
 def command_words(value: Any) -> tuple[str, ...]:
@@ -61,9 +65,28 @@ def start_problem(words: Sequence[str], variables: Mapping[str, str], path: str)
     """Say why a run with this PATH can't start a command with these variables; empty if it can."""
     if not any(PORT in text for text in (*words, *variables.values())):
         return f"`command` needs {PORT}, as in --port {PORT}, since each start gets another port"
+    if detaches(words):
+        return "with -d, the command ends at once, which counts as a crash; remove -d or --detach"
     program = words[0]
     if shutil.which(program, path=variables.get("PATH", path)):
         return ""
     if "/" in program:
         return f"{program} does not exist or is not executable; correct `command`, or use chmod +x"
     return f"{program} is not on the PATH; install it, or write its whole path in `command`"
+
+
+def module_variables(words: Sequence[str], folder: Path, variables: Mapping[str, str]) -> dict[str, str]:
+    """Extend PYTHONPATH if a command names a module in `folder`, as in `-m server` or `server:app`."""
+    if not any(os.path.isfile(folder / file) for file in _module_files(words)):  # noqa: PTH113 - never raises
+        return {}
+    paths = filter(None, (variables.get("PYTHONPATH"), str(folder)))
+    return {"PYTHONPATH": os.pathsep.join(paths)}
+
+
+def _module_files(words: Sequence[str]) -> Iterator[str]:
+    for before, word in pairwise(words):
+        if not (found := _MODULE.fullmatch(word)):
+            continue
+        if found["application"] or before in {"-m", "-um", "--app"}:
+            path = found["module"].replace(".", "/")
+            yield from (f"{path}.py", f"{path}/__main__.py", f"{path}/__init__.py")

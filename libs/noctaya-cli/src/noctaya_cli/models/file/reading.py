@@ -20,6 +20,7 @@ from pydantic import ValidationError
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.models.file.command import unfit_fields
+from noctaya_cli.models.file.container import container_warnings
 from noctaya_cli.models.file.fields import (
     FALLBACK_FIELDS,
     MAX_MODELS,
@@ -287,6 +288,9 @@ def parse_models_file(text: str, path: Path) -> ModelsFile:
     doubts = [(place, _ZERO_IDLE_TIME) for place in _zero_idle_times(value)]
     in_clear = {each.name: plain_http_warning(each.url) for each in remotes if each.key_file}
     doubts += [(("models", name, "url"), text) for name, text in in_clear.items() if text]
+    for entry in entries:
+        risks = container_warnings(entry.command, entry.settings.env)
+        doubts += [(("models", entry.name, "command"), text) for text in risks]
     commas = (printable(f"{path}:{line}: {text}") for line, text in reader.doubts[:_MAX_PROBLEMS])
     return ModelsFile(
         path=path,
