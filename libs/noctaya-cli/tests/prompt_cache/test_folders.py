@@ -10,6 +10,7 @@ from noctaya_cli.main import app
 from typer.testing import CliRunner
 
 from ..given.conftest import Host
+from ..given.test_settings import CHAT
 
 
 def save(
@@ -88,3 +89,21 @@ def test_an_engine_takes_over_its_conversations_of_several_releases() -> None:
     folder = folders.create("a", "new", folders.owner_of(Path("models.yaml")), former)
     os.close(lock)
     assert {each.stem for each in folder.iterdir()} == {"unowned", "own"}
+
+
+@pytest.mark.parametrize("moved", ["config/models.yaml", "config"])
+def test_conversations_follow_a_models_file_behind_a_link(host: Host, moved: str) -> None:
+    host.install("llama-server")
+    weights = host.write("a.gguf", CHAT)
+    text = f"models:\n  a: {{source: {weights}, promptCacheDisk: 1Gi}}\n"
+    file = str(host.write("config/models.yaml", text.encode()))
+    save("a", "chat", file=file)
+    save("a", "older", file=file)
+    foreign = save("a", "chat", file="other.yaml")
+    link = host.folder / moved
+    link.symlink_to(link.rename(host.folder / "dotfiles"))
+
+    cache = host.plans(file)[0].prompt_cache
+    assert (folders.create("a", "engine-chat", cache.owner, (), cache.former_owners) / "chat.slot").exists()
+    noctaya(f"remove a --file {file}")
+    assert list(folders.root_folder().rglob("*.slot")) == [foreign / "chat.slot"]

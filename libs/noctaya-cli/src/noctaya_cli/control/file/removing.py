@@ -88,7 +88,9 @@ def _delete_prompt_caches(file: ModelsFile, services: Collection[str], *, say: C
     for service in sorted(services):
         label = f"the prompt cache of {service}"
         try:
-            freed = folders.delete_owned(service, folders.owner_of(file.path))
+            freed = folders.delete_owned(
+                service, folders.owner_of(file.path), *folders.former_owners(file.path)
+            )
         except OSError as error:
             say(f"{label} could not be deleted: {error.filename}: {error.strerror}")
         else:

@@ -216,6 +216,8 @@ class DiskCache:
 
     owner: str = ""
     """Marks the folders that this run may trim or delete; empty if it has none."""
+    former_owners: tuple[str, ...] = ()
+    """The marks from before the models file moved behind a link."""
     budget: int = 0
     is_used: bool = False
     """Whether the model has a budget, and its engine can save conversations."""

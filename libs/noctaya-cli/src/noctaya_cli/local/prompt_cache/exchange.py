@@ -62,14 +62,14 @@ class Exchange:
     async def prepare(self, port: int, plan: ContainerPlan, base: Mapping[str, str]) -> Sequence[str]:
         """See SlotSaver."""
         words, environment = plan.command_line(port=port), plan.process_environment(port=port, base=base)
-        owner = self.cache.owner
+        owner, earlier = self.cache.owner, self.cache.former_owners
         try:
             async with asyncio.timeout(LOOK_SECONDS):
                 found = await in_daemon_thread(
                     lambda: take_fingerprint(words, environment, dict(plan.environment))
                 )
                 folder = await in_daemon_thread(
-                    lambda: folders.create(self.service, found.digest, owner, found.former_digests())
+                    lambda: folders.create(self.service, found.digest, owner, found.former_digests(), earlier)
                 )
                 lock = await in_daemon_thread(lambda: folders.lock(folder))
             self.forget(port)
@@ -141,7 +141,12 @@ async def sweep_regularly(plans: Callable[[], Sequence[ServicePlan]]) -> None:
     while True:
         swept, due = plans(), clock() + SWEEP_INTERVAL
         caches = {plan.name: plan.prompt_cache for plan in swept}
-        budgets = {(name, cache.owner): cache.budget for name, cache in caches.items() if cache.owner}
+        budgets = {
+            (name, owner): cache.budget
+            for name, cache in caches.items()
+            for owner in (cache.owner, *cache.former_owners)
+            if owner
+        }
         # A model without the setting loses its files only once, since later files are another run's.
         applied = {key: budget for key, budget in budgets.items() if budget or before.get(key) != 0}
         await in_daemon_thread(partial(folders.sweep, applied))

@@ -35,21 +35,33 @@ def model_folder(service: str) -> Path:
 
 def owner_of(origin: Path | str) -> str:
     """Name the owner of a model's conversations: its models file, or its source on a command line."""
-    name = os.path.realpath(origin) if isinstance(origin, Path) else origin
+    return _owner(os.path.realpath(origin) if isinstance(origin, Path) else origin)
+
+
+def former_owners(file: Path) -> tuple[str, ...]:
+    """Name the owners that a models file was before it, or a folder above it, moved behind a link."""
+    path = file.absolute()
+    places = (Path(os.path.realpath(folder), path.relative_to(folder)) for folder in path.parents)
+    return tuple(sorted(set(map(_owner, places)) - {owner_of(file)}))
+
+
+def _owner(name: Path | str) -> str:
     return hashlib.sha256(os.fsencode(name)).hexdigest()[:16]
 
 
-def create(service: str, fingerprint: str, owner: str, former: Iterable[str] = ()) -> Path:
+def create(
+    service: str, fingerprint: str, owner: str, former: Iterable[str] = (), earlier_owners: Iterable[str] = ()
+) -> Path:
     """Make an engine's private folder. Raises OSError.
 
-    It takes over the conversations that have no owner, and those under the engine's `former` fingerprints.
+    It takes over the conversations of earlier owners or of none, also under its `former` fingerprints.
     """
     folder = model_folder(service) / f"{fingerprint}.{owner}"
     for each in (root_folder(), folder.parent, folder):
         each.mkdir(mode=0o700, parents=True, exist_ok=True)
         each.chmod(0o700)
         os.utime(each)  # or a sweep could take it for expired
-    others = [each for each in _within_reach(folder.parent, owner) if each != folder]
+    others = [each for each in _within_reach(folder.parent, owner, *earlier_owners) if each != folder]
     names = {fingerprint, *former} if others else set()
     for other in others:
         if other.stem in names and not _is_held(other):
@@ -95,10 +107,10 @@ def delete(model: Path, *, also_in_use: bool = True) -> None:
     _delete_files(model, _subfolders(model))
 
 
-def delete_owned(service: str, owner: str) -> int:
+def delete_owned(service: str, *owners: str) -> int:
     """Delete a model's files, except those of other owners, and return their bytes. Raises OSError."""
     model = model_folder(service)
-    return _delete_files(model, _within_reach(model, owner))
+    return _delete_files(model, _within_reach(model, *owners))
 
 
 def sweep(budgets: Mapping[tuple[str, str], int]) -> None:
@@ -118,9 +130,9 @@ def sweep(budgets: Mapping[tuple[str, str], int]) -> None:
                 _delete_files(model, own)
 
 
-def _within_reach(model: Path, owner: str) -> list[Path]:
+def _within_reach(model: Path, *owners: str) -> list[Path]:
     """List a model's folders, except those of other owners."""
-    return [each for each in _subfolders(model) if each.suffix in {"", f".{owner}"}]
+    return [each for each in _subfolders(model) if each.suffix.removeprefix(".") in {"", *owners}]
 
 
 def _delete_files(model: Path, folders: Sequence[Path]) -> int:

@@ -14,7 +14,7 @@ from noctaya_core.engine.settings import CommandLine, Option
 
 from noctaya_cli.local.plan.service_plan import DiskCache, ServicePlan
 from noctaya_cli.local.prompt_cache.fingerprint import version_line
-from noctaya_cli.local.prompt_cache.folders import owner_of
+from noctaya_cli.local.prompt_cache.folders import former_owners, owner_of
 from noctaya_cli.machine.answers import Questions
 from noctaya_cli.machine.own_builds import build_variables
 from noctaya_cli.planner.placement import Placement
@@ -40,20 +40,22 @@ def with_disk_cache(plan: ServicePlan, model: PlannedModel, models_file: Path | 
     line = CommandLine(container.command_line(port=0), container.process_environment(port=0, base=os.environ))
     reason = _obstacle(placement, line) or _argument_obstacle(line)
     file = models_file if model.spec.from_file else None
-    owner = owner_of(file or model.spec.uri)
+    owned = DiskCache(
+        owner=owner_of(file or model.spec.uri), former_owners=former_owners(file) if file else ()
+    )
     if not (budget := model.spec.prompt_cache_disk):
         # A file can lose the setting. A command line without it is just another run, and owns nothing.
-        return replace(plan, prompt_cache=DiskCache(owner=owner if file else "", is_possible=not reason))
+        return replace(plan, prompt_cache=replace(owned if file else DiskCache(), is_possible=not reason))
     if reason:
         said = note("prompt-cache", f"{model.spec.option('promptCacheDisk')} does not apply: {reason}")
         return replace(
             plan,
-            prompt_cache=DiskCache(owner=owner, budget=budget, obstacle=reason),
+            prompt_cache=replace(owned, budget=budget, obstacle=reason),
             notes=(*plan.notes, said),
         )
     has_limit = line.value(_HOST_CACHE).isdecimal()
-    cache = DiskCache(
-        owner=owner,
+    cache = replace(
+        owned,
         budget=budget,
         is_used=True,
         token_bytes=placement.fit.layout.token_size,
