@@ -43,3 +43,9 @@ def test_a_run_without_models_says_how_to_add_one() -> None:
     page = page_of_a_run(models_file="/m.yaml")
     assert page["empty"] == "No models in /m.yaml; `noctaya add MODEL` adds one."
     assert status().stdout.splitlines()[1:] == [page["empty"]]
+
+
+def test_the_page_shows_a_model_by_its_written_name() -> None:
+    page = page_of_a_run("qwen3-5-9b", "chat", written_names={"qwen3-5-9b": "qwen3.5:9b"})
+    assert {each["label"] for each in page["services"]} == {"qwen3.5:9b", "chat"}
+    assert '"model":"qwen3.5:9b"' in views.service(local_controls(Place())[0], "qwen3-5-9b")["example"]

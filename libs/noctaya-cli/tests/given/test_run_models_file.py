@@ -68,6 +68,8 @@ async def test_a_run_waits_for_models_and_leaves_out_a_missing_one(
     await run.edit("listNames: written\nmodels: {通义: chat.gguf, 千问: gone.gguf}")
     listed = await client.get(f"{url}/models", headers={"authorization": bearer})
     assert {each["id"] for each in listed.json()["data"]} == {"通义", "千问"}
+    written = await eventually(lambda: json.loads(run.file.read_text())["written_names"])
+    assert set(written.values()) == {"通义", "千问"}
     statuses = [(await ask(client, url, name, authorization=bearer)).status_code for name in all_names]
     assert sorted(statuses) == [200, 200, 503, 503]
     assert run.end(signal.SIGTERM) == 0

@@ -94,6 +94,8 @@ class RunOptions:
     gateway_settings: Mapping[str, str] = field(default_factory=dict)
     aliases: Targets = field(default_factory=dict)
     """Further model names and patterns, each with the names of its services."""
+    written_names: Mapping[str, str] = field(default_factory=dict)
+    """The name that the page shows for each service, if the models file lists only written names."""
     listed_as: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """The names that clients' lists show, for each service that does not list all of its names."""
     shell: frozenset[str] = frozenset()

@@ -177,6 +177,8 @@ class RunState(_Document):
     """The absolute path of the models file that it follows, if any."""
     key_file: str = ""
     """The absolute path of the keys that are in force for all its models, if any."""
+    written_names: dict[str, str] = {}
+    """The name that the page shows for each service, if the models file lists only written names."""
     left_out: dict[str, str] = {}
     """Why each model can't be had. One that is among `services` may go on serving as before its edit."""
     pending: tuple[str, ...] = ()

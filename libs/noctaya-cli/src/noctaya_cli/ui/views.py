@@ -12,6 +12,7 @@ from typing import Any, Final
 from noctaya_api.v1alpha1.llmservice_status import StandbyState
 
 from noctaya_cli.control.interface import Control
+from noctaya_cli.control.local import LocalControl
 from noctaya_cli.text.first_request import curl_arguments
 from noctaya_cli.text.status_text import state_text
 from noctaya_cli.text.terminal import plain
@@ -35,6 +36,7 @@ def fleet(control: Control) -> dict[str, Any]:
     services = [
         {
             **row,
+            "label": _label(control, each.name),
             "note": _note(each, now),
             "kept": each.kept(now),
             "stopping": each.stopping,
@@ -62,10 +64,11 @@ def service(control: Control, name: str) -> dict[str, Any]:
     """One service, with the bars of its last start and a line for each thing that is going on."""
     found = control.explain(name)
     view, picture = found.service, found.picture
+    label = _label(control, view.name)
     return {
         **explain.json_of(found),
         "facts": explain.facts_of(found),
-        "example": f"curl {curl_arguments(view.name, view.task, url=view.url, keyed=False)}",
+        "example": f"curl {curl_arguments(label, view.task, url=view.url, keyed=False)}",
         "start": picture and _start(picture, found.meanings),
     }
 
@@ -87,6 +90,12 @@ def log(control: Control, name: str, *, failed: bool) -> dict[str, Any]:
             lines.append(plain(f"==> {replica} <=="))
         lines.append(plain(line))
     return {"lines": lines, "remarks": remarks}
+
+
+def _label(control: Control, name: str) -> str:
+    """Name a service as clients' lists of models do."""
+    written = control.run.state.written_names if isinstance(control, LocalControl) else {}
+    return written.get(name, name)
 
 
 def _addresses(found: status.Fleet) -> list[dict[str, str]]:

@@ -160,16 +160,21 @@ class Lineup:
         models = tuple(self.plan.models.values())
         commands = tuple(self.commands.models.values())
         options = replace(options, models=models, commands=commands, remotes=self.remotes)
-        options = replace(options, listed_as=self._listed_as())
+        options = replace(options, listed_as=self._listed_as(), written_names=self._written_names())
         return replace(options, left_out=self.left_out, aliases=self.aliases, lineup=self)
+
+    def _written_names(self) -> dict[str, str]:
+        """Find the name that the owner gave to each model, if the file lists only those."""
+        if self.file is None or self.file.lists_all_names:
+            return {}
+        found = {service: model.alias or service for service, (_, model) in self.sources.items()}
+        return found | {each.service: each.name for each in self.file.models}
 
     def _listed_as(self) -> dict[str, tuple[str, ...]]:
         """Find the name and the aliases that the owner gave to each model, if the file lists only those."""
-        if self.file is None or self.file.lists_all_names:
+        if self.file is None:
             return {}
-        written = {service: model.alias or service for service, (_, model) in self.sources.items()}
-        written |= {each.service: each.name for each in self.file.models}
-        names = {service: {name} for service, name in written.items()}
+        names = {service: {name} for service, name in self._written_names().items()}
         for alias in {*self.file.aliases, *self.asked.aliases}:
             for service in names.keys() & self.aliases.get(alias, ()):
                 names[service].add(alias)

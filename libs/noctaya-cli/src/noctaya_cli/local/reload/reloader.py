@@ -207,6 +207,7 @@ class Reloader:
         stamp = self._settled.files.get(options.models_file) if options.models_file else None
         return {
             "models_file": str(options.models_file.absolute()) if options.models_file else "",
+            "written_names": dict(options.written_names),
             "key_file": str(options.key_file or ""),
             "left_out": {**self._services.failed_downloads(), **options.left_out}
             if options.models_file

@@ -83,11 +83,14 @@ function visible() {
   const all = fleet.data?.services ?? [];
   const mixed = all.some((each) => each.namespace !== all[0].namespace);
   const shown = all.filter((each) => matches(each, $("filter").value));
-  return { all, shown, label: mixed ? idOf : (each) => each.name };
+  const labels = new Map(all.map((each) => [each.name, each.label]));
+  const written = (name) => labels.get(name) ?? name;
+  const label = mixed ? idOf : (each) => written(each.name);
+  return { all, shown, label, written, keyLabel: mixed ? idOf : (key) => key.name };
 }
 
 function showFleet() {
-  const { all, shown, label } = visible();
+  const { all, shown, label, written } = visible();
   if (chosen && fleet.data && !answer?.open && !all.length) choose(null);
   if (!chosen && all.length) {
     choose(all[0]);
@@ -101,14 +104,14 @@ function showFleet() {
   const part = shown.length < all.length ? `${count(shown.length)} of ` : "";
   draw($("model-count"), part + plural(all.length, "model"));
   $("memory").hidden = !fleet.data?.memory.length;
-  draw($("devices"), memoryBars(fleet.data?.memory ?? []));
+  draw($("devices"), memoryBars(fleet.data?.memory ?? [], written));
   draw($("fleet-remarks"), fleet.data?.remarks.map((remark) => h("p", remark)));
   draw($("summary"), summary(all, usage, hasEnded(), fleet.data?.problems));
   showTrouble();
 }
 
 function showUsage() {
-  const [{ all, shown, label }, report] = [visible(), usage.data];
+  const [{ all, shown, label, written, keyLabel }, report] = [visible(), usage.data];
   const ids = new Set(shown.map(idOf));
   const wanted = (each) => shown.length === all.length || ids.has(idOf(each));
   const services = report?.services.filter(wanted) ?? [];
@@ -117,9 +120,9 @@ function showUsage() {
   const [seconds, local] = [Number($("range").value), place?.id !== "cluster"];
   draw($("timeline"), report ? timeline(report, { seconds, wanted, label, local }) : none);
   draw($("usage-services"), services.length ? serviceUsage(services, label) : none);
-  draw($("usage-keys"), keys.length > 0 && keyUsage(keys, label));
+  draw($("usage-keys"), keys.length > 0 && keyUsage(keys, keyLabel, written));
   const fallbacks = report?.fallbacks.filter((row) => [row.model, row.fallback].some((name) => wanted({ ...row, name })));
-  draw($("usage-fallbacks"), fallbacks?.length > 0 && fallbackUsage(fallbacks, label));
+  draw($("usage-fallbacks"), fallbacks?.length > 0 && fallbackUsage(fallbacks, label, written));
   draw($("usage-notes"), report && usageNotes(report), usage.error && h("p.bad", withCode(usage.error)));
   draw($("summary"), summary(all, usage, hasEnded(), fleet.data?.problems));
 }

@@ -3,9 +3,9 @@
 import { h } from "./dom.js";
 import { bytes, percent, sum } from "./format.js";
 
-function partsOf({ holders, otherProgramsBytes }) {
+function partsOf({ holders, otherProgramsBytes }, written) {
   const parts = holders.map(({ name, bytes: size, origin, onStandby }) => ({
-    name, size,
+    name: written(name), size,
     kind: `${onStandby ? "standby" : "awake"}${origin === "measured" ? "" : ".estimated"}`,
     remark: `${onStandby ? "on standby, " : ""}${origin}`,
   }));
@@ -20,9 +20,9 @@ function freeText({ freeBytes, totalBytes }) {
 }
 
 /** A bar says nothing that the list below it doesn't, so screen readers skip it. */
-export function memoryBars(devices) {
+export function memoryBars(devices, written) {
   return devices.map((device) => {
-    const parts = partsOf(device);
+    const parts = partsOf(device, written);
     const scale = Math.max(device.totalBytes, sum(parts, (part) => part.size));
     const amount = ({ size, remark }) => [bytes(size), remark].filter(Boolean).join(", ");
     return h("div.device", { key: device.name, role: "group", "aria-label": device.name },

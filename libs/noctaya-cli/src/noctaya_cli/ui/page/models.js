@@ -15,7 +15,8 @@ export const badge = ({ state }) => h(`span.badge.${state}`, state);
 
 export function matches(service, filter) {
   const reasons = service.problems.map((each) => each.reason);
-  const text = [idOf(service), service.task, service.state, service.update?.state, ...reasons].join(" ");
+  const names = [idOf(service), service.label];
+  const text = [...names, service.task, service.state, service.update?.state, ...reasons].join(" ");
   return filter.toLowerCase().split(/\s+/).every((word) => text.toLowerCase().includes(word));
 }
 

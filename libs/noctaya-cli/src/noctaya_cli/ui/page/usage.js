@@ -61,23 +61,24 @@ export function serviceUsage(services, label) {
       hoursCells(row.hours), trafficCells(row.traffic)));
 }
 
-export function keyUsage(keys, label) {
+export function keyUsage(keys, label, written) {
   const used = ({ traffic }) => sum(Object.entries(ESTIMATES).flat(), (field) => traffic[field] ?? 0);
   const columns = [["By key", ".name"], ["Models"], ["Longest wait", ".number.wide"], ...TRAFFIC];
   return limited(columns, keys.toSorted((one, other) => used(other) - used(one)), (row) =>
     h("tr", { key: idOf(row) },
       h("th.name", { scope: "row", title: idOf(row) }, label({ ...row, name: row.name || "(no key)" })),
-      h("td.quiet", row.services.length > 3 ? plural(row.services.length, "model") : row.services.join(", ")),
+      h("td.quiet", row.services.length > 3 ? plural(row.services.length, "model")
+        : row.services.map(written).join(", ")),
       h("td.number", row.traffic.waited ? duration(row.traffic.longestWaitSeconds) : UNKNOWN),
       trafficCells(row.traffic)));
 }
 
 /** What fallbacks have answered in place of other models, and why. */
-export function fallbackUsage(rows, label) {
+export function fallbackUsage(rows, label, written) {
   return limited([["Asked for", ".name"], ["Answered by"], ["Why"], ...TRAFFIC], rows, (row) =>
     h("tr", { key: `${row.namespace}/${row.model} ${row.fallback} ${row.reason}` },
       h("th.name", { scope: "row" }, label({ ...row, name: row.model })),
-      h("td", row.fallback), h("td.quiet", row.reason),
+      h("td", written(row.fallback)), h("td.quiet", row.reason),
       [row.requests, row.inputTokens, row.outputTokens].map((amount) => h("td.number", count(amount)))));
 }
 
