@@ -10,13 +10,13 @@ from typing import Any
 from cluster import NAMESPACE
 from noctaya_api import names
 from noctaya_api.messages.turns import TurnNotice
+from noctaya_kit.simulation.processes import LONGEST_POLL
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.objects import Key, Object
 from noctaya_operator.kube.resources import DEPLOYMENTS
 from noctaya_operator.observe.poller import Unanswered
 from samples import merged, raw_service, standby_spec
 from world import GPU, Node, Pod, Weights, World
-from world.clock import LONGEST_POLL
 from world.machine import monotonic
 
 START = 6.5

@@ -1,6 +1,7 @@
 """A simulated cluster around the real operator, gateways and KEDA. README.md says how to use it."""
 
-from world.clock import simulated
+from noctaya_kit.simulation.processes import simulated
+
 from world.kubernetes.state import GPU, Node, Pod
 from world.outside import Defect, Image, Weights
 from world.programs.client import Answer

@@ -10,10 +10,9 @@ from contextlib import AbstractContextManager
 from contextvars import Context
 from unittest.mock import patch
 
+from noctaya_kit.simulation.processes import Clock
 from noctaya_operator.kube.objects import Key
 from noctaya_operator.kube.workqueue import WorkQueue
-
-from world.clock import Clock
 
 DELAY = 3.0
 """Seconds from an event to the next pass. While nothing happens, a pass waits for two strides."""

@@ -12,16 +12,17 @@ from noctaya_api.v1alpha1.llmservice_schedule import Schedule
 from noctaya_cli.local.plan.scaling_policy import Scaling, ScalingPolicy
 from noctaya_cli.local.scaling.keda import Keda
 from noctaya_core.scaling.schedules import agenda_at, parse_schedules
+from noctaya_kit.simulation.gateway import rpc_error
+from noctaya_kit.simulation.processes import Process
 from noctaya_operator.kinds import SCALED_OBJECTS
 from noctaya_operator.kube.objects import Key, Object, annotations_of, key_of
 from noctaya_operator.kube.resources import DEPLOYMENTS
 from noctaya_service.externalscaler import externalscaler_pb2 as pb
 
-from world.clock import Process
 from world.kubernetes.network import Network
 from world.kubernetes.state import State
 from world.machine import timestamp, wall
-from world.programs.scaler import Scaler, rpc_error
+from world.programs.scaler import Scaler
 
 
 def set_replicas(state: State, key: Key, replicas: int) -> None:

@@ -13,11 +13,11 @@ from urllib.parse import parse_qs, urlsplit
 
 from cluster import Cluster
 from noctaya_api import names
+from noctaya_kit.simulation.processes import Clock, Process
 from noctaya_operator.kube.listwatch import Timing
 from noctaya_operator.observe.poller import Unanswered
 
 from world.backlog import Backlog
-from world.clock import Clock, Process
 from world.keda import KedaOperator
 from world.kubernetes.containers import Container, idle
 from world.kubernetes.control_plane import ControlPlane

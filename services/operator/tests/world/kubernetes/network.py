@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 import socket
 from collections.abc import Callable
-from contextvars import Context, copy_context
 from itertools import count
 from typing import Any
 
+from noctaya_kit.simulation.connections import connect
 from noctaya_operator.kube.objects import Object, owner_reference
 from noctaya_operator.kube.resources import ENDPOINT_SLICES, SERVICES
 
@@ -72,12 +72,7 @@ class Network:
         self, factory: Callable[[], asyncio.Protocol], host: str, port: int, **_: object
     ) -> tuple[asyncio.Transport, asyncio.Protocol]:
         server = self.server_at(host, port)
-        near = _End(factory(), copy_context())
-        far = _End(server.accept(), Context())
-        near.peer, far.peer = far, near
-        far.protocol.connection_made(far)
-        near.protocol.connection_made(near)
-        return near, near.protocol
+        return connect(factory(), server.accept())
 
     def _service(self, host: str) -> Object | None:
         name, namespace, *_ = (*host.split("."), "")
@@ -88,43 +83,3 @@ class Network:
         pods = [pod for pod in self._state.pods.values() if selector <= pod.labels.items()]
         running = [pod for pod in pods if pod.phase == "Running"]
         return [pod for pod in running if pod.key.namespace == service["metadata"]["namespace"]]
-
-
-class _End(asyncio.Transport):
-    """One end of a connection. Messages are small, so nothing needs flow control."""
-
-    peer: _End
-
-    def __init__(self, protocol: asyncio.Protocol, context: Context) -> None:
-        super().__init__()
-        self.protocol = protocol
-        self._context = context
-        self._loop = asyncio.get_running_loop()
-        self._is_closed = False
-
-    def write(self, data: bytes | bytearray | memoryview) -> None:
-        if data and not self._is_closed:
-            self._loop.call_soon(self.peer._receive, bytes(data), context=self.peer._context)
-
-    def _receive(self, data: bytes) -> None:
-        if not self._is_closed:
-            self.protocol.data_received(data)
-
-    def close(self) -> None:
-        if not self._is_closed:
-            self._is_closed = True
-            self._loop.call_soon(self.protocol.connection_lost, None, context=self._context)
-            self._loop.call_soon(self.peer.close)
-
-    abort = close
-
-    def is_closing(self) -> bool:
-        return self._is_closed
-
-    def get_write_buffer_size(self) -> int:
-        return 0
-
-    def _ignore(self, *_: object, **__: object) -> None:
-        pass
-
-    pause_reading = resume_reading = set_write_buffer_limits = _ignore

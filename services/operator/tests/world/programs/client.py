@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from dataclasses import dataclass
 
 from world.kubernetes.state import Pod
@@ -31,34 +30,3 @@ class Answer:
     def __repr__(self) -> str:
         what = f"{self.source} on {self.image}" if self.ok else self.text.strip()[:300]
         return f"{self.status} after {self.seconds:.0f} s: {what}"
-
-
-class Caller:
-    """The gateway's side of a client's connection."""
-
-    def __init__(self) -> None:
-        self.status = 0
-        self.body = b""
-        self.ended = asyncio.Event()
-
-    def send_head(self, status: int, *_: object, **__: object) -> None:
-        self.status = status
-
-    def send_body(self, data: bytes) -> None:
-        self.body += data
-
-    def finish(self, *_: object, **__: object) -> None:
-        self.ended.set()
-
-    def send_own(self, status: int, lines: object, body: bytes, **_: object) -> None:
-        self.status = status
-        self.body = body
-        self.ended.set()
-
-    def abort(self) -> None:
-        self.send_own(0, (), b"the connection was cut")
-
-    def _ignore(self, *_: object, **__: object) -> None:
-        pass
-
-    belongs_to = send_interim = flush = pause_reading = resume_reading = _ignore

@@ -7,7 +7,7 @@ import json
 from dataclasses import dataclass
 from posixpath import dirname
 
-import httptools
+from noctaya_kit.simulation.connections import Connection
 from noctaya_operator.kube.objects import Object
 
 from world.files import KERNELS, File
@@ -218,43 +218,3 @@ class Engine:
                 origin = {"pod": self._container.pod.number, "source": self._file.source}
                 origin["commit"] = self._file.weights.commit
                 connection.reply(200, {"model": model, "choices": [choice], "origin": origin})
-
-
-class Connection(asyncio.Protocol):
-    def __init__(self, server: Engine) -> None:
-        self.answering: asyncio.Task[None] | None = None
-        self._server = server
-        self._parser = httptools.HttpRequestParser(self)
-
-    def connection_made(self, transport: asyncio.Transport) -> None:
-        self.transport = transport
-        self._server.connections.append(self)
-
-    def connection_lost(self, error: Exception | None) -> None:
-        self._server.connections.remove(self)
-        if self.answering:
-            self.answering.cancel()
-
-    def data_received(self, data: bytes) -> None:
-        self._parser.feed_data(data)
-
-    def on_url(self, url: bytes) -> None:
-        self._path = url.decode()
-        self._key = ""
-        self._body = b""
-
-    def on_header(self, name: bytes, value: bytes) -> None:
-        if name.lower() == b"authorization":
-            self._key = value.decode().removeprefix("Bearer ")
-
-    def on_body(self, data: bytes) -> None:
-        self._body += data
-
-    def on_message_complete(self) -> None:
-        self._server.take(self, self._path, self._key, self._body)
-
-    def reply(self, status: int, document: Object) -> None:
-        self.answering = None
-        body = json.dumps(document).encode()
-        head = b"HTTP/1.1 %d X\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n"
-        self.transport.write(head % (status, len(body)) + body)

@@ -23,19 +23,18 @@ from noctaya_api import names
 from noctaya_gateway import lifecycle, wiring
 from noctaya_gateway.backends.pool import Pools
 from noctaya_gateway.bodies.budget import BufferBudget
-from noctaya_gateway.client.request import Request
 from noctaya_gateway.exchange.context import ProxyContext
 from noctaya_gateway.reports import status
 from noctaya_gateway.settings import GatewaySettings
+from noctaya_kit.simulation.gateway import Door
+from noctaya_kit.simulation.processes import Process
 from noctaya_operator.observe.poller import ErrorStatus
 from noctaya_service.process.supervisor import Supervisor
 from pydantic import ValidationError
 
-from world.clock import Process
 from world.kubernetes.containers import Container, Exit
 from world.kubernetes.network import Network
 from world.machine import wall
-from world.programs.client import Caller
 from world.programs.scaler import Aggregate, Scaler
 
 _MOUNTS = "/var/run/noctaya"
@@ -108,15 +107,14 @@ class _Volumes:
         os.utime(folder, (now, now))
 
 
-class Gateway:
+class Gateway(Door):
     def __init__(
         self, container: Container, network: Network, process: Process, settings: GatewaySettings
     ) -> None:
+        super().__init__(process)
         self._container = container
         self._network = network
-        self._process = process
         self._settings = settings
-        self._callers: list[Caller] = []
         self._started = datetime.fromtimestamp(wall(), UTC)
 
     async def run(self) -> None:
@@ -140,9 +138,7 @@ class Gateway:
             parts = SimpleNamespace(services=self.services, listeners=self, context=context, scaler=scaler)
             await lifecycle.drain(settings, parts)
         finally:
-            for caller in self._callers:
-                if not caller.ended.is_set():
-                    caller.abort()
+            self.cut_all()
             if scaler:
                 await scaler.stop()
 
@@ -166,25 +162,6 @@ class Gateway:
         finally:
             if aggregate:
                 aggregate.report(self, {})
-
-    async def post(self, path: str, headers: dict[str, str], body: bytes) -> Caller:
-        """Take a client's request, and return when its answer has ended."""
-        inside = self._process.context.copy().run
-        caller = Caller()
-        lines = [(name.encode(), value.encode()) for name, value in headers.items()]
-        request = Request(b"POST", path.encode(), lines, self._dispatcher.notable)
-        conversation = inside(self._dispatcher.open, caller, request)
-        self._callers.append(caller)
-        try:
-            inside(conversation.begin)
-            if not caller.ended.is_set():
-                inside(conversation.body_arrived, body, True)
-            await caller.ended.wait()
-        finally:
-            self._callers.remove(caller)
-            if not caller.ended.is_set():
-                inside(conversation.client_gone)
-        return caller
 
     async def page(self, path: str, service: str | None) -> bytes | str:
         """Answer the operator. Raises ErrorStatus."""
@@ -213,17 +190,6 @@ class Gateway:
 
     def close_listeners(self) -> None:
         del self._container.servers[_port(self._settings.listen_addr)]
-
-    async def settle(self, seconds: float) -> bool:
-        with suppress(TimeoutError):
-            async with asyncio.timeout(seconds):
-                for caller in list(self._callers):
-                    await caller.ended.wait()
-                return True
-        return False
-
-    async def drain(self, seconds: float) -> int:
-        return 0 if await self.settle(seconds) else len(self._callers)
 
 
 def _port(address: str) -> int:

@@ -2,62 +2,22 @@
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import AsyncGenerator
-from typing import NoReturn
-
-import grpc
 from noctaya_api import names
+from noctaya_kit.simulation.gateway import ScalerCalls
 from noctaya_service.demand.signal import DemandSignal, DemandState
-from noctaya_service.externalscaler import externalscaler_pb2 as pb
 from noctaya_service.externalscaler.servicer import ExternalScalerServicer
 from noctaya_service.externalscaler.sources import ServiceSource, Sources
 
 from world.kubernetes.containers import Container, idle
 
 
-def rpc_error(details: str, code: grpc.StatusCode = grpc.StatusCode.UNAVAILABLE) -> grpc.aio.AioRpcError:
-    return grpc.aio.AioRpcError(code, grpc.aio.Metadata(), grpc.aio.Metadata(), details)
-
-
-class _Call:
-    def __init__(self) -> None:
-        self.pushed = asyncio.Queue[bool | None]()
-
-    async def abort(self, code: grpc.StatusCode, details: str) -> NoReturn:
-        raise rpc_error(details, code)
-
-    async def send_initial_metadata(self, metadata: object) -> None:
-        pass
-
-    async def write(self, response: pb.IsActiveResponse) -> None:
-        self.pushed.put_nowait(response.result)
-
-
-class Scaler:
+class Scaler(ScalerCalls):
     """Listens at the scaler's port of a container."""
 
     def __init__(self, container: Container, sources: Sources) -> None:
-        self.servicer = ExternalScalerServicer(sources=sources)
+        super().__init__(ExternalScalerServicer(sources=sources))
         self._container = container
         container.servers[names.SCALER_GRPC_PORT] = self
-
-    async def is_active(self, ref: pb.ScaledObjectRef) -> bool:
-        return (await self.servicer.IsActive(ref, _Call())).result
-
-    async def metric(self, ref: pb.ScaledObjectRef) -> float:
-        request = pb.GetMetricsRequest(scaledObjectRef=ref, metricName=names.SCALER_METRIC)
-        return (await self.servicer.GetMetrics(request, _Call())).metricValues[0].metricValueFloat
-
-    async def stream(self, ref: pb.ScaledObjectRef) -> AsyncGenerator[bool, None]:
-        call = _Call()
-        serving = asyncio.create_task(self.servicer.StreamIsActive(ref, call))
-        serving.add_done_callback(lambda _: call.pushed.put_nowait(None))
-        try:
-            while (is_active := await call.pushed.get()) is not None:
-                yield is_active
-        finally:
-            serving.cancel()
 
     async def stop(self, grace: float = 0) -> None:
         self._container.servers.pop(names.SCALER_GRPC_PORT, None)

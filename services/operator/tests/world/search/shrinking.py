@@ -7,11 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
-from typing import TypeVar
+
+from noctaya_kit.simulation.search import without_needless
 
 from world.search.story import Story
-
-T = TypeVar("T")
 
 
 def shrink(story: Story, fails: Callable[[Story], bool]) -> Story:
@@ -23,22 +22,11 @@ def shrink(story: Story, fails: Callable[[Story], bool]) -> Story:
         objects = {other: changes for other, changes in story.objects.items() if other != name}
         smaller = Story(story.site, objects, [step for step in story.steps if name not in step])
         story = smaller if fails(smaller) else story
-    story = _without_needless(story.steps, lambda steps: replace(story, steps=steps), fails)
+    story = without_needless(story.steps, lambda steps: replace(story, steps=steps), fails)
     features = [(name, path) for name, changes in story.objects.items() for path in changes]
-    story = _without_needless(features, lambda kept: _with_features(story, kept), fails)
+    story = without_needless(features, lambda kept: _with_features(story, kept), fails)
     plainer = replace(story, site="one GPU")
     return plainer if plainer == story or fails(plainer) else story
-
-
-def _without_needless(
-    parts: list[T], build: Callable[[list[T]], Story], fails: Callable[[Story], bool]
-) -> Story:
-    for size in (4, 1) if len(parts) > 8 else (1,):
-        for start in reversed(range(0, len(parts), size)):
-            fewer = parts[:start] + parts[start + size :]
-            if fails(build(fewer)):
-                parts = fewer
-    return build(parts)
 
 
 def _with_features(story: Story, kept: list[tuple[str, str]]) -> Story:

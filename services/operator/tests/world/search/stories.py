@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from hypothesis import HealthCheck, Phase, given, seed, settings
 from hypothesis import strategies as st
+from noctaya_kit.simulation.search import drawn_from
 from samples import OCI
 
 from world.search.edits import MEANINGFUL, edits_of
@@ -166,20 +166,4 @@ def stories(draw: st.DrawFn, length: int = STEPS) -> Story:
 
 
 def story_of(number: int, length: int = STEPS) -> Story:
-    """The story of a seed. Hypothesis always begins with the simplest, so this is its second."""
-    drawn = []
-
-    @seed(number)
-    @settings(
-        max_examples=2,
-        database=None,
-        deadline=None,
-        phases=[Phase.generate],
-        suppress_health_check=list(HealthCheck),
-    )
-    @given(stories(length))
-    def draw(story: Story) -> None:
-        drawn.append(story)
-
-    draw()
-    return drawn[-1]
+    return drawn_from(stories(length), number)

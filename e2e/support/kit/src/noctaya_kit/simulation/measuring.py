@@ -21,7 +21,7 @@ READING_SECONDS = 0.05
 
 def measure(run: Simulation, directory: Path) -> None:
     """Watch the models that a run has now. `directory` is where runs remember sizes."""
-    read = partial(_read, run.hardware)
+    read = partial(read_memory, run.hardware)
     watch = MemoryWatch(run.rotation, events=EventLog(), read=read, store=Store(directory))
     for model in run.models.values():
         _follow(model, watch)
@@ -50,7 +50,7 @@ def _event(gauge: Gauge, kind: EventKind, name: str, details: Mapping[str, objec
             gauge.excuses(kind, replica)
 
 
-async def _read(hardware: Hardware, pids: Collection[int]) -> Reading:
+async def read_memory(hardware: Hardware, pids: Collection[int]) -> Reading:
     await asyncio.sleep(READING_SECONDS)
     capacity = hardware.capacity
     cards = () if capacity.shares_host_memory else range(len(capacity.devices))

@@ -1,6 +1,6 @@
 """One virtual clock for all processes, which skips their polling while nothing happens.
 
-The operator and the gateways look at files and at each other many times a second. The longer the world has
+Noctaya's programs look at files and at each other many times a second. The longer the world has
 been quiet, the later their short timers fire, as on a busy machine. Any event makes them prompt again.
 Long timers, and those of the world and of the test, are always exact.
 """
@@ -85,7 +85,8 @@ class Clock:
                 yield
         finally:
             self._loop.set_task_factory(None)
-            self._next_tick.cancel()
+            if self._next_tick is not None:
+                self._next_tick.cancel()
 
     async def end_processes(self) -> None:
         while self._tasks:
