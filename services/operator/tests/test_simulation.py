@@ -41,7 +41,7 @@ def test_a_planted_fault_is_found_and_shrinks_to_a_test(monkeypatch: pytest.Monk
     def refuse(*_: object) -> NoReturn:
         raise access.NoWayBack("of a planted fault")
 
-    monkeypatch.setattr(access, "_check_access", refuse)
+    monkeypatch.setattr(access, "check_access", refuse)
     edit = ("edit", "engine", {"container.image": "example.com/engine:none"})
     objects = {"chat": {"updatePolicy": "Rollback"}}
     story = Story("one GPU", objects, [("pause", 10), ("undo",), ("pause", 900), edit])

@@ -10,7 +10,7 @@ import pytest
 from cluster import NAMESPACE, SECONDS, Cluster, pod, raw_runtime, running, waiting
 from noctaya_api import names
 from noctaya_api.gateway_activations import ActivationList, ListedActivation
-from noctaya_operator.decide.update.states import RETRY_PAUSE
+from noctaya_core.update.states import RETRY_PAUSE
 from noctaya_operator.kinds import INFERENCE_RUNTIMES, LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.resources import DEPLOYMENTS, PODS

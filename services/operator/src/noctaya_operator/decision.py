@@ -14,6 +14,7 @@ from noctaya_api import names
 from noctaya_api.conditions import StepReason
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus, PrewarmState
 from noctaya_api.v1alpha1.llmservice_update import UpdateState
+from noctaya_core.update.states import RECHECK, Seen, advance, next_look
 
 from noctaya_operator.decide.autoscaling import decide_autoscaling
 from noctaya_operator.decide.consent import remember_replaced
@@ -38,7 +39,6 @@ from noctaya_operator.decide.update.evidence import probe_order, refusal_failure
 from noctaya_operator.decide.update.gateways import with_gateway_view
 from noctaya_operator.decide.update.pods import quick_removals, stamped
 from noctaya_operator.decide.update.staging import decide_staging
-from noctaya_operator.decide.update.states import RECHECK, Seen, advance, next_look
 from noctaya_operator.decide.update.trial import keeps_template
 from noctaya_operator.decide.usage import with_usage
 from noctaya_operator.decide.weights import (

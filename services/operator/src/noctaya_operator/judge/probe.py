@@ -7,10 +7,10 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api.messages.probe import BROKEN, Finding, Outcome
+from noctaya_api.messages.probe import Finding, Outcome
 from noctaya_api.v1alpha1.llmservice_update import UpdateState
+from noctaya_core.update.failure import PROBE_FAILED, describe_finding
 
-from noctaya_operator.judge.verdict import PROBE_FAILED
 from noctaya_operator.kube.objects import Object, labels_of, metadata_of, uid_of
 from noctaya_operator.kube.pods import active, ip_of
 from noctaya_operator.plan.probe import ProbeResult, Proof, Purpose
@@ -107,17 +107,6 @@ def _findings(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _result_of(finding: Finding) -> ProbeResult:
-    status = finding.status
-    match finding.outcome:
-        case Outcome.ANSWERED:
-            return ProbeResult(Proof.ANSWERED)
-        case Outcome.REFUSED:
-            return ProbeResult(Proof.REFUSED, f"the engine refused a test request with status {status}")
-        case Outcome.FAILED if status == BROKEN:
-            return ProbeResult(Proof.FAILED, "the engine broke the connection during a test request")
-        case Outcome.FAILED:
-            return ProbeResult(Proof.FAILED, f"the engine answered a test request with status {status}")
-        case Outcome.SKIPPED:
-            return ProbeResult(Proof.SKIPPED, "the engine was busy or asleep when a test request was due")
-        case Outcome.PENDING:
-            return ProbeResult(is_under_way=True)
+    if finding.outcome is Outcome.PENDING:
+        return ProbeResult(is_under_way=True)
+    return ProbeResult(Proof[finding.outcome.name], describe_finding(finding))

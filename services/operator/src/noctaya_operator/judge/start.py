@@ -17,6 +17,7 @@ from noctaya_core.cluster.pull_failure import is_wrong_image
 from noctaya_core.cluster.quotas import is_quota_full
 from noctaya_core.cluster.waits import WAITS, Outlook
 from noctaya_core.engine.errors import CAUSES
+from noctaya_core.update.failure import PROBE_FAILED, Failure
 from noctaya_service.text.log_text import safe_line
 
 from noctaya_operator.judge.admission import ENGINE, replica_failure
@@ -27,16 +28,7 @@ from noctaya_operator.judge.prewarm import duration_text
 from noctaya_operator.judge.probe import probe_result
 from noctaya_operator.judge.standby import waits_for_device
 from noctaya_operator.judge.turns import is_queued
-from noctaya_operator.judge.verdict import (
-    PROBE_FAILED,
-    Failed,
-    Failure,
-    Impossible,
-    Progressing,
-    Serving,
-    StartVerdict,
-    Waiting,
-)
+from noctaya_operator.judge.verdict import Failed, Impossible, Progressing, Serving, StartVerdict, Waiting
 from noctaya_operator.kube.objects import Object, condition_of, deleting, labels_of, time_of
 from noctaya_operator.kube.pods import (
     INIT,

@@ -6,26 +6,8 @@ The rollout, the update, the trial, the gateways' notices and the status all rea
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Final
 
-from noctaya_api.v1alpha1.llmservice_status import EngineFailure
-
-PROBE_FAILED: Final = "ProbeFailed"
-"""The reason of a revision that turned ready, and did not answer the gateway's probe."""
-
-
-@dataclass(frozen=True)
-class Failure:
-    """Why a revision doesn't serve."""
-
-    reason: str
-    message: str
-    """Our own words, which clients may read."""
-    engine: EngineFailure | None = None
-    may_pass: bool = False
-    """Whether another try could succeed without an edit."""
-    grace: float = 0.0
-    """Seconds for which it has to last before it ends an update."""
+from noctaya_core.update.failure import Failure
 
 
 @dataclass(frozen=True)

@@ -6,10 +6,8 @@ command line, environment or Pod, and the edit has narrowed it, there is no way 
 
 from __future__ import annotations
 
-import json
-import re
 from collections.abc import Iterator, Mapping
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 from noctaya_api import names
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
@@ -18,18 +16,17 @@ from noctaya_api.v1alpha1.llmservice import RuntimeRef
 from noctaya_api.v1alpha1.llmservice_delivery import Cache, CacheStrategy, InlineSource, Model
 from noctaya_api.v1alpha1.pod_template import PodTemplate
 from noctaya_core.source_server import server_of
+from noctaya_core.update.access import (
+    Access,
+    NoWayBack,
+    access_by,
+    access_of_flags,
+    access_of_setting,
+    check_access,
+)
 
 from noctaya_operator.plan.revision import CACHE_LAYOUT, Inputs, inputs_of
 
-_GRANTING: Final = re.compile(
-    r"(^|_)(KEY|TOKEN|SECRET|PASSWORD)$|TRUST_REMOTE_CODE|(^|_)ALLOW_|MEDIA_PATH|DEV_MODE"
-)
-_GUARDING: Final = re.compile(r"API_KEY|NO_TRUST_REMOTE_CODE|ALLOWED_(MEDIA_DOMAINS|ORIGINS)|^SSL_")
-"""Both patterns match the names of variables, and flags that are spelled like variables."""
-_ONLY_TUNING: Final = re.compile(r"ALLOW_(LONG_MAX_MODEL_LEN|OVERWRITE_LONGER_CONTEXT_LEN|AUTO_TRUNCATE)$")
-"""These lift an engine's check of the context length, and grant no access."""
-_FLAG: Final = re.compile(r"--([\w-]+)((?:[=\s]+(?!--|-[a-z]{1,4}\b)\S+)*)")
-"""A flag and its values, up to the next long or short flag. A key may begin with a dash."""
 _GRANTING_FIELDS: Final = ("hostNetwork", "hostPID", "hostIPC", "shareProcessNamespace")
 _GUARDING_FIELDS: Final = (
     "securityContext",
@@ -52,18 +49,6 @@ _CONFINING_FIELDS: Final = (
 _HARMLESS_VOLUMES: Final = frozenset({"emptyDir", "configMap", "downwardAPI", "ephemeral", "image"})
 
 
-class NoWayBack(Exception):
-    """The last good revision may not run again. The message says why."""
-
-
-class _Access(NamedTuple):
-    name: str
-    """For the status, which must not show the value."""
-    value: str
-    guards: bool
-    """Whether adding the setting can take access away too."""
-
-
 def way_back(
     good: Inputs, wanted: Inputs, service: LLMService, runtime: InferenceRuntime | None
 ) -> tuple[LLMService, InferenceRuntime]:
@@ -74,11 +59,11 @@ def way_back(
     if runtime is None or good.runtime is None:
         raise NoWayBack(f"the InferenceRuntime {good.runtime_name} was deleted, or is not valid")
     newest = wanted.runtime or runtime.spec
-    _check_access(_access_of(good), _access_of(wanted.model_copy(update={"runtime": newest})))
-    _check_access(_placement_of(good.runtime), _placement_of(runtime.spec))
+    check_access(_access_of(good), _access_of(wanted.model_copy(update={"runtime": newest})))
+    check_access(_placement_of(good.runtime), _placement_of(runtime.spec))
     if wanted.runtime_name != good.runtime_name:
         # Naming another runtime must not preserve what an administrator has since taken from this one.
-        _check_access(_access_of(good), _access_of(good.model_copy(update={"runtime": runtime.spec})))
+        check_access(_access_of(good), _access_of(good.model_copy(update={"runtime": runtime.spec})))
 
     # Nor may the other runtime lend this one what it doesn't allow itself.
     stricter = runtime.spec if runtime.spec.restricted else newest
@@ -142,26 +127,19 @@ def _with_metadata(old: PodTemplate | None, new: PodTemplate | None) -> PodTempl
     return template or None
 
 
-def _check_access(old: Iterator[_Access], new: Iterator[_Access]) -> None:
-    before = set(old)
-    after = set(new)
-    if narrowed := (before - after) | {each for each in after - before if each.guards}:
-        raise NoWayBack(f"the edit changed {min(narrowed).name}, and a rollback must not restore access")
-
-
-def _placement_of(runtime: InferenceRuntimeSpec) -> Iterator[_Access]:
+def _placement_of(runtime: InferenceRuntimeSpec) -> Iterator[Access]:
     for part in (runtime.accelerator.manifest(), (runtime.pod_template or {}).get("spec")):
         if not isinstance(part, dict):
             continue
         for name in filter(part.get, _CONFINING_FIELDS):
-            yield _access(f"the runtime's {name}", part[name], guards=True)
+            yield access_by(f"the runtime's {name}", part[name], guards=True)
         for toleration in _entries(part, "tolerations"):
-            yield _access("the runtime's tolerations", toleration)
+            yield access_by("the runtime's tolerations", toleration)
 
 
-def _access_of(inputs: Inputs) -> Iterator[_Access]:
+def _access_of(inputs: Inputs) -> Iterator[Access]:
     if inputs.cache.strategy is CacheStrategy.HOST_PATH:
-        yield _access("the cache's host path", None)
+        yield access_by("the cache's host path", None)
     if inputs.runtime is not None:
         yield from _of_container(inputs.runtime.container.manifest())
         yield from _of_pod(inputs.runtime.pod_template)
@@ -169,61 +147,45 @@ def _access_of(inputs: Inputs) -> Iterator[_Access]:
     yield from _of_pod(inputs.pod_template)
 
 
-def _of_pod(template: PodTemplate | None) -> Iterator[_Access]:
+def _of_pod(template: PodTemplate | None) -> Iterator[Access]:
     pod = (template or {}).get("spec")
     if not isinstance(pod, dict):
         return
-    yield from (_access(name, pod[name]) for name in _GRANTING_FIELDS if pod.get(name))
-    yield from (_access(name, pod[name], guards=True) for name in _GUARDING_FIELDS if name in pod)
-    yield from (_access("imagePullSecrets", entry) for entry in _entries(pod, "imagePullSecrets"))
+    yield from (access_by(name, pod[name]) for name in _GRANTING_FIELDS if pod.get(name))
+    yield from (access_by(name, pod[name], guards=True) for name in _GUARDING_FIELDS if name in pod)
+    yield from (access_by("imagePullSecrets", entry) for entry in _entries(pod, "imagePullSecrets"))
     harmless = []
     for volume in _entries(pod, "volumes"):
         if _HARMLESS_VOLUMES.isdisjoint(volume):
-            yield _access(f"the volume {volume.get('name')}", volume)
+            yield access_by(f"the volume {volume.get('name')}", volume)
         else:
             harmless.append(volume.get("name"))
     for container in (*_entries(pod, "initContainers"), *_entries(pod, "containers")):
         yield from _of_container(container)
         for mount in _entries(container, "volumeMounts"):
             if mount.get("name") not in harmless:
-                yield _access(f"the mount of {mount.get('name')}", [container.get("name"), mount])
+                yield access_by(f"the mount of {mount.get('name')}", [container.get("name"), mount])
 
 
-def _of_container(container: Mapping[str, Any]) -> Iterator[_Access]:
+def _of_container(container: Mapping[str, Any]) -> Iterator[Access]:
     if context := container.get("securityContext"):
-        yield _access("securityContext", [container.get("name"), context], guards=True)
+        yield access_by("securityContext", [container.get("name"), context], guards=True)
     for source in _entries(container, "envFrom"):
         if "secretRef" in source:
-            yield _access("envFrom", source, guards=True)  # it may hold the engine's key
-    yield from (_access("hostPort", port) for port in _entries(container, "ports") if "hostPort" in port)
+            yield access_by("envFrom", source, guards=True)  # it may hold the engine's key
+    yield from (access_by("hostPort", port) for port in _entries(container, "ports") if "hostPort" in port)
     for variable in _entries(container, "env"):
         name = str(variable.get("name"))
         if "secretKeyRef" in str(variable.get("valueFrom")):
-            yield _access(f"the variable {name}", variable)
-        yield from _of_setting(f"the variable {name}", name, variable)
+            yield access_by(f"the variable {name}", variable)
+        yield from access_of_setting(f"the variable {name}", name, variable)
     # Searched as text, because a flag may stand inside a shell's script.
     parts = (container.get("command"), container.get("args"))
     line = " ".join(str(word) for part in parts if isinstance(part, list) for word in part)
-    for flag, values in _FLAG.findall(line):
-        name = flag.replace("-", "_")
-        # The word after a switch belongs to something else.
-        is_switch = name.endswith("remote_code") and not values.startswith("=")
-        yield from _of_setting(f"--{flag}", name, "" if is_switch else values.lstrip("= "))
-
-
-def _of_setting(title: str, name: str, value: object) -> Iterator[_Access]:
-    if _ONLY_TUNING.search(name.upper()):
-        return
-    guards = _GUARDING.search(name.upper()) is not None
-    if guards or _GRANTING.search(name.upper()):
-        yield _access(title, value, guards=guards)
+    yield from access_of_flags(line)
 
 
 def _entries(parent: Mapping[str, Any], field: str) -> list[Mapping[str, Any]]:
     """Read a list of objects from a Pod template that is not validated yet."""
     entries = parent.get(field)
     return [entry for entry in entries if isinstance(entry, dict)] if isinstance(entries, list) else []
-
-
-def _access(name: str, value: object, *, guards: bool = False) -> _Access:
-    return _Access(name, json.dumps(value, sort_keys=True), guards)

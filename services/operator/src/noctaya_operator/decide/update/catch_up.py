@@ -14,8 +14,9 @@ from datetime import datetime
 from noctaya_api.conditions import StepReason
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.llmservice_update import UpdateState, UpdateStatus
+from noctaya_core.update.access import NoWayBack
 
-from noctaya_operator.decide.update.access import NoWayBack, way_back
+from noctaya_operator.decide.update.access import way_back
 from noctaya_operator.decide.update.choice import Choice, choose
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.error import PlanError

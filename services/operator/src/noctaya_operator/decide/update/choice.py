@@ -12,12 +12,13 @@ from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.llmservice import RuntimeRef
 from noctaya_api.v1alpha1.llmservice_update import UpdateState, UpdateStatus
 from noctaya_core.runtime_selection import RuntimeSelectionError, select_runtime
+from noctaya_core.update.access import NoWayBack
+from noctaya_core.update.failure import Failure
+from noctaya_core.update.states import Wanted, follow_spec
 
-from noctaya_operator.decide.update.access import NoWayBack, way_back
+from noctaya_operator.decide.update.access import way_back
 from noctaya_operator.decide.update.jobs import limitation_of, needs_download
-from noctaya_operator.decide.update.states import Wanted, follow_spec
 from noctaya_operator.judge.diagnose import diagnose_pod
-from noctaya_operator.judge.verdict import Failure
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.pods import active, is_ready
 from noctaya_operator.plan.error import PlanError

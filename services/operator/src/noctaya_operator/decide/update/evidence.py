@@ -3,7 +3,7 @@
 1. A new revision has served when it has answered.
 2. Whatever isn't progress ends in the way back.
 3. A failure that the last good revision shares is not the update's.
-4. Going back is not final; `states.py` has the pauses.
+4. Going back is not final; `noctaya_core.update.states` has the pauses.
 """
 
 from __future__ import annotations
@@ -17,13 +17,14 @@ from noctaya_api.v1alpha1.llmservice_status import ActivationOutcome, Activation
 from noctaya_api.v1alpha1.llmservice_update import UpdateState, UpdateStatus
 from noctaya_core.cluster.quotas import is_quota_full
 from noctaya_core.cluster.waits import WAITS
+from noctaya_core.update.failure import PROBE_FAILED, Failure
+from noctaya_core.update.states import Seen
 
 from noctaya_operator.decide.update.record import amended, remember, with_agent_images, with_findings
-from noctaya_operator.decide.update.states import Seen
 from noctaya_operator.judge.pod_wait import created_at, is_node_coming
 from noctaya_operator.judge.start import deciding_probe
 from noctaya_operator.judge.state import ServiceState
-from noctaya_operator.judge.verdict import PROBE_FAILED, Failed, Failure, Impossible, Serving, Waiting
+from noctaya_operator.judge.verdict import Failed, Impossible, Serving, Waiting
 from noctaya_operator.kube.objects import condition_of, key_of, labels_of, time_of
 from noctaya_operator.kube.pods import active, is_ready, node_of
 from noctaya_operator.plan.download import JobState

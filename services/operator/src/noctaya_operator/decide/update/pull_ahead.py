@@ -15,12 +15,13 @@ from noctaya_api.conditions import ObservationReason
 from noctaya_api.v1alpha1.llmservice_update import UpdateState
 from noctaya_core.cluster.autopilot import is_autopilot_node
 from noctaya_core.cluster.pull_failure import is_wrong_image, pull_failure
+from noctaya_core.update.failure import Failure
 
 from noctaya_operator.judge.diagnose import diagnose_pod
 from noctaya_operator.judge.engine_failure import engine_started
 from noctaya_operator.judge.pod_wait import created_at
 from noctaya_operator.judge.start import CLUSTER_DELAY
-from noctaya_operator.judge.verdict import Failure, Impossible, Progressing
+from noctaya_operator.judge.verdict import Impossible, Progressing
 from noctaya_operator.kube.objects import Object, annotations_of
 from noctaya_operator.kube.pods import active, container_status, is_ready, node_of, state_of
 from noctaya_operator.plan.download import JobState, job_state

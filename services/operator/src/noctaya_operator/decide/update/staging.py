@@ -20,17 +20,17 @@ from noctaya_api.conditions import StepReason
 from noctaya_api.quantity import parse_quantity
 from noctaya_api.v1alpha1.llmservice_status import PrewarmState, PrewarmStatus
 from noctaya_api.v1alpha1.llmservice_update import UpdateState
+from noctaya_core.update.failure import Failure
+from noctaya_core.update.states import PENDING, RECHECK, RETRY_PAUSE, Seen
 
 from noctaya_operator.decide.consent import job_hash
 from noctaya_operator.decide.create_once import size_of
 from noctaya_operator.decide.update.jobs import brings
-from noctaya_operator.decide.update.states import PENDING, RECHECK, RETRY_PAUSE, Seen
 from noctaya_operator.decide.weights import State
 from noctaya_operator.decide.writes import Verb, Write, create_or_adopt, owned
 from noctaya_operator.judge.pod_wait import created_at
 from noctaya_operator.judge.prewarm import prewarm_status, with_progress
 from noctaya_operator.judge.start import live_stamp
-from noctaya_operator.judge.verdict import Failure
 from noctaya_operator.kube.objects import (
     Key,
     Object,

@@ -16,7 +16,7 @@ from typing import Any, Final
 from noctaya_api.keep import time_text
 from noctaya_api.v1alpha1.llmservice_update import GoodRevision, UpdateState, UpdateStatus
 
-from noctaya_operator.judge.verdict import Failure
+from noctaya_core.update.failure import Failure
 
 RETRY_PAUSE: Final = timedelta(minutes=15)
 GROWING_PAUSES: Final = (RETRY_PAUSE, timedelta(hours=2), timedelta(days=1))

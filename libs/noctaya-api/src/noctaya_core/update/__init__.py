@@ -1,0 +1,1 @@
+"""The rules of `updatePolicy`, which the operator and `noctaya run` share."""

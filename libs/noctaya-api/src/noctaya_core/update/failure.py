@@ -1,0 +1,39 @@
+"""Why a revision doesn't serve, and the words for what a probe has found."""
+
+from dataclasses import dataclass
+from typing import Final
+
+from noctaya_api.messages.probe import BROKEN, Finding, Outcome
+from noctaya_api.v1alpha1.llmservice_status import EngineFailure
+
+PROBE_FAILED: Final = "ProbeFailed"
+"""The reason of a revision that turned ready, and did not answer the gateway's probe."""
+
+
+@dataclass(frozen=True)
+class Failure:
+    """Why a revision doesn't serve."""
+
+    reason: str
+    message: str
+    """Our own words, which clients may read."""
+    engine: EngineFailure | None = None
+    may_pass: bool = False
+    """Whether another try could succeed without an edit."""
+    grace: float = 0.0
+    """Seconds for which it has to last before it ends an update."""
+
+
+def describe_finding(finding: Finding) -> str:
+    """Say why a probe got no answer; empty if it got one, or may still."""
+    match finding.outcome:
+        case Outcome.REFUSED:
+            return f"the engine refused a test request with status {finding.status}"
+        case Outcome.FAILED if finding.status == BROKEN:
+            return "the engine broke the connection during a test request"
+        case Outcome.FAILED:
+            return f"the engine answered a test request with status {finding.status}"
+        case Outcome.SKIPPED:
+            return "the engine was busy or asleep when a test request was due"
+        case Outcome.ANSWERED | Outcome.PENDING:
+            return ""
