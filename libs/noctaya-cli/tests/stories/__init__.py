@@ -1,0 +1,1 @@
+"""Made-up stories against `noctaya run` on a simulated computer; see README.md."""
