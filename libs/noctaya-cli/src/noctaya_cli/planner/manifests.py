@@ -577,7 +577,7 @@ def held_on_host(placement: Placement) -> int:
 
 def _cache_size(placement: Placement) -> str:
     """The weights, a tenth for the file system, and room for compiled code."""
-    traits, size = placement.traits, placement.spec.files.listing.size
+    traits, size = placement.traits, placement.spec.files.download_size(placement.line.words)
     extra = 4 * GIB if traits.sizing.tensor_parallel.flags else GIB // 2
     return f"{math.ceil((size * traits.cache_copies * 1.1 + extra) / GIB)}Gi"
 

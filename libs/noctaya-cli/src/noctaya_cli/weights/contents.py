@@ -1,7 +1,7 @@
 """The listing of a model, from this machine if its files are here and from its source otherwise."""
 
 import os
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -60,6 +60,16 @@ class Contents:
         """Whether the cache has got another version of the model since this listing."""
         known = {"", self.listing.revision, self.former_revision}
         return self.source is not None and marked_revision(self.directory) not in known
+
+    def download_size(self, arguments: Sequence[str]) -> int:
+        """Count the listed bytes, and those in further folders that an engine's arguments name."""
+        paths = [word.rstrip("/") for word in arguments]
+        size = self.listing.size
+        for file in self.listing.left_out:
+            folders = tuple(f"/{folder}" for folder in Path(file.path).parents[:-1])
+            if any(path.endswith(folders) for path in paths):
+                size += file.size
+        return size
 
 
 def list_neighbours(folder: Path) -> dict[str, int]:
