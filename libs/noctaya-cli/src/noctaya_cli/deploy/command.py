@@ -15,6 +15,7 @@ from noctaya_core.manifests.loading import printable
 from noctaya_cli.cluster.access import WRITE_ATTEMPTS, Cluster, core_path, gateways_path, service_path
 from noctaya_cli.cluster.explain import cpu_line
 from noctaya_cli.deploy.applying import apply_plan, is_deployed, lacks_token
+from noctaya_cli.deploy.commits import commit_notes
 from noctaya_cli.deploy.describing import add_description
 from noctaya_cli.deploy.following import WaitTimeout, follow, follow_all, preload, usage
 from noctaya_cli.deploy.gateways import (
@@ -240,6 +241,7 @@ def _plan_and_apply(spec: ModelSpec, cluster: Cluster, approve: Approve, *, keep
         if engine := target.engine(value_at(live, "spec.runtime.name", "")):
             say(*(f"note: {each}" for each in recovery_notes(live, engine.runtime)))
         say(*map(str, stored_warnings(spec, live, target)))
+        say(*commit_notes(cluster, [spec], {spec.name: live}))
         return spec
     if "runtimes" in target.unreadable and not may_create_runtimes(cluster):
         require_runtimes(target)
@@ -249,6 +251,7 @@ def _plan_and_apply(spec: ModelSpec, cluster: Cluster, approve: Approve, *, keep
     apply_plan(
         cluster, model, _new_objects(model, gateway), live, report=say, before_writing=lambda: approve(drops)
     )
+    say(*commit_notes(cluster, [model.spec], {spec.name: live or {}}))
     if spec.gateway:
         say(*add_hub_names(cluster, namespace, spec))
     return spec

@@ -16,7 +16,7 @@ from noctaya_cli.cluster.access import Reader, core_path
 from noctaya_cli.deploy.local_copy import with_local_listing
 from noctaya_cli.deploy.older_records import guess_pool_scales, guess_same_engine
 from noctaya_cli.deploy.ownership import engine_digest, has_new_source, record_of
-from noctaya_cli.errors import ModelUnavailable, NotAllowed, NotThere, OptionError
+from noctaya_cli.errors import ClusterError, ModelUnavailable, NotAllowed, NotThere, OptionError
 from noctaya_cli.models.on_disk.hub_cache import agent_environment
 from noctaya_cli.models.on_disk.projector import with_projector
 from noctaya_cli.planner.manifests import token_secret_name
@@ -31,6 +31,7 @@ _SECRET_VARIABLES: Final = frozenset(
     {*_TOKEN_VARIABLES.values(), "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"}
 )
 _ANONYMOUS: Final = dict.fromkeys((*_TOKEN_VARIABLES.values(), "HUGGING_FACE_HUB_TOKEN", "HF_TOKEN_PATH"), "")
+_IMPATIENT: Final = {"NOCTAYA_PREWARM_RETRY_LIMIT": "1s", "NOCTAYA_PREWARM_STALL_TIMEOUT": "5s"}
 _NOT_AUTHORISED: Final = "NotAuthorised"
 
 
@@ -69,6 +70,19 @@ def look_up(
         return replace(spec, problem=str(error))
 
 
+def newest_revision(spec: ModelSpec, cluster: Reader, live: Object) -> str:
+    """Ask which revision a service's source has now; empty if the source doesn't say so at once."""
+    secrets = core_path("secrets", live["metadata"]["namespace"])
+    if spec.contents is None:
+        found = None
+        with suppress(ClusterError):
+            found = find(cluster, f"{secrets}/{spec.secret or token_secret_name(spec.name)}")
+        secret, earlier = (found, None) if spec.secret else (None, found)
+        with suppress(OptionError):
+            spec = _listed(spec, secret, earlier, adds_files=False, retries=False)
+    return spec.contents.listing.revision if spec.contents and spec.contents.listing else ""
+
+
 def stored_model(spec: ModelSpec, live: Object, *, is_current: bool = False) -> StoredModel:
     """Describe a service for the planner."""
     if (record := record_of(live)) is None:
@@ -97,7 +111,9 @@ def _check_namespace(spec: ModelSpec, cluster: Reader, namespace: str) -> tuple[
     return ()
 
 
-def _listed(spec: ModelSpec, secret: Object | None, earlier: Object | None, *, adds_files: bool) -> ModelSpec:
+def _listed(
+    spec: ModelSpec, secret: Object | None, earlier: Object | None, *, adds_files: bool, retries: bool = True
+) -> ModelSpec:
     """List the model. Raises OptionError.
 
     `secret` is the Secret of --secret, if it could be read; `earlier` is the one that an earlier run made.
@@ -109,6 +125,8 @@ def _listed(spec: ModelSpec, secret: Object | None, earlier: Object | None, *, a
     variable = _TOKEN_VARIABLES.get(source.scheme, "")
     environment = _ANONYMOUS | {names.ENV_PREWARM_ENDPOINT: spec.endpoint}
     environment |= _secret_variables(secret or {}, variable)
+    if not retries:
+        environment |= _IMPATIENT
     stored = _secret_variables(earlier or {}, variable).get(variable, "")
     own = "" if spec.endpoint_is_kept else _own_token(variable)
     token = (own or stored) if secret is None else ""

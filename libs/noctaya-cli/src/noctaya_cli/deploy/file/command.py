@@ -16,6 +16,7 @@ from noctaya_cli.cluster.access import Cluster, services_path
 from noctaya_cli.cluster.keys import secret_of
 from noctaya_cli.deploy import command
 from noctaya_cli.deploy.applying import apply_plan, free_name, remove_service, weights_on_deletion
+from noctaya_cli.deploy.commits import commit_notes
 from noctaya_cli.deploy.describing import add_description
 from noctaya_cli.deploy.fallbacks import dropped_fallback, withdraw_fallback
 from noctaya_cli.deploy.file import gateway, remote
@@ -243,6 +244,8 @@ def _plan_and_apply(
         say(f"unchanged: {', '.join(plan.unchanged)}")
     for name, spec in plan.unchanged.items():
         say(*add_description(cluster, spec, services[name], target))
+    specs = [*plan.unchanged.values(), *(model.spec for model in plan.changes.values())]
+    say(*commit_notes(cluster, specs, services))
     say(*gateway.gateway_notes(asked, live, aliases))
     return plan, unmoved
 
