@@ -17,6 +17,7 @@ from noctaya_kit import WAIT_SECONDS, until
 from noctaya_model_stub.options import parse_options, settings_of
 from noctaya_model_stub.server import CHAT
 from noctaya_model_stub.settings import BadInput
+from noctaya_model_stub.startup import GRAPH_INDEX, start_core
 
 
 def start(*arguments: str, **environment: str) -> subprocess.Popen[str]:
@@ -169,3 +170,18 @@ def test_vllm_does_not_start_with_the_variable_of_a_service() -> None:
         _, said = process.communicate(timeout=WAIT_SECONDS)
     assert process.returncode == 2
     assert "VLLM_PORT" in said
+
+
+def test_damaged_graphs_or_a_broken_gpu_end_a_start(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    monkeypatch.setenv("VLLM_CACHE_ROOT", str(tmp_path))
+    options = options_of(monkeypatch, "--stub-compiles=true", f"--stub-ecc-file={tmp_path / 'ecc'}")
+    start_core(options)
+    start_core(options)
+
+    os.truncate(tmp_path / GRAPH_INDEX, 20)
+    with pytest.raises(SystemExit, match="SyntaxError"):
+        start_core(options)
+
+    (tmp_path / "ecc").touch()
+    with pytest.raises(SystemExit, match="uncorrectable ECC error"):
+        start_core(options)

@@ -18,6 +18,7 @@ from .ollama_client import run_command
 from .options import parse_options, settings_of
 from .server import Stub
 from .settings import BadInput
+from .startup import start_core
 
 STUBBORN_WORKER = "import time; time.sleep(600)"
 CORE = f"""
@@ -123,6 +124,7 @@ def main() -> None:
     if options.family == "ollama" and options.words[:1] not in ([], ["serve"]):
         run_command(options.words, host=options.host, port=options.port)
         return
+    start_core(options)
     if options.worker:
         command = [sys.executable, "-c", STUBBORN_WORKER]
         worker = start_ignoring((signal.SIGTERM,), command, start_new_session=True)

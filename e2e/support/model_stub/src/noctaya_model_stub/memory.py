@@ -58,8 +58,7 @@ def fail_start(options: argparse.Namespace, error: OutOfMemory) -> NoReturn:
                 f"ValueError: Free memory on device cuda:0 ({free}/{total} GiB) on startup is less than "
                 f"desired GPU memory utilization ({budget / error.total:.2f}, {budget / 1024:.2f} GiB)."
             ]
-        ending = "RuntimeError: Engine core initialization failed. See root cause above."
-        lines = [f"{_CORE}EngineCore failed to start.", _CORE + lines[0], _SERVER + ending]
+        lines = failed_core(lines)
     elif engine == "sglang":
         if _flag("--mem-fraction-static") and options.memory is None:
             lines = ["RuntimeError: Not enough memory. Please try to increase --mem-fraction-static."]
@@ -69,6 +68,12 @@ def fail_start(options: argparse.Namespace, error: OutOfMemory) -> NoReturn:
         lines, code = [*lines, "", ending], SGLANG_CRASH
     print(*lines, sep="\n", file=sys.stderr, flush=True)
     sys.exit(code)
+
+
+def failed_core(error: list[str]) -> list[str]:
+    """The end of vLLM's log after its core has raised this error."""
+    ending = "RuntimeError: Engine core initialization failed. See root cause above."
+    return [f"{_CORE}EngineCore failed to start.", *(_CORE + line for line in error), _SERVER + ending]
 
 
 def fail_wake(allocation: Allocation, settings: Settings) -> str:

@@ -58,6 +58,8 @@ def parse_options() -> argparse.Namespace:
     add("exit_at_request", None, "crash with this exit code at a request for the model", parse=integer)
     add("exit_after", None, "crash after this time", parse=seconds)
     add("exit_code", "1", "exit code of that crash", parse=partial(integer, highest=255))
+    add("compiles", "false", "true: keep graphs in VLLM_CACHE_ROOT", parse=partial(one_of, ["true", "false"]))
+    add("ecc_file", None, "while this file exists, a start fails with the GPU's ECC error")
     add("ignore_sigterm", "false", "true or false", parse=partial(one_of, ["true", "false"]))
     add("worker", None, "start a worker that ignores SIGTERM, and write its pid to this file")
     add("sleep_delay", "0s", "time that a sleep takes", parse=seconds)
