@@ -34,6 +34,8 @@ from .test_targets import noctaya
 __all__ = ["home"]
 
 NO_ROOM = [objects.condition("Degraded", "True", "SchedulingDelayed")]
+NO_RUNTIME = [objects.condition("Degraded", "True", "RuntimeResolution")]
+CUT_OFF = [objects.condition("Degraded", "True", "EngineUnreachable")]
 KEPT_ASLEEP = {"state": "Asleep", "replicas": 0}
 
 
@@ -52,6 +54,9 @@ KEPT_ASLEEP = {"state": "Asleep", "replicas": 0}
         ({"phase": "Ready", "replicas": 1, "turn": {"state": "Giving"}}, 0, "stopping"),
         ({"phase": "Ready", "replicas": 1, "keep": KEPT_ASLEEP}, 0, "stopping"),
         ({"phase": "Degraded", "lastStop": {"state": "Draining"}}, 0, "failed"),
+        ({"phase": "Degraded", "replicas": 1, "conditions": NO_RUNTIME}, 0, "awake"),
+        ({"phase": "Degraded", "conditions": NO_RUNTIME}, 0, "failed"),
+        ({"phase": "Degraded", "replicas": 1, "conditions": CUT_OFF}, 0, "failed"),
         ({"phase": "OfANewerRelease"}, 0, "unknown"),
     ],
 )

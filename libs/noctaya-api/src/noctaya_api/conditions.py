@@ -157,6 +157,7 @@ class ObservationReason(StrEnum):
     QUEUE_REFUSED = "QueueRefused"
     REQUESTS_FAILING = "RequestsFailing"
     STREAM_SILENT = "StreamSilent"
+    KEY_FILE_UNREADABLE = "KeyFileUnreadable"
     START_FAILED = "StartFailed"
     SCHEDULING_DELAYED = "SchedulingDelayed"
     WAITING_FOR_ADMISSION = "WaitingForAdmission"

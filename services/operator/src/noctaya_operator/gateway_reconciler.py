@@ -107,7 +107,7 @@ class GatewayReconciler:
             if not error.error.transient:
                 await self._refused(stored, error.reason, str(error))
             raise error.error from error
-        next_delivery = await self.courier.deliver(key)
+        next_delivery = soonest(await self.courier.deliver(key), await self.courier.check_keys(key))
         pods = [*self.gateways.pods(key), *self.gateways.pods(key, label=names.LABEL_SCALER)]
         refusal, due = await self.admission.of_gateway(key, GatewayNames(gateway), pods, self.now())
         status = self._status(stored, gateway, refusal)

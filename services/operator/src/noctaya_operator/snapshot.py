@@ -64,6 +64,8 @@ class Membership:
     """Whether it has a document of the service's fallback."""
     taken_names: frozenset[str] = frozenset()
     """The main names of an update's two revisions that belong to others there."""
+    keys_unreadable: bool | None = False
+    """Whether its Pods can't read the service's keys; None until they have been asked."""
     servable_for: float = 0.0
     """Seconds since a pass first found that the gateway can serve the joining service."""
 

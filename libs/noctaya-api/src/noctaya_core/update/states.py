@@ -35,7 +35,7 @@ _MESSAGES: Final = {
 }
 _NO_FAILURE: Final = dict.fromkeys(("reason", "cause", "failure", "retry_at", "failed_tries"))
 _OF_ONE_STATE: Final = dict.fromkeys(("blocked_since", "retry_when_asleep"))
-_WENT_BACK: Final = "The previous revision answers instead."
+WENT_BACK: Final = "The previous revision answers instead."
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -164,7 +164,7 @@ def _fail(
 ) -> UpdateStatus:
     """Record a failure. If it `counts`, the pause before the next try grows."""
     cause = _sentence(failure.message[:_MAX_CAUSE_LENGTH])
-    outcome = _WENT_BACK if can_go_back else f"There is no rollback, because {status.limitation}."
+    outcome = WENT_BACK if can_go_back else f"There is no rollback, because {status.limitation}."
     tries = (status.failed_tries or 0) + counts
     pause = GROWING_PAUSES[min(tries, len(GROWING_PAUSES)) - 1] if counts else RETRY_PAUSE
     return _enter(
@@ -183,7 +183,7 @@ def _fail(
 def _postponed(status: UpdateStatus, now: datetime) -> UpdateStatus:
     """End a further try that got no capacity. The cause stays that of the last real try."""
     plan = "The next try waits until the model sleeps, because a second replica has no room."
-    message = " ".join(filter(None, (status.cause, _WENT_BACK, plan)))
+    message = " ".join(filter(None, (status.cause, WENT_BACK, plan)))
     return _enter(
         status, UpdateState.ROLLED_BACK, now, message=message, retry_at=time_text(now), retry_when_asleep=True
     )

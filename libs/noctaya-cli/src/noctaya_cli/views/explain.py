@@ -342,6 +342,10 @@ def _problems(found: Explanation, *, width: int) -> Iterator[str]:
         yield from folded(f"The engine was ended, because {why}.", width=width, first="", rest="")
     elif not service.obstacles:
         yield from folded(_verdict(found), width=width, first="", rest="")
+    elif service.is_refused and service.activation and not found.target.local:
+        effect = "still answers" if service.ready else "a request may still start it"
+        kept = f"Its spec can't be applied. Its engine stays as it was, and {effect}."
+        yield from folded(kept, width=width, first="", rest="")
     for each in local_findings(service) if found.target.local else service.problems:
         elapsed = _age_of(each.since, found.now)
         since = each.since and (f"{elapsed} ago" if each is service.failure else f"for {elapsed}")

@@ -33,7 +33,9 @@ def with_numbers(
         remote_problem(numbers.remote_failure),
         failed_fallback(service.fallback, numbers.fallback_failure),
     )
-    problems, missing = (*service.problems, *filter(None, signs)), numbers.fallback_problem
+    known = {each.reason for each in service.problems}
+    problems = (*service.problems, *(each for each in signs if each and each.reason not in known))
+    missing = numbers.fallback_problem
     if service.fallback and missing:
         unused = Problem(condition=GATEWAY, reason=FallbackReason.IGNORED, message=missing)
         return replace(service, numbers=numbers, problems=(*problems, unused), fallback="")
@@ -44,7 +46,7 @@ def key_file_problem(unreadable: str, *, malformed: bool) -> Problem | None:
     """What is wrong with a service's key file, given why a gateway can't read it, if it can't."""
     if unreadable:
         message = f"requests get 503: {unreadable}"
-        return Problem(condition=GATEWAY, reason=CommandReason.KEY_FILE_UNREADABLE, message=message)
+        return Problem(condition=GATEWAY, reason=ObservationReason.KEY_FILE_UNREADABLE, message=message)
     if malformed:
         message = "the key file has an invalid line; the other lines apply"
         return Problem(condition=GATEWAY, reason=CommandReason.KEY_FILE_MALFORMED, message=message)

@@ -32,7 +32,6 @@ class CommandReason(StrEnum):
     CERTIFICATE = "CertificateUnusable"
     NOT_AT_GATEWAY = "NotAtGateway"
     NAME_LEADS_NOWHERE = "NameLeadsNowhere"
-    KEY_FILE_UNREADABLE = "KeyFileUnreadable"
     KEY_FILE_MALFORMED = "KeyFileMalformed"
     TURN_STALLED = "TurnStalled"
     ENGINE_FAILED = "EngineFailed"
@@ -452,7 +451,7 @@ REMEDIES: Final[dict[str, Remedy]] = {
         "The wait ends when that engine is replaced, or when its `endpoint.stallTimeout` or "
         "`scaling.yieldTimeout` is over. To end the wait at once, stop the other model with `--now`.",
     ),
-    CommandReason.KEY_FILE_UNREADABLE: Remedy(
+    ObservationReason.KEY_FILE_UNREADABLE: Remedy(
         "A gateway can't read the service's API keys, the engine's key or a provider's key, and answers 503.",
         "Check that the Secret exists, has that `key`, and is not empty. It is named by `keyRef` of a remote "
         "model, by `engineKeyRef`, or by `authentication.secretRef` of the service or its LLMGateway.",
@@ -559,7 +558,7 @@ LOCAL_REMEDIES: Final[dict[str, Remedy]] = {
         "Send fewer requests at once, or start the run with `--gateway-env NOCTAYA_MAX_QUEUE=N`. A manifest "
         "sets that limit in `endpoint.maxQueue`.",
     ),
-    CommandReason.KEY_FILE_UNREADABLE: Remedy(
+    ObservationReason.KEY_FILE_UNREADABLE: Remedy(
         "The model's API keys, the engine's key or a provider's key can't be read, so requests get 503.",
         "Check that the key file exists and has a key. It takes effect when you save it. A remote model "
         "names its file in `keyFile` (`keyRef` in a manifest).",

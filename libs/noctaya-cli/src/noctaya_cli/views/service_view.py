@@ -18,6 +18,7 @@ from noctaya_api.conditions import (
     Phase,
     ProtectionReason,
     Reason,
+    StepReason,
     WaitCause,
 )
 from noctaya_api.keep import KeepState
@@ -78,6 +79,7 @@ _EFFECTS_OF_A_WAIT: Final = frozenset(
         ObservationReason.PROGRESS_DEADLINE_EXCEEDED,
     }
 )
+_REFUSALS: Final = frozenset(StepReason) - {StepReason.PREWARM_FAILED}
 NO_TURN_HELPS: Final = frozenset({Obstacle.TOO_FEW, Obstacle.UNPLACED, Obstacle.BACKOFF})
 """Obstacles that stay even if other models yield."""
 DEFAULT_SLOTS: Final = 100
@@ -203,6 +205,8 @@ class ServiceView:
         state = STATE_OF_PHASE.get(self.phase, State.UNKNOWN)
         if self.phase == DELETING:
             return State.STOPPING
+        if self.is_refused and self.ready:
+            state = State.STANDBY if self.standby.get("state") == StandbyState.STANDBY else State.AWAKE
         # The phase keeps the failure of an earlier start, and calls a download that waits Prewarming.
         if self.pod_wait and not self.ready and (state is not State.FAILED or self.awaits_node):
             return State.WAITING
@@ -232,6 +236,11 @@ class ServiceView:
             if is_held_up or turn == TurnState.WAITING or standby == StandbyState.WAITING
             else state
         )
+
+    @property
+    def is_refused(self) -> bool:
+        """Whether the operator can't apply its spec, and so leaves its engine as it was."""
+        return self.phase == Phase.DEGRADED and any(each.reason in _REFUSALS for each in self.problems)
 
     @property
     def awaits_node(self) -> bool:

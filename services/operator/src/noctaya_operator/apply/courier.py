@@ -14,7 +14,7 @@ from typing import Final
 
 from noctaya_api import names
 from noctaya_api.conditions import StepReason
-from noctaya_api.gateway_services import NotAServiceList, parse_service_list
+from noctaya_api.gateway_services import ListedService, NotAServiceList, ServiceList, parse_service_list
 from noctaya_api.operations_port import operations_port
 
 from noctaya_operator.decide.gateway_owners import check_gateway_ownership, owner_references
@@ -33,7 +33,7 @@ from noctaya_operator.kube.objects import (
 from noctaya_operator.kube.pods import address_of, is_ready
 from noctaya_operator.kube.resources import PODS
 from noctaya_operator.metrics import OperatorMetrics
-from noctaya_operator.object_names import ObjectRef, documents_ref
+from noctaya_operator.object_names import ObjectRef, deployment_ref, documents_ref
 from noctaya_operator.observe.documents import loop_time
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.observe.poller import Fetch, Unanswered, pod_url
@@ -41,8 +41,8 @@ from noctaya_operator.observe.shared_gateways import SharedGateways
 from noctaya_operator.plan.allowed_metadata import allowed_metadata
 from noctaya_operator.plan.error import StepFailed
 from noctaya_operator.render.common_metadata import asked_metadata, recorded_metadata, with_common_metadata
-from noctaya_operator.render.shards import REMOTE, SHARDS, digest_of
-from noctaya_operator.render.shared_gateway import render_shard
+from noctaya_operator.render.shards import KEYS, REMOTE, SHARDS, digest_of
+from noctaya_operator.render.shared_gateway import has_keys, render_shard
 
 log = logging.getLogger(__name__)
 
@@ -61,7 +61,7 @@ class Courier:
     metrics: OperatorMetrics
     allowed_metadata_keys: tuple[str, ...]
     arrived: Callable[[Key], None] = lambda service: None
-    """Called with a waiting service once all Pods have its document, or its fallback has come or gone."""
+    """Called with a service once all Pods have its document, or there is news of its fallback or its keys."""
 
     async def write(self, gateway: Object, ref: ObjectRef, data: Mapping[str, str]) -> None:
         """Create or replace one ConfigMap. Raises PlanError and StepFailed."""
@@ -147,16 +147,44 @@ class Courier:
         """Ask Pods for their revisions, which the answer about any one service contains."""
         documents = self.gateways.documents(gateway)
         service, delivery = next(documents.services(), "").removesuffix(REMOTE), documents.delivery
-        path = f"{names.PATH_SERVICES}?service={gateway.namespace}/{service}"
 
         async def ask(pod: Object) -> None:
-            try:
-                async with asyncio.timeout(ANSWER_TIMEOUT):
-                    body = await self.fetch(pod_url(address_of(pod), operations_port(pod), path))
-                delivery.heard(uid_of(pod), parse_service_list(body).revisions)
-            except (Unanswered, NotAServiceList, TimeoutError) as error:
-                log.debug("gateway Pod %s does not say which services it has: %s", key_of(pod), error)
+            if (listed := await self._list(pod, service)) is None:
                 delivery.silent(uid_of(pod), now=loop_time())
+            else:
+                delivery.heard(uid_of(pod), listed.revisions)
 
         if service:
             await asyncio.gather(*map(ask, pods))
+
+    async def check_keys(self, gateway: Key) -> float | None:
+        """Ask whether the services' keys have reached the Pods. Returns seconds until the next round."""
+        documents = self.gateways.documents(gateway)
+        pods = list(filter(is_ready, self.gateways.pods(gateway)))
+        if not pods or not any(summary.keys for summary in documents.summaries()):
+            return None
+        if wait := documents.key_files.due_in(loop_time()):
+            return wait
+        deployment = self.live.cached(deployment_ref(gateway))
+        services = (name for name in documents.services() if not name.endswith(REMOTE))
+        keys = {name: files for name in services if (files := documents.written(name).get(KEYS))}
+
+        async def entries(service: str) -> list[ListedService]:
+            if not has_keys(gateway.name, deployment, pods, keys[service].split()):
+                return []  # the Pods that mount these keys are still to come
+            lists = await asyncio.gather(*(self._list(pod, service) for pod in pods))
+            return [entry for listed in lists if listed for entry in listed.services]
+
+        for service in await documents.key_files.refresh(keys, entries, now=loop_time()):
+            self.arrived(Key(gateway.namespace, service))
+        return documents.key_files.due_in(loop_time())
+
+    async def _list(self, pod: Object, service: str) -> ServiceList | None:
+        path = f"{names.PATH_SERVICES}?service={key_of(pod).namespace}/{service}"
+        try:
+            async with asyncio.timeout(ANSWER_TIMEOUT):
+                body = await self.fetch(pod_url(address_of(pod), operations_port(pod), path))
+            return parse_service_list(body)
+        except (Unanswered, NotAServiceList, TimeoutError) as error:
+            log.debug("gateway Pod %s does not say which services it has: %s", key_of(pod), error)
+            return None

@@ -29,6 +29,7 @@ _OF_RUNNING_REPLICAS: Final = frozenset(
         ObservationReason.ENGINE_UNRESPONSIVE,
         ObservationReason.REQUESTS_FAILING,
         ObservationReason.STREAM_SILENT,
+        ObservationReason.KEY_FILE_UNREADABLE,
     }
 )
 _START_FAILURES: Final = (

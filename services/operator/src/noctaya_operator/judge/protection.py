@@ -6,13 +6,14 @@ from datetime import datetime
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api.conditions import ConditionType, ProtectionReason
+from noctaya_api.conditions import ConditionType, ObservationReason, ProtectionReason
 from noctaya_api.v1alpha1.llmservice_scaling import SecretKeyRef
 
-from noctaya_operator.judge.conditions import Verdict, find_condition
+from noctaya_operator.judge.conditions import Verdict, failure_of, find_condition
 from noctaya_operator.kube.objects import key_of, labels_of
 from noctaya_operator.kube.pods import finished, is_ready
 from noctaya_operator.plan.keys import LOCKED, ClientKeys, volume_reference
+from noctaya_operator.render.shards import KEYS
 from noctaya_operator.snapshot import FrontendSnapshot
 
 OPEN_POD_GRACE: Final = 120.0
@@ -35,6 +36,20 @@ def protection(snapshot: FrontendSnapshot) -> Verdict:
     else:
         return Verdict(keys.authentication is not None, keys.reason, message)
     return Verdict(False, ProtectionReason.KEYS_PENDING, message)
+
+
+def unreadable_keys(snapshot: FrontendSnapshot) -> Verdict | None:
+    """Name the Secrets for whose sake the service's LLMGateway refuses every request."""
+    reason = ObservationReason.KEY_FILE_UNREADABLE
+    is_refused = snapshot.membership.keys_unreadable
+    if is_refused is None:  # a new operator writes nothing until the gateways have answered
+        before = failure_of(snapshot.status)
+        is_refused = before is not None and before.reason == reason
+    if not is_refused or snapshot.plan.placement.name is None:
+        return None
+    paths = (path.partition("/") for path in snapshot.membership.files.get(KEYS, "").split())
+    places = " or ".join(f"entry {key} of Secret {secret}" for secret, _, key in paths)
+    return Verdict(True, reason, f"requests get 503, because the gateway finds no API key in {places}")
 
 
 def open_pod_grace_left(snapshot: FrontendSnapshot) -> float | None:

@@ -9,6 +9,7 @@ from datetime import timedelta
 from noctaya_api import names
 from noctaya_api.conditions import ObservationReason
 from noctaya_api.v1alpha1.llmservice_status import PrewarmState, PrewarmStatus, StandbyState, StandbyStatus
+from noctaya_api.v1alpha1.llmservice_update import UpdateState
 
 from noctaya_operator.judge.autoscaling_state import SILENCE, classify_autoscaling, silence_of
 from noctaya_operator.judge.conditions import Verdict
@@ -125,6 +126,7 @@ def service_state(
         found = min(
             found, finding(ObservationReason.MODEL_LOADING, "the new engine has yet to answer a test request")
         )
+    found = _with_missing_mount(found, snapshot)
     if cache_advice(snapshot):
         found = found._replace(message=found.message.replace(VOLUME_ADVICE, ""))
     elif plan.node and found.reason is ObservationReason.SCHEDULING_DELAYED:
@@ -147,6 +149,16 @@ def service_state(
         job=job_state(job),
         notes=(*state.notes, *filter(None, replacements), *_unused_claim_notes(snapshot, backend)),
     )
+
+
+def _with_missing_mount(found: Finding, snapshot: Snapshot) -> Finding:
+    """Name what a Pod can't mount. While an update is tried, its verdict says that."""
+    is_tried = snapshot.update is not None and snapshot.update.status.state is UpdateState.TRYING
+    if is_tried or not snapshot.missing_mount:
+        return found
+    message = f"the engine's Pod can't mount a volume: {snapshot.missing_mount}"
+    missing = finding(ObservationReason.START_FAILED, message)
+    return missing if found.reason is ObservationReason.PROGRESS_DEADLINE_EXCEEDED else min(found, missing)
 
 
 def _unused_claim_notes(snapshot: Snapshot, backend: BackendState) -> list[str]:

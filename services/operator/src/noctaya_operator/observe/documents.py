@@ -16,6 +16,7 @@ from noctaya_operator.kube.cache import Cache
 from noctaya_operator.kube.objects import Key
 from noctaya_operator.kube.resources import SERVICES
 from noctaya_operator.object_names import ObjectRef, documents_ref
+from noctaya_operator.observe.key_files import KeyFiles
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.ownership import is_ownerless
 from noctaya_operator.render.shards import (
@@ -168,6 +169,7 @@ class Documents:
         self.outdated: set[str] = set()
         """Services to queue, because their fallback, or another owner of a name, has come or gone."""
         self.delivery = Delivery()
+        self.key_files = KeyFiles()
 
     def files(self, service: str) -> Files:
         """The files of a service, with changes that are not written yet."""

@@ -50,7 +50,7 @@ from noctaya_operator.kinds import WORKLOADS
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.errors import NotFound
 from noctaya_operator.kube.objects import Object, condition_of, key_of, labels_of, time_of, uid_of
-from noctaya_operator.kube.pods import active, ip_of, node_of, template_of
+from noctaya_operator.kube.pods import active, ip_of, is_ready, node_of, template_of
 from noctaya_operator.kube.resources import EVENTS, NODES, PODS
 from noctaya_operator.observe.caches import Caches
 from noctaya_operator.observe.pruning import keep_any_node
@@ -65,6 +65,8 @@ from noctaya_operator.snapshot import SeenEvent, Snapshot, pods_of, soonest
 SHORTEST: Final = 2.0
 LONGEST: Final = 20.0
 """Seconds before the first read of a Pod's Events, and between reads; the time grows with the Pod's age."""
+MOUNT_TIME: Final = 10.0
+"""Seconds in which a healthy Pod has mounted its volumes, so that an ordinary wake costs no read."""
 AUTOSCALER_TIME: Final = 12.0
 """Seconds in which an autoscaler has answered a new Pod. The Cluster Autoscaler looks every 10 seconds."""
 
@@ -188,15 +190,16 @@ class PodWaits:
         return snapshot
 
     async def _with_missing_mount(self, snapshot: Snapshot) -> Snapshot:
-        """Read why an unproven revision's Pod has a node, but no address. Only its Events say that."""
-        if snapshot.update is None or snapshot.update.runs_good:
-            return snapshot
+        """Read why a Pod has a node, but no address. Only its Events say that."""
+        is_unproven = snapshot.update is not None and not snapshot.update.runs_good
+        delay = SHORTEST if is_unproven else MOUNT_TIME
         replicas = (pod for pod in snapshot.backend_pods if stamp_of(pod) == live_stamp(snapshot))
         for pod in (*replicas, *pull_pods(snapshot)):
-            if ip_of(pod) or not node_of([pod]):
+            if ip_of(pod) or not node_of([pod]) or is_ready(pod):
                 continue
-            if snapshot.now.timestamp() >= changed_at(pod, "PodScheduled") + SHORTEST:
-                events = (await self._events_of(pod, LONGEST / 2)).value or ()
+            snapshot = replace(snapshot, requeue_after=soonest(snapshot.requeue_after, MOUNT_TIME))
+            if snapshot.now.timestamp() >= changed_at(pod, "PodScheduled") + delay:
+                events = (await self._events_of(pod, MOUNT_TIME)).value or ()
                 return replace(snapshot, missing_mount=missing_mount(events))
         return snapshot
 

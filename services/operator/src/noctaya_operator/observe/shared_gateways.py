@@ -95,6 +95,9 @@ class SharedGateways:
             written=documents.written(key.name),
             delivered=documents.delivery.known(key.name, map(uid_of, filter(is_ready, pods)), now=now),
             fallback_served=bool(fallback) and documents.serves_fallback(fallback, of=key.name),
+            keys_unreadable=documents.key_files.are_unreadable(
+                documents.files(key.name).get(shards.KEYS, "")
+            ),
             servable_for=now - self._servable_since.get(key, now),
         )
 

@@ -53,7 +53,7 @@ from noctaya_operator.judge.engine_failure import last_failure
 from noctaya_operator.judge.failed_start import failed_start, in_force
 from noctaya_operator.judge.pod_wait import is_passing
 from noctaya_operator.judge.prewarm import prewarm_failure, with_progress
-from noctaya_operator.judge.protection import protection
+from noctaya_operator.judge.protection import protection, unreadable_keys
 from noctaya_operator.judge.standby import describe, ready_phase, reason_of, waits_for_device
 from noctaya_operator.judge.state import ServiceState
 from noctaya_operator.judge.turns import MISSED_TURN, is_queued, missed_turn
@@ -97,6 +97,9 @@ def succeeded(snapshot: Snapshot, state: ServiceState) -> LLMServiceStatus:
         if refusal.blocks and not state.backend.ready:
             phase = Phase.DEGRADED
             verdicts[ConditionType.READY] = Verdict(False, refusal.reason, refusal.message)
+    if (locked_out := unreadable_keys(snapshot)) is not None:
+        verdicts[ConditionType.DEGRADED] = locked_out
+        verdicts[ConditionType.READY] = locked_out._replace(holds=False)
     conditions = before.conditions
     if refusal is None and shows_pod_refusal(before):
         # Another failure gets its minute for a repair, however long the refusal has shown.

@@ -3,19 +3,25 @@
 from __future__ import annotations
 
 from datetime import datetime
+from typing import Final
 
-from noctaya_api.conditions import ConditionType, KeepReason, ObservationReason, Reason
+from noctaya_api.conditions import ConditionType, KeepReason, ObservationReason, Phase, Reason, StepReason
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 from noctaya_api.v1alpha1.llmservice_update import UpdatePolicy, UpdateState, UpdateStatus
+from noctaya_core.update.states import WENT_BACK
 
 from noctaya_operator.judge.conditions import Verdict, failure_of, set_conditions, stored_status
 from noctaya_operator.kube.objects import Object
+
+_FAILS_TOO: Final = "The previous revision has taken its place, but fails too."
+_OWN_FAILURES: Final = {*ObservationReason, StepReason.PREWARM_FAILED} - {ObservationReason.UPDATE_FAILED}
 
 
 def with_update(
     status: LLMServiceStatus, update: UpdateStatus | None, service: Object, now: datetime
 ) -> LLMServiceStatus:
     """Add `status.update`, and make the service Degraded and Stalled if the update has failed."""
+    update = update and _with_outcome(update, status)
     status = status.model_copy(update={"update": update})
     status = _with_reconciling(status, service, now)
     if update is None or update.reason is None:
@@ -47,6 +53,16 @@ def rolled_back(update: UpdateStatus, service: Object, now: datetime) -> LLMServ
     others = [each for each in stored.conditions if each.type != ConditionType.DEGRADED]
     cleared = stored.model_copy(update={"conditions": others, "failed_start": None})
     return with_update(cleared, update, service, now)
+
+
+def _with_outcome(update: UpdateStatus, status: LLMServiceStatus) -> UpdateStatus:
+    """Say that the previous revision answers only as long as it can."""
+    failure = failure_of(status)
+    has_own_failure = failure is not None and failure.reason in _OWN_FAILURES
+    message = update.message.replace(_FAILS_TOO, WENT_BACK)
+    if has_own_failure and status.phase is Phase.DEGRADED:
+        message = message.replace(WENT_BACK, _FAILS_TOO)
+    return update.model_copy(update={"message": message})
 
 
 def _with_reconciling(status: LLMServiceStatus, service: Object, now: datetime) -> LLMServiceStatus:

@@ -138,7 +138,7 @@ def status_is_true(case: Case) -> Findings:
                 yield "4. the status of a failed update is not red", f"it is not {kind}"
     if not visit.answer.ok:
         is_green = visit.status.get("phase") in {"Ready", "ScaledToZero"} and not complaint
-        if is_green and not _excused(case, kept_asleep, keys_are_missing, only_updates_are_probed):
+        if is_green and not _excused(case, kept_asleep, only_updates_are_probed):
             yield "4. the status is green without an answer", visit.answer
         has_gone_back = visit.update.get("state") == "RolledBack" and case.last_good is not None
         is_prevented = _excused(
@@ -193,7 +193,7 @@ def kept_asleep(case: Case) -> bool:
 
 
 def keys_are_missing(case: Case) -> bool:
-    """The Secret with your API keys is missing. The operator reads no keys, but the gateway says so."""
+    """The Secret with your API keys is missing."""
     visit = case.visit
     return UNKNOWN in {visit.key, key_in(field(visit.service, "endpoint.engineKeyRef"))}
 
