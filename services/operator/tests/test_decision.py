@@ -100,7 +100,7 @@ def test_a_converged_service_gives_no_write_and_the_same_status(spec: Object) ->
     assert (facts.service, facts.objects) == untouched
 
 
-OPTIONAL = (CHAT.standby_files, CHAT.image_pull_job, CHAT.source_check_job, CHAT.spare_job)
+OPTIONAL = (CHAT.standby_files, CHAT.image_pull_job, CHAT.source_check_job, CHAT.repair_job, CHAT.spare_job)
 
 
 @pytest.mark.parametrize("ref", [ref for ref in CHAT.all() if ref not in OPTIONAL], ids=str)

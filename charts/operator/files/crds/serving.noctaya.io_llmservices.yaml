@@ -1229,8 +1229,8 @@ spec:
                     description: Digest that an OCI tag was pinned to.
                     type: string
                   revision:
-                    description: Commit of a hub repository, as the last download resolved it. With PerReplica,
-                      what all replicas download.
+                    description: Commit of a hub repository, or digest of a bucket's listing, as the last
+                      download resolved it. With PerReplica, what all replicas download.
                     type: string
                   uri:
                     description: The URI that revision and digest apply to.
@@ -1490,6 +1490,73 @@ spec:
                 maxItems: 4
                 type: array
                 x-kubernetes-list-type: atomic
+              repair:
+                description: The current or last repair of the weights, the kernels or the choice of a
+                  node.
+                properties:
+                  avoidedNode:
+                    description: The node that new replicas stay away from.
+                    type: string
+                  commit:
+                    description: The commit that a download asks for first.
+                    type: string
+                  job:
+                    description: UID of the Job whose download is repeated.
+                    type: string
+                  message:
+                    description: What is being done, or what came of it.
+                    type: string
+                  node:
+                    description: The node on which the start failed.
+                    type: string
+                  obstacle:
+                    description: Why the download fails.
+                    type: string
+                  patched:
+                    description: True if the weights are intact, but a file like config.json has changed.
+                    type: boolean
+                  revision:
+                    description: Identifies the engine's settings.
+                    type: string
+                  since:
+                    description: When the state or the step began.
+                    format: date-time
+                    type: string
+                  state:
+                    description: Repairing while a Job works, Starting until a start shows the result,
+                      and then Repaired or Failed. Superseded after an edit.
+                    enum:
+                    - Repairing
+                    - Starting
+                    - Repaired
+                    - Failed
+                    - Superseded
+                    type: string
+                  steps:
+                    description: What was tried, in order. Each step is tried once.
+                    items:
+                      description: One thing that the operator tries.
+                      enum:
+                      - Refill
+                      - Check
+                      - Weights
+                      - Kernels
+                      - Node
+                      - Pod
+                      type: string
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  weights:
+                    description: Identifies the weights and their place.
+                    type: string
+                required:
+                - state
+                - steps
+                - since
+                - message
+                - revision
+                - weights
+                type: object
               replicas:
                 description: Backend replicas that are ready.
                 format: int32

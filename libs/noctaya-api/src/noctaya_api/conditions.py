@@ -284,6 +284,10 @@ class EventReason(StrEnum):
     SLEEP_FAILED = "SleepFailed"
     UPDATE_VERIFIED = "UpdateVerified"
     CACHE_REPLACED = "CacheReplaced"
+    REPAIRING = "Repairing"
+    REPAIRED = "Repaired"
+    REPAIR_FAILED = "RepairFailed"
+    WEIGHTS_CHANGED = "WeightsChanged"
 
 
 class EventAction(StrEnum):
@@ -298,3 +302,4 @@ class EventAction(StrEnum):
     OBSERVE_KEEP = "ObserveKeep"
     FOLLOW_SCHEDULE = "FollowSchedule"
     TAKE_TURNS = "TakeTurns"
+    REPAIR = "Repair"

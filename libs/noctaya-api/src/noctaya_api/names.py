@@ -64,6 +64,8 @@ ANNOTATION_ACTIVATION_FAILURE: Final = f"{GROUP}/activation-failure"
 # The activation of that gateway that the failure was told for last, by its id
 ANNOTATION_ACTIVATION_FAILURE_OF: Final = f"{GROUP}/activation-failure-of"
 ANNOTATION_PREWARMING: Final = f"{GROUP}/prewarming"
+# On a backend's Service: the record of a repair. On the Job of its check: when the check began
+ANNOTATION_REPAIR: Final = f"{GROUP}/repair"
 # On ScaledObjects: the scaler on a lost node for which the form of the address was changed last
 ANNOTATION_LOST_SCALER: Final = f"{GROUP}/lost-scaler"
 # On Pods of an LLMGateway: which documents of services they are to have, and which Secrets they mount
@@ -173,6 +175,9 @@ RUNNING_REPLICAS_FILE_NAME: Final = "running-replicas"
 NOTICE_ASLEEP: Final = "asleep"
 NOTICE_FAILED: Final = "failed"
 NOTICE_TURN: Final = "turn"
+FINDING_DAMAGED: Final = "damaged"
+FINDING_PATCHED: Final = "patched"
+FINDING_KERNELS: Final = "kernels"
 STAGING_MOUNT: Final = "/staging/model"
 COMPILE_CACHE_DIR: Final = f"{CACHE_MOUNT}/compiled"
 HF_CACHE_DIR: Final = "/cache/hf"
@@ -297,6 +302,8 @@ ENV_PREWARM_REGION: Final = "NOCTAYA_PREWARM_REGION"
 ENV_PREWARM_DEADLINE: Final = "NOCTAYA_PREWARM_DEADLINE"
 ENV_PREWARM_PRUNE: Final = "NOCTAYA_PREWARM_PRUNE"
 ENV_PREWARM_IN_USE: Final = "NOCTAYA_PREWARM_IN_USE"
+ENV_PREWARM_REPAIR: Final = "NOCTAYA_PREWARM_REPAIR"
+ENV_PREWARM_SERVED_REVISION: Final = "NOCTAYA_PREWARM_SERVED_REVISION"
 ENV_PREWARM_KEEP_ONLY: Final = "NOCTAYA_PREWARM_KEEP_ONLY"
 ENV_PREWARM_RETRY_LIMIT: Final = "NOCTAYA_PREWARM_RETRY_LIMIT"
 ENV_PREWARM_CA_FILE: Final = "NOCTAYA_PREWARM_CA_FILE"
@@ -348,6 +355,11 @@ def image_pull_job_name(service: str) -> str:
 def update_job_name(service: str) -> str:
     """Name of the Job that downloads new weights beside those of the last good revision."""
     return f"{service}-update"
+
+
+def repair_job_name(service: str) -> str:
+    """Name of the Job that checks the cache after a failed start."""
+    return f"{service}-repair"
 
 
 def source_check_job_name(service: str) -> str:

@@ -25,6 +25,15 @@ from noctaya_operator.decide.kueue import kueue_labels, kueue_notes
 from noctaya_operator.decide.lost_node import evictions, next_eviction
 from noctaya_operator.decide.missed_webhook import missed_replacements
 from noctaya_operator.decide.pull_route import route_pulls
+from noctaya_operator.decide.repair.effects import (
+    repair_recheck,
+    repair_writes,
+    repeats_download,
+    state_in_repair,
+    with_repair,
+)
+from noctaya_operator.decide.repair.record import remember_repair
+from noctaya_operator.decide.repair.steps import next_repair
 from noctaya_operator.decide.rollout import decide_rollout, unused_claim_templates, with_image_first
 from noctaya_operator.decide.source_check import check_source
 from noctaya_operator.decide.standby import (
@@ -46,6 +55,8 @@ from noctaya_operator.decide.weights import (
     WeightsFacts,
     awaiting_check,
     decide_weights,
+    is_cache_lost,
+    owner_delay,
     remember_left_out,
     unused_claim,
 )
@@ -139,6 +150,10 @@ def decide(snapshot: Snapshot) -> Decision:
     try:
         _check_names(snapshot)
         check_pod_security(snapshot)
+        repair = next_repair(snapshot, is_cache_lost=is_cache_lost(plan, _weights_facts(snapshot, backend)))
+        writes += remember_repair(snapshot, repair)
+        snapshot = with_repair(snapshot, repair)
+        plan = snapshot.plan
         facts = _weights_facts(snapshot, backend)
         check = check_source(snapshot, facts)
         writes += remember_replaced(snapshot)
@@ -178,6 +193,7 @@ def decide(snapshot: Snapshot) -> Decision:
         verdict=verdict,
     )
     state = replace(state, notes=(*state.notes, *switch_notes(snapshot), *kueue_notes(snapshot)))
+    state = state_in_repair(state, snapshot)
     new_status = with_usage(status.succeeded(snapshot, state), snapshot)
     notices, notices_change_in = notices_of(snapshot, state, new_status, retry=weights.retry_after)
     decision = Decision(
@@ -202,6 +218,8 @@ def decide(snapshot: Snapshot) -> Decision:
             switch_recheck(snapshot),
             probe_recheck(snapshot),
             next_eviction(snapshot),
+            repair_recheck(snapshot),
+            owner_delay(snapshot),
             unstable_for(snapshot.status.last_failure, snapshot.backend_pods, now),
             SECRET_RECHECK if plan.aggregated else None,
         ),
@@ -285,7 +303,8 @@ def _weights_facts(snapshot: Snapshot, backend: BackendState) -> WeightsFacts:
         serving=backend.serving,
         busy=backend.present or backend.desired > 0,
         growing=snapshot.growing_classes,
-        lost=snapshot.node_lost,
+        lost=snapshot.node_lost or repeats_download(snapshot),
+        awaits_owner=owner_delay(snapshot) is not None,
         stranded=bool(snapshot.stranded_cache),
         replicas=backend.pods,
         denied=bool(snapshot.job_denial),
@@ -339,6 +358,7 @@ def _writes(snapshot: Snapshot, objects: Sequence[Rendered], weights: WeightsDec
     yield from evictions(snapshot)
     yield from missed_replacements(snapshot)
     yield from failing_replacement(snapshot)
+    yield from repair_writes(snapshot)
     yield from delete_if_ours(unused_claim_templates(snapshot), service, existing)
     yield from delete_if_ours(
         unused_claim(snapshot, backend_state(snapshot), weights.state), service, existing

@@ -88,6 +88,11 @@ class ObjectNames:
         return self._ref(JOBS, names.source_check_job_name(self.service))
 
     @cached_property
+    def repair_job(self) -> ObjectRef:
+        """Check of the cache after a failed start."""
+        return self._ref(JOBS, names.repair_job_name(self.service))
+
+    @cached_property
     def backend(self) -> ObjectRef:
         """Deployment of the engine."""
         return self._ref(DEPLOYMENTS, self.service)
@@ -152,6 +157,7 @@ class ObjectNames:
             self.spare_job,
             self.image_pull_job,
             self.source_check_job,
+            self.repair_job,
             self.backend,
             self.backend_service,
             self.backend_pods,

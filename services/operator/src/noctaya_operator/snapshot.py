@@ -14,6 +14,7 @@ from noctaya_api.gateway_services import ListedService
 from noctaya_api.messages.probe import ProbeReport
 from noctaya_api.operations_port import operations_port
 from noctaya_api.v1alpha1 import LLMGateway
+from noctaya_api.v1alpha1.llmservice_repair import RepairStatus
 from noctaya_api.v1alpha1.llmservice_status import (
     AuthenticationStatus,
     EngineFailure,
@@ -310,6 +311,10 @@ class Snapshot(FrontendSnapshot):
     """Why the engine can't run where its cache is, and what to do; known only while its Pod waits."""
     lost_nodes: Sequence[LostNode] = ()
     """In the order of their names."""
+    has_other_node: bool = False
+    """Whether another node suits the replica of `failure`, and can reach its volumes."""
+    repair: RepairStatus | None = None
+    """The current or last repair. It is known once the pass has decided on its next step."""
     namespace_labels: Mapping[str, str] = field(default_factory=dict)
     """Read only for a service with standby; empty when they can't be read."""
     download: Report | None = None

@@ -214,7 +214,7 @@ def test_the_agent_is_told_source_target_and_marker(uri: str, canonical: str) ->
     place = ["--target", target, "--marker", f"{target}/.noctaya-ready"]
     assert agent["args"] == ["download", "--source", canonical, *place]
     (wait,) = pod_of(objects(planned)["Deployment/chat"])["initContainers"]
-    assert wait["args"] == ["wait", *place[2:], "--source", canonical, "--timeout", "10m"]
+    assert wait["args"] == ["wait", *place[2:], "--source", canonical, "--timeout", "2s"]
 
 
 def test_m7_the_job_brings_the_gguf_model_that_the_engine_is_given() -> None:

@@ -105,6 +105,8 @@ def _parser() -> argparse.ArgumentParser:
     verify.add_argument("--deep", action="store_true", help="read and hash every file")
     verify.set_defaults(command=_verify, serve=True)
 
+    _add_check(commands.add_parser("check", help="find damaged weights, or else remove compiled kernels"))
+
     wait = commands.add_parser("wait", help="return once a model is there")
     wait.add_argument("--marker", required=True, type=_absolute)
     wait.add_argument("--source", help="the marker must be that of this URI")
@@ -125,6 +127,12 @@ def _add_download(download: argparse.ArgumentParser) -> None:
     download.add_argument("--revision", default="", help="what `resolve` found; no other content is taken")
     download.add_argument("--sidecar", action="store_true", help=_SIDECAR)
     download.set_defaults(command=_download, serve=True)
+
+
+def _add_check(check: argparse.ArgumentParser) -> None:
+    check.add_argument("--marker", type=_absolute, help="hash the files that this marker lists")
+    check.add_argument("--kernels", type=_absolute, help="directory to remove unless the weights are damaged")
+    check.set_defaults(command=_check, serve=False)
 
 
 def _add_resolve(resolve: argparse.ArgumentParser) -> None:
@@ -280,6 +288,12 @@ def _verify(run: Run, arguments: argparse.Namespace) -> None:
     from noctaya_prewarm.cache.verify import verify  # noqa: PLC0415
 
     verify(run, marker=arguments.marker, deep=arguments.deep)
+
+
+def _check(run: Run, arguments: argparse.Namespace) -> None:
+    from noctaya_prewarm.cache.check import check  # noqa: PLC0415
+
+    check(run, marker=arguments.marker, kernels=arguments.kernels)
 
 
 def _wait(run: Run, arguments: argparse.Namespace) -> None:

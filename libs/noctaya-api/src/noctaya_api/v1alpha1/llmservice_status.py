@@ -12,6 +12,7 @@ from noctaya_api.keep import KeepState
 from noctaya_api.names import ACTIVATION_ID
 from noctaya_api.v1alpha1._engine_failure import EngineFailure as EngineFailure  # noqa: PLC0414
 from noctaya_api.v1alpha1.base import LIST_MAP_KEYS, LIST_TYPE, Condition, KubeModel
+from noctaya_api.v1alpha1.llmservice_repair import RepairStatus
 from noctaya_api.v1alpha1.llmservice_scaling import Authentication
 from noctaya_api.v1alpha1.llmservice_schedule import ScheduleStatus
 from noctaya_api.v1alpha1.llmservice_update import TrialStatus, UpdateStatus
@@ -68,8 +69,8 @@ class ModelStatus(KubeModel):
     uri: str = Field(description="The URI that revision and digest apply to.")
     revision: str | None = Field(
         default=None,
-        description="Commit of a hub repository, as the last download resolved it. With PerReplica, what all "
-        "replicas download.",
+        description="Commit of a hub repository, or digest of a bucket's listing, as the last download "
+        "resolved it. With PerReplica, what all replicas download.",
     )
     digest: str | None = Field(
         default=None,
@@ -358,6 +359,10 @@ class LLMServiceStatus(KubeModel):
     pod_wait: PodWait | None = Field(default=None, description="Present while a Pod has no node.")
     failed_start: FailedStart | None = Field(
         default=None, description="The last start, if it failed; it stays until a replica serves."
+    )
+    repair: RepairStatus | None = Field(
+        default=None,
+        description="The current or last repair of the weights, the kernels or the choice of a node.",
     )
     update: UpdateStatus | None = Field(
         default=None, description="Present if spec.updatePolicy is Rollback or Verify."

@@ -35,6 +35,7 @@ from noctaya_operator.render.standby import restore_running_settings
 
 _SCRIPT: Final = ["python3", "-c"]
 _SLEEP: Final = ["/bin/sh", "-c"]
+_LONG_WAIT: Final = ["--timeout", "10m"]
 _POD_DEFAULTS: Final[Object] = {
     "restartPolicy": "Always",
     "dnsPolicy": "ClusterFirst",
@@ -61,6 +62,8 @@ def keep_running_template(desired: Object, live: Object | None, plan: ServicePla
     if live is None or template.get("spec") is None or not runs(live):
         return desired
     kept = _with_running_agent(desired["spec"]["template"], template, plan)
+    if waits_long(template["spec"]):
+        restore_long_wait(kept["spec"])
     _restore_longer_grace(kept["spec"], template["spec"], plan)
     _restore_fewer_variables(kept["spec"], template["spec"], plan)
     restore_no_hub_trust(kept["spec"], template["spec"])
@@ -127,6 +130,25 @@ def _with_running_amounts(desired: Object, live: Object, plan: ServicePlan) -> O
         if container["name"] not in chosen and amounts.get(container["name"]):
             container["resources"] = amounts[container["name"]]
     return kept
+
+
+def waits_long(pod: Object) -> bool:
+    """Tell whether a Pod waits for its weights for as long as releases before 0.11 did."""
+    return _wait_args(pod)[-2:] == _LONG_WAIT
+
+
+def restore_long_wait(pod: Object) -> None:
+    """Give a Pod that wait."""
+    args = _wait_args(pod)
+    if "--timeout" in args:
+        args[-2:] = _LONG_WAIT
+
+
+def _wait_args(pod: Object) -> list[str]:
+    waits = (
+        each for each in pod.get("initContainers") or () if each["name"] == names.CONTAINER_WAIT_FOR_PREWARM
+    )
+    return next((each.get("args") or [] for each in waits), [])
 
 
 def _restore_longer_grace(pod: Object, running: Object, plan: ServicePlan) -> None:

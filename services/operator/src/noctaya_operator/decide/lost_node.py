@@ -17,7 +17,7 @@ from noctaya_api.conditions import StepReason
 from noctaya_operator.decide.placement import can_mount, can_run, tolerated
 from noctaya_operator.decide.writes import Verb, Write
 from noctaya_operator.kube.objects import Object, condition_holds, condition_of, key_of
-from noctaya_operator.kube.pods import active, devices_of, node_of
+from noctaya_operator.kube.pods import active, devices_of, node_of, template_of
 from noctaya_operator.kube.resources import PODS
 from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.snapshot import LostNode, Snapshot, engines
@@ -60,6 +60,14 @@ def describe_loss(
         return LostNode(name=name, stays="no other node suits the replica")
     added = [datetime.fromisoformat(taint["timeAdded"]) for taint in taints if taint.get("timeAdded")]
     return LostNode(name=name, move_at=min(added) + MOVE_AFTER if added else None)
+
+
+def has_other_node(snapshot: Snapshot, name: str, nodes: Sequence[Object], volumes: Sequence[Object]) -> bool:
+    """Tell whether a replica on the node of that name could run on another, and have its weights there."""
+    pod = template_of(snapshot.objects.get(snapshot.plan.names.backend)).get("spec") or {}
+    if pod.get("nodeName"):
+        return False
+    return any(_suits(pod, node, volumes) for node in nodes if key_of(node).name != name)
 
 
 def _suits(pod: Object, node: Object, volumes: Sequence[Object]) -> bool:

@@ -10,6 +10,7 @@ A single Pod is also stopped in these ways, after which its Deployment makes ano
     update/pods.py      its revision was rolled back, or edited away, before it had served
     lost_node.py        its node is lost, and another node suits it
     failing.py          it answers only with errors, while another replica works
+    repair/effects.py   it failed to start, and its weights, its kernels or its node have been replaced since
     missed_webhook.py   HAMi's webhook has missed it, so it would never get a node
 
 On standby the Pod stays, and its supervisor puts the engine to sleep and wakes it.

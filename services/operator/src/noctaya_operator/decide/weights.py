@@ -30,6 +30,7 @@ from noctaya_operator.plan.chosen_files import LEFT_OUT, kept_by, lacks_files
 from noctaya_operator.plan.download import (
     REVISION_GONE,
     JobState,
+    completion_time,
     failure_time,
     job_state,
     last_report,
@@ -48,6 +49,8 @@ from noctaya_operator.snapshot import Snapshot, pods_of
 MIN_RETRY_DELAY: Final = 30.0
 MAX_RETRY_DELAY: Final = 3600.0
 """Seconds between two Jobs, at least and at most."""
+OWNER_DELAY: Final = 5.0
+"""Seconds in which whoever deletes the claim may delete the Job too, and so ask for the newest commit."""
 
 
 class State(StrEnum):
@@ -106,7 +109,9 @@ class WeightsFacts:
     growing: frozenset[str] = frozenset()
     """StorageClasses whose volumes can grow."""
     lost: bool = False
-    """Whether the node that has the weights is gone."""
+    """Whether the weights are gone with their node, or a repair has found them missing or damaged."""
+    awaits_owner: bool = False
+    """Whether the claim was deleted less than `OWNER_DELAY` ago."""
     stranded: bool = False
     """Whether a Pod waits for the claim, and no node can reach the claim any more."""
     replicas: Sequence[Object] = ()
@@ -167,9 +172,7 @@ def decide_weights(plan: ServicePlan, facts: WeightsFacts, *, now: datetime) -> 
     retry = _retry_after(plan, facts.job, now=now)
     claim = tuple(_claim_replaced(plan, facts))
     claim_goes = bool(claim) and deleting(facts.claim or {})
-    # Even a finished Pod keeps its claim. Kubernetes itself removes the Pods of a node that has left.
-    blocks = claim_goes and bool(facts.pods) and (plan.consent.new_claim or plan.service.spec.cache.replace)
-    restart = facts.lost or retry == 0 or blocks or any(not entry.waits for entry in claim)
+    restart = is_cache_lost(plan, facts) or retry == 0 or any(not entry.waits for entry in claim)
     replaced, job, prewarm = claim, facts.job, plan.prewarm
     if prewarm and not job and claim_goes:
         # A new Job's Pod could not be scheduled before the new claim is there.
@@ -196,6 +199,39 @@ def decide_weights(plan: ServicePlan, facts: WeightsFacts, *, now: datetime) -> 
     return WeightsDecision(
         state=state, backend=backend, replaced=replaced, retry_after=None if replaced else retry
     )
+
+
+def is_cache_lost(plan: ServicePlan, facts: WeightsFacts) -> bool:
+    """Tell whether the Job has to go now, because the volume or the node that it has filled is lost."""
+    cache = plan.service.spec.cache
+    if facts.lost or (facts.stranded and cache.replace_stranded):
+        return True
+    if facts.awaits_owner or plan.cache is None or plan.cache.access_mode is None:
+        return False
+    if deleting(facts.claim or {}):
+        # Even a finished Pod keeps its claim. Kubernetes itself removes the Pods of a node that has left.
+        return bool(facts.pods) and (plan.consent.new_claim or cache.replace)
+    # A download may rent a node, so a cache that was lost with its node is filled on demand.
+    is_wanted = facts.busy or not cache.replace_stranded
+    return is_wanted and _claim_lost_at(facts.claim, facts.job) is not None
+
+
+def owner_delay(snapshot: Snapshot) -> float | None:
+    """Count what is left of `OWNER_DELAY`. Only an update policy keeps the commit, so only it has to wait."""
+    lost = _claim_lost_at(snapshot.objects.get(snapshot.plan.names.cache_claim), snapshot.job)
+    if snapshot.update is None or lost is None:
+        return None
+    left = OWNER_DELAY - (snapshot.now - lost).total_seconds()
+    return left if left > 0 else None
+
+
+def _claim_lost_at(claim: Object | None, job: Object | None) -> datetime | None:
+    """Find when the claim that a Job has filled was deleted or replaced; None if it is still there."""
+    done = completion_time(job)
+    if claim is None or done is None or only_resolves(job or {}):
+        return None
+    made = time_of(metadata_of(claim).get("creationTimestamp")) or done
+    return made if made > done else time_of(metadata_of(claim).get("deletionTimestamp"))
 
 
 def _state(plan: ServicePlan, job: Object | None) -> State:
@@ -226,7 +262,7 @@ def reads_planned_weights(plan: ServicePlan, backend: Object | None) -> bool:
 
 def _pin_is_gone(job: Object, facts: WeightsFacts) -> bool:
     """Tell whether the source has lost the Job's revision. A new pin would restart a replica that serves."""
-    done = time_of((job.get("status") or {}).get("completionTime"))
+    done = completion_time(job)
     if done is None or facts.serving:
         return False
     later = [pod for pod in facts.replicas if created_at(pod, done) >= done]
@@ -278,12 +314,6 @@ def conflicts_to_replace(plan: ServicePlan, facts: WeightsFacts) -> list[str]:
 
 def _outdated(plan: ServicePlan, prewarm: Prewarm, job: Object, facts: WeightsFacts) -> bool:
     """Whether the Job may go because it is for other weights, or is stuck where a new one would not be."""
-    done = time_of((job.get("status") or {}).get("completionTime"))
-    claim_made = time_of(metadata_of(facts.claim or {}).get("creationTimestamp"))
-    # A download may rent a node, so a cache that was lost with its node is filled on demand.
-    refill = facts.busy or not plan.service.spec.cache.replace_stranded
-    if refill and not only_resolves(job) and done and claim_made and done < claim_made:
-        return True  # it filled a former claim
     # No weights are lost with a Job that only pins a revision, or where no replica needs its download.
     replace = plan.consent.new_job or prewarm.per_replica or only_resolves(job)
     state = job_state(job)
@@ -352,4 +382,6 @@ def _retry_after(plan: ServicePlan, job: Object | None, *, now: datetime) -> flo
     started = time_of((job.get("status") or {}).get("startTime"))
     started = started or time_of(metadata_of(job).get("creationTimestamp")) or failed
     pause = min(MAX_RETRY_DELAY, max(MIN_RETRY_DELAY, (failed - started).total_seconds()))
+    if plan.prewarm is not None and plan.prewarm.repairs:
+        pause = MIN_RETRY_DELAY  # the same download has worked before
     return max(0.0, pause - (now - failed).total_seconds())

@@ -24,7 +24,7 @@ from noctaya_operator.kube.pods import container_runs, container_status, is_read
 OUT_OF_MEMORY: Final = "OOMKilled"
 STABLE_AFTER: Final = 600.0
 """Seconds for which an engine has to be ready until its crashes are over. The kubelet waits about as long."""
-_PERMANENT: Final = frozenset(cause.name for cause in CAUSES if cause.permanent)
+PERMANENT: Final = frozenset(cause.name for cause in CAUSES if cause.permanent)
 _CRASHES: Final = (ObservationReason.CRASH_LOOP_BACK_OFF, ObservationReason.CONTAINER_RESTARTING)
 
 
@@ -86,7 +86,7 @@ def engine_failure(crash: Crash, log: str, *, unreadable: str = "") -> EngineFai
 
 def is_hopeless(failure: EngineFailure | None, backend: BackendState) -> bool:
     """Say whether a start has failed for a cause that a restart would meet again, and no engine runs."""
-    if failure is None or failure.cause not in _PERMANENT or backend.rolling:
+    if failure is None or failure.cause not in PERMANENT or backend.rolling:
         return False
     if any(container_runs(pod, names.CONTAINER_SERVING) for pod in backend.pods):
         return False

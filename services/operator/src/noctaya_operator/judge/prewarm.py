@@ -62,6 +62,7 @@ def prewarm_status(
         values["message"] = why
     values["node"] = node_of(pods) or values["node"]
     values.pop("digest", None)
+    values.pop("findings", None)
     works = any(
         container_runs(pod, name) for pod in running for name in (*PULL_CONTAINERS, names.CONTAINER_PREWARM)
     )

@@ -10,8 +10,9 @@ from typing import Any, Final
 
 from noctaya_api.conditions import ObservationReason
 
-from noctaya_operator.decide.lost_node import describe_loss, unreported
+from noctaya_operator.decide.lost_node import describe_loss, has_other_node, unreported
 from noctaya_operator.decide.stranded import SELECTED_NODE
+from noctaya_operator.judge.blame import Suspect, blame
 from noctaya_operator.judge.conditions import failure_of
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.objects import Object, annotations_of, condition_of, deleting, metadata_of
@@ -39,6 +40,7 @@ class LostNodes:
 
     async def add_to(self, snapshot: Snapshot) -> Snapshot:
         """The snapshot with its lost nodes. A failed read never fails the pass."""
+        snapshot = await self._with_other_node(snapshot)
         suspects = [(name, wait) for name, wait in _suspects(snapshot) if name]
         lost: list[LostNode] = []
         if due := sorted({name for name, wait in suspects if wait <= 0}):
@@ -48,6 +50,16 @@ class LostNodes:
                 self._reads.forget_unwanted()
         recheck = (RECHECK if wait <= 0 else wait for _, wait in suspects)
         return replace(snapshot, lost_nodes=lost, requeue_after=soonest(snapshot.requeue_after, *recheck))
+
+    async def _with_other_node(self, snapshot: Snapshot) -> Snapshot:
+        """Find out whether a replica that may have failed because of its node has anywhere else to go."""
+        found = blame(snapshot, snapshot.backend_pods)
+        if found is None or Suspect.NODE not in found.suspects:
+            return snapshot
+        async with self._reading:
+            nodes = (await self._read("nodes", self._list_nodes, max_age=LIST_MAX_AGE)).value
+            volumes = await self._volumes(snapshot)
+        return replace(snapshot, has_other_node=has_other_node(snapshot, found.node, nodes or (), volumes))
 
     async def _loss(self, name: str, snapshot: Snapshot) -> LostNode | None:
         entry = await self._get(NODES, "", name, keep_any_node, max_age=RECHECK)

@@ -9,13 +9,14 @@ import json
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from enum import StrEnum
 from typing import Any, Final
 
 from noctaya_api import names
 from pydantic.alias_generators import to_camel
 
-from noctaya_operator.kube.objects import Object, condition_holds, condition_of, deleting
+from noctaya_operator.kube.objects import Object, condition_holds, condition_of, deleting, time_of
 from noctaya_operator.kube.pods import INIT, MAIN, container_statuses, state_of
 
 TEXT_LIMIT: Final = 512
@@ -32,7 +33,7 @@ REVISION_GONE: Final = "RevisionGone"
 _UNANSWERED: Final = re.compile(r'(Get|Head|Post) "https://(?P<host>[\w.-]{1,253})[^"]*": (?!dial tcp)')
 """Go's error for a request without an answer. Only a direct connection fails with a bare `dial tcp`."""
 _COUNTS: Final = ("bytes_done", "bytes_total", "bytes_per_second", "eta_seconds", "attempt", "code")
-_TEXTS: Final = ("current_file", "message", "reason", "revision", "digest")
+_TEXTS: Final = ("current_file", "message", "reason", "revision", "digest", "findings")
 _JSON_NAMES: Final = {field: to_camel(field) for field in (*_COUNTS, *_TEXTS)}
 
 
@@ -52,6 +53,11 @@ def job_state(job: Mapping[str, Any] | None) -> JobState:
     if condition_holds(job, "Complete"):
         return JobState.COMPLETE
     return JobState.FAILED if _failure(job) else JobState.RUNNING
+
+
+def completion_time(job: Mapping[str, Any] | None) -> datetime | None:
+    """When a Job succeeded; None if it hasn't."""
+    return time_of(((job or {}).get("status") or {}).get("completionTime"))
 
 
 def failure_message(job: Mapping[str, Any]) -> str:
@@ -104,6 +110,7 @@ class Report:
     reason: str = ""
     revision: str = ""
     digest: str = ""
+    findings: str = ""
 
     @property
     def failure(self) -> bool:

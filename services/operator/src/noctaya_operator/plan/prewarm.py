@@ -77,6 +77,10 @@ class Prewarm:
     """Whether each replica downloads them, so that the Job only finds their revision."""
     revision: str = ""
     """What those replicas download from a hub or bucket; empty until it is known."""
+    repairs: bool = False
+    """Whether the download replaces lost or damaged files, and keeps what people have added."""
+    served_revision: str = ""
+    """What a repair asks the source for first."""
 
     @property
     def staged(self) -> bool:
@@ -113,6 +117,8 @@ class Precedent:
     """Whether the prewarm Job that is there fills a hub client's own cache, as the alpha's did."""
     failed: bool = False
     """Whether it failed."""
+    repairs: bool = False
+    """Whether it is a repair. An engine that stood in for it would take any commit, and an accelerator."""
     node: str = ""
     """Node that the download ran on."""
 
@@ -187,7 +193,7 @@ def plan_prewarm(
             target = cache_dir(source, files)
         case Way.HUB_CACHE:
             target = _hub_cache(source, serving)
-    required = is_required(service, source)
+    required = is_required(service, source) or precedent.repairs
     revision = "" if way is Way.STAGE else precedent.revision
     if is_per_replica(service) and source.scheme is Scheme.HF and _COMMIT.fullmatch(source.revision):
         revision = source.revision
@@ -252,12 +258,14 @@ def find_precedent(
     from_alpha = not annotations.get(names.ANNOTATION_CREATE_ONCE_HASH, "").startswith(DATA_PREFIX)
     stored, started = status.prewarm, (job.get("status") or {}).get("startTime")
     stored_node = stored.node if stored and started is not None and stored.started_at == started else ""
-    failed = state is JobState.FAILED and not was_evicted(job, pods)
+    repairs = mentions(job.get("spec"), names.ENV_PREWARM_REPAIR)
+    failed = state is JobState.FAILED and not was_evicted(job, pods) and not repairs
     return Precedent(
         digest=digest,
         revision=revision,
         hub_cache=(ours or from_alpha) and not mentions(job.get("spec"), f"{names.PREWARMED_DIR}/"),
         failed=failed and (ours or names.ANNOTATION_MODEL_SOURCE not in annotations),
+        repairs=repairs,
         node=node_of(pods) or stored_node or "",
     )
 

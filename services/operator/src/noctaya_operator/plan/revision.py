@@ -90,7 +90,7 @@ class Record(KubeModel):
     digest: str = ""
     """What the tag of its artifact was resolved to."""
     commit: str = ""
-    """What its replicas download with PerReplica."""
+    """What the URI of its hub or bucket was resolved to."""
     node: str = ""
     """Where its weights are with HostPath."""
     loads_slowly: bool = False
@@ -101,6 +101,8 @@ class Record(KubeModel):
     """The revision that needs no probe, because this one failed that comparison."""
     agent_images: dict[str, str] = Field(default_factory=dict)
     """By container: the images of an earlier release of ours that its running Pods still have."""
+    waits_long: bool = False
+    """Whether those Pods wait for the weights for as long as releases before 0.11 did."""
     unprobed: str = ""
     """Why a ready replica was taken as its proof."""
     awaits_answer: bool = False

@@ -75,6 +75,8 @@ class ServicePlan(FrontendPlan):
     """Node whose directory holds the weights; empty when they can be had everywhere, or are nowhere yet."""
     download_site: DownloadSite | None = None
     """Set by the observer, which knows the nodes. None leaves the download to the runtime's placement."""
+    avoided_node: str = ""
+    """Set by a repair: the node on which the engine has failed to start."""
 
     @property
     def kept_on_one_node(self) -> bool:

@@ -132,6 +132,12 @@ def _env(plan: ServicePlan, prewarm: Prewarm) -> list[Object]:
             values[names.ENV_PREWARM_REGION] = given.region
     if (timeout := plan.service.spec.cache.prewarm_timeout) is not None:
         values[names.ENV_PREWARM_DEADLINE] = format_duration_ns(timeout.nanoseconds)
+    if prewarm.repairs:
+        values[names.ENV_PREWARM_REPAIR] = "true"
+        # Requests wait, so a source that is down has to show soon. The Job goes on trying.
+        values[names.ENV_PREWARM_RETRY_LIMIT] = "30s"
+    if prewarm.served_revision:
+        values[names.ENV_PREWARM_SERVED_REVISION] = prewarm.served_revision
     inherited = [entry for entry in plan.serving.env if entry["name"] not in values and reaches_hub(entry)]
     return [*env_list(values), *map(dict, inherited)]
 

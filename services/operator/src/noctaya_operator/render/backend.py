@@ -12,6 +12,7 @@ the hook runs in the engine's container, and has only what its image has.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from copy import deepcopy
 from typing import Final
 
 from noctaya_api import names
@@ -56,8 +57,8 @@ BACKEND_PODS_PORT: Final = "backend"
 """Not `http`, or monitoring would scrape every Pod twice."""
 MODEL_STORE: Final = "model-store"
 SHARED_MEMORY: Final = "dshm"
-WAIT_TIMEOUT: Final = "10m"
-"""After this the init container fails, so that the status reports the missing weights."""
+WAIT_TIMEOUT: Final = "2s"
+"""After this the init container fails, which starts the repair of the missing weights."""
 
 _HAS_METRICS: Final = f"{names.GROUP}/metrics"
 """An annotation for monitors. `prometheus.io/scrape` is left to the user."""
@@ -215,6 +216,20 @@ def on_node(*nodes: str) -> Object:
     fields = ({"key": "metadata.name", "operator": "In", "values": [name]} for name in nodes)
     terms = {"nodeSelectorTerms": [{"matchFields": [field]} for field in fields]}
     return {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}}
+
+
+def off_node(deployment: Object, node: str) -> Object:
+    """Keep a Deployment's Pods off a node, within whatever affinity they have."""
+    deployment = deepcopy(deployment)
+    affinity = (
+        deployment["spec"]["template"]["spec"].setdefault("affinity", {}).setdefault("nodeAffinity", {})
+    )
+    required = affinity.setdefault("requiredDuringSchedulingIgnoredDuringExecution", {})
+    for term in required.setdefault("nodeSelectorTerms", [{}]):
+        term.setdefault("matchFields", []).append(
+            {"key": "metadata.name", "operator": "NotIn", "values": [node]}
+        )
+    return deployment
 
 
 def _serving(plan: ServicePlan, mounts: list[Object]) -> Object:

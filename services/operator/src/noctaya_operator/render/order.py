@@ -17,6 +17,7 @@ from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render.autoscaling import render_scaled_object
 from noctaya_operator.render.backend import (
+    off_node,
     render_backend,
     render_backend_pods_service,
     render_backend_service,
@@ -98,6 +99,8 @@ def render_all(
     if isinstance(plan, ServicePlan):
         objects |= _engine_objects(plan, prune=prune)
     objects = {ref: customized(objects[ref], plan.defaults, plan.pod_templates) for ref in wanted}
+    if isinstance(plan, ServicePlan) and plan.avoided_node:
+        objects[names.backend] = off_node(objects[names.backend], plan.avoided_node)
     if engine_labels and names.backend in objects:
         objects[names.backend] = _labelled(objects[names.backend], engine_labels)
     modes = dict.fromkeys((names.demand_secret, names.cache_claim, names.prewarm_job), WriteMode.CREATE_ONCE)

@@ -80,7 +80,7 @@ def render_prewarm_job(plan: ServicePlan, prewarm: Prewarm, *, prune: bool = Fal
     """
     deadline = plan.download_seconds + DEADLINE_MARGIN
     pod = _resolving_pod(plan, prewarm) if prewarm.per_replica else _pod(plan, prewarm, prune=prune)
-    template = _template(plan, pod)
+    template = job_template(plan, pod)
     site = plan.download_site
     return manifest(
         plan.names.prewarm_job,
@@ -130,12 +130,13 @@ def render_check_job(plan: ServicePlan, prewarm: Prewarm) -> Object:
             "backoffLimit": 1,
             "activeDeadlineSeconds": CHECK_DEADLINE,
             "ttlSecondsAfterFinished": CHECK_AGAIN,
-            "template": _template(plan, pod),
+            "template": job_template(plan, pod),
         },
     )
 
 
-def _template(plan: ServicePlan, pod: Object) -> Object:
+def job_template(plan: ServicePlan, pod: Object) -> Object:
+    """Render the Pod template of a Job that runs the agent."""
     # All Jobs that reach the source have the same labels, by which network policies select them.
     usual = plan.names.spare_job if plan.names.jobs_swapped else plan.names.prewarm_job
     labels = workload_labels(usual, names.LABEL_LLMSERVICE, plan.names.service)

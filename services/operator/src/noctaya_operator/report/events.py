@@ -18,6 +18,7 @@ from noctaya_api.conditions import (
     StepReason,
 )
 from noctaya_api.keep import KeepState
+from noctaya_api.v1alpha1.llmservice_repair import RepairState
 from noctaya_api.v1alpha1.llmservice_schedule import ScheduleStatus
 from noctaya_api.v1alpha1.llmservice_status import (
     ActivationOutcome,
@@ -54,6 +55,8 @@ def events_of(old: LLMServiceStatus, new: LLMServiceStatus) -> Iterator[Event]:
         note = f"{reason} is over"
         yield Event("Normal", EventReason.BACKEND_RECOVERED, EventAction.OBSERVE_BACKEND_RECOVERY, note)
     yield from _verification(old, new)
+    yield from _repairs(old, new)
+    yield from _other_weights(old, new)
     yield from _keeping(old, new)
     for change, note in _schedule_changes(old, new):
         yield Event("Normal", change, EventAction.FOLLOW_SCHEDULE, note)
@@ -92,6 +95,31 @@ def _verification(old: LLMServiceStatus, new: LLMServiceStatus) -> Iterator[Even
     if before and after and before.revision != after.revision:
         note = f"revision {after.revision} has served, and replaces {before.revision}"
         yield Event("Normal", EventReason.UPDATE_VERIFIED, EventAction.OBSERVE_ACTIVATION, note)
+
+
+def _repairs(old: LLMServiceStatus, new: LLMServiceStatus) -> Iterator[Event]:
+    """Yield an Event for each step of a repair, and one for its result."""
+    before, after = old.repair, new.repair
+    if after is None or after.state is RepairState.SUPERSEDED:
+        return
+    if before is not None and (before.since, before.message) == (after.since, after.message):
+        return
+    if after.state is RepairState.REPAIRED:
+        yield Event("Normal", EventReason.REPAIRED, EventAction.REPAIR, after.message)
+    elif after.state is RepairState.FAILED:
+        yield Event("Warning", EventReason.REPAIR_FAILED, EventAction.REPAIR, after.message)
+    elif before is None or (before.state, before.steps) != (RepairState.REPAIRING, after.steps):
+        yield Event("Normal", EventReason.REPAIRING, EventAction.REPAIR, after.message)
+
+
+def _other_weights(old: LLMServiceStatus, new: LLMServiceStatus) -> Iterator[Event]:
+    """Yield a warning when a download has brought other files for the same URI."""
+    if old.model is None or new.model is None or old.model.uri != new.model.uri:
+        return
+    before, after = old.model.revision, new.model.revision
+    if before and after and before != after:
+        note = f"the weights of {new.model.uri} are now those of revision {after}, and no longer of {before}"
+        yield Event("Warning", EventReason.WEIGHTS_CHANGED, EventAction.REPAIR, note)
 
 
 def _standby_failures(old: LLMServiceStatus, new: LLMServiceStatus) -> Iterator[Event]:

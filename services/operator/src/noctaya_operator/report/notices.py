@@ -47,7 +47,7 @@ from noctaya_operator.render.gateway import render_engine_file
 from noctaya_operator.report.deletion_costs import deletion_costs
 from noctaya_operator.report.probe_notice import probe_notice
 from noctaya_operator.report.turns import download_notice, node_notice, turn_notice
-from noctaya_operator.report.update_notice import update_hold
+from noctaya_operator.report.update_notice import repair_hold, update_hold
 from noctaya_operator.snapshot import FrontendSnapshot, Snapshot, operations_addresses, soonest
 
 LIMIT: Final = 512
@@ -106,7 +106,7 @@ def notices_of(
         unplaced = why if state.held else None
     if why is None and unplaced is not None:
         why = unplaced
-    hold = update_hold(snapshot, state)
+    hold = update_hold(snapshot, state) or repair_hold(snapshot, state)
     if hold is not None and hold.hides_failures:
         why = None
     failure = without_quotes(why, pod_wait)[:LIMIT].strip() if why is not None and wait <= 0 else None

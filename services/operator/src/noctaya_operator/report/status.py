@@ -23,6 +23,7 @@ from noctaya_api.conditions import (
     StepReason,
 )
 from noctaya_api.keep import time_text
+from noctaya_api.model_source import Scheme
 from noctaya_api.v1alpha1.llmservice_status import (
     ActivationRecord,
     FailedStart,
@@ -115,6 +116,7 @@ def succeeded(snapshot: Snapshot, state: ServiceState) -> LLMServiceStatus:
         endpoint_url=names.endpoint_url(plan.names.service, plan.names.namespace),
         conditions=set_conditions(service, conditions, verdicts, now),
         failed_start=failed,
+        repair=snapshot.repair,
         model=_model(before, plan, state),
         prewarm=state.prewarm,
         last_activation=records[0] if records else None,
@@ -294,7 +296,9 @@ def _model(before: LLMServiceStatus, plan: ServicePlan, state: ServiceState) -> 
     revision = stored.revision if stored is not None else None
     if plan.prewarm is not None and plan.prewarm.per_replica:
         revision = plan.prewarm.revision or None
-    elif plan.source.is_hub and state.job is JobState.COMPLETE and state.prewarm is not None:
+    elif (
+        plan.source.scheme is not Scheme.OCI and state.job is JobState.COMPLETE and state.prewarm is not None
+    ):
         revision = state.prewarm.revision or revision
     return ModelStatus(uri=uri, revision=revision, digest=digest) if revision or digest else None
 

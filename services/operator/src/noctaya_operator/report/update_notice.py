@@ -1,7 +1,7 @@
 """Keeps requests waiting while a new revision is tried, so that the last good one can still answer them.
 
 The operator times such a start itself. The gateways' timeouts stand still meanwhile, which leaves the whole
-`activationTimeout` for the start after a rollback.
+`activationTimeout` for the start after a rollback. They also stand still for the steps of a repair.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ from typing import Final
 
 from noctaya_api.messages.turns import TurnNotice
 from noctaya_api.turn_limits import RENEW_SECONDS
+from noctaya_api.v1alpha1.llmservice_repair import RepairState
 from noctaya_api.v1alpha1.llmservice_update import UpdateState
 
 from noctaya_operator.judge.state import ServiceState
@@ -26,6 +27,7 @@ TIME_TO_GO_BACK: Final = 15.0
 STUCK_AFTER: Final = timedelta(seconds=30)
 """A Pod that outlasts its grace period by this much may never go, as on a lost node."""
 _TRYING: Final = "a new revision of the model is starting"
+_REPAIRING: Final = "the model has failed to start, and is being repaired"
 _GOING_BACK: Final = "the new revision of the model has failed, and the last good one is starting"
 
 
@@ -37,13 +39,14 @@ class UpdateHold:
     hides_failures: bool
     """Whether a failure may be that of a revision which is about to be replaced."""
     requeue_after: float
+    is_update: bool = True
 
     def notice(self, turn: str | None, now: datetime) -> str:
         """Make the notice, unless that of a `turn` drains replicas or stops the timeouts already."""
         if turn is not None and ((other := TurnNotice.model_validate_json(turn)).queued or other.drain):
             return turn
         renewal = int(now.timestamp() // RENEW_SECONDS)
-        return TurnNotice(message=self.message, update=True, renewal=renewal).text()
+        return TurnNotice(message=self.message, update=self.is_update, renewal=renewal).text()
 
 
 def update_hold(snapshot: FrontendSnapshot, state: ServiceState) -> UpdateHold | None:
@@ -65,6 +68,23 @@ def update_hold(snapshot: FrontendSnapshot, state: ServiceState) -> UpdateHold |
             if may_go_back or _is_start_under_way(snapshot, state):
                 return UpdateHold(message=_TRYING, hides_failures=may_go_back, requeue_after=RENEW_SECONDS)
     return None
+
+
+def repair_hold(snapshot: FrontendSnapshot, state: ServiceState) -> UpdateHold | None:
+    """Let requests wait for the check of the cache, and give the start after a step its whole time."""
+    repair = snapshot.repair if isinstance(snapshot, Snapshot) else None
+    if repair is None or state.backend.ready or not state.backend.desired:
+        return None
+    age = (snapshot.now - datetime.fromisoformat(repair.since)).total_seconds()
+    left = snapshot.plan.scaling.activation_timeout.seconds - age
+    match repair.state:
+        case RepairState.REPAIRING:
+            again = float(RENEW_SECONDS)
+        case RepairState.STARTING if left > 0:
+            again = min(left, RENEW_SECONDS)
+        case _:
+            return None
+    return UpdateHold(message=_REPAIRING, hides_failures=False, requeue_after=again, is_update=False)
 
 
 def _is_start_under_way(snapshot: FrontendSnapshot, state: ServiceState) -> bool:

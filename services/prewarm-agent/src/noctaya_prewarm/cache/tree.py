@@ -60,10 +60,11 @@ class Tree:
         except FileNotFoundError:
             return None
 
-    def move(self, source: PurePosixPath, target: PurePosixPath) -> None:
-        """Rename within the tree, over what lies there; makes the target's parents. Raises as `open_file`."""
+    def move(self, source: PurePosixPath, target: PurePosixPath, *, origin: "Tree | None" = None) -> None:
+        """Rename, also from `origin`, over what lies there. Makes parents; raises as `open_file`."""
+        tree: Tree = origin or self
         with (
-            self._directory(source.parent, create=False) as old,
+            tree._directory(source.parent, create=False) as old,
             self._directory(target.parent, create=True) as new,
         ):
             os.rename(source.name, target.name, src_dir_fd=old, dst_dir_fd=new)

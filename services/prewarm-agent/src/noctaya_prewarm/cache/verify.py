@@ -75,7 +75,7 @@ def list_problems(run: Run, marker: Marker, *, deep: bool, root: Path | None = N
     for file in marker.files:
         run.check()
         run.progress.at(file.path)
-        what = _problem_of(run, tree, file, deep=deep)
+        what = problem_of(run, tree, file, deep=deep)
         if what:
             problems.append(Problem(file.path, what))
     return problems
@@ -117,7 +117,8 @@ def _problem_of_link(path: Path, file: MarkedFile) -> str:
     )
 
 
-def _problem_of(run: Run, tree: Tree, file: MarkedFile, *, deep: bool) -> str:
+def problem_of(run: Run, tree: Tree, file: MarkedFile, *, deep: bool) -> str:
+    """Say how a file differs from its record; empty if it doesn't."""
     if file.link:
         return _problem_of_link(tree.root / file.path, file)
     try:

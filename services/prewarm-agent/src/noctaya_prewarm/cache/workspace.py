@@ -97,7 +97,7 @@ class Workspace:
         if status is None or stat.S_ISLNK(status.st_mode) or status.st_size != file.size:
             return None
         known = self._verified.get(str(file.path))
-        if known is not None and known.mtime_ns == status.st_mtime_ns and _same(known, file):
+        if known is not None and known.mtime_ns == status.st_mtime_ns and has_same_content(known, file):
             return known
         handle = self.partial.open_file(file.path, os.O_RDONLY)
         try:
@@ -192,7 +192,7 @@ class Workspace:
         logger.info("a target without a marker is taken up again", extra={"target": str(self.target)})
 
     def _vouch(self, file: RemoteFile, digest: Digest, mtime_ns: int) -> MarkedFile:
-        return self._record(_marked(file, digest, mtime_ns))
+        return self._record(marked_file(file, digest, mtime_ns))
 
     def _record(self, marked: MarkedFile) -> MarkedFile:
         line = json.dumps(marked.model_dump(by_alias=True, exclude_defaults=True)).encode() + b"\n"
@@ -225,10 +225,15 @@ def unchanged_files(marker: Marker, listing: Listing) -> list[MarkedFile]:
     """Select the downloaded files of a marker that the listing has with the same content."""
     listed = {str(file.path): file for file in listing.files}
     own = (file for file in marker.files if not file.link and file.path in listed)
-    return [file for file in own if file.size == listed[file.path].size and _same(file, listed[file.path])]
+    return [
+        file
+        for file in own
+        if file.size == listed[file.path].size and has_same_content(file, listed[file.path])
+    ]
 
 
-def _marked(file: RemoteFile, digest: Digest, mtime_ns: int) -> MarkedFile:
+def marked_file(file: RemoteFile, digest: Digest, mtime_ns: int) -> MarkedFile:
+    """Record a file of a listing for the marker."""
     values = {kind: digest.value if digest.kind is kind else "" for kind in Kind}
     return MarkedFile(
         path=str(file.path),
@@ -244,7 +249,8 @@ def _marked(file: RemoteFile, digest: Digest, mtime_ns: int) -> MarkedFile:
     )
 
 
-def _same(known: MarkedFile, file: RemoteFile) -> bool:
+def has_same_content(known: MarkedFile, file: RemoteFile) -> bool:
+    """Tell whether a listed file is the version that was recorded."""
     if file.digest is None:
         return known.pin == file.pin
     return bool(expected_digest(known) == file.digest)

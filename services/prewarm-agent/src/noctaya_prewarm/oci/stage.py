@@ -26,6 +26,7 @@ from noctaya_prewarm.cache.marker import (
     write_marker,
 )
 from noctaya_prewarm.cache.prune import OtherModels, discard_unkept
+from noctaya_prewarm.cache.repair import Repair
 from noctaya_prewarm.cache.tree import Tree
 from noctaya_prewarm.cache.verify import list_problems
 from noctaya_prewarm.cache.workspace import STATE, Workspace
@@ -78,7 +79,8 @@ def stage(*, layout: Path, source: str, target: str, marker: str, prune: bool, r
         marker=_filled_in(marker, digest),
     )
     discard_unkept(run, staging.target)
-    if not prune and staging.is_done() and not staging.is_untidy():
+    needs_lease = prune or run.settings.repair
+    if not needs_lease and staging.is_done() and not staging.is_untidy():
         staging.add_links()
         return
     others = OtherModels(run, staging.target) if prune else None
@@ -111,7 +113,7 @@ class _Staging:
             return False
         self._run.progress.enter(State.VERIFYING)
         self._run.progress.plan(total=found.total)
-        problems = list_problems(self._run, found, deep=False)
+        problems = list_problems(self._run, found, deep=self._run.settings.repair)
         if problems:
             logger.warning("staged again, a file has changed", extra={"problem": str(problems[0])})
             return False
@@ -142,6 +144,9 @@ class _Staging:
         if isinstance(found, AlphaMarker) and self._adopt(content):
             self.add_links()
             return
+        if repair := Repair.of(self._run, workspace, found):
+            self._repair(repair, content, lease, workspace)
+            return
         is_marked = isinstance(found, Marker) and self.target.is_dir()
         is_another = isinstance(found, Marker) and found.revision != self._run.revision
         beside = is_marked and is_another and self._fits_beside(content, lease, workspace)
@@ -168,6 +173,24 @@ class _Staging:
         self._write_marker(files)
         workspace.tidy()
         logger.info("staged", extra={"target": str(self.target), "files": len(files)})
+
+    def _repair(self, repair: Repair, content: Content, lease: Lease, workspace: Workspace) -> None:
+        """Unpack beside the target, and move only the files that it lacks."""
+        plain = {str(file.path) for file in content.files}
+        kept = plain & repair.intact.keys()
+        workspace.prepare_beside(repair.intact[path] for path in kept)
+        needed, paths = self._measure(content, lease, workspace)
+        if shortfall(self.target.parent, needed=needed, margin=self._run.settings.disk_margin):
+            repair.make_room(set(paths) - kept)  # an archive can only be unpacked as a whole
+        files = self._unpack(content, lease, workspace)
+        self._run.progress.enter(State.PROMOTING)
+        lease.check()
+        if (workspace.partial.root / MODELS).is_symlink():
+            with suppress(OSError):
+                (self.target / MODELS).symlink_to(".")
+        self._write_marker(repair.install(files))
+        self.add_links()
+        workspace.tidy()
 
     def _plan(self) -> Content:
         return plan_content(self._layout.read_manifest(self._digest), is_tar=self._layout.is_tar)

@@ -38,6 +38,8 @@ class Run:
         """The message of a run that ends well."""
         self.notes: tuple[str, ...] = ()
         """What the user should know besides, such as the files that were left out."""
+        self.findings: list[str] = []
+        """What `check` has found, in words for the operator."""
         self._deadline = clock() + settings.deadline if limited else math.inf
         self._ended = threading.Event()
         self._lock = threading.Lock()

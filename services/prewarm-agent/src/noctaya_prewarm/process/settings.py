@@ -72,5 +72,9 @@ class AgentSettings(BaseSettings):
     """Directory of a model. Every model but that one and the target is removed before the download."""
     in_use: bool = False
     """Whether engines may start from the target meanwhile, so that further files must arrive beside it."""
+    repair: bool = False
+    """Whether to hash the target, and replace only its wrong files; see `cache.repair`."""
+    served_revision: str = ""
+    """The revision to download if the target has no marker, and the source still has that revision."""
     lease: GoDuration = Field(default=30.0, ge=1)
     """An agent that gives no sign of life for that long loses the target to the next one."""

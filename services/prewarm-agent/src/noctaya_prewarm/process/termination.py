@@ -29,6 +29,8 @@ def describe(run: Run, error: PrewarmError | None) -> dict[str, object]:
         content["revision"] = run.revision
     if run.digest:
         content["digest"] = run.digest
+    if run.findings:
+        content["findings"] = " ".join(run.findings)
     return content
 
 

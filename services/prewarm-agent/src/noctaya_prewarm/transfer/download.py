@@ -26,6 +26,7 @@ from noctaya_prewarm.cache.marker import (
     write_marker,
 )
 from noctaya_prewarm.cache.prune import OtherModels, discard_unkept
+from noctaya_prewarm.cache.repair import Repair
 from noctaya_prewarm.cache.tree import Tree
 from noctaya_prewarm.cache.verify import Problem, list_problems
 from noctaya_prewarm.cache.workspace import Workspace, unchanged_files
@@ -148,6 +149,7 @@ class _Job:
         """Whether that model lacks nothing, and only its links to Hugging Face's cache are renewed."""
         self._replaced: Marker | None = None
         """The marker of a complete model that stays in use while its successor arrives."""
+        self._repair: Repair | None = None
 
     def is_there(self) -> bool:
         """Whether the model is complete for this run. A marker that is wrong is taken away."""
@@ -157,10 +159,12 @@ class _Job:
         except IntegrityFault as error:
             logger.warning("the marker is replaced: %s", error)
             found = AlphaMarker()
-        if found is None:
-            return False
+        self._repair = Repair.of(self._run, self._workspace, found)
         if isinstance(found, Marker) and self._is_of_this(found):
             self._former = frozenset(file.path for file in found.files)
+        if found is None or self._needs_repair(found):
+            return False
+        if isinstance(found, Marker) and self._is_of_this(found):
             problems = list_problems(self._run, found, deep=False)
             if not problems and (lacking := self._lacks(found)):
                 logger.info("the model is extended: %s", lacking[0], extra={"problems": len(lacking)})
@@ -189,7 +193,7 @@ class _Job:
                 self._extend_beside(self._extended)
             else:
                 with self._restored_on_failure():
-                    self._fetch()
+                    self._fetch_as_served()
         except UNAVAILABLE as error:
             if not (self._optional and self._marker.exists()):
                 raise
@@ -201,6 +205,31 @@ class _Job:
         if isinstance(found, Marker) and found.revision != self._parsed.revision:
             self._replaced = found
             self._fetch()
+
+    def _needs_repair(self, found: Marker | AlphaMarker) -> bool:
+        if self._repair is None:
+            return False
+        if not isinstance(found, Marker) or not self._is_of_this(found):
+            return True
+        # The cheap checks come first, so that an attempt at a source that is down reads no weights.
+        if self._lacks(found) or list_problems(self._run, found, deep=False):
+            return True
+        return len(self._repair.intact) < len(found.files)
+
+    def _fetch_as_served(self) -> None:
+        """Fetch the revision that has served, if one has and the source still has it; else the newest."""
+        marked = self._repair.revision if self._repair else ""
+        served = marked or self._run.settings.served_revision
+        if not served or self._revision:
+            self._fetch()
+            return
+        try:
+            self._fetch(revision=served)
+        except RevisionGone:
+            self._fetch()
+            self._run.notes += (
+                f"the source no longer has revision {served}, so its present files were taken",
+            )
 
     def _extend_beside(self, current: Marker) -> None:
         """Add files to a model that stays whole meanwhile, and at its commit if the hub still has that."""
@@ -315,6 +344,9 @@ class _Job:
     def _fetch_listed(self, origin: Origin, supply: Supply) -> None:
         """Fetch the files beside the cache's other models or, if they must and may go, in their place."""
         self._report(supply)
+        if self._repair is not None:
+            self._repair_files(self._repair, origin, supply)
+            return
         try:
             self._fetch_files(origin, supply)
         except NoSpace:
@@ -328,7 +360,7 @@ class _Job:
             self._fetch_files(origin, supply)
 
     def _fetch_files(self, origin: Origin, supply: Supply) -> None:
-        run, workspace, choice, listing = self._run, self._workspace, supply.choice, supply.choice.listing
+        run, workspace, listing = self._run, self._workspace, supply.choice.listing
         run.progress.enter(State.VERIFYING)
         if self._replaced is None:
             if self._extended is not None:
@@ -362,11 +394,7 @@ class _Job:
         self._lease.renew()
         there += [workspace.link(file, supply.cached[str(file.path)]) for file in linked]
         workspace.sweep(listing)
-        if self._parsed.quantization:
-            paths = [str(file.path) for file in listing.files]
-            write_links(
-                workspace.partial, repository=self._parsed.repository, model=choice.model_file, files=paths
-            )
+        self._link_gguf(workspace.partial, supply)
         if self._replaced is not None:
             self._unmark()
             workspace.retire()
@@ -374,6 +402,40 @@ class _Job:
         self._lease.renew()
         write_marker(self._marker, self._make_marker(supply, there, stamps=origin.stamps))
         workspace.tidy()
+
+    def _repair_files(self, repair: Repair, origin: Origin, supply: Supply) -> None:
+        """Fetch the files that the target lacks. It keeps its marker and all others meanwhile."""
+        run, workspace, listing = self._run, self._workspace, supply.choice.listing
+        run.progress.enter(State.VERIFYING)
+        workspace.prepare_beside(())
+        found = {file: workspace.find(file) or repair.find(file) for file in listing.files}
+        there = list(filter(None, found.values()))
+        missing = [file for file in listing.files if found[file] is None]
+        needed = sum(file.size - self._present(file) for file in missing)
+        run.progress.plan(total=listing.total, done=listing.total - needed)
+
+        def transfer() -> list[MarkedFile]:
+            check_room(workspace.partial.root, needed=needed, margin=run.settings.disk_margin)
+            run.progress.enter(State.DOWNLOADING)
+            return Transfer(run, origin.hub, workspace, hold=self._lease.check).fetch(missing)
+
+        try:
+            there += transfer() if missing else []
+        except NoSpace:
+            check_access(run, origin.hub, missing)
+            repair.make_room(str(file.path) for file in missing)
+            there += transfer()
+        run.progress.enter(State.PROMOTING)
+        self._lease.renew()
+        there = repair.install(there)
+        self._link_gguf(repair.tree, supply)
+        write_marker(self._marker, self._make_marker(supply, there, stamps=origin.stamps))
+        workspace.tidy()
+
+    def _link_gguf(self, tree: Tree, supply: Supply) -> None:
+        if self._parsed.quantization:
+            paths = [str(file.path) for file in supply.choice.listing.files]
+            write_links(tree, repository=self._parsed.repository, model=supply.choice.model_file, files=paths)
 
     def _present(self, file: RemoteFile) -> int:
         if not self._workspace.has_part(file):

@@ -14,6 +14,7 @@ from noctaya_api import names
 from noctaya_api.conditions import StepReason
 from noctaya_api.v1alpha1.llmservice_update import UpdateState
 
+from noctaya_operator.decide.adoption import restore_long_wait
 from noctaya_operator.decide.common_metadata import backend_to_apply
 from noctaya_operator.decide.drift import pod_hash, stored_pod_hash
 from noctaya_operator.decide.writes import SHORTEST_GRACE, Verb, Write
@@ -87,6 +88,8 @@ def _as_it_runs(backend: Rendered, snapshot: Snapshot, stamp: str) -> Rendered:
     deployment = deepcopy(backend.object)
     for container in template_of(deployment)["spec"].get("initContainers", ()):
         container["image"] = good.agent_images.get(container["name"], container["image"])
+    if good.waits_long:
+        restore_long_wait(template_of(deployment)["spec"])
     return replace(backend, object=deployment)
 
 

@@ -9,6 +9,7 @@ from noctaya_api.keep import time_text
 from noctaya_api.v1alpha1.llmservice_update import MAX_INPUTS_LENGTH, GoodRevision
 from noctaya_core.cluster.pull_failure import OURS
 
+from noctaya_operator.decide.adoption import waits_long
 from noctaya_operator.judge.engine_failure import engine_started
 from noctaya_operator.judge.probe import probe_result
 from noctaya_operator.judge.start import (
@@ -29,7 +30,7 @@ def remember(snapshot: Snapshot, update: Update, stamp: str) -> GoodRevision | N
     """Make `status.update.lastGood` of the wanted revision; None if that is too large."""
     plan = snapshot.plan
     known = update.status.last_good
-    commit = plan.prewarm.revision if plan.prewarm else ""
+    commit = downloaded_commit(snapshot)
     record = (
         update.good if update.good and update.good.stamp == stamp else _first_record(snapshot, update, stamp)
     )
@@ -50,6 +51,23 @@ def remember(snapshot: Snapshot, update: Update, stamp: str) -> GoodRevision | N
         unanswered=record.unprobed if record.awaits_answer else None,
         inputs=inputs,
     )
+
+
+def downloaded_commit(snapshot: Snapshot) -> str:
+    """Name the commit of the planned weights; empty without an update policy, or if no download has told."""
+    plan = snapshot.plan
+    if snapshot.update is None or plan.prewarm is None:
+        return ""
+    if plan.prewarm.per_replica:
+        return plan.prewarm.revision
+    model = snapshot.status.model
+    if model is not None and model.uri == plan.source.uri:
+        return model.revision or ""
+    # The status forgets the commit while other weights are tried.
+    good = snapshot.update.good
+    if good is None or good.inputs.model.source is None:
+        return ""
+    return good.commit if good.inputs.model.source.uri == plan.source.uri else ""
 
 
 def with_findings(snapshot: Snapshot, update: Update, record: Record) -> Record:
@@ -91,7 +109,7 @@ def with_agent_images(snapshot: Snapshot, record: Record) -> Record:
     outdated = {
         each["name"]: each["image"] for each in ours if each["image"] not in {images.prewarm, images.oras}
     }
-    return record.model_copy(update={"agent_images": outdated})
+    return record.model_copy(update={"agent_images": outdated, "waits_long": waits_long(pod)})
 
 
 def amended(update: Update, record: Record) -> GoodRevision | None:

@@ -46,7 +46,7 @@ spec:
         - --source
         - hf://org/model
         - --timeout
-        - 10m
+        - 2s
         resources:
           requests:
             cpu: 10m

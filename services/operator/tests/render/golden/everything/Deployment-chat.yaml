@@ -58,7 +58,7 @@ spec:
         - --source
         - modelscope://org/model@v2
         - --timeout
-        - 10m
+        - 2s
         resources:
           requests:
             cpu: 10m

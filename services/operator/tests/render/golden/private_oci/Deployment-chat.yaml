@@ -46,7 +46,7 @@ spec:
         - --source
         - oci://registry.example.com:5000/models/tiny@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
         - --timeout
-        - 10m
+        - 2s
         resources:
           requests:
             cpu: 10m

@@ -1,0 +1,56 @@
+"""What the operator reports about the repair of a model that doesn't start."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+from pydantic import Field
+
+from noctaya_api.v1alpha1.base import LIST_TYPE, KubeModel
+from noctaya_api.v1alpha1.scalars import Timestamp
+
+
+class RepairState(StrEnum):
+    """How far a repair is."""
+
+    REPAIRING = "Repairing"
+    STARTING = "Starting"
+    REPAIRED = "Repaired"
+    FAILED = "Failed"
+    SUPERSEDED = "Superseded"
+
+
+class RepairStep(StrEnum):
+    """One thing that the operator tries."""
+
+    REFILL = "Refill"
+    CHECK = "Check"
+    WEIGHTS = "Weights"
+    KERNELS = "Kernels"
+    NODE = "Node"
+    POD = "Pod"
+
+
+class RepairStatus(KubeModel):
+    """What the operator has tried for one failure."""
+
+    state: RepairState = Field(
+        description="Repairing while a Job works, Starting until a start shows the result, and then Repaired "
+        "or Failed. Superseded after an edit."
+    )
+    steps: list[RepairStep] = Field(
+        description="What was tried, in order. Each step is tried once.",
+        json_schema_extra={LIST_TYPE: "atomic"},
+    )
+    since: Timestamp = Field(description="When the state or the step began.")
+    message: str = Field(description="What is being done, or what came of it.")
+    revision: str = Field(description="Identifies the engine's settings.")
+    weights: str = Field(description="Identifies the weights and their place.")
+    node: str | None = Field(default=None, description="The node on which the start failed.")
+    avoided_node: str | None = Field(default=None, description="The node that new replicas stay away from.")
+    commit: str | None = Field(default=None, description="The commit that a download asks for first.")
+    job: str | None = Field(default=None, description="UID of the Job whose download is repeated.")
+    obstacle: str | None = Field(default=None, description="Why the download fails.")
+    patched: bool | None = Field(
+        default=None, description="True if the weights are intact, but a file like config.json has changed."
+    )

@@ -1,0 +1,94 @@
+"""Decides about the Job that checks the weights after a failed start, and removes the compiled kernels.
+
+It needs neither the source nor its Secret, and the engine goes on trying meanwhile. So a false suspicion
+never keeps a model down.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Final
+
+from noctaya_api import names
+from noctaya_api.conditions import StepReason
+from noctaya_api.v1alpha1.llmservice_repair import RepairStatus
+
+from noctaya_operator.decide.repair.record import age, is_checking
+from noctaya_operator.decide.writes import Verb, Write, owned
+from noctaya_operator.judge.blame import Suspect, blame
+from noctaya_operator.kube.objects import Object, annotations_of, controlled_by, deleting
+from noctaya_operator.kube.pods import container_runs
+from noctaya_operator.ownership import is_orphan_of
+from noctaya_operator.plan.download import JobState, job_state, last_report
+from noctaya_operator.render.repair import kernel_directory, render_repair_job
+from noctaya_operator.snapshot import Snapshot, pods_of
+
+START_WITHIN: Final = 60.0
+"""Seconds after which the repair goes on without a check that doesn't run."""
+_STEP: Final = StepReason.APPLY_PREWARM_JOB
+
+
+@dataclass(frozen=True, kw_only=True)
+class Findings:
+    """What the check has found. The defaults also describe a check that has failed."""
+
+    damaged: bool = False
+    patched: bool = False
+    removed_kernels: bool = False
+
+
+def arguments(snapshot: Snapshot, suspects: Suspect) -> list[str]:
+    """List the agent's arguments for the suspects that are ours to repair; empty if none is."""
+    plan = snapshot.plan
+    if plan.cache is None or plan.cache.per_replica:
+        return []
+    if plan.source.claim and plan.source.claim == plan.cache.claim_name:
+        return []  # nothing is written to the volume of a source
+    args = []
+    prewarm = plan.prewarm if job_state(snapshot.job) is JobState.COMPLETE else None
+    if Suspect.WEIGHTS in suspects and prewarm and prewarm.engine_reads:
+        args += ["--marker", prewarm.marker]
+    if Suspect.KERNELS in suspects and plan.serving.keeps_compiled:
+        args += ["--kernels", kernel_directory(plan, plan.cache)]
+    return args
+
+
+def findings(snapshot: Snapshot, repair: RepairStatus) -> Findings | None:
+    """Read the result of the check; None while it is to come."""
+    job = _job_of(repair, snapshot)
+    pods = pods_of(job, snapshot.pods)
+    if (report := last_report(pods)) is not None:
+        found = report.findings.split()
+        return Findings(
+            damaged=names.FINDING_DAMAGED in found,
+            patched=names.FINDING_PATCHED in found,
+            removed_kernels=names.FINDING_KERNELS in found,
+        )
+    if job_state(job) is JobState.FAILED:
+        return Findings()
+    if any(container_runs(pod, names.CONTAINER_PREWARM) for pod in pods):
+        return None
+    return None if age(repair, snapshot) < START_WITHIN else Findings()
+
+
+def job_writes(snapshot: Snapshot, repair: RepairStatus | None) -> Iterator[Write]:
+    """Yield the creation of the Job, or its deletion. Even its finished Pod would keep the claim."""
+    ref = snapshot.plan.names.repair_job
+    checking = repair if repair is not None and is_checking(repair) else None
+    if checking is not None and _job_of(checking, snapshot):
+        return
+    if (job := snapshot.objects.get(ref)) is not None:
+        is_ours = controlled_by(job, snapshot.service) or is_orphan_of(job, snapshot.service)
+        if is_ours and not deleting(job):
+            yield Write(Verb.DELETE, ref, _STEP, job, optional=True)
+    elif checking is not None:
+        found = blame(snapshot, snapshot.backend_pods)
+        if args := arguments(snapshot, found.suspects if found else Suspect.WEIGHTS):
+            new = render_repair_job(snapshot.plan, args, checking)
+            yield Write(Verb.CREATE, ref, _STEP, owned(new, snapshot.service), optional=True)
+
+
+def _job_of(repair: RepairStatus, snapshot: Snapshot) -> Object | None:
+    job = snapshot.objects.get(snapshot.plan.names.repair_job, {})
+    return job if annotations_of(job).get(names.ANNOTATION_REPAIR) == repair.since else None

@@ -1,0 +1,77 @@
+"""`check`: after a failed start, find damaged weights, or else remove the compiled kernels.
+
+It asks no source and changes no weights. What it finds goes into the termination message.
+"""
+
+import logging
+import secrets
+import shutil
+from pathlib import Path
+
+from noctaya_api import names
+from noctaya_api.model_source import parse_model_source
+
+from noctaya_prewarm.cache.gguf_links import has_links
+from noctaya_prewarm.cache.marker import AlphaMarker, read_marker
+from noctaya_prewarm.cache.verify import list_problems
+from noctaya_prewarm.errors import BadSettings, IntegrityFault
+from noctaya_prewarm.process.progress import State
+from noctaya_prewarm.process.run import Run
+from noctaya_prewarm.selection.copies import is_weights
+
+_COMPILED = Path(names.COMPILE_CACHE_DIR).name
+
+logger = logging.getLogger(__name__)
+
+
+def check(run: Run, *, marker: Path | None, kernels: Path | None) -> None:
+    """Hash the model of `marker`. Unless it is damaged, remove the directory `kernels`.
+
+    Raises:
+        BadSettings: `kernels` is no directory for compiled code.
+    """
+    if kernels is not None and _COMPILED not in kernels.parts[-3:-1]:
+        raise BadSettings(f"--kernels needs a directory like {names.COMPILE_CACHE_DIR}/NAME, not {kernels}")
+    run.outcome = "the cache was checked"
+    if marker is not None:
+        run.findings += _check_weights(run, marker)
+    if kernels is not None and names.FINDING_DAMAGED not in run.findings:
+        run.findings += _remove_kernels(run, kernels)
+
+
+def _check_weights(run: Run, marker: Path) -> list[str]:
+    try:
+        found = read_marker(marker)
+    except IntegrityFault:
+        found = None
+    if found is None:
+        return [names.FINDING_DAMAGED]
+    if isinstance(found, AlphaMarker):
+        return []  # it lists no files
+
+    run.progress.enter(State.VERIFYING)
+    run.progress.plan(total=found.total)
+    problems = list_problems(run, found, deep=True)
+    run.notes += tuple(map(str, problems))
+    lacks_links = parse_model_source(found.source).quantization and not has_links(Path(found.target))
+    if lacks_links or any(is_weights(problem.path) for problem in problems):
+        return [names.FINDING_DAMAGED]
+    return [names.FINDING_PATCHED] if problems else []
+
+
+def _remove_kernels(run: Run, kernels: Path) -> list[str]:
+    # An engine can write here, so a link could lead to anybody's files.
+    if any(path.is_symlink() for path in (kernels, *kernels.parents[:2])):
+        return []
+    try:
+        if not kernels.is_dir() or not any(kernels.iterdir()):
+            return []
+        # After the rename, an engine that starts meanwhile can't find half of the files.
+        kernels.rename(kernels.with_name(f"{kernels.name}.old-{secrets.token_hex(4)}"))
+    except OSError as error:
+        run.notes += (f"{kernels} can't be removed: {error.strerror}",)
+        return []
+    for old in kernels.parent.glob(f"{kernels.name}.old-*"):
+        shutil.rmtree(old, ignore_errors=True)
+    logger.info("removed", extra={"directory": str(kernels)})
+    return [names.FINDING_KERNELS]
