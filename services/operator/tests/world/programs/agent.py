@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 from fnmatch import fnmatch
+from posixpath import dirname
 
 from noctaya_api import names
 from noctaya_api.duration import parse_duration
@@ -13,10 +14,14 @@ from world.files import CONFIG, Disk, File, Marker, Wear
 from world.journal import Work
 from world.kubernetes.containers import Container, Exit
 from world.kubernetes.state import amount
-from world.machine import monotonic
-from world.outside import Weights
+from world.machine import monotonic, wall
+from world.outside import GIB, Weights
 
 RETRY_LIMIT = "10m"
+HASHED_PER_SECOND = GIB
+_REPAIR = "NOCTAYA_PREWARM_REPAIR"
+_SERVED_REVISION = "NOCTAYA_PREWARM_SERVED_REVISION"
+_SET_ASIDE = ".changed-"
 _CODES = {
     "NotAuthorised": 10,
     "NotFound": 11,
@@ -36,6 +41,8 @@ async def agent(container: Container) -> None:
             weights, files = await _look_up(container, container.value("--revision"), or_newest=True)
             _check_room(weights.size * len(files), amount(container.value("--room")))
             raise _done(weights)
+        case "check":
+            await _check(container)
         case "wait":
             await _wait(container)
         case "follow-pull":
@@ -65,36 +72,105 @@ class _Progress:
 
 
 async def _download(container: Container) -> None:
-    source = container.value("--source")
+    container.on_healthy(lambda port, path: True)
     disk, target = container.locate(container.value("--target"), to_write=True)
     _, marker = container.locate(container.value("--marker"))
     if kept := container.env.get(names.ENV_PREWARM_KEEP_ONLY):
         _prune(disk, target, container.locate(kept)[1])
-    may_prune = names.ENV_PREWARM_PRUNE in container.env
     found = disk.files.get(marker, File()).marker
-    if not _is_of_this(container, found) or _differing(disk, target, found):
-        found = await _listing(container)
-        wanted = _differing(disk, target, found, deep=True)
-        size = sum(file.size for file in wanted.values())
-        if may_prune and size > disk.free:
-            _prune(disk, target)
-        _check_room(size, disk.free + sum(disk.files.get(path, File()).size for path in wanted))
-        if names.ENV_PREWARM_IN_USE not in container.env:
-            disk.remove(marker)
-        if size:
-            await _transfer(
-                container, size, 1 if "stage" in container.words else found.weights.download_seconds
-            )
-            container.state.journal.downloads.append(Work(container.pod, source, disk))
-        disk.remove(target)
-        disk.files |= {f"{target}/{name}": file for name, file in found.files.items()}
-        disk.files[marker] = File(source, marker=found)
+    is_repair = _REPAIR in container.env and bool(disk.below(target))
+    if not _is_of_this(container, found) or _differing(disk, target, found, deep=is_repair):
+        if is_repair:
+            found = await _repair(container, disk, target, found)
+        else:
+            found = await _replace(container, disk, target, marker)
+        disk.files[marker] = File(container.value("--source"), marker=found)
         container.state.stale.set()
-    if may_prune:
+    elif is_repair:
+        await _hash(container, disk, target, found)
+    if names.ENV_PREWARM_PRUNE in container.env:
         _prune(disk, target)
     if "--sidecar" in container.words:
         await container.stopping.wait()
     raise _done(found.weights)
+
+
+async def _replace(container: Container, disk: Disk, target: str, marker: str) -> Marker:
+    """Make the folder what the source has, and nothing else."""
+    former = disk.files.get(marker, File()).marker
+    if former and _differing(disk, target, former):
+        disk.remove(marker)
+    listed = await _listing(container)
+    wanted = _differing(disk, target, listed, deep=True)
+    if names.ENV_PREWARM_PRUNE in container.env and _size(wanted) > disk.free:
+        _prune(disk, target)
+    _check_room(_size(wanted), disk.free + sum(disk.files.get(path, File()).size for path in wanted))
+    if names.ENV_PREWARM_IN_USE not in container.env:
+        disk.remove(marker)
+    await _fetch(container, disk, listed, _size(wanted))
+    disk.remove(target)
+    disk.files |= {f"{target}/{name}": file for name, file in listed.files.items()}
+    return listed
+
+
+async def _repair(container: Container, disk: Disk, target: str, former: Marker | None) -> Marker:
+    """Fetch the files that differ. The marker and unlisted files stay, and changed ones are set aside."""
+    listed = await _listing(container, former)
+    await _hash(container, disk, target, listed)
+    wanted = _differing(disk, target, listed, deep=True)
+    if _size(wanted) > disk.free:
+        for path, file in disk.below(target).items():
+            if file.weights and path.partition(_SET_ASIDE)[0] in wanted:
+                disk.remove(path)
+    _check_room(_size(wanted), disk.free)
+    await _fetch(container, disk, listed, _size(wanted))
+    for path, file in disk.below(target).items():
+        if path in wanted and file.wear:
+            disk.files[f"{path}{_SET_ASIDE}{wall():.0f}"] = file
+    disk.files |= wanted
+    return listed
+
+
+async def _check(container: Container) -> None:
+    """Hash the weights. Unless they are damaged, remove the compiled kernels."""
+    container.on_healthy(lambda port, path: True)
+    findings = await _check_weights(container) if "--marker" in container.words else []
+    kernels = container.value("--kernels")
+    if kernels and "damaged" not in findings and container.files_at(kernels):
+        disk, folder = container.locate(kernels, to_write=True)
+        disk.remove(folder)
+        findings.append("kernels")
+    report = {"code": 0, "reason": "Done", "message": "the cache was checked", "findings": " ".join(findings)}
+    raise Exit(0, message=json.dumps(report))
+
+
+async def _check_weights(container: Container) -> list[str]:
+    disk, path = container.locate(container.value("--marker"))
+    marker = disk.files.get(path, File()).marker
+    if marker is None:
+        return ["damaged"]
+    await _hash(container, disk, dirname(path), marker)
+    differing = _differing(disk, dirname(path), marker, deep=True)
+    if _size(differing):
+        return ["damaged"]
+    return ["patched"] if differing else []
+
+
+async def _hash(container: Container, disk: Disk, target: str, marker: Marker) -> None:
+    """Take the time to read the files that have the right size."""
+    if size := _size(marker.files) - _size(_differing(disk, target, marker)):
+        container.state.journal.hashes.append(Work(container.pod, marker.selection[0], disk))
+        await asyncio.sleep(size / HASHED_PER_SECOND)
+
+
+async def _fetch(container: Container, disk: Disk, listed: Marker, size: int) -> None:
+    if size:
+        await _transfer(container, size, 1 if "stage" in container.words else listed.weights.download_seconds)
+        container.state.journal.downloads.append(Work(container.pod, container.value("--source"), disk))
+
+
+def _size(files: dict[str, File]) -> int:
+    return sum(file.size for file in files.values())
 
 
 def _selection(container: Container) -> tuple[str, ...]:
@@ -118,11 +194,13 @@ def _differing(disk: Disk, target: str, marker: Marker, *, deep: bool = False) -
     return differing
 
 
-async def _listing(container: Container) -> Marker:
+async def _listing(container: Container, repaired: Marker | None = None) -> Marker:
     """Find what is to be put in place: at the source, or in what the registry client has pulled."""
     source = container.value("--source")
     if "stage" not in container.words:
-        weights, chosen = await _look_up(container, container.value("--revision"))
+        pinned = container.value("--revision")
+        served = repaired.weights.commit if repaired else container.env.get(_SERVED_REVISION, "")
+        weights, chosen = await _look_up(container, pinned or served, or_newest=not pinned)
     elif pulled := container.files_at(container.value("--from")):
         weights = pulled[0].weights
         chosen = weights.files

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import json
 from dataclasses import dataclass
-from posixpath import dirname
 
 from noctaya_kit.simulation.connections import Connection
 from noctaya_operator.kube.objects import Object
@@ -70,7 +69,7 @@ async def _find_weights(container: Container, model: str) -> File:
         return await _from_hub(container, model)
     disk, place = container.locate(model)
     for path, file in disk.below(place).items():
-        if file.weights and place in {path, dirname(path)}:
+        if file.weights and path.endswith(file.weights.files):
             return file
     raise _Damaged(Obstacle.WEIGHTS, f"OSError: No such file or directory: '{model}'")
 
