@@ -1,4 +1,4 @@
-"""`noctaya validate`: what is wrong with models files and manifests. Reads files only."""
+"""`noctaya validate`: what is wrong with models files and manifests. Starts no model."""
 
 import shlex
 from collections.abc import Iterator
@@ -15,6 +15,7 @@ from noctaya_core.scaling.schedules import agenda_at, parse_schedules
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.plan.planning import local_command, plan_probes
+from noctaya_cli.machine.foresight import Foresight
 from noctaya_cli.machine.own_builds import find_program
 from noctaya_cli.manifests.gateway_validation import (
     describe_gateway,
@@ -101,7 +102,7 @@ def _validate_models_file(path: Path) -> Report:
     except OptionError as error:
         return Report(problems=(str(error),))
     problems, summary, names = list[str](), list[str](), set[str]()
-    sources = EntryModels(file)
+    sources, foresight = EntryModels(file), Foresight(run_path())
     for entry in file.entries:
         try:
             models = sources.of(entry)
@@ -118,6 +119,8 @@ def _validate_models_file(path: Path) -> Report:
             problems.append(printable(f"{entry.place}: {entry.name}: {error}"))
         words = f" -- {shlex.join(spec.engine_args)}" if spec.engine_args else ""
         summary += (f"{each.name}: {each.label}{words}" for each in models)
+        doubts = dict.fromkeys(doubt for each in models for doubt in foresight.doubts(spec, each))
+        summary += (f"warning: {entry.place}: {entry.name}: {doubt}" for doubt in doubts)
         if spec.min_replicas or spec.max_replicas > 1:
             summary.append(f"  replicas: {spec.min_replicas or 0} to {spec.max_replicas or 1}")
         summary += [f"  fallback: {spec.fallback}"] if spec.fallback else []

@@ -1,13 +1,9 @@
 """Update policies and new weights with `noctaya deploy`."""
 
-from pathlib import Path
-
 import pytest
 from noctaya_cli.cluster.access import SERVICES
 from noctaya_cli.deploy import applying, following
 from noctaya_cli.errors import OptionError
-from noctaya_cli.local.given.lineup import warnings_here
-from noctaya_cli.models.file.reading import read_models_file
 
 from .conftest import TOKEN, Deploy
 from .samples import Object
@@ -186,14 +182,6 @@ def test_a_remedy_is_said_once() -> None:
     with pytest.raises(OptionError) as raised:
         followed("Verify", rolled_back)
     assert str(raised.value).count("add memory") == 1
-
-
-def test_one_machine_says_that_the_policy_does_not_apply(tmp_path: Path) -> None:
-    file = tmp_path / "models.yaml"
-    file.write_text(OLD + "defaults: {updatePolicy: Verify}")
-    assert warnings_here(read_models_file(file)) == (
-        "`updatePolicy` is for clusters, and is ignored for chat",
-    )
 
 
 def with_condition(base: Object, kind: str, value: str, reason: str) -> Object:

@@ -9,7 +9,6 @@ from noctaya_cli.local.plan.planning import Provisions, plan_probes, plan_servic
 from noctaya_cli.manifests.rendering import PlanError
 from noctaya_cli.models.engines import GGUF_FAMILIES, PROGRAMS
 from noctaya_cli.shipped import FILES
-from noctaya_cli.text.notes import DRY_RUN_ONLY
 from noctaya_cli.validation import validate
 from noctaya_core.engine.families import FAMILIES
 from noctaya_core.engine.probes import health_path
@@ -31,7 +30,7 @@ def test_run_starts_what_validate_prints(host: Host, folder: Path, weights_cache
         line = " ".join((*plan.container.command, *plan.container.arguments))
         assert f"noctaya run starts: {line}\n" in printed or f"runtime {plan.runtime}: {line}" in printed
         assert line.split()[0] in {*PROGRAMS.values(), "noctaya-llamacpp", "/bin/sh"}
-        assert [each.code for each in plan.notes if "updatePolicy" in each.text] == [DRY_RUN_ONLY]
+        assert plan.rolls_back
         assert "vllm serve vllm" not in line
         assert "HF_MODULES_CACHE" not in dict(plan.container.environment)
         if plan.weights is not None:

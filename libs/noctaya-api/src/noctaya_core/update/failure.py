@@ -5,7 +5,15 @@ from typing import Final
 
 from noctaya_api.messages.probe import BROKEN, Finding, Outcome
 from noctaya_api.v1alpha1.llmservice_status import EngineFailure
+from noctaya_api.v1alpha1.llmservice_update import UpdateStatus
 
+from noctaya_core.engine.errors import CAUSES
+
+FINAL_CRASHES: Final = {cause.name for cause in CAUSES if cause.permanent} - {
+    "AccessDenied",
+    "MissingWeights",
+}
+"""A hub's outage or a Secret's content can cause the two exceptions."""
 PROBE_FAILED: Final = "ProbeFailed"
 """The reason of a revision that turned ready, and did not answer the gateway's probe."""
 
@@ -22,6 +30,12 @@ class Failure:
     """Whether another try could succeed without an edit."""
     grace: float = 0.0
     """Seconds for which it has to last before it ends an update."""
+
+
+def is_same_failure(failure: Failure, status: UpdateStatus) -> bool:
+    """Tell whether a failure is the one that ended the update, as far as the logs show."""
+    causes = {said.cause if said else None for said in (failure.engine, status.failure)}
+    return failure.reason == status.reason and len(causes) == 1
 
 
 def describe_finding(finding: Finding) -> str:

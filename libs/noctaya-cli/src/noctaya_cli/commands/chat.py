@@ -56,6 +56,9 @@ def chat(  # noqa: PLR0917 - typer turns parameters into options
         model = find_model(place, name, service=service, remark=note)
         if all(each.task not in {"", "generate"} for each in model.targets):
             fail(f"{name} can't chat: its task is to {model.targets[0].task}")
+        for target in model.targets:
+            if target.update and target.update.is_rolled_back:
+                note(f"{target.name}: {target.update.cause}")
         conversation = Conversation(model, api_key=api_key.strip(), remark=note, system=system)
         if prompt is None and can_ask():
             _converse(conversation, history=not no_history)

@@ -56,7 +56,7 @@ class LocalControl:
         state = self.state() or self.run.state.model_copy(
             update={"services": (), "remotes": (), "memory": ()}
         )
-        problems = [f"{name} is left out: {reason}" for name, reason in state.left_out.items()]
+        problems = [f"{name} {state.fate_of(name)}" for name in state.left_out]
         if state.edit_refusal:
             problems.insert(0, f"The last edit was refused: {state.edit_refusal}")
         hint = f" in {state.models_file}; `noctaya add MODEL` adds one" if state.models_file else ""

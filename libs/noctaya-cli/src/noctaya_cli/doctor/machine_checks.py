@@ -234,9 +234,9 @@ def _check_run(control: LocalControl) -> Iterator[Finding]:
     yield good("run", f"process {state.pid} {doing}" + (f" at {address}" if address else ""))
     if state.edit_refusal:
         yield problem("run", f"the last edit was refused: {state.edit_refusal}", remedy=_CORRECT)
-    for name, reason in state.left_out.items():
+    for name in state.left_out:
         remedy = "Remove the cause and save the models file again, or restart the run."
-        yield problem("run", f"{name} is left out: {' '.join(reason.split())}", remedy=remedy)
+        yield problem("run", f"{name} {' '.join(state.fate_of(name).split())}", remedy=remedy)
     for service in services:
         for each in local_findings(service):
             advice = advice_on(each, service, control.target)

@@ -57,6 +57,7 @@ class EventKind(StrEnum):
     EXAMPLE = "example"
     RELOADED = "reloaded"
     EDIT_REFUSED = "edit_refused"
+    FILES_REPLACED = "files_replaced"
     DOWNLOAD_STARTED = "download_started"
     DOWNLOAD_PROGRESS = "download_progress"
     DOWNLOAD_FINISHED = "download_finished"

@@ -9,11 +9,14 @@ from pathlib import Path
 
 from noctaya_api import names
 from noctaya_api.keep import time_text
+from noctaya_api.messages.probe import FILE_SUFFIX, ProbeNotice
 from noctaya_api.v1alpha1.llmservice_status import PrewarmState, PrewarmStatus
 from noctaya_core.scaling.override import Override
 
 from noctaya_cli.local.machine import ControlFile
-from noctaya_cli.local.plan.gateway_plan import endpoints_file, failure_file, notice_file
+from noctaya_cli.local.plan.gateway_plan import endpoints_file, failure_file, notice_file, running_file
+
+FILES_INCOMPLETE = "the model's files are missing or incomplete; `noctaya status` says which"
 
 
 class GatewayFiles:
@@ -23,13 +26,15 @@ class GatewayFiles:
         self._endpoints = ControlFile(endpoints_file(directory, service), failed=failed)
         self._failure = ControlFile(failure_file(directory, service), failed=failed)
         self._notice = ControlFile(notice_file(directory, service), failed=failed)
+        self._probe = ControlFile(Path(f"{running_file(directory, service)}{FILE_SUFFIX}"), failed=failed)
+        self._all = self._endpoints, self._failure, self._notice, self._probe
         self._generation = ""
         self._restart_at = 0.0
 
     @property
     def are_written(self) -> bool:
         """Whether no text waits for the disk."""
-        return all(file.is_written for file in (self._endpoints, self._failure, self._notice))
+        return all(file.is_written for file in self._all)
 
     def endpoints(self, addresses: list[str]) -> None:
         """Name the replicas that may get requests."""
@@ -38,6 +43,10 @@ class GatewayFiles:
     def notice(self, text: str) -> None:
         """Say why no replica starts; empty when one may."""
         self._notice.tell_if_new(text)
+
+    def probe(self, notice: ProbeNotice) -> None:
+        """Say which replicas get a test request, and which get no client."""
+        self._probe.tell_if_new(notice.text() if notice.id or notice.barred else "")
 
     def refuse(self, reason: str, *, restart_in: float = 0.0) -> None:
         """End the wait of the held requests. No engine starts for the next `restart_in` seconds."""
@@ -58,7 +67,7 @@ class GatewayFiles:
 
     def retry(self) -> None:
         """Write what a full disk has refused."""
-        for file in (self._endpoints, self._failure, self._notice):
+        for file in self._all:
             file.retry()
 
 
@@ -77,6 +86,13 @@ def prewarm_notice(prewarm: PrewarmStatus | None, now: datetime) -> str:
         return _notice(prewarm_failure(prewarm), None, state=names.NOTICE_FAILED)
     ready_at = None if prewarm.eta_seconds is None else now + timedelta(seconds=prewarm.eta_seconds)
     return _notice("the weights of the model are being downloaded", ready_at)
+
+
+def files_notice(*, holds: bool, is_hopeless: bool) -> str:
+    """Empty unless the model's own files are being replaced. Clients are not told their paths."""
+    if is_hopeless:
+        return _notice(FILES_INCOMPLETE, None, state=names.NOTICE_FAILED)
+    return _notice("the model's files are being replaced", None) if holds else ""
 
 
 def refusal(override: Override, prewarm: PrewarmStatus | None, *, deadline: datetime) -> str:

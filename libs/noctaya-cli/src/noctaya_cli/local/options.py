@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from difflib import get_close_matches
 from pathlib import Path
@@ -50,6 +50,9 @@ class Editable(Protocol):
 
     def after_edit(self, options: RunOptions) -> RunOptions:
         """The options with the file as it is now. Raises OptionError or ManifestError."""
+
+    def with_new_files(self, options: RunOptions, models: Collection[str]) -> RunOptions:
+        """The options with these models planned for what their paths hold now."""
 
     def has_news(self) -> bool:
         """Whether a source has answered since the last `after_edit`."""

@@ -193,6 +193,16 @@ class RunState(_Document):
         """Its services, and then its remote models in the same form."""
         return (*self.services, *(each.as_service(self.url) for each in self.remotes))
 
+    def keeps_previous(self, name: str) -> bool:
+        """Tell whether a model of `left_out` is served as it was before its edit."""
+        statuses = (each.object.get("status", {}) for each in self.services if each.name == name)
+        return any(each.get("prewarm", {}).get("state", "Complete") == "Complete" for each in statuses)
+
+    def fate_of(self, name: str) -> str:
+        """Say what has become of a model of `left_out`, and why."""
+        fate = "keeps its previous settings" if self.keeps_previous(name) else "is left out"
+        return f"{fate}: {self.left_out[name]}"
+
 
 @dataclass(frozen=True, kw_only=True)
 class Run:

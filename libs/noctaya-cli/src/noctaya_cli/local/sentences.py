@@ -42,6 +42,7 @@ SENTENCES = {
     EventKind.EXAMPLE: "try: {command}",
     EventKind.RELOADED: "{files} reloaded: {text}",
     EventKind.EDIT_REFUSED: "the edit is refused:\n{text}",
+    EventKind.FILES_REPLACED: "its files have been replaced, and the new ones answer from now on",
     EventKind.DOWNLOAD_STARTED: "downloading {model}",
     EventKind.DOWNLOAD_PROGRESS: "download: {text}",
     EventKind.DOWNLOAD_FINISHED: "downloaded {model}",

@@ -8,23 +8,21 @@ A service without replicas, demand or overrides rests: it only listens to the sc
 import asyncio
 import contextlib
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Final
 
-from noctaya_api import names
 from noctaya_api.gateway_services import ListedService
 from noctaya_api.keep import Keep
-from noctaya_api.messages.model_description import parse_description
+from noctaya_api.messages.probe import Mode, ProbeNotice
 from noctaya_api.v1alpha1.llmservice_status import PrewarmStatus, StopState
-from noctaya_api.v1alpha1.vendor import Vendor
-from noctaya_core.engine.cpu_only import cpu_only_line
-from noctaya_core.engine.settings import CommandLine
+from noctaya_api.v1alpha1.llmservice_update import UpdateStatus
 from noctaya_core.scaling.override import Override
 
 from noctaya_cli.local.events import EventKind, EventLog, note_event
+from noctaya_cli.local.file_watch import FileWatch
 from noctaya_cli.local.gateway.process import Gateway
 from noctaya_cli.local.gateway_files import GatewayFiles, asleep_notice, prewarm_notice, refusal
 from noctaya_cli.local.gateway_watch import GatewayWatch
@@ -32,10 +30,11 @@ from noctaya_cli.local.machine import Machine, replica_logs
 from noctaya_cli.local.memory.watch import MemoryWatch
 from noctaya_cli.local.plan.scaling_policy import Scaling
 from noctaya_cli.local.plan.service_plan import DiskCache, ServicePlan
+from noctaya_cli.local.processor import check_processor
 from noctaya_cli.local.prompt_cache.exchange import Exchange
 from noctaya_cli.local.replicas.listeners import ListenerCheck
-from noctaya_cli.local.replicas.log_tail import bound_size, read_beginning
-from noctaya_cli.local.replicas.replica import Replica, ReplicaHost, ReplicaPhase
+from noctaya_cli.local.replicas.log_tail import bound_size
+from noctaya_cli.local.replicas.replica import ReplicaHost, ReplicaPhase
 from noctaya_cli.local.replicas.replica_set import ReplicaSet
 from noctaya_cli.local.request_files import RequestFiles
 from noctaya_cli.local.scaling.claim import Claim
@@ -49,14 +48,11 @@ from noctaya_cli.local.supervision import Holds, Supervision
 from noctaya_cli.local.timeline import TimelineRecorder
 from noctaya_cli.local.trouble import FailureWatch, Trouble
 from noctaya_cli.local.usage import UsageRecorder
-from noctaya_cli.models.engines import keeps_weights_in_ram
-from noctaya_cli.models.on_disk.mounts import await_files
 from noctaya_cli.text.notes import DRY_RUN_ONLY
-from noctaya_cli.views.processor import cpu_problem
-from noctaya_cli.views.remedies import LOCAL_REMEDIES
 
 LONGEST_REST: Final = 600.0
 """Seconds after which a service that rests looks again, since what is known of its memory may expire."""
+_TELLING_EVENTS: Final = {EventKind.PROCESS_STARTED, EventKind.REPLICA_READY, EventKind.REPLICA_EXITED}
 _CONNECTION_EVENTS: Final = {EventKind.KEDA_CONNECTED, EventKind.KEDA_DISCONNECTED, EventKind.SCALER_LOST}
 
 
@@ -78,6 +74,11 @@ class LocalService:
     ) -> None:
         self.plan = plan
         self.url = url
+        self.observer: Callable[[], None] = lambda: None
+        """Called after each look, and when a replica's process starts, is ready or ends."""
+        self._update: UpdateStatus | None = None
+        self._awaits_proof = False
+        self._longest_rest = LONGEST_REST
         self._gateway = gateway
         self._events = events
         self._directory = machine.directory
@@ -91,7 +92,7 @@ class LocalService:
         self._phase = Phase.PENDING
         self._turn_notice = ""
         self._prewarm: PrewarmStatus | None = None
-        self._failures = FailureWatch(plan.name, directory=machine.directory, timelines=timelines)
+        self.failures = FailureWatch(plan.name, directory=machine.directory, timelines=timelines)
         self._keda: Keda | None = None
         key = f"{plan.namespace}/{plan.name}" if plan.standby else ""
         self._watch = GatewayWatch(gateway, plan.name, events=events, timelines=timelines, standby_key=key)
@@ -114,7 +115,13 @@ class LocalService:
             gateway_pid=lambda: gateway.pid,
             note=lambda text: self._emit(EventKind.NOTE, text=text),
         )
-        self._replicas = ReplicaSet(
+        self.file_watch: FileWatch = FileWatch(
+            lambda: self.plan.files,
+            lambda: self.replicas.replicas,
+            changed=self._apply_overrides,
+            completed=lambda: self._emit(EventKind.FILES_REPLACED),
+        )
+        self.replicas = ReplicaSet(
             plan.container,
             service=plan.name,
             host=ReplicaHost(
@@ -129,7 +136,7 @@ class LocalService:
                 has_demand=lambda: self._scaling.active,
                 has_answered=self._watch.has_answered,
                 saver=self._exchange,
-                await_files=await_files,
+                await_files=self.file_watch.before_start,
             ),
             ports=machine.ports,
             changed=self._changed,
@@ -142,7 +149,7 @@ class LocalService:
         self._stopper = Stopper(
             plan.name,
             files=self._requests,
-            replicas=self._replicas,
+            replicas=self.replicas,
             timeout=lambda: self.plan.turns.yield_timeout,
             activity=gateway.activity,
             changed=self._apply_overrides,
@@ -155,7 +162,7 @@ class LocalService:
                 plan.name,
                 plan.turns,
                 scaling=self._scaling,
-                replicas=self._replicas,
+                replicas=self.replicas,
                 changed=rotation.changed,
                 activated=lambda: self._keda_event(EventKind.ACTIVATED, by="poll"),
                 announce=self._announce_turn,
@@ -164,12 +171,12 @@ class LocalService:
             )
             rotation.join(self._claim)
         self._gauge = memory.follow(self._claim, lambda: self.plan) if memory and self._claim else None
-        self._scale = self._replicas.scale if self._claim is None else self._claim.scale
+        self._scale = self.replicas.scale if self._claim is None else self._claim.scale
 
     @property
     def logs(self) -> dict[str, Path]:
         """Log file of every replica that is running, by its name."""
-        return {replica.name: replica.log for replica in self._replicas.replicas}
+        return {replica.name: replica.log for replica in self.replicas.replicas}
 
     @property
     def rests(self) -> bool:
@@ -185,11 +192,11 @@ class LocalService:
     def preloadable(self) -> Preloadable:
         """Its parts and its present state, for preloading."""
         limit, waits = self.plan.endpoint.activation_timeout, not self._watch.had_device
-        return Preloadable(self._scaling, self._replicas, self._claim, start_limit=limit, awaits_device=waits)
+        return Preloadable(self._scaling, self.replicas, self._claim, start_limit=limit, awaits_device=waits)
 
     def prepare(self) -> None:
         """Write what the gateway reads at its start, or after an edit has replaced the engine."""
-        self._files.endpoints(self._replicas.endpoints)
+        self._files.endpoints(self.replicas.endpoints)
         self._files.forget_failures()
         self._publish_notice()
 
@@ -212,27 +219,27 @@ class LocalService:
     @property
     def is_rolling(self) -> bool:
         """Whether replicas from before an edit still get requests."""
-        return bool(self._replicas.outdated)
+        return bool(self.replicas.outdated)
 
     @property
     def can_roll(self) -> bool:
         """Whether a replica would serve while another is replaced."""
-        return self._replicas.ready > 0 and (len(self._replicas.live) > 1 or self.is_rolling)
+        return self.replicas.ready > 0 and (len(self.replicas.live) > 1 or self.is_rolling)
 
     def update(self, plan: ServicePlan) -> None:
         """Follow a plan. Unless `can_update` holds, its replicas are replaced one after the other."""
         if not self.can_update(plan):
             self.forget_failures()
-            for replica in self._replicas.replicas:
-                replica.is_outdated = True
+            for replica in self.replicas.replicas:
+                replica.is_outdated = not replica.runs(plan.container)
             if self._claim is not None:
                 self._claim.keep_sizes()
         if plan.keep != self.plan.keep:
             self._requests.forget_keep()
         if plan != self.plan:
-            self._failures.spec_changed()
+            self.failures.spec_changed()
         self.plan = plan
-        self._replicas.update(plan.container)
+        self.replicas.update(plan.container)
         self._scaling.update(plan.scaling)
         if self._keda is not None:
             self._keda.scaler = self._scaler()
@@ -244,6 +251,19 @@ class LocalService:
     def set_prompt_cache(self, cache: DiskCache) -> None:
         """Follow an edit of the prompt cache on disk, also while the service closes."""
         self._exchange.update(cache)
+
+    def set_update(self, update: UpdateStatus | None, *, next_look: float | None) -> None:
+        """Take the state of its update, which time alone may change in `next_look` seconds."""
+        self._longest_rest = min(next_look or LONGEST_REST, LONGEST_REST)
+        if update != self._update:
+            self._update = update
+            self.wake()
+
+    def set_probe(self, notice: ProbeNotice) -> None:
+        """Pass a notice to the gateway. No outdated replica stops while a successor is being proved."""
+        self._awaits_proof = notice.mode is Mode.PROVE and bool(notice.replicas)
+        if self.plan.rolls_back:
+            self._files.probe(notice)
 
     def set_prewarm(self, prewarm: PrewarmStatus | None) -> None:
         """Take the state of the download. No replica starts until it is complete."""
@@ -302,18 +322,23 @@ class LocalService:
         self._requests.forget_keep()
         self._requests.forget_stop()
 
+    def retire(self) -> None:
+        """Take room for no more replicas, since it is about to close."""
+        self._closing = True
+        if self._claim is not None:
+            self._claim.retire()
+
     async def close(self) -> None:
         """Drain and end all replicas; call it when nothing scales them any more."""
         if self._opened:
             self._timelines.end(self.plan.name, time.monotonic())
-        self._opened, self._closing = False, True
-        if self._claim is not None:
-            self._claim.retire()
+        self._opened = False
+        self.retire()
         if not self._gateway.stopping:
-            self._replicas.stop_all(drain=self.plan.endpoint.drain_timeout)
+            self.replicas.stop_all(drain=self.plan.endpoint.drain_timeout)
         async with asyncio.TaskGroup() as group:
             stops = group.create_task(self._stopper.cut_drain())
-            await self._replicas.close()
+            await self.replicas.close()
             stops.cancel()
         if self._rotation is not None and self._claim is not None:
             self._rotation.leave(self._claim)
@@ -323,7 +348,7 @@ class LocalService:
 
     def kill(self) -> None:
         """SIGKILL all replicas; `close` still has to be awaited."""
-        self._replicas.kill()
+        self.replicas.kill()
 
     def status(self) -> ServiceStatus:
         """A snapshot for people. While the service rests, it is the same object."""
@@ -336,7 +361,7 @@ class LocalService:
         return status
 
     def _snapshot(self) -> ServiceStatus:
-        name, live, stats = self.plan.name, self._replicas.live, self._watch.stats
+        name, live, stats = self.plan.name, self.replicas.live, self._watch.stats
         phase, reason = self._current_phase()
         without_room = 0 if self._claim is None else self._claim.without_room
         return ServiceStatus(
@@ -344,7 +369,7 @@ class LocalService:
             url=self.url,
             phase=phase,
             reason=reason,
-            ready=self._replicas.ready,
+            ready=self.replicas.ready,
             wanted=len(live) + without_room,
             listed=stats,
             activation=self._timelines.last(name),
@@ -353,13 +378,13 @@ class LocalService:
             needs=self._rotation.needs(self._claim) if self._rotation and self._claim else None,
             measured_size=None if self._gauge is None else self._gauge.measured,
             replica_names=tuple(self.logs),
-            pids=tuple(each.pid for each in self._replicas.replicas if each.pid is not None),
+            pids=tuple(each.pid for each in self.replicas.replicas if each.pid is not None),
             without_room=without_room,
             routed=self._routed,
             keep=self._clock.override.keep,
             stop=self._stopper.state,
             prewarm=self._prewarm,
-            failure=self._failures.last,
+            failure=self.failures.last,
             trouble=self._trouble(),
             cpu_line=next((replica.cpu_line for replica in live if replica.cpu_line), ""),
             standby=self._watch.standby if live else None,
@@ -368,6 +393,7 @@ class LocalService:
             ),
             former=self._timelines.former(name),
             events=self._timelines.events(name),
+            update=self._update,
             usage=self._usage.manifest(name),
         )
 
@@ -375,7 +401,8 @@ class LocalService:
     def _held(self) -> bool:
         """Whether no replica may run: asleep, without weights, or within a stop."""
         stopping = self._stopper.state is StopState.STOPPING
-        return stopping or self._clock.override.asleep or prewarm_phase(self._prewarm) is not None
+        lacks_weights = self.file_watch.holds or prewarm_phase(self._prewarm) is not None
+        return stopping or self._clock.override.asleep or lacks_weights
 
     def _emit(self, kind: EventKind, **details: object) -> None:
         self._events.emit(kind, details, service=self.plan.name)
@@ -388,39 +415,26 @@ class LocalService:
         return self._stopper.state is not None or (self._claim is not None and self._claim.draining)
 
     def _trouble(self) -> Trouble | None:
-        return self._watch.trouble(self._replicas.replicas, self._failures.last)
+        return self._watch.trouble(self.replicas.replicas, self.failures.last)
 
     def _replica_event(self, kind: EventKind, name: str, details: Mapping[str, object]) -> None:
-        if replica := next((each for each in self._replicas.replicas if each.name == name), None):
-            if kind is EventKind.REPLICA_READY:
-                self._check_processor(replica)
+        if replica := next((each for each in self.replicas.replicas if each.name == name), None):
+            if kind is EventKind.REPLICA_READY and (warning := check_processor(self.plan, replica)):
+                self._emit(EventKind.WARNING, text=warning)
+                self._changed()
             if self._gauge is not None and self._gauge.excuses(kind, replica):
                 return
             had_its_chance = self._opened and not self._held and self._watch.had_device
             timeout = self.plan.endpoint.activation_timeout
             limit = timeout if had_its_chance and not replica.was_delayed(timeout) else None
-            self._failures.replica_event(kind, replica, details, start_limit=limit)
+            self.failures.replica_event(kind, replica, details, start_limit=limit)
         self._events.emit(kind, details, service=self.plan.name, replica=name)
-
-    def _check_processor(self, replica: Replica) -> None:
-        """Warn if an engine that was planned for accelerators has become ready on the CPU."""
-        container = self.plan.container
-        line = CommandLine((*container.command, *container.arguments), dict(container.environment))
-        description = parse_description(self.plan.endpoint.optional.get(names.ENV_MODEL_DESCRIPTION, ""))
-        # The GPU of a Mac has the vendor `cpu`.
-        is_for_cpu = self.plan.turns.vendor == Vendor.CPU and not description.device_memory
-        if is_for_cpu or replica.cpu_line or keeps_weights_in_ram(line):
-            return
-        replica.cpu_line = cpu_only_line(read_beginning(replica.log, start=replica.log_start))
-        if replica.cpu_line:
-            problem = cpu_problem(replica.cpu_line)
-            action = LOCAL_REMEDIES[problem.reason].action.replace("SERVICE", self.plan.name)
-            self._emit(EventKind.WARNING, text=f"{problem.message}. {action}")
-            self._changed()
+        if kind in _TELLING_EVENTS:
+            self.observer()
 
     def _doomed(self, replica: str, reason: str, restart_in: float) -> None:
         """A replica can't come up: held requests are told now instead of at their timeout."""
-        failure = self._failures.last
+        failure = self.failures.last
         reason = failure.message(reason) if failure is not None else f"{replica}: {reason}"
         self._files.refuse(reason, restart_in=restart_in)
         self._emit(EventKind.ACTIVATION_DOOMED, reason=reason)
@@ -449,7 +463,7 @@ class LocalService:
         if self._stopper.state is StopState.STOPPING:
             self._files.forget_failures()
         deadline = datetime.now(UTC) + timedelta(seconds=self.plan.endpoint.activation_timeout)
-        if reason := refusal(override, self._prewarm, deadline=deadline):
+        if reason := refusal(override, self._prewarm, deadline=deadline) or self.file_watch.refusal:
             self._files.refuse(reason)
         if self._supervision is not None:
             self._supervision.preload = self.plan.preload
@@ -466,9 +480,9 @@ class LocalService:
 
     def _changed(self) -> None:
         """Something about the replicas changed: tell the gateway and the phase's readers."""
-        self._scaling.resident = self._replicas.ready > 0
-        self._files.endpoints(self._replicas.endpoints)
-        if {replica.phase for replica in self._replicas.live} != {ReplicaPhase.BACKOFF}:
+        self._scaling.resident = self.replicas.ready > 0
+        self._files.endpoints(self.replicas.endpoints)
+        if {replica.phase for replica in self.replicas.live} != {ReplicaPhase.BACKOFF}:
             self._files.end_pause()
         if self._rotation is not None:
             self._rotation.changed()
@@ -485,16 +499,17 @@ class LocalService:
         self._files.notice(
             asleep_notice(self._clock.override)
             or prewarm_notice(self._prewarm, datetime.now(UTC))
+            or self.file_watch.notice
             or self._stopper.notice
             or self._turn_notice
         )
 
     def _publish_phase(self) -> None:
         self.wake()
-        if self._opened and not self._replicas.live and not self._scaling.replicas:
+        if self._opened and not self.replicas.live and not self._scaling.replicas:
             self._timelines.end(self.plan.name, time.monotonic())
         waits = bool(self._rotation and self._claim and self._rotation.waits(self._claim))
-        self._usage.observe(self.plan, self._replicas, standby=self._watch.standby, waits=waits)
+        self._usage.observe(self.plan, self.replicas, standby=self._watch.standby, waits=waits)
         if self._claim is not None:
             self._claim.on_standby = self._watch.is_asleep
             self._claim.stalled = (trouble := self._trouble()) is not None and trouble.stalls
@@ -505,11 +520,13 @@ class LocalService:
             self._emit(EventKind.PHASE, phase=phase, reason=reason)
 
     def _current_phase(self) -> tuple[Phase, str]:
+        if self.file_watch.phase is not None:
+            return self.file_watch.phase
         phase, reason = prewarm_phase(self._prewarm) or classify_phase(
-            self._replicas.live,
+            self.replicas.live,
             minimum=self._scaling.minimum,
             trouble=self._trouble(),
-            failure=self._failures.last,
+            failure=self.failures.last,
             standby=self._watch.standby,
         )
         if reason or self._claim is None or not (turn := self._claim.explanation()):
@@ -520,13 +537,14 @@ class LocalService:
     def _is_unused(self) -> bool:
         """Whether it has no replica, wants none, and has no override to follow."""
         return not (
-            self._replicas.replicas
+            self.replicas.replicas
             or self._scaling.replicas
             or self._scaling.active
             or (self._claim is not None and self._claim.takes_part)
             or self.plan.schedules
             or self._clock.override.keep
             or self._stopper.state
+            or self.file_watch.holds
             or self._requests.exist()
         )
 
@@ -540,14 +558,15 @@ class LocalService:
     async def _rest(self) -> None:
         self._woken.clear()
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(LONGEST_REST):
+            async with asyncio.timeout(self._longest_rest):
                 await self._woken.wait()
         self.wake()
 
     async def _work(self, keda: Keda) -> None:
         """Poll the scaler, the gateway, the clock and the commands' files until it may rest."""
         async with asyncio.TaskGroup() as group:
-            polls = [group.create_task(job) for job in (keda.poll(), self._clock.run(), self._stopper.run())]
+            jobs = keda.poll(), self._clock.run(), self._stopper.run(), self.file_watch.run()
+            polls = [group.create_task(job) for job in jobs]
             await self._look()
             while not self._may_rest:
                 await self._watch.pause()
@@ -560,20 +579,21 @@ class LocalService:
         self._scale(self._scaling.replicas)
         claim, rotation = self._claim, self._rotation
         has_room = claim and rotation and claim.without_room and rotation.free_node(claim) is not None
-        self._replicas.stop_outdated(awaits_replica=bool(has_room))
+        self.replicas.stop_outdated(awaits_replica=bool(has_room) or self._awaits_proof)
 
     async def _look(self) -> None:
         await self._watch.look()
         if (stats := self._watch.stats) is not None:
             self._usage.read_busy(self.plan.name, stats.busy_seconds)
-            self._replicas.judge(stats, now=datetime.now(UTC).timestamp())
+            self.replicas.judge(stats, now=datetime.now(UTC).timestamp())
         for log in self.logs.values():
             await asyncio.to_thread(bound_size, log)
-        await self._listeners.look(self._replicas.replicas)
+        await self._listeners.look(self.replicas.replicas)
         self._files.retry()
         (self._supervision or self._holds).retry()
         if self._gauge is not None:
             self._gauge.look(self._watch.standby)
+        self.observer()
         if self.is_rolling and not (self._drains() or self._gateway.stopping):
             self._roll()
         self._publish_phase()

@@ -37,6 +37,7 @@ from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.plan.sharing import describe_sharing, sleep_warning
 from noctaya_cli.local.prompt_cache.exchange import sweep_regularly
 from noctaya_cli.local.reload.fleet import Fleet, Lookout
+from noctaya_cli.local.reload.new_files import NewFiles
 from noctaya_cli.local.reload.reloader import Reloader
 from noctaya_cli.local.replicas.accelerators import Accelerators, TooFewVisible
 from noctaya_cli.local.replicas.child import base_environment, spawn_guarded
@@ -266,6 +267,7 @@ async def run_plans(
         elif options.watched:
             beside.append(reloader.run)
         beside += [
+            NewFiles(fleet, reloader, events).run,
             partial(sweep_regularly, lambda: fleet.plans),
             gateway.watch_ports,
             *watch_devices(rotation, watch, reloader, environment, events),

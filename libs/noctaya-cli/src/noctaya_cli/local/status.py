@@ -24,6 +24,7 @@ from noctaya_api.v1alpha1.llmservice_status import (
     StopState,
     TurnStatus,
 )
+from noctaya_api.v1alpha1.llmservice_update import UpdateStatus
 from noctaya_core.activation_timeline import swap_fields, wake_record
 from noctaya_core.engine.tasks import stated_task
 from noctaya_core.turns.messages import CALLED_OFF
@@ -47,7 +48,15 @@ from noctaya_cli.views.prompt_cache import PromptCacheView
 from noctaya_cli.views.remedies import REPLICA_FAILED
 from noctaya_cli.views.service_view import Happening
 
-__all__ = ["Phase", "ServiceStatus", "classify_phase", "object_of", "prewarm_phase", "record_of"]
+__all__ = [
+    "Phase",
+    "ServiceStatus",
+    "classify_phase",
+    "failure_fields",
+    "object_of",
+    "prewarm_phase",
+    "record_of",
+]
 
 _WARNINGS = frozenset({EventKind.WARNING, EventKind.REPLICA_EXITED, EventKind.REPLICA_UNREADY})
 _RESIDENT_PHASES: dict[str, Phase] = {
@@ -102,6 +111,7 @@ class ServiceStatus:
     """The latest that matter to people, the newest first."""
     usage: Mapping[str, Any] | None = None
     """`status.usage` as JSON."""
+    update: UpdateStatus | None = None
     routed: bool = True
     """False until the gateway has read the service's document."""
 
@@ -240,10 +250,11 @@ def object_of(status: ServiceStatus) -> dict[str, Any]:
         "turn": status.turn and status.turn.manifest(),
         "standby": _standby(status),
         "lastStop": status.stop and {"state": status.stop, "message": _stop_message(status)},
-        "lastFailure": status.failure and _failure(status.failure),
+        "lastFailure": status.failure and failure_fields(status.failure),
         "lastActivation": status.activation
         and record_of(status.activation, failing=status.phase is Phase.DEGRADED),
         "recentActivations": [record_of(each) for each in status.former],
+        "update": status.update and status.update.manifest(),
         "usage": status.usage,
     }
     return {
@@ -322,7 +333,8 @@ def _keep(keep: Keep, maximum: int) -> dict[str, Any]:
     return _present({"state": keep.state, "replicas": min(keep.replicas, maximum), "until": until})
 
 
-def _failure(failure: Failure) -> dict[str, Any]:
+def failure_fields(failure: Failure) -> dict[str, Any]:
+    """Describe a failure as an EngineFailure."""
     code = failure.reason.removeprefix("exit code ")
     message = failure.said or f"{failure.reason}; it printed nothing"
     if failure.said and not failure.by_itself:  # its last words are no error then

@@ -47,6 +47,7 @@ class CommandModel:
             "model": {"source": {"uri": f"pvc://{spec.name}"}, "task": spec.task and str(spec.task)},
             "runtime": {"name": self._runtime_name},
             "resources": resources,
+            "updatePolicy": spec.update_policy or None,
             **command_fields(spec),
         }
         annotations = {}

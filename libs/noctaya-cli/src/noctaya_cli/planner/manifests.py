@@ -148,7 +148,7 @@ def service_manifest(
         scaling=scaling | _given(standby=spec.standby, priority=spec.priority, concurrency=concurrency),
         cache=cache,
         endpoint=_endpoint(spec, target, stored) | _fallback(spec, model.task or "") | isolation,
-        updatePolicy="" if target.is_machine else _update_policy(spec, target, stored),
+        updatePolicy=spec.update_policy if target.is_machine else _update_policy(spec, target, stored),
     )
     description = ModelDescription(engine=placement.family)
     with suppress(ValidationError):  # a model runs without a description, and its scaling is checked later

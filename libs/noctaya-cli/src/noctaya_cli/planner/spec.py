@@ -9,7 +9,7 @@ from typing import Final
 from noctaya_cli.errors import OptionError
 from noctaya_cli.models.file.fields import DEFAULT_SLEEP_AFTER, replicas_problem
 from noctaya_cli.models.settings.declared import (
-    CLUSTER_SETTINGS,
+    IGNORED_BY_RUN,
     SETTINGS,
     GivenSettings,
     Settings,
@@ -98,7 +98,7 @@ class ModelSpec(Settings):
 def entry_spec(options: ModelSpec, settings: GivenSettings, *, uri: str, name: str) -> ModelSpec:
     """Make the spec of a file's model. The command line's `options` fill what the file leaves out."""
     # The arguments after -- are for the command line's own models.
-    spec = options.taking(settings, (settings.given - CLUSTER_SETTINGS) | {"engine_args", "env"})
+    spec = options.taking(settings, (settings.given - IGNORED_BY_RUN) | {"engine_args", "env"})
     idle = spec.sleep_after or duration_text(DEFAULT_SLEEP_AFTER)
     return replace(spec, uri=uri, name=name, from_file=True, sleep_after=idle)
 

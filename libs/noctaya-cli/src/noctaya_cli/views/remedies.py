@@ -514,6 +514,11 @@ REPLICA_FAILED: Final = "ReplicaFailed"
 RUN_UNRESPONSIVE: Final = "RunUnresponsive"
 
 LOCAL_REMEDIES: Final[dict[str, Remedy]] = {
+    ObservationReason.UPDATE_FAILED: Remedy(
+        "The edited model did not start or did not answer, so its previous settings are running.",
+        "Correct the edit or undo it, since the next run has no previous settings. "
+        "`noctaya logs SERVICE --failed` shows the output of an engine that crashed.",
+    ),
     REPLICA_FAILED: Remedy(
         "The engine keeps exiting, or can't be started.",
         "Correct the engine's error. An edited file takes effect when you save it, and "

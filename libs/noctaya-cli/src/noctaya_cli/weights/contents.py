@@ -56,6 +56,11 @@ class Contents:
     """The version that the cache had when the source was listed, which is no news."""
 
     @property
+    def path(self) -> Path | None:
+        """The file or folder of a model that was given by its path."""
+        return None if self.source or self.ollama else Path(self.label)
+
+    @property
     def is_outdated(self) -> bool:
         """Whether the cache has got another version of the model since this listing."""
         known = {"", self.listing.revision, self.former_revision}

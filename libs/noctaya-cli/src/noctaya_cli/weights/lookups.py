@@ -13,6 +13,7 @@ from noctaya_api.model_source import ModelSource
 
 from noctaya_cli.errors import ModelUnavailable
 from noctaya_cli.models.file.sources import Located
+from noctaya_cli.models.on_disk.model_files import read_model_files
 from noctaya_cli.weights.contents import Contents, Neighbours, list_neighbours, read_contents, read_newest
 
 MAX_INSPECTIONS: Final = 4
@@ -58,6 +59,11 @@ class Lookups:
         """Have the next `read` ask the sources that failed again."""
         for each in self._lookups.values():
             each.is_stale = each.done.is_set() and isinstance(each.result, ModelUnavailable)
+
+    def forget(self, contents: Contents) -> None:
+        """Have the next `read` list this model again."""
+        for each in self._lookups.values():
+            each.is_stale |= each.result is contents
 
     def read(self, models: Iterable[Located], *, wait: float | None) -> list[Contents | ModelUnavailable]:
         """Each model's files or failure. Waits so many seconds for sources that are new; None for all."""
@@ -105,6 +111,6 @@ def _fill(
 def _key(model: Located) -> Hashable:
     if isinstance(path := model.model, Path):
         with suppress(OSError):
-            stats = map(Path.stat, sorted(path.iterdir()) if path.is_dir() else [path])
-            return path, *((each.st_ino, each.st_mtime_ns, each.st_size) for each in stats)
+            files = read_model_files([path, *sorted(path.glob("*.gguf"))])
+            return path, *(stamp for stamps in files.values() for stamp in stamps.items())
     return model.label if isinstance(model.model, ModelSource) else model.model

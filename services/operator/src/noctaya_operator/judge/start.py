@@ -16,8 +16,7 @@ from noctaya_api.conditions import ObservationReason, WaitCause
 from noctaya_core.cluster.pull_failure import is_wrong_image
 from noctaya_core.cluster.quotas import is_quota_full
 from noctaya_core.cluster.waits import WAITS, Outlook
-from noctaya_core.engine.errors import CAUSES
-from noctaya_core.update.failure import PROBE_FAILED, Failure
+from noctaya_core.update.failure import FINAL_CRASHES, PROBE_FAILED, Failure
 from noctaya_service.text.log_text import safe_line
 
 from noctaya_operator.judge.admission import ENGINE, replica_failure
@@ -53,11 +52,6 @@ CLUSTER_DELAY: Final = 60.0
 """Seconds in which an autoscaler may offer a node, and a missing object may still be applied."""
 FIRST_ANSWER: Final = 300.0
 """The least seconds for an answer to the probe, since an engine may compile its kernels first."""
-_FINAL_CRASHES: Final = {cause.name for cause in CAUSES if cause.permanent} - {
-    "AccessDenied",
-    "MissingWeights",
-}
-"""A hub's outage or a Secret's content can cause the two exceptions."""
 
 
 def judge_start(snapshot: Snapshot, stamp: str) -> StartVerdict:
@@ -139,7 +133,7 @@ def _crash(snapshot: Snapshot, pods: Sequence[Object]) -> Failure | None:
     reason = ObservationReason.OOM_KILLED if is_oom else ObservationReason.CRASH_LOOP_BACK_OFF
     ending = "ran out of memory" if is_oom else f"ended with exit code {crash.exit_code}"
     remedy = f"; {said.remedy}" if said and said.remedy else ""
-    is_final = said is not None and said.cause in _FINAL_CRASHES
+    is_final = said is not None and said.cause in FINAL_CRASHES
     return Failure(reason, f"the new engine {ending}{remedy}", said, may_pass=not is_final)
 
 

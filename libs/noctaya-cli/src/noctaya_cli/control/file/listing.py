@@ -65,8 +65,10 @@ def run_rows(control: LocalControl) -> list[ModelRow]:
         with suppress(OptionError):
             names = {each.service: each.name for each in read_models_file(Path(state.models_file)).models}
     served = rows_of(control.fleet())
-    rows = [row for row in served if row.name not in state.left_out]
-    # A model that lacks its new weights may go on serving, and its fallback answers for it.
+    kept = {name: state.fate_of(name) for name in state.left_out if state.keeps_previous(name)}
+    absent = {name: reason for name, reason in state.left_out.items() if name not in kept}
+    rows = [replace(row, problem=kept.get(row.name, row.problem)) for row in served if row.name not in absent]
+    # The fallback answers for a model that lacks its weights.
     fallbacks = {row.name: row.fallback for row in served}
     rows += [
         ModelRow(
@@ -77,7 +79,7 @@ def run_rows(control: LocalControl) -> list[ModelRow]:
             problem=reason,
             fallback=fallbacks.get(name, ""),
         )
-        for name, reason in state.left_out.items()
+        for name, reason in absent.items()
     ]
     return [replace(row, name=names.get(row.service, row.name)) for row in rows]
 

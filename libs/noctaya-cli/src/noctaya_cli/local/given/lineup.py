@@ -23,7 +23,7 @@ from noctaya_cli.planner.manifests import hub_names, without_absent
 from noctaya_cli.planner.planning import Plan
 from noctaya_cli.planner.spec import ModelSpec, entry_spec
 from noctaya_cli.weights.companions import config_arguments, read_companions
-from noctaya_cli.weights.contents import Contents
+from noctaya_cli.weights.contents import Contents, read_contents
 from noctaya_cli.weights.lookups import PENDING, Lookups
 
 EDIT_WAIT: Final = 1.5
@@ -84,6 +84,14 @@ class Lineup:
         file, written = read_models_file(options.models_file), load_manifests(options.files)
         options = replace(with_edited_keys(options, file), file_warnings=warnings_here(file))
         return self.planned(file, written, wait=EDIT_WAIT).applied_to(options)
+
+    def with_new_files(self, options: RunOptions, models: Collection[str]) -> RunOptions:
+        """See Editable. Raises OptionError, ModelUnavailable or OSError."""
+        for spec in self.specs:
+            if spec.name in models and spec.contents:
+                self.lookups.forget(spec.contents)
+        given = tuple(_read_again(spec) if spec.name in models else spec for spec in self.given)
+        return replace(self, given=given).planned(self.file, self.written, wait=EDIT_WAIT).applied_to(options)
 
     def has_news(self) -> bool:
         """Whether a source has answered since the last `after_edit`."""
@@ -321,6 +329,11 @@ def _redirected(aliases: Targets, renamed: Mapping[str, str]) -> dict[str, tuple
     }
 
 
+def _read_again(spec: ModelSpec) -> ModelSpec:
+    path = spec.files.path
+    return with_named_files(replace(spec, contents=read_contents(path)) if path else spec)
+
+
 def with_named_files(spec: ModelSpec) -> ModelSpec:
     """Look up the files that a model's arguments and variables name."""
     if not (spec.engine_args or spec.env):
@@ -333,7 +346,7 @@ def with_named_files(spec: ModelSpec) -> ModelSpec:
 def warnings_here(file: ModelsFile) -> tuple[str, ...]:
     """List a file's warnings, and the fields whose owner may expect an effect that only a cluster has."""
     warnings = list(file.warnings)
-    for name in ("scheduler", "queue", "update_policy"):
+    for name in ("scheduler", "queue"):
         models = ", ".join(each.name for each in file.entries if each.settings.has(name))
         if models:
             warnings.append(f"`{FILE_SETTINGS[name].name}` is for clusters, and is ignored for {models}")

@@ -63,6 +63,11 @@ def notice_file(directory: Path, service: str) -> Path:
     return directory / f"{service}.notice"
 
 
+def running_file(directory: Path, service: str) -> Path:
+    """Name the file beside which a gateway reads the notice of a probe. A run doesn't write this one."""
+    return directory / f"{service}.running"
+
+
 def stop_file(directory: Path, service: str) -> Path:
     """Name the file of `noctaya stop` (see `RequestFiles`), which a gateway creates to unload a model."""
     return directory / f"{service}.stop"
@@ -241,6 +246,8 @@ def service_settings(service: ServicePlan, directory: Path) -> dict[str, str]:
         names.ENV_ACTIVATION_FAILURE_FILE: str(failure_file(directory, service.name)),
         names.ENV_PREWARMING_FILE: str(notice_file(directory, service.name)),
     }
+    if service.rolls_back:
+        settings[names.ENV_RUNNING_REPLICAS_FILE] = str(running_file(directory, service.name))
     if endpoint.api_key_file is not None:
         settings[names.ENV_CLIENT_API_KEY_FILE] = str(endpoint.api_key_file)
     if endpoint.engine_key_file is not None:

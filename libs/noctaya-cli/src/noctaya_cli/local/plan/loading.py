@@ -219,9 +219,10 @@ def _plan_given(
 ) -> ServicePlan:
     """Plan the processes of a model that the planner has written the objects for. Raises PlanError."""
     placement, traits, fit = model.placement, model.placement.traits, model.placement.fit
-    plan = plan_service(
-        service, model.runtime, replace(here, volumes=volumes_of(model), build=placement.engine.build)
+    here = replace(
+        here, volumes=volumes_of(model), build=placement.engine.build, source=model.spec.files.path
     )
+    plan = plan_service(service, model.runtime, here)
     plan = without_inherited(_with_fixed_model(plan), traits, options, shell=options.shell)
     plan = with_thread_limit(plan, placement.family, shell=options.shell, given=placement)
     has_key = has_own_key(placement.line.words, placement.line.env, placement.family)
@@ -232,6 +233,8 @@ def _plan_given(
     if (build := placement.engine.build).is_own:
         version = version_text(build.version) or build.label or "of an unknown version"
         plan = replace(plan, engine_version=version)
+    if build.crash:
+        plan = replace(plan, defect=f"the new engine can't run on this machine: {build.crash}")
     names = device_names(placement.family, placement.engine.build, placement.pool.cards, placement.line)
     turns = replace(plan.turns, memory=fit.estimate.host.total, has_given_size=bool(model.spec.memory))
     return replace(

@@ -20,6 +20,7 @@ from noctaya_api.v1alpha1.core import Probe as ApiProbe
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmgateway import CaRef
 from noctaya_api.v1alpha1.llmservice_scaling import EngineKeyRef, SecretKeyRef
+from noctaya_api.v1alpha1.llmservice_update import UpdatePolicy
 from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_core.engine.described import description_environment, with_idle_time
 from noctaya_core.engine.description import Build
@@ -52,6 +53,7 @@ from noctaya_service.demand.need import scale_out_of
 
 from noctaya_cli.fit.size import Capacity, Size
 from noctaya_cli.local.plan.loopback import on_loopback
+from noctaya_cli.local.plan.own_files import with_own_files
 from noctaya_cli.local.plan.probes import Exec, GrpcHealth, HttpGet, LazyModel, Probe, Probes, TcpSocket
 from noctaya_cli.local.plan.scaling_policy import ScalingPolicy
 from noctaya_cli.local.plan.service_plan import (
@@ -101,6 +103,7 @@ class Provisions:
     they are not counted. `expose_engines`: engines listen where their manifests say, not on loopback.
     `capacity`: the memory that models share by their sizes, None when they take whole accelerators.
     `build`: the program that the planner has found for a given model, None for a manifest's.
+    `source`: the file or folder of such a model, if it is given by its path.
     """
 
     volumes: Mapping[str, Path] = field(default_factory=dict)
@@ -110,6 +113,7 @@ class Provisions:
     expose_engines: bool = False
     capacity: Capacity | None = None
     build: Build | None = None
+    source: Path | None = None
 
 
 def _cluster_only_notes(service: LLMService) -> Iterator[Note]:
@@ -120,8 +124,8 @@ def _cluster_only_notes(service: LLMService) -> Iterator[Note]:
         yield note(
             "local", "endpoint.isolateEngine does nothing here: programs on this machine can reach the engine"
         )
-    if service.spec.update_policy:
-        yield note(DRY_RUN_ONLY, "updatePolicy does nothing on one machine")
+    if service.spec.update_policy is UpdatePolicy.VERIFY:
+        yield note(DRY_RUN_ONLY, "updatePolicy: Verify acts as Rollback on one machine")
 
 
 def plan_service(
@@ -175,7 +179,7 @@ def plan_service(
     notes += _cluster_only_notes(service)
     scaling = service.spec.scaling
     line = command_line(engine)
-    return ServicePlan(
+    plan = ServicePlan(
         name=service.metadata.name,
         namespace=namespace_of(service),
         runtime=runtime.name,
@@ -201,7 +205,10 @@ def plan_service(
         written_schedules=tuple(schedule.manifest() for schedule in scaling.schedules),
         keep=resolve_keep(service),
         standby=standby,
+        rolls_back=service.spec.update_policy in {UpdatePolicy.ROLLBACK, UpdatePolicy.VERIFY},
     )
+    in_volume = volumes[source.claim] / source.subpath if source.scheme is Scheme.PVC else None
+    return with_own_files(plan, provisions.source or in_volume)
 
 
 def plan_turns(

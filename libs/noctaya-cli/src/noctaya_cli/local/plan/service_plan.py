@@ -24,6 +24,7 @@ from noctaya_cli.fit.size import Size
 from noctaya_cli.local.plan.probes import Probes
 from noctaya_cli.local.plan.scaling_policy import ScalingPolicy
 from noctaya_cli.models.on_disk.hub_cache import HubCache
+from noctaya_cli.models.on_disk.model_files import ModelFiles
 from noctaya_cli.text.notes import Note
 from noctaya_cli.views.origin import Origin
 
@@ -269,6 +270,12 @@ class ServicePlan:
     preload: bool = False
     """Whether it starts when the run begins, if it fits."""
     prompt_cache: DiskCache = DiskCache()
+    files: ModelFiles = field(default_factory=dict)
+    """The user's own weights, configuration and tokenizer."""
+    rolls_back: bool = False
+    """Whether the last plan that has served runs again if this engine fails."""
+    defect: str = ""
+    """Why its program is not expected to start."""
     remote: RemoteModel | None = None
     """The server that answers, for a plan that has no engine."""
 
@@ -283,4 +290,4 @@ class ServicePlan:
         process = replace(self.container, drain=0.0, grace=0.0)
         supervisor = self.standby and self.standby.settings
         devices = self.turns.accelerators, self.turns.vendor, self.turns.cards, self.turns.size is None
-        return self.name, self.namespace, process, supervisor, *devices
+        return self.name, self.namespace, process, self.files, supervisor, *devices

@@ -29,6 +29,7 @@ from noctaya_cli.local.sentences import curl_line
 from noctaya_cli.local.service import LocalService
 from noctaya_cli.local.status import ServiceStatus
 from noctaya_cli.local.weights import DownloadProgress, Downloads
+from noctaya_cli.models.on_disk.model_files import ModelFiles
 from noctaya_cli.weights.weights_cache import release_others
 
 GATHER_TIME: Final = 0.01
@@ -136,6 +137,19 @@ class Fleet:
         slot = self._slots.get(name)
         return slot is not None and slot.wanted is not None and not (slot.transfer and slot.transfer.error)
 
+    def new_files(self) -> dict[str, ModelFiles]:
+        """The files that have been replaced and are complete, by the name of their service."""
+        found = {name: slot.service.file_watch.complete for name, slot in self._slots.items()}
+        return {name: files for name, files in found.items() if files}
+
+    def accept_files(self, files: Mapping[str, ModelFiles]) -> None:
+        """Serve what `new_files` has returned."""
+        if self._stopping:
+            return
+        for name in files.keys() & self._slots.keys():
+            self._slots[name].accept_files(files[name])
+        self._slot_changed()
+
     def prepare(self) -> None:
         """Write what the gateway reads at its start, and begin the downloads. Raises PortUnavailable."""
         self.apply(self.plans, self._options)
@@ -152,7 +166,8 @@ class Fleet:
         with suppress(OptionError):  # the download or the engine reports a cache that can't be written
             hold_weights(plans)  # again, since a service may have ended and released them during the planning
         self._absent = (self._absent | self._slots.keys() | self._remotes.keys()) - wanted.keys()
-        self._downloads.want(plan.weights for plan in plans if plan.weights is not None)
+        needed = [*plans, *(plan for plan in self._ways_back() if plan.name in wanted)]
+        self._downloads.want(plan.weights for plan in needed if plan.weights is not None)
         for slot in self._slots.values():
             slot.wanted = wanted.get(slot.name)
             slot.follow()
@@ -268,9 +283,12 @@ class Fleet:
 
     def _release_weights(self) -> None:
         """Let `noctaya cache` delete the entries that no service has or will have."""
-        plans = [*self.plans, *(slot.service.plan for slot in self._slots.values())]
+        plans = [*self.plans, *self._ways_back(), *(slot.service.plan for slot in self._slots.values())]
         downloads = {plan.weights.directory for plan in plans if plan.weights}
         release_others(downloads | {plan.engine_store for plan in plans if plan.engine_store})
+
+    def _ways_back(self) -> list[ServicePlan]:
+        return [plan for slot in self._slots.values() if (plan := slot.update.way_back)]
 
     def _left_out_routes(self) -> list[Route]:
         options = self._options

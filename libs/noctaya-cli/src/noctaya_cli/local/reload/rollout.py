@@ -6,11 +6,13 @@ from noctaya_api import names
 
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.reload.reloader import ENGINE_SETTINGS, with_engine_of
+from noctaya_cli.models.on_disk.model_files import as_known
 
 
 def can_serve_together(running: ServicePlan, wanted: ServicePlan) -> bool:
     """Tell whether a request may go to an engine of either plan, and both take the same accelerators."""
-    same_devices = replace(running, container=wanted.container).engine == wanted.engine
+    files = as_known(wanted.files, running.files)
+    same_devices = replace(running, container=wanted.container, files=files).engine == wanted.engine
     return same_devices and running.standby is None and _common(running) == _common(wanted)
 
 

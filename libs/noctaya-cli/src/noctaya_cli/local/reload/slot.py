@@ -12,10 +12,12 @@ from noctaya_cli.local.plan.remote import without_fallback
 from noctaya_cli.local.plan.service_plan import DiskCache, Download, ServicePlan
 from noctaya_cli.local.reload.reloader import with_engine_of
 from noctaya_cli.local.reload.rollout import can_serve_together, during_rollout
+from noctaya_cli.local.reload.update import Update
 from noctaya_cli.local.sentences import describe_progress
 from noctaya_cli.local.service import LocalService
 from noctaya_cli.local.status import Phase, ServiceStatus
 from noctaya_cli.local.weights import Downloads, Transfer, describe_location
+from noctaya_cli.models.on_disk.model_files import ModelFiles, as_known
 
 PROGRESS_INTERVAL = 10.0
 """Seconds between two events about the progress of one download."""
@@ -56,6 +58,11 @@ class Slot:
         """The download that `wanted` waits for."""
         self.former: ServicePlan | None = None
         """What the gateway knew when the last rollout began."""
+        self.update = Update(plan, lambda kind, text: self._emit(kind, text=text))
+        self._chosen = plan
+        """`wanted`, or the last good revision in its place."""
+        self._files = plan.files
+        """The version of its files that is served. A plan may have caught them in the middle of a copy."""
         self._url = url
         self._host = host
         self._reported_at = 0.0
@@ -69,8 +76,8 @@ class Slot:
     @property
     def plan(self) -> ServicePlan:
         """What the gateway should know. During a drain, new requests are already for the next engine."""
-        running, wanted = self.service.plan, self.wanted
-        if wanted is None:
+        running, wanted = self.service.plan, self._chosen
+        if self.wanted is None:
             return without_fallback(running)  # or the fallback would get the requests that it refuses
         if not self._ending.is_set():
             return (
@@ -93,7 +100,37 @@ class Slot:
 
     def follow(self) -> None:
         """Act on `wanted` and on the state of its download."""
-        wanted, service = self.wanted, self.service
+        if self.wanted is not None:
+            downloads = self._host.downloads.missing(self.wanted.weights) is not None
+            chosen = self.update.choose(self._with_files(self.wanted), self.service, downloads=downloads)
+            self._chosen = self._with_files(chosen)
+        self._bring_to(self._chosen if self.wanted else None)
+        self._review()
+
+    def accept_files(self, files: ModelFiles) -> None:
+        """Serve this version of its files from now on."""
+        self._files = as_known(self._files, files)
+        self.follow()
+
+    def _with_files(self, plan: ServicePlan) -> ServicePlan:
+        files = as_known(plan.files, self._files)
+        return plan if files == plan.files else replace(plan, files=files)
+
+    def _review(self) -> None:
+        if self._stopped or self._ending.is_set():
+            return
+        was_rolled_back, way_back = self.update.is_rolled_back, self.update.way_back
+        self.update.review(self.service)
+        if self.update.is_rolled_back != was_rolled_back:
+            self.follow()
+            if self._ending.is_set():
+                self.service.retire()  # or a waiting request would start the failed engine once more
+            self._host.changed()
+        elif self.update.way_back != way_back:
+            self._host.changed()  # the cache may let go of the former weights
+
+    def _bring_to(self, wanted: ServicePlan | None) -> None:
+        service = self.service
         self._follow_transfer(self._host.downloads.missing(wanted.weights) if wanted is not None else None)
         service.set_prompt_cache(wanted.prompt_cache if wanted else DiskCache())
         if wanted is None and not self._withdrawn:
@@ -152,11 +189,13 @@ class Slot:
                 self.service.forget_requests()
             if self.wanted is None or self._stopped:
                 return
-            self._start_service(self.wanted)
+            self._start_service(self._chosen)
             self._host.changed()
 
     def _start_service(self, plan: ServicePlan) -> None:
         self.service = self._host.make_service(plan, self._url)
+        self.service.observer = self._review
+        self._files = plan.files
         self.has_weights = True
         self._opened = False
         self._ending = asyncio.Event()
@@ -165,6 +204,7 @@ class Slot:
 
     def _update(self, plan: ServicePlan) -> None:
         before = self.service.plan
+        self._files = as_known(plan.files, self._files)
         self.service.update(plan)
         if not self._opened:
             return  # it tells its notes when it opens

@@ -213,6 +213,10 @@ class Replica:
         if not self.stopping:
             self._plan, self._drain = replace(self._plan, drain=plan.drain, grace=plan.grace), plan.drain
 
+    def runs(self, plan: ContainerPlan) -> bool:
+        """Tell whether its engine is the process of this plan."""
+        return replace(self._engine, drain=plan.drain, grace=plan.grace) == plan
+
     def was_delayed(self, seconds: float) -> bool:
         """Whether waiting for its start has left its engine less than so many seconds."""
         since = self._engine_since

@@ -17,7 +17,7 @@ HEALTH_PATH: Final = "/health"
 COMMAND_SETTINGS: Final = frozenset(
     {
         *("task", "context_length", "concurrency", "env", "memory"),
-        *("min_replicas", "max_replicas", "sleep_after", "preload", "priority"),
+        *("min_replicas", "max_replicas", "sleep_after", "preload", "priority", "update_policy"),
         *FALLBACK_SETTINGS,
     }
 )

@@ -23,7 +23,9 @@ from noctaya_cli.models.naming import services_meant
 from noctaya_cli.state import how_to_move
 
 _SCHEMA: Final = Path(__file__).absolute().with_name("models.schema.json")
-_NEW_FILE: Final = f"# yaml-language-server: $schema={_SCHEMA.as_uri()}\nlistNames: written\n"
+_NEW_FILE: Final = (
+    f"# yaml-language-server: $schema={_SCHEMA.as_uri()}\nlistNames: written\nlocalUpdatePolicy: Rollback\n"
+)
 _ENCODINGS: Final = {
     codecs.BOM_UTF8: ("utf-8", "surrogateescape"),
     codecs.BOM_UTF16_LE: ("utf-16-le", "surrogatepass"),

@@ -198,5 +198,7 @@ class FileFields(_Fields):
     """Further names or patterns. Each maps to a model, or to a list whose first awake model answers."""
     list_names: Literal["written", "all"] | None = None
     """The names that a run lists for clients: those written in this file, or by default all that answer."""
+    local_update_policy: Literal["Replace", "Rollback", "Verify"] | None = None
+    """The updatePolicy that a run gives to models without one. `deploy` ignores it."""
     keys: Annotated[str, Field(min_length=1)] | None = None
     """The path of the key file, relative to the models file. By default, or with none, no key is needed."""

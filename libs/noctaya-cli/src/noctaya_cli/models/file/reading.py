@@ -148,6 +148,7 @@ class ModelsFile:
     """Whether it says `keys: none`. A file that only lacks `keys` may be half saved."""
     lists_all_names: bool = True
     """Whether clients' lists of models also have the names that Noctaya derives, such as a service's."""
+    local_update_policy: str = ""
     labels: str = ""
     """The labels under `defaults`."""
     warnings: tuple[str, ...] = ()
@@ -301,6 +302,7 @@ def parse_models_file(text: str, path: Path) -> ModelsFile:
         keys=None if is_open else keys,
         is_open=is_open,
         lists_all_names=fields.list_names != "written",
+        local_update_policy=fields.local_update_policy or "",
         labels=fields.defaults.settings.labels,
         warnings=(*_with_lines(path, document, doubts), *commas),
     )
@@ -317,6 +319,8 @@ def settings_here(file: ModelsFile, entry: Entry) -> GivenSettings:
     if entry.stays_loaded:  # a fallback that had to start first would spare no request its wait
         given = settings.given | {"preload", "sleep_after"}
         settings = replace(settings, preload=True, sleep_after=duration_text(YEAR), given=given)
+    if policy := settings.update_policy or file.local_update_policy:
+        settings = replace(settings, update_policy=policy, given=settings.given | {"update_policy"})
     if "/" in settings.program:  # as in a shell, a bare name is looked up on PATH
         settings = replace(settings, program=str(path_in(file.path, settings.program)))
     arguments = arguments_in(folder, settings.engine_args)

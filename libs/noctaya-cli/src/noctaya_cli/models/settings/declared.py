@@ -398,11 +398,10 @@ class Settings:
         restarts=False,
         file=InFile(
             "updatePolicy",
-            "On a cluster: how a change of the engine or its weights is applied; Rollback for a new model.",
+            "How a change of the engine or its weights is applied.",
             manual="`Replace`, `Rollback` or `Verify`: [how a change is applied]"
             "(../concepts/deploying.md#updates)",
-            default="`--update-policy`, or `Rollback`",
-            is_cluster_only=True,
+            default="`--update-policy`, or `Rollback`; for `run`, `localUpdatePolicy` or `Replace`",
         ),
         deploy=Flag("Replace, Rollback or Verify; a new service gets Rollback."),
         dropped="the policy becomes Rollback, unless it was edited by hand",
@@ -548,7 +547,8 @@ SETTINGS: Final[Mapping[str, Setting]] = {
     each.name: each.metadata["setting"]._replace(name=each.name) for each in fields(Settings)
 }
 FILE_SETTINGS: Final = {name: each.file for name, each in SETTINGS.items() if each.file}
-CLUSTER_SETTINGS: Final = frozenset(name for name, each in FILE_SETTINGS.items() if each.is_cluster_only)
+IGNORED_BY_RUN: Final = frozenset(name for name, each in FILE_SETTINGS.items() if each.is_cluster_only)
+CLUSTER_SETTINGS: Final = IGNORED_BY_RUN | {"update_policy"}
 FALLBACK_SETTINGS: Final = tuple(name for name, each in FILE_SETTINGS.items() if each.is_of_fallback)
 
 

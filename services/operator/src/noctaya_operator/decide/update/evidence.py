@@ -14,10 +14,10 @@ from typing import Final
 from noctaya_api import names
 from noctaya_api.conditions import ObservationReason, StepReason
 from noctaya_api.v1alpha1.llmservice_status import ActivationOutcome, ActivationRecord
-from noctaya_api.v1alpha1.llmservice_update import UpdateState, UpdateStatus
+from noctaya_api.v1alpha1.llmservice_update import UpdateState
 from noctaya_core.cluster.quotas import is_quota_full
 from noctaya_core.cluster.waits import WAITS
-from noctaya_core.update.failure import PROBE_FAILED, Failure
+from noctaya_core.update.failure import PROBE_FAILED, Failure, is_same_failure
 from noctaya_core.update.states import Seen
 
 from noctaya_operator.decide.update.record import amended, remember, with_agent_images, with_findings
@@ -124,14 +124,8 @@ def _seen_of_former(snapshot: Snapshot, update: Update, state: ServiceState) -> 
     was_too_slow = update.status.reason == ObservationReason.START_FAILED
     is_slow_too = was_too_slow and record.loads_slowly != good.loads_slowly
     fails_probe_too = record.excuses != good.excuses
-    fails_too = isinstance(state.verdict, Failed) and _is_same(state.verdict.cause, update.status)
+    fails_too = isinstance(state.verdict, Failed) and is_same_failure(state.verdict.cause, update.status)
     return Seen(former=amended(update, record), is_shared=is_slow_too or fails_probe_too or fails_too)
-
-
-def _is_same(failure: Failure, status: UpdateStatus) -> bool:
-    """Tell whether a failure is the one that ended the update, as far as the logs show."""
-    causes = {said.cause if said else None for said in (failure.engine, status.failure)}
-    return failure.reason == status.reason and len(causes) == 1
 
 
 def refusal_failure(reason: str, message: str) -> Failure | None:

@@ -1,0 +1,145 @@
+"""Notices that a model's own files are no longer those of its plan, and waits until they are complete.
+
+A model that sleeps is not polled. Each start looks once, with a `stat` for each file.
+"""
+
+import asyncio
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+from noctaya_service.process.threads import in_daemon_thread
+
+from noctaya_cli.local.gateway_files import FILES_INCOMPLETE, files_notice
+from noctaya_cli.local.replicas.replica import Replica, ReplicaPhase
+from noctaya_cli.local.status import Phase
+from noctaya_cli.models.on_disk.model_files import (
+    ModelFiles,
+    is_mapped,
+    overwritten_weights,
+    read_model_files,
+    what_is_lacking,
+)
+from noctaya_cli.models.on_disk.mounts import BRIEF_SECONDS, await_files
+
+INTERVAL: Final = 0.1
+SLOW_INTERVAL: Final = 0.5
+"""Seconds between two looks while no engine could read the files."""
+SETTLE_TIME: Final = 2.0
+"""Seconds for which new files must be unchanged before they are read."""
+PATIENCE: Final = 15.0
+"""Seconds without a write after which requests no longer wait for incomplete files."""
+WAITING: Final = "the model's files have changed, and it starts once they are complete"
+
+
+class FileWatch:
+    """Follows the files of one service.
+
+    Args:
+        planned: returns the files of its plan.
+        replicas: returns those that are not gone.
+        changed: called when `holds` or `problem` has changed.
+        completed: called when there are new `complete` files.
+    """
+
+    def __init__(
+        self,
+        planned: Callable[[], ModelFiles],
+        replicas: Callable[[], Sequence[Replica]],
+        *,
+        changed: Callable[[], None],
+        completed: Callable[[], None],
+    ) -> None:
+        self.holds = False
+        """Whether no replica may run."""
+        self.problem = ""
+        """Why requests should not wait for the end of that hold."""
+        self.complete: ModelFiles = {}
+        """New files that can be served."""
+        self._planned = planned
+        self._replicas = replicas
+        self._changed = changed
+        self._completed = completed
+        self._seen: ModelFiles = {}
+        self._seen_at = self._checked_at = 0.0
+        self._lack: str | None = None
+
+    @property
+    def phase(self) -> tuple[Phase, str] | None:
+        """The service's phase and its reason during a hold."""
+        if not self.holds:
+            return None
+        return (Phase.DEGRADED, self.problem) if self.problem else (Phase.PENDING, WAITING)
+
+    @property
+    def notice(self) -> str:
+        """What the gateway is told during a hold."""
+        return files_notice(holds=self.holds, is_hopeless=bool(self.problem))
+
+    @property
+    def refusal(self) -> str:
+        """Why the requests that wait get no answer; empty if they may."""
+        return FILES_INCOMPLETE if self.problem else ""
+
+    async def run(self) -> None:
+        """Look until cancelled."""
+        while True:
+            is_in_use = self._planned() and self._replicas()
+            await asyncio.sleep(INTERVAL if is_in_use else SLOW_INTERVAL)
+            if self._planned():
+                await self.look()
+
+    async def before_start(self, words: list[str], is_stopping: Callable[[], bool]) -> None:
+        """Wait until a process would find the files of its plan. Raises OSError."""
+        await await_files(words, is_stopping)
+        with suppress(TimeoutError):  # `run` catches up with a slow disk
+            while planned := self._planned():
+                if await asyncio.wait_for(_read(planned), BRIEF_SECONDS) == planned:
+                    return
+                if is_stopping():
+                    raise OSError(WAITING)
+                await asyncio.sleep(INTERVAL)
+
+    async def look(self) -> None:
+        """Compare the files with the plan once."""
+        planned = self._planned()
+        found = await _read(planned)
+        now = asyncio.get_running_loop().time()
+        if found != self._seen:
+            self._seen, self._seen_at = found, now
+            self._lack, self.complete = None, {}
+        if found == planned:
+            self._set(holds=False, problem="")
+            return
+        overwritten = overwritten_weights(planned, found)
+        if any(map(is_mapped, overwritten)):
+            for replica in self._replicas():
+                replica.stop(drain=0)
+                replica.kill()  # it would finish its answers with nonsense
+        serves = any(each.phase is ReplicaPhase.READY for each in self._replicas())
+        holds = bool(overwritten) or not serves
+        is_overdue = holds and now >= self._seen_at + PATIENCE
+        self._set(holds=holds, problem=(self._lack or "") if is_overdue else "")
+        if now >= self._seen_at + SETTLE_TIME and not self.complete:
+            await self._check(planned, found)
+
+    async def _check(self, planned: ModelFiles, found: ModelFiles) -> None:
+        """Read the headers; again at times, since a `chmod` may be all that they lack."""
+        now = asyncio.get_running_loop().time()
+        if self._lack is not None and now < self._checked_at + PATIENCE:
+            return
+        self._checked_at = now
+        self._lack = await in_daemon_thread(partial(what_is_lacking, planned, found))
+        if not self._lack:
+            self.complete = found
+            self._completed()
+
+    def _set(self, *, holds: bool, problem: str) -> None:
+        if (holds, problem) != (self.holds, self.problem):
+            self.holds, self.problem = holds, problem
+            self._changed()
+
+
+async def _read(planned: ModelFiles) -> ModelFiles:
+    return await in_daemon_thread(partial(read_model_files, planned))

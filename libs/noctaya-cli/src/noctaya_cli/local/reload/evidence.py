@@ -1,0 +1,133 @@
+"""What the replicas of one revision show, in the terms of `noctaya_core.update.states`."""
+
+import secrets
+from typing import Final
+
+from noctaya_api import names
+from noctaya_api.conditions import ObservationReason
+from noctaya_api.messages import probe
+from noctaya_api.messages.probe import Finding, Mode, Outcome, ProbeNotice
+from noctaya_api.v1alpha1.llmservice_status import EngineFailure
+from noctaya_core.engine.tasks import stated_task
+from noctaya_core.turns import Obstacle
+from noctaya_core.update.failure import FINAL_CRASHES, PROBE_FAILED, Failure, describe_finding
+from noctaya_core.update.states import Seen
+
+from noctaya_cli.local import trouble
+from noctaya_cli.local.plan.ports import LOOPBACK
+from noctaya_cli.local.plan.service_plan import ServicePlan
+from noctaya_cli.local.replicas.replica import Replica, ReplicaPhase
+from noctaya_cli.local.service import LocalService
+from noctaya_cli.local.status import failure_fields
+
+ROOM_GRACE: Final = 15.0
+"""Seconds for which a revision may wait for memory that no model will give up."""
+NO_ROOM: Final = "Unschedulable"
+
+
+class Try:
+    """One try of the revision that a service has now. Its outdated replicas are no part of it."""
+
+    def __init__(self, service: LocalService) -> None:
+        self.service = service
+        self.plan = service.plan
+        self._id = secrets.token_hex(8)
+        self._earlier_failure = service.failures.last
+        self._names: set[str] = set()
+        self._running_since: dict[str, float] = {}
+
+    @property
+    def replicas(self) -> list[Replica]:
+        """Its live replicas."""
+        return [each for each in self.service.replicas.live if not each.is_outdated]
+
+    @property
+    def finding(self) -> Finding:
+        """The most telling outcome of its probes."""
+        report = self.service.stats.probe if self.service.stats else None
+        findings = report.findings.values() if report and report.id == self._id else ()
+        order = Outcome.ANSWERED, Outcome.REFUSED, Outcome.FAILED, Outcome.PENDING, Outcome.SKIPPED
+        return min(findings, key=lambda each: order.index(each.outcome), default=Finding())
+
+    def notice(self, mode: Mode) -> ProbeNotice:
+        """Ask the gateway to probe its replicas."""
+        endpoint = self.plan.endpoint
+        # Clients wait until the run has seen the answer, so that no crash by their requests counts.
+        barred = self.replicas if mode is Mode.PROVE else []
+        return ProbeNotice(
+            id=self._id,
+            mode=mode,
+            model=endpoint.optional.get(names.ENV_SERVICE_NAME, self.plan.name),
+            task=stated_task(endpoint.optional) or None,
+            hold_seconds=endpoint.activation_timeout,
+            replicas=tuple(
+                probe.Replica(id=each.name, host=LOOPBACK, port=each.port) for each in self.replicas
+            ),
+            proven=tuple(each.address for each in self.service.replicas.replicas if each.is_outdated),
+            barred={each.name: each.address for each in barred},
+        )
+
+    def judge(self, now: float, *, needs_answer: bool, good: ServicePlan | None) -> Seen:
+        """Say how far it has come. `good` is the last good revision."""
+        replicas, finding = self.replicas, self.finding
+        self._names.update(each.name for each in replicas)
+        if needs_answer:
+            has_served = finding.outcome not in {Outcome.PENDING, Outcome.FAILED}
+        else:
+            has_served = any(each.phase is ReplicaPhase.READY for each in replicas)
+        if has_served:
+            return Seen(served=True)
+        if failure := self._crash() or _failed_probe(finding) or self._silence(now):
+            return Seen(starting=True, failure=failure, held_accelerator=True)
+        if good is not None and (failure := self._lack_of_room(good)):
+            return Seen(starting=True, failure=failure)
+        return Seen(starting=bool(replicas))
+
+    def _crash(self) -> Failure | None:
+        last = self.service.failures.last
+        if last is None or last is self._earlier_failure or last.replica not in self._names:
+            return None
+        return _failure_of(last)
+
+    def _silence(self, now: float) -> Failure | None:
+        """Fail a start that has used up its time. A wait for a turn or a device doesn't count."""
+        running = [each for each in self.replicas if each.pid is not None and not each.hold_reason]
+        if self.service.preloadable.awaits_device:
+            running = []
+        self._running_since = {each.name: self._running_since.get(each.name, now) for each in running}
+        limit = self.service.plan.endpoint.activation_timeout
+        for replica in running:
+            if now >= self._running_since[replica.name] + limit:
+                reason = PROBE_FAILED if replica.was_ready else ObservationReason.START_FAILED
+                return Failure(reason, f"the new engine did not answer within {limit:g} s", may_pass=True)
+        return None
+
+    def _lack_of_room(self, good: ServicePlan) -> Failure | None:
+        claim = self.service.preloadable.claim
+        if claim is None or claim.live or _need(good) == _need(self.plan):
+            return None
+        is_kept_out = claim.wait is not None and claim.wait.obstacle is Obstacle.KEPT
+        if not (is_kept_out or claim.needs_free_room):
+            return None
+        message = f"the new engine needs {claim.room_name} that other models keep"
+        return Failure(NO_ROOM, message, may_pass=True, grace=ROOM_GRACE)
+
+
+def _need(plan: ServicePlan) -> tuple[object, ...]:
+    return plan.turns.size, plan.turns.accelerators, plan.turns.cards
+
+
+def _failed_probe(finding: Finding) -> Failure | None:
+    if finding.outcome is not Outcome.FAILED:
+        return None
+    return Failure(PROBE_FAILED, describe_finding(finding), may_pass=True)
+
+
+def _failure_of(ended: trouble.Failure) -> Failure:
+    how = f"ended with {ended.reason}" if ended.by_itself else f"failed: {ended.reason}"
+    return Failure(
+        ObservationReason.CRASH_LOOP_BACK_OFF,
+        f"the new engine {how}",
+        engine=EngineFailure.model_validate(failure_fields(ended)) if ended.said else None,
+        may_pass=ended.cause is None or ended.cause.name not in FINAL_CRASHES,
+    )

@@ -1,0 +1,205 @@
+"""`updatePolicy` on one machine: which revision a service runs. The states are those of a cluster."""
+
+import time
+from collections.abc import Callable
+from dataclasses import replace
+from datetime import UTC, datetime
+from itertools import count
+from typing import Final, NamedTuple
+
+from noctaya_api.conditions import ObservationReason
+from noctaya_api.keep import time_text
+from noctaya_api.messages.probe import Mode, Outcome, ProbeNotice
+from noctaya_api.v1alpha1.llmservice_update import GoodRevision, UpdateState, UpdateStatus
+from noctaya_core.update.failure import PROBE_FAILED, Failure, describe_finding, is_same_failure
+from noctaya_core.update.states import FAILED, WENT_BACK, Seen, Wanted, advance, follow_spec, next_look
+
+from noctaya_cli.local.events import EventKind
+from noctaya_cli.local.plan.service_plan import ServicePlan
+from noctaya_cli.local.reload.evidence import Try
+from noctaya_cli.local.reload.reloader import with_engine_of
+from noctaya_cli.local.reload.way_back import FILES_GONE, find_obstacle, is_same_revision
+from noctaya_cli.local.replicas.replica import Replica, ReplicaPhase
+from noctaya_cli.local.service import LocalService
+from noctaya_cli.planner.spec import short_digest
+from noctaya_cli.views.update import UpdateView
+
+PREVIOUS_SETTINGS: Final = "The previous settings are running."
+
+
+class _Good(NamedTuple):
+    plan: ServicePlan
+    record: GoodRevision
+
+
+class Update:
+    """Remembers the last plan of a service that has served, for as long as the run lasts.
+
+    Without the policy it only remembers, since one edit may bring both the policy and a mistake.
+    `say` gets the lines for the log.
+    """
+
+    def __init__(self, plan: ServicePlan, say: Callable[[EventKind, str], None]) -> None:
+        self._say = say
+        self._wanted = plan
+        self._numbers = map(str, count(1))
+        self._revision = next(self._numbers)
+        self._status: UpdateStatus | None = None
+        self._good: _Good | None = None
+        self._obstacle = ""
+        self._downloads = False
+        self._try: Try | None = None
+        self._given_up: list[Replica] = []
+        self._compares = False
+        """Whether the last good revision is to get the probe that the update may have failed."""
+        self._is_excused = False
+        """Whether it has failed that too, so that being ready counts."""
+
+    @property
+    def way_back(self) -> ServicePlan | None:
+        """The plan whose weights must stay."""
+        return self._good.plan if self._good and self._wanted.rolls_back else None
+
+    @property
+    def is_rolled_back(self) -> bool:
+        """Whether the last good revision runs in place of the wanted one."""
+        return self._status is not None and self._status.state is UpdateState.ROLLED_BACK
+
+    def choose(self, wanted: ServicePlan, service: LocalService, *, downloads: bool) -> ServicePlan:
+        """Return the plan to run. If it `downloads`, the weights of `wanted` are not there yet."""
+        good = self._good
+        if not is_same_revision(wanted, self._wanted):
+            is_undone = good is not None and is_same_revision(wanted, good.plan)
+            self._revision = good.record.revision if good and is_undone else next(self._numbers)
+            self._obstacle = find_obstacle(good.plan, wanted) if good else ""
+            self._compares = False
+        self._wanted, self._downloads = wanted, downloads
+        self._follow_spec(service)
+        return with_engine_of(good.plan, wanted) if good and self.is_rolled_back else wanted
+
+    def review(self, service: LocalService) -> None:
+        """Learn from the replicas, and tell the gateway. If `is_rolled_back` changes, `choose` again."""
+        tried = self._try
+        if tried is None or tried.service is not service or not is_same_revision(tried.plan, service.plan):
+            tried = self._try = Try(service)
+        runs_wanted = is_same_revision(service.plan, self._wanted)
+        mode = None
+        if runs_wanted and not self.is_rolled_back:
+            self._judge_wanted(tried)
+            mode = self._mode
+        elif self.is_rolled_back and not runs_wanted:
+            self._judge_former(tried)
+            mode = Mode.COMPARE if self._compares else None
+        self._follow_spec(service)
+        self._given_up = [each for each in self._given_up if each.phase is not ReplicaPhase.GONE]
+        notice = tried.notice(mode) if mode else ProbeNotice()
+        barred = {each.name: each.address for each in self._given_up}
+        service.set_probe(notice.model_copy(update={"barred": notice.barred | barred}))
+
+    @property
+    def _mode(self) -> Mode | None:
+        """How the wanted revision is probed; None if it is not."""
+        if self._status is None or self._is_excused:
+            return None
+        if self._status.state in {UpdateState.UNPROVEN, UpdateState.VERIFIED, UpdateState.ROLLED_BACK}:
+            return None
+        return Mode.PROVE_OR_SERVE if self._obstacle else Mode.PROVE
+
+    def _follow_spec(self, service: LocalService) -> None:
+        plan, now = self._wanted, datetime.now(UTC)
+        if not plan.rolls_back:
+            self._status = None
+            service.set_update(None, next_look=None)
+            return
+        wanted = Wanted(
+            revision=self._revision,
+            attempt=short_digest([plan.defect, plan.engine_version, plan.endpoint.activation_timeout], 8),
+            obstacle=self._obstacle,
+            limitation=(self._good.record.unanswered or "") if self._good else "",
+            downloads=self._downloads,
+            refusal=self._refusal(service),
+            may_retry=all(each.phase is ReplicaPhase.BACKOFF for each in service.replicas.live),
+        )
+        status = follow_spec(self._status or self._first_status(now), wanted, now)
+        self._enter(status)
+        service.set_update(_in_local_words(status), next_look=next_look(status, now))
+
+    def _first_status(self, now: datetime) -> UpdateStatus | None:
+        if self._good is None:
+            return None
+        record = self._good.record
+        unproven = follow_spec(None, Wanted(revision=record.revision, attempt=""), now)
+        return advance(unproven, Seen(served=True, record=record), can_go_back=False, now=now)
+
+    def _refusal(self, service: LocalService) -> Failure | None:
+        """A working engine doesn't stop for a program that is known to crash."""
+        defect = self._wanted.defect
+        if not defect or not service.replicas.ready or service.plan.defect:
+            return None
+        return Failure(ObservationReason.START_FAILED, defect, may_pass=True)
+
+    def _judge_wanted(self, tried: Try) -> None:
+        good = self._good
+        if good is not None and good.record.revision == self._revision:
+            self._good = good._replace(plan=self._wanted)
+            return
+        seen = tried.judge(time.monotonic(), needs_answer=self._mode is not None, good=self.way_back)
+        if seen.served:
+            record = self._record(tried)
+            self._good = _Good(self._wanted, record)
+            self._obstacle, self._is_excused = "", False
+            seen = replace(seen, record=record)
+        self._advance(seen)
+        if self.is_rolled_back and seen.failure is not None:
+            self._given_up = tried.replicas
+            was_ready = any(each.was_ready for each in self._given_up)
+            self._compares = was_ready or seen.failure.reason == PROBE_FAILED
+            for replica in self._given_up:
+                replica.stop(drain=0)
+
+    def _judge_former(self, tried: Try) -> None:
+        if tried.service.file_watch.problem:
+            self._obstacle = FILES_GONE
+        seen = tried.judge(time.monotonic(), needs_answer=self._compares, good=None)
+        if self._compares and (seen.served or seen.failure):
+            was_ready = any(each.was_ready for each in tried.replicas)
+            was_probed = was_ready or tried.finding.outcome is Outcome.FAILED
+            self._is_excused = was_probed and not seen.served
+            self._compares = False
+            self._advance(Seen(is_shared=self._is_excused))
+        elif seen.failure is not None and not any(each.was_ready for each in tried.replicas):
+            self._advance(
+                Seen(is_shared=self._status is not None and is_same_failure(seen.failure, self._status))
+            )
+
+    def _record(self, tried: Try) -> GoodRevision:
+        plan = self._wanted
+        return GoodRevision(
+            revision=self._revision,
+            source=plan.model,
+            runtime=plan.runtime,
+            image=plan.container.command[0],
+            served_at=time_text(datetime.now(UTC)),
+            unanswered=describe_finding(tried.finding) or None,
+            inputs="",
+        )
+
+    def _advance(self, seen: Seen) -> None:
+        if self._status is not None:
+            self._enter(advance(self._status, seen, can_go_back=not self._obstacle, now=datetime.now(UTC)))
+
+    def _enter(self, status: UpdateStatus) -> None:
+        before, self._status = self._status, status
+        if before is not None and (before.state, before.revision) == (status.state, status.revision):
+            return
+        if status.state in FAILED:
+            self._say(EventKind.WARNING, UpdateView(_in_local_words(status).manifest(), {}).cause)
+        elif before is not None and before.reason and status.state is UpdateState.VERIFIED:
+            self._say(EventKind.NOTE, "its settings are in force as they are written")
+
+
+def _in_local_words(status: UpdateStatus) -> UpdateStatus:
+    if status.state is not UpdateState.ROLLED_BACK:
+        return status
+    cause = status.message.removesuffix(WENT_BACK).rstrip()
+    return status.model_copy(update={"message": f"{cause} {PREVIOUS_SETTINGS}"})

@@ -1,0 +1,135 @@
+"""`updatePolicy` and new files, in a whole simulated run."""
+
+import asyncio
+import os
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+
+import pytest
+from noctaya_cli.views.service_view import ServiceView
+from noctaya_kit.simulation.processes import simulated
+
+from .computer import switched_on
+from .edits import Entry
+from .programs import GIB, Build, gguf_header
+from .stage import Stage
+
+TYPO = {"args": "--tmep 0.5"}
+
+
+@asynccontextmanager
+async def served(**entry: object) -> AsyncIterator[Stage]:
+    async with switched_on(exact=False) as computer:
+        stage = Stage(computer, {"small": {"updatePolicy": "Rollback", **entry}})
+        await stage.begin()
+        await stage.answer("small")
+        await asyncio.sleep(10)
+        yield stage
+        assert not computer.errors
+
+
+async def answers_after(stage: Stage, changes: Entry) -> bool:
+    await stage.edit("small", changes)
+    await asyncio.sleep(10)
+    return (await stage.answer("small")).engine is not None
+
+
+async def view(stage: Stage) -> ServiceView:
+    await asyncio.sleep(3)
+    return (await stage.computer.state()).services[0].view
+
+
+def program(build: Build) -> Entry:
+    return {"program": f"./{build}/llama-server"}
+
+
+@pytest.mark.parametrize("entry", [{}, {"command": True}, {"updatePolicy": "Replace"}])
+@simulated
+async def test_a_typo_is_rolled_back_until_it_is_corrected(entry: Entry) -> None:
+    async with served(**entry) as stage:
+        before = len(stage.computer.children)
+        assert await answers_after(stage, TYPO | {"updatePolicy": "Verify"})
+        assert len(stage.computer.children) == before + 2
+        (problem,) = (await view(stage)).problems
+        assert "The previous settings are running" in problem.message
+        assert "--tmep" in problem.message
+
+        assert await answers_after(stage, {"args": "--temp 0.5"})
+        assert stage.engines("small")[0].flags["--temp"] == "0.5"
+        assert (await view(stage)).update.state == "Verified"
+
+
+@simulated
+async def test_without_the_policy_a_typo_takes_effect() -> None:
+    async with served() as stage:
+        assert not await answers_after(stage, TYPO | {"updatePolicy": None})
+        assert (await view(stage)).update is None
+
+
+@simulated
+async def test_an_edit_that_withdraws_access_is_not_rolled_back() -> None:
+    async with served(env={"HF_TOKEN": "secret"}) as stage:
+        assert not await answers_after(stage, TYPO | {"env": None})
+        update = (await view(stage)).update
+        assert update.state == "Failed"
+        assert "HF_TOKEN" in update.message
+
+
+@pytest.mark.parametrize(
+    ("replicas", "mistake"), [(1, program(Build.SEGFAULTS)), (2, TYPO), (2, program(Build.ANSWERS_500))]
+)
+@simulated
+async def test_a_working_engine_stays_if_it_can(replicas: int, mistake: Entry) -> None:
+    async with served(minReplicas=replicas, maxReplicas=replicas) as stage:
+        before = {each.pid for each in stage.engines("small")}
+        assert await answers_after(stage, mistake)
+        await asyncio.sleep(60)
+        after = {each.pid for each in stage.engines("small")}
+        assert len(before & after) == 1
+        assert len(after) == replicas
+        assert (await view(stage)).update.is_rolled_back
+
+
+@pytest.mark.parametrize(("entry", "state"), [({"sleepAfter": "1m"}, "Untried"), ({}, "RolledBack")])
+@simulated
+async def test_another_try_waits_until_the_model_sleeps(entry: Entry, state: str) -> None:
+    async with served(**entry) as stage:
+        assert await answers_after(stage, program(Build.ANSWERS_500))
+        await asyncio.sleep(16 * 60)
+        assert (await view(stage)).update.state == state
+
+
+@simulated
+async def test_a_probe_that_the_previous_settings_fail_too_condemns_nothing() -> None:
+    async with served(sleepAfter="1m", **program(Build.ANSWERS_500)) as stage:
+        await answers_after(stage, {"args": "--temp 0.5"})
+        assert "failed in the same way" in (await view(stage)).update.message
+        await asyncio.sleep(16 * 60)
+        await stage.answer("small")
+        assert (await view(stage)).update.state == "Verified"
+
+
+@simulated
+async def test_an_entry_that_cannot_be_planned_is_not_called_left_out() -> None:
+    async with served() as stage:
+        await stage.edit("chat", {"source": "./missing.gguf"})
+        assert await answers_after(stage, {"source": "./missing.gguf"})
+        state = await stage.computer.state()
+        assert state.fate_of("small").startswith("keeps its previous settings")
+        assert state.fate_of("chat").startswith("is left out")
+
+
+@simulated
+async def test_a_sleeping_model_is_planned_for_its_new_file() -> None:
+    async with served(sleepAfter="1m") as stage:
+        await asyncio.sleep(300)
+        path, header = stage.computer.home / "small.gguf", gguf_header("grown", 5 * GIB)
+        path.write_bytes(header)
+        assert "incomplete" in (await stage.answer("small")).text
+        assert "cut off" in (await view(stage)).problem.message
+
+        os.truncate(path, len(header) + 5 * GIB)
+        stage.computer.touch(path)
+        await asyncio.sleep(10)
+        assert (await stage.answer("small")).text == "grown"
+        assert (await stage.computer.state()).services[0].planned_size.device > 5 * GIB
