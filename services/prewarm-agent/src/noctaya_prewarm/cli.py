@@ -131,6 +131,7 @@ def _add_download(download: argparse.ArgumentParser) -> None:
 
 def _add_check(check: argparse.ArgumentParser) -> None:
     check.add_argument("--marker", type=_absolute, help="hash the files that this marker lists")
+    check.add_argument("--repository", default="", help="ORG/NAME that an engine has downloaded to /cache")
     check.add_argument("--kernels", type=_absolute, help="directory to remove unless the weights are damaged")
     check.set_defaults(command=_check, serve=False)
 
@@ -293,7 +294,7 @@ def _verify(run: Run, arguments: argparse.Namespace) -> None:
 def _check(run: Run, arguments: argparse.Namespace) -> None:
     from noctaya_prewarm.cache.check import check  # noqa: PLC0415
 
-    check(run, marker=arguments.marker, kernels=arguments.kernels)
+    check(run, marker=arguments.marker, kernels=arguments.kernels, repository=arguments.repository)
 
 
 def _wait(run: Run, arguments: argparse.Namespace) -> None:

@@ -446,3 +446,22 @@ def test_the_old_artifact_goes_without_another_pull(
 
     assert list(cache.iterdir()) == [new]
     assert tidy.run.digest == f"sha256:{digest}"
+
+
+@pytest.mark.parametrize("is_archive", [False, True])
+def test_a_repair_replaces_only_the_wrong_files(
+    stager: Stager, layout: LayoutWriter, monkeypatch: pytest.MonkeyPatch, is_archive: bool
+) -> None:
+    digest = layout.archives(tar_of(FILES.items())) if is_archive else layout.files(FILES)
+    target = stager(digest)
+    intact = (target / "sub/a.txt").stat().st_ino
+    (target / "model-00001.safetensors").unlink()
+    (target / "added").write_bytes(b"added")
+    (target / "config.json").write_bytes(b"patched")
+    os.utime(target / "config.json", (7, 7))
+
+    monkeypatch.setenv("NOCTAYA_PREWARM_REPAIR", "true")
+    stager(digest)
+    assert tree_of(target) == FILES | {"added": b"added", "config.json.changed-7": b"patched"}
+    assert (target / "sub/a.txt").stat().st_ino == intact
+    verify(stager.run, marker=target / ".noctaya-ready", deep=True)

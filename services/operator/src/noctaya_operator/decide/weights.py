@@ -383,5 +383,5 @@ def _retry_after(plan: ServicePlan, job: Object | None, *, now: datetime) -> flo
     started = started or time_of(metadata_of(job).get("creationTimestamp")) or failed
     pause = min(MAX_RETRY_DELAY, max(MIN_RETRY_DELAY, (failed - started).total_seconds()))
     if plan.prewarm is not None and plan.prewarm.repairs:
-        pause = MIN_RETRY_DELAY  # the same download has worked before
+        pause = max(MIN_RETRY_DELAY, pause / 10)  # the same download has worked before
     return max(0.0, pause - (now - failed).total_seconds())

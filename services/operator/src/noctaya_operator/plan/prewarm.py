@@ -80,7 +80,7 @@ class Prewarm:
     repairs: bool = False
     """Whether the download replaces lost or damaged files, and keeps what people have added."""
     served_revision: str = ""
-    """What a repair asks the source for first."""
+    """What the download asks the source for first."""
 
     @property
     def staged(self) -> bool:

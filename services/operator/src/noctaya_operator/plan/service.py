@@ -129,6 +129,12 @@ class ServicePlan(FrontendPlan):
             return None
         return ObjectRef(resource=PVCS, key=Key(self.names.namespace, self.cache.claim_name))
 
+    def at_commit(self, commit: str) -> ServicePlan:
+        """Make the plan whose download asks for this commit first. PerReplica has its own pin."""
+        if self.prewarm is None or self.prewarm.per_replica:
+            return self
+        return replace(self, prewarm=replace(self.prewarm, served_revision=commit))
+
     def _engine_objects(self) -> dict[ObjectRef, StepReason]:
         names, own_claim = self.names, self.cache is not None and self.cache.access_mode is not None
         objects = (

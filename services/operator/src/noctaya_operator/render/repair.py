@@ -85,7 +85,7 @@ def _as_the_engine(plan: ServicePlan) -> Object:
         return context | {"runAsUser": engine["runAsUser"]}
     # The image chooses the user. Without this policy, the kubelet lets the fsGroup write to all its files.
     context.pop("fsGroupChangePolicy", None)
-    needs_root = plan.serving.keeps_compiled and not engine.get("runAsNonRoot")
-    return context | (
-        security.ROOT_POD if needs_root and not plan.defaults.platform_users else security.OUR_USER
-    )
+    only_reads = plan.prewarm is not None and plan.prewarm.engine_reads and not plan.serving.keeps_compiled
+    if only_reads or engine.get("runAsNonRoot") or plan.defaults.platform_users:
+        return context | security.OUR_USER
+    return context | security.ROOT_POD

@@ -39,14 +39,13 @@ class UpdateHold:
     hides_failures: bool
     """Whether a failure may be that of a revision which is about to be replaced."""
     requeue_after: float
-    is_update: bool = True
 
     def notice(self, turn: str | None, now: datetime) -> str:
         """Make the notice, unless that of a `turn` drains replicas or stops the timeouts already."""
         if turn is not None and ((other := TurnNotice.model_validate_json(turn)).queued or other.drain):
             return turn
         renewal = int(now.timestamp() // RENEW_SECONDS)
-        return TurnNotice(message=self.message, update=self.is_update, renewal=renewal).text()
+        return TurnNotice(message=self.message, update=True, renewal=renewal).text()
 
 
 def update_hold(snapshot: FrontendSnapshot, state: ServiceState) -> UpdateHold | None:
@@ -84,7 +83,7 @@ def repair_hold(snapshot: FrontendSnapshot, state: ServiceState) -> UpdateHold |
             again = min(left, RENEW_SECONDS)
         case _:
             return None
-    return UpdateHold(message=_REPAIRING, hides_failures=False, requeue_after=again, is_update=False)
+    return UpdateHold(message=_REPAIRING, hides_failures=False, requeue_after=again)
 
 
 def _is_start_under_way(snapshot: FrontendSnapshot, state: ServiceState) -> bool:

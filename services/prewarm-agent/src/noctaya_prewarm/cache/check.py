@@ -1,31 +1,42 @@
 """`check`: after a failed start, find damaged weights, or else remove the compiled kernels.
 
-It asks no source and changes no weights. What it finds goes into the termination message.
+It asks no source and deletes no weights. What it finds goes into the termination message.
 """
 
+import hashlib
 import logging
+import os
+import re
 import secrets
 import shutil
 from pathlib import Path
 
 from noctaya_api import names
 from noctaya_api.model_source import parse_model_source
+from noctaya_service.weights.hub_cache import repository_folder
 
 from noctaya_prewarm.cache.gguf_links import has_links
 from noctaya_prewarm.cache.marker import AlphaMarker, read_marker
+from noctaya_prewarm.cache.repair import aside_name
 from noctaya_prewarm.cache.verify import list_problems
 from noctaya_prewarm.errors import BadSettings, IntegrityFault
 from noctaya_prewarm.process.progress import State
 from noctaya_prewarm.process.run import Run
 from noctaya_prewarm.selection.copies import is_weights
 
+_CACHE = Path(names.CACHE_MOUNT)
+_SHA256 = re.compile("[0-9a-f]{64}")
 _COMPILED = Path(names.COMPILE_CACHE_DIR).name
 
 logger = logging.getLogger(__name__)
 
 
-def check(run: Run, *, marker: Path | None, kernels: Path | None) -> None:
-    """Hash the model of `marker`. Unless it is damaged, remove the directory `kernels`.
+def check(
+    run: Run, *, marker: Path | None, kernels: Path | None, repository: str = "", cache: Path = _CACHE
+) -> None:
+    """Hash a model. Unless it is damaged, remove the directory `kernels`.
+
+    The model is that of `marker`, or a `repository` that an engine has downloaded into the `cache`.
 
     Raises:
         BadSettings: `kernels` is no directory for compiled code.
@@ -35,7 +46,10 @@ def check(run: Run, *, marker: Path | None, kernels: Path | None) -> None:
     run.outcome = "the cache was checked"
     if marker is not None:
         run.findings += _check_weights(run, marker)
-    if kernels is not None and names.FINDING_DAMAGED not in run.findings:
+    if repository:
+        run.findings += _check_blobs(run, cache, repository)
+    is_intact = {names.FINDING_DAMAGED, names.FINDING_SET_ASIDE}.isdisjoint(run.findings)
+    if kernels is not None and is_intact:
         run.findings += _remove_kernels(run, kernels)
 
 
@@ -57,6 +71,31 @@ def _check_weights(run: Run, marker: Path) -> list[str]:
     if lacks_links or any(is_weights(problem.path) for problem in problems):
         return [names.FINDING_DAMAGED]
     return [names.FINDING_PATCHED] if problems else []
+
+
+def _check_blobs(run: Run, cache: Path, repository: str) -> list[str]:
+    """Rename the damaged weights in Hugging Face's layout, so that the engine downloads them again."""
+    roots = (root for folder in cache.iterdir() for root in (folder, folder / "hub"))
+    blobs = {blob for root in roots for blob in _weight_blobs(repository_folder(root, repository))}
+    findings = []
+    for blob in sorted(blobs):
+        run.check()
+        with blob.open("rb") as file:
+            if hashlib.file_digest(file, "sha256").hexdigest() == blob.name:
+                continue
+        aside = blob.rename(blob.with_name(aside_name(blob.name, blob.stat())))
+        run.notes += (f"damaged weights were set aside as {aside}",)
+        findings = [names.FINDING_SET_ASIDE]
+    return findings
+
+
+def _weight_blobs(folder: Path) -> list[Path]:
+    """List a repository's files of weights that are named after their SHA-256."""
+    if not os.access(folder, os.R_OK):
+        return []
+    linked = (path.resolve() for path in folder.glob("snapshots/**/*") if is_weights(path.name))
+    blobs = (path for path in linked if path.parent == folder.resolve() / "blobs")
+    return [blob for blob in blobs if _SHA256.fullmatch(blob.name) and blob.is_file()]
 
 
 def _remove_kernels(run: Run, kernels: Path) -> list[str]:

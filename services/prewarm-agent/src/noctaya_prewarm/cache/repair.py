@@ -5,6 +5,7 @@ download has listed stay, and a file that somebody may have changed is renamed, 
 """
 
 import logging
+import os
 import shutil
 from collections.abc import Iterable
 from functools import cached_property
@@ -20,7 +21,14 @@ from noctaya_prewarm.cache.workspace import Workspace, has_same_content, marked_
 from noctaya_prewarm.process.run import Run
 from noctaya_prewarm.selection.copies import is_weights
 
+_ASIDE = ".changed-"
+
 logger = logging.getLogger(__name__)
+
+
+def aside_name(name: str, status: os.stat_result) -> str:
+    """Name a file that is set aside, so that no engine takes it for a part of the model."""
+    return f"{name}{_ASIDE}{int(status.st_mtime)}"
 
 
 class Repair:
@@ -64,7 +72,7 @@ class Repair:
         """
         weights = set(filter(is_weights, paths))
         for path, _ in list(self.tree.files()):
-            if str(path).partition(".changed-")[0] in weights:
+            if str(path).partition(_ASIDE)[0] in weights:
                 self.tree.remove(path)
                 self.intact.pop(str(path), None)
                 self._run.notes += (f"{path} was deleted, because the cache has no room for two copies",)
@@ -97,7 +105,7 @@ class Repair:
         status = self.tree.stat(path)
         if status is None or file.path in self.intact:
             return
-        aside = path.with_name(f"{path.name}.changed-{int(status.st_mtime)}")
+        aside = path.with_name(aside_name(path.name, status))
         self.tree.move(path, aside)
         self._run.notes += (f"the changed {path} was set aside as {aside.name}",)
         logger.warning("set aside", extra={"file": str(aside)})

@@ -12,11 +12,12 @@ from typing import Final
 
 from noctaya_api import names
 from noctaya_api.conditions import StepReason
-from noctaya_api.v1alpha1.llmservice_repair import RepairStatus
+from noctaya_api.model_source import Scheme
+from noctaya_api.v1alpha1.llmservice_repair import RepairStatus, RepairStep
 
 from noctaya_operator.decide.repair.record import age, is_checking
 from noctaya_operator.decide.writes import Verb, Write, owned
-from noctaya_operator.judge.blame import Suspect, blame
+from noctaya_operator.judge.blame import Suspect, blame, has_served
 from noctaya_operator.kube.objects import Object, annotations_of, controlled_by, deleting
 from noctaya_operator.kube.pods import container_runs
 from noctaya_operator.ownership import is_orphan_of
@@ -35,7 +36,15 @@ class Findings:
 
     damaged: bool = False
     patched: bool = False
+    set_aside: bool = False
+    """Whether the engine will download weights again, because its damaged ones were renamed."""
     removed_kernels: bool = False
+
+    @property
+    def done(self) -> list[RepairStep]:
+        """The steps that the check has taken itself."""
+        steps = {RepairStep.WEIGHTS: self.set_aside, RepairStep.KERNELS: self.removed_kernels}
+        return [step for step, is_done in steps.items() if is_done]
 
 
 def arguments(snapshot: Snapshot, suspects: Suspect) -> list[str]:
@@ -45,10 +54,7 @@ def arguments(snapshot: Snapshot, suspects: Suspect) -> list[str]:
         return []
     if plan.source.claim and plan.source.claim == plan.cache.claim_name:
         return []  # nothing is written to the volume of a source
-    args = []
-    prewarm = plan.prewarm if job_state(snapshot.job) is JobState.COMPLETE else None
-    if Suspect.WEIGHTS in suspects and prewarm and prewarm.engine_reads:
-        args += ["--marker", prewarm.marker]
+    args = _weights_arguments(snapshot) if Suspect.WEIGHTS in suspects else []
     if Suspect.KERNELS in suspects and plan.serving.keeps_compiled:
         args += ["--kernels", kernel_directory(plan, plan.cache)]
     return args
@@ -63,6 +69,7 @@ def findings(snapshot: Snapshot, repair: RepairStatus) -> Findings | None:
         return Findings(
             damaged=names.FINDING_DAMAGED in found,
             patched=names.FINDING_PATCHED in found,
+            set_aside=names.FINDING_SET_ASIDE in found,
             removed_kernels=names.FINDING_KERNELS in found,
         )
     if job_state(job) is JobState.FAILED:
@@ -84,9 +91,23 @@ def job_writes(snapshot: Snapshot, repair: RepairStatus | None) -> Iterator[Writ
             yield Write(Verb.DELETE, ref, _STEP, job, optional=True)
     elif checking is not None:
         found = blame(snapshot, snapshot.backend_pods)
-        if args := arguments(snapshot, found.suspects if found else Suspect.WEIGHTS):
+        suspects = found.suspects if found else Suspect.WEIGHTS
+        if RepairStep.WEIGHTS in checking.steps:
+            suspects &= Suspect.KERNELS
+        if args := arguments(snapshot, suspects):
             new = render_repair_job(snapshot.plan, args, checking)
             yield Write(Verb.CREATE, ref, _STEP, owned(new, snapshot.service), optional=True)
+
+
+def _weights_arguments(snapshot: Snapshot) -> list[str]:
+    plan = snapshot.plan
+    if plan.prewarm is not None and plan.prewarm.engine_reads:
+        return ["--marker", plan.prewarm.marker] if job_state(snapshot.job) is JobState.COMPLETE else []
+    # Only Hugging Face's layout tells what an engine has downloaded, and only a writer can repeat that.
+    is_writable = plan.cache is not None and not plan.cache.read_only
+    if plan.source.scheme is Scheme.HF and is_writable and has_served(snapshot):
+        return ["--repository", plan.source.repository]
+    return []
 
 
 def _job_of(repair: RepairStatus, snapshot: Snapshot) -> Object | None:

@@ -84,7 +84,12 @@ def _useful_steps(found: Blame, repair: RepairStatus, snapshot: Snapshot) -> lis
         # Somebody may have changed config.json on purpose, so that is undone last.
         (RepairStep.WEIGHTS, Suspect.WEIGHTS in suspects and repair.patched and has_download),
     ]
-    return [step for step, may_help in steps if may_help and step not in repair.steps]
+    # A check that finds damaged weights spares the kernels, so their download allows one more.
+    is_fresh_download = repair.steps[-2:] == [RepairStep.CHECK, RepairStep.WEIGHTS]
+    tried = set(repair.steps)
+    if is_fresh_download and check.arguments(snapshot, suspects & Suspect.KERNELS):
+        tried.remove(RepairStep.CHECK)
+    return [step for step, may_help in steps if may_help and step not in tried]
 
 
 def _answer(found: Blame, before: RepairStatus | None, snapshot: Snapshot) -> RepairStatus | None:
@@ -162,20 +167,19 @@ def _follow_download(repair: RepairStatus, snapshot: Snapshot) -> RepairStatus:
 
 
 def _follow_check(repair: RepairStatus, snapshot: Snapshot) -> RepairStatus:
-    has_started = _has_started(repair, snapshot)
     findings = check.findings(snapshot, repair)
-    if has_started:
-        # The kubelet may restart the engine before the Job is seen to end.
-        steps = [RepairStep.KERNELS] if findings and findings.removed_kernels else []
-        return _repaired(repair.model_copy(update={"steps": [*repair.steps, *steps]}), snapshot)
+    if findings is not None:
+        steps = [*repair.steps, *findings.done]
+        repair = repair.model_copy(update={"steps": steps, "patched": findings.patched or None})
+    if _has_started(repair, snapshot):
+        return _repaired(repair, snapshot)
     if findings is None:
         return repair
 
-    repair = repair.model_copy(update={"patched": findings.patched or None})
     if findings.damaged and _has_download(snapshot):
         return _take(RepairStep.WEIGHTS, repair, snapshot)
-    if findings.removed_kernels:
-        return _take(RepairStep.KERNELS, repair, snapshot)
+    if findings.done:
+        return _enter(RepairState.STARTING, repair, words.begun(repair), snapshot)
     if (found := blame(snapshot, witnesses(snapshot, repair))) is None:
         return _enter(RepairState.STARTING, repair, words.NOTHING_FOUND, snapshot)
     return _answer(found, repair, snapshot) or repair

@@ -88,6 +88,8 @@ def with_jobs(snapshot: Snapshot) -> Snapshot:
     if running is None:
         return snapshot
     plan = replace(snapshot.plan, names=running.names, cache=running.cache, consent=running.consent)
+    if update.runs_former and wanted is not None and job_hash(wanted) != job_hash(plan):
+        plan = plan.at_commit(update.good.commit)  # its weights may have been lost while others were tried
     return replace(snapshot, plan=plan, update=update)
 
 

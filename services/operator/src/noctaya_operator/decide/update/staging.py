@@ -26,6 +26,7 @@ from noctaya_core.update.states import PENDING, RECHECK, RETRY_PAUSE, Seen
 from noctaya_operator.decide.consent import job_hash
 from noctaya_operator.decide.create_once import size_of
 from noctaya_operator.decide.update.jobs import brings
+from noctaya_operator.decide.update.record import downloaded_commit
 from noctaya_operator.decide.weights import State
 from noctaya_operator.decide.writes import Verb, Write, create_or_adopt, owned
 from noctaya_operator.judge.pod_wait import created_at
@@ -277,6 +278,7 @@ def _clean_up(snapshot: Snapshot, job: Object | None) -> Staging:
         return Staging()  # a replica may still read the other weights
     ref = plan.names.spare_job
     writes = [Write(Verb.DELETE, ref, _STEP, job, optional=True)] if job else []
+    plan = plan.at_commit(downloaded_commit(snapshot))  # it would refill a cache that was emptied meanwhile
     new = _render(snapshot, replace(plan, names=plan.names.swapped()), keep=keep, is_there=True)
     return Staging(writes=[*writes, Write(Verb.CREATE, ref, _STEP, new, optional=True)])
 
