@@ -20,6 +20,8 @@ from noctaya_cli.local.replicas.replica import Replica, ReplicaPhase
 from noctaya_cli.local.service import LocalService
 from noctaya_cli.local.status import failure_fields
 
+ANSWER_LIMIT: Final = 600.0
+"""The most seconds from ready to the probe's answer. It must end before the gateway lifts its bar."""
 ROOM_GRACE: Final = 15.0
 """Seconds for which a revision may wait for memory that no model will give up."""
 NO_ROOM: Final = "Unschedulable"
@@ -35,6 +37,7 @@ class Try:
         self._earlier_failure = service.failures.last
         self._names: set[str] = set()
         self._running_since: dict[str, float] = {}
+        self._ready_since: dict[str, float] = {}
 
     @property
     def replicas(self) -> list[Replica]:
@@ -61,7 +64,8 @@ class Try:
             task=stated_task(endpoint.optional) or None,
             hold_seconds=endpoint.activation_timeout,
             replicas=tuple(
-                probe.Replica(id=each.name, host=LOOPBACK, port=each.port) for each in self.replicas
+                probe.Replica(id=each.name, host=LOOPBACK, port=each.port, ready=each.was_ready)
+                for each in self.replicas
             ),
             proven=tuple(each.address for each in self.service.replicas.replicas if each.is_outdated),
             barred={each.name: each.address for each in barred},
@@ -96,6 +100,10 @@ class Try:
             running = []
         self._running_since = {each.name: self._running_since.get(each.name, now) for each in running}
         limit = self.service.plan.endpoint.activation_timeout
+        ready = (each.name for each in running if each.was_ready)
+        self._ready_since = {name: self._ready_since.get(name, now) for name in ready}
+        if now >= min(self._ready_since.values(), default=now) + ANSWER_LIMIT:
+            return Failure(PROBE_FAILED, "the new engine did not answer a test request", may_pass=True)
         for replica in running:
             if now >= self._running_since[replica.name] + limit:
                 reason = PROBE_FAILED if replica.was_ready else ObservationReason.START_FAILED
