@@ -230,3 +230,12 @@ def test_the_directory_for_bytecode_waits_until_no_replica_runs() -> None:
     assert keep_running_template(desired, live, planned) == former
     live["spec"]["replicas"] = 0
     assert keep_running_template(desired, live, planned) == desired
+
+
+def test_running_pods_keep_their_long_wait_for_the_weights() -> None:
+    planned = plan(service(cache={"prewarm": True}))
+    desired = backend(planned)
+    former = deepcopy(desired)
+    pod_of(former)["initContainers"][0]["args"][-1] = "10m"
+    live = with_pod_hash(former)
+    assert keep_running_template(desired, live, planned) == former != desired

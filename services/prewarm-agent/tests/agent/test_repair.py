@@ -145,7 +145,7 @@ def test_nothing_but_kernels_is_removed(tmp_path: Path) -> None:
 def test_an_engines_own_client_replaces_the_weights_that_were_set_aside(
     served: Served, tmp_path: Path
 ) -> None:
-    from huggingface_hub import hf_hub_download  # noqa: PLC0415  it reads the environment on import
+    from huggingface_hub import hf_hub_download  # it reads the environment on import
 
     def load() -> Path:
         return Path(hf_hub_download(REPOSITORY, MODEL, endpoint=served.url, cache_dir=tmp_path / "hf/hub"))

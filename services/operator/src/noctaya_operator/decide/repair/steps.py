@@ -47,7 +47,7 @@ def next_repair(snapshot: Snapshot, *, is_cache_lost: bool) -> RepairStatus | No
         return _take(RepairStep.REFILL, _new(snapshot, repair), snapshot)
 
     if repair is not None:
-        repair = _follow(_with_node_released(repair, snapshot), snapshot)
+        repair = _follow(_with_avoided_node(repair, snapshot), snapshot)
         if repair.state is RepairState.REPAIRING:
             return repair
     found = blame(snapshot, witnesses(snapshot, repair))
@@ -193,7 +193,9 @@ def _has_started(repair: RepairStatus, snapshot: Snapshot) -> bool:
     return any(changed_at(pod, "Ready") >= since for pod in filter(is_ready, snapshot.backend_pods))
 
 
-def _with_node_released(repair: RepairStatus, snapshot: Snapshot) -> RepairStatus:
+def _with_avoided_node(repair: RepairStatus, snapshot: Snapshot) -> RepairStatus:
+    if repair.state is RepairState.REPAIRED and repair.node and not backend_state(snapshot).desired:
+        repair = repair.model_copy(update={"avoided_node": repair.node, "node": None})
     if repair.avoided_node is None or _keeps_off_node(repair, snapshot):
         return repair
     return repair.model_copy(update={"avoided_node": None})
@@ -237,6 +239,11 @@ def _new(snapshot: Snapshot, before: RepairStatus | None) -> RepairStatus:
 
 
 def _repaired(repair: RepairStatus, snapshot: Snapshot) -> RepairStatus:
+    """End a repair. If the new Pod went elsewhere by chance, the node is avoided from the next sleep on."""
+    working = {node_of([pod]) for pod in filter(is_ready, snapshot.backend_pods)}
+    is_suspect = repair.steps[-1] in {RepairStep.KERNELS, RepairStep.POD} and repair.node not in working
+    if not is_suspect:
+        repair = repair.model_copy(update={"node": None})
     return _enter(RepairState.REPAIRED, repair, words.repaired(repair), snapshot)
 
 

@@ -43,6 +43,8 @@ def downloaded(repair: RepairStatus, report: Report | None) -> str:
 def repaired(repair: RepairStatus) -> str:
     """Say what came before the start that has succeeded."""
     done = _done(repair)
+    if repair.node:
+        done += f", and it has left node {repair.node}"
     return f"the engine has started after {done}" if done else "the engine has started without a repair"
 
 
