@@ -25,6 +25,7 @@ from noctaya_cli.views.memory import RAM
 from noctaya_cli.views.next_sleep import next_sleep, sleep_sentence
 from noctaya_cli.views.objects import field, integer_of
 from noctaya_cli.views.remedies import QUEUE_FULL
+from noctaya_cli.views.repair import RepairView
 from noctaya_cli.views.replica_limit import ReplicaLimit, replica_limit
 from noctaya_cli.views.service_advice import advice_on, local_findings
 from noctaya_cli.views.service_view import DELETING, NO_TURN_HELPS, Problem, ServiceView
@@ -151,6 +152,7 @@ def facts_of(found: Explanation) -> dict[str, str]:
         "Turn": turn,
         "Stop": service.stopping,
         "Weights": _weights_line(service.prewarm) if service.prewarm else "",
+        "Repair": _repair_line(service.repair, now) if service.repair else "",
     }
     return {label: text for label, text in facts.items() if text not in {"", "-"}}
 
@@ -285,6 +287,12 @@ def _weights_line(prewarm: Mapping[str, Any]) -> str:
     return ", ".join(filter(None, parts))
 
 
+def _repair_line(repair: RepairView, now: datetime) -> str:
+    elapsed = _age_of(repair.since, now)
+    when = f"for {elapsed} so far" if repair.is_going_on else f"{elapsed} ago"
+    return f"{repair.message.removesuffix('.')} ({when})"
+
+
 def _turn_line(turn: Mapping[str, Any], now: datetime) -> str:
     """Say who waits for whose accelerators, why, about how long, and since when."""
     reason = f"{turn['reason']}, " if turn.get("reason") else ""
@@ -340,6 +348,8 @@ def _problems(found: Explanation, *, width: int) -> Iterator[str]:
     if service.standby.get("state") == StandbyState.DOWN:
         why = service.standby.get("message") or "a sleep failed"
         yield from folded(f"The engine was ended, because {why}.", width=width, first="", rest="")
+    elif service.repairing and not (service.degraded or service.asleep):
+        yield "It is being repaired. The next start of its engine shows whether that has helped."
     elif not service.obstacles:
         yield from folded(_verdict(found), width=width, first="", rest="")
     elif service.is_refused and service.activation and not found.target.local:

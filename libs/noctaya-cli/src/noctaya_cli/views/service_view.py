@@ -50,6 +50,7 @@ from noctaya_cli.views.objects import field, integer_of, key_of
 from noctaya_cli.views.origin import Origin, origin_of
 from noctaya_cli.views.prompt_cache import PromptCacheView
 from noctaya_cli.views.remedies import CommandReason
+from noctaya_cli.views.repair import RepairView, repair_of
 from noctaya_cli.views.state import REMOTE_PHASE, STATE_OF_PHASE, State
 from noctaya_cli.views.update import UPDATE, UpdateView, update_of
 from noctaya_cli.views.waterfall import age
@@ -176,6 +177,7 @@ class ServiceView:
     """The model that answers while this model can't; empty if there is none, or it can't be used."""
     update: UpdateView | None = None
     """None under the policy Replace, and on this machine."""
+    repair: RepairView | None = None
     numbers: GatewayNumbers | None = None
     """None if no gateway was asked, or none has answered."""
     last_request: LastRequest = LastRequest()  # noqa: RUF009 - it is frozen
@@ -280,7 +282,7 @@ class ServiceView:
         turn = turn_text(self.turn, now) if self.turn else self.delay
         if node := self.node_text:
             turn = node if self.awaits_node or self.ready else ""  # otherwise the cause is a problem
-        return list(filter(None, (self.stopping, standby, self._shortfall, turn)))
+        return list(filter(None, (self.repairing, self.stopping, standby, self._shortfall, turn)))
 
     @property
     def _shortfall(self) -> str:
@@ -299,6 +301,11 @@ class ServiceView:
         """What a `noctaya stop` is doing; empty while none goes on."""
         going_on = self.last_stop.get("state") in (StopState.DRAINING, StopState.STOPPING)
         return str(self.last_stop.get("message") or "stopping") if going_on else ""
+
+    @property
+    def repairing(self) -> str:
+        """What a repair is doing; empty while none goes on."""
+        return self.repair.message if self.repair and self.repair.is_going_on else ""
 
     @property
     def failure(self) -> Problem | None:
@@ -382,6 +389,7 @@ def view_of(service: Mapping[str, Any]) -> ServiceView:
         runtime=str(status.get("resolvedRuntime") or "-"),
         model=old_source or str(source.get("uri") or "-"),
         update=update,
+        repair=repair_of(status),
         task=str(field(spec, "model").get("task") or ""),
         ready=integer_of(status.get("replicas")),
         wanted=integer_of(status.get("desiredReplicas")) or None,

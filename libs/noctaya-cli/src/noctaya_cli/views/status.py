@@ -226,6 +226,7 @@ def service_json(service: ServiceView, now: datetime) -> dict[str, Any]:
         **({"remote": dict(service.remote)} if service.remote else {}),
         **({"fallback": service.fallback} if service.fallback else {}),
         **({"update": service.update.json} if service.update else {}),
+        **({"repair": service.repair.json} if service.repair else {}),
         "gateway": service.gateway or None,
         **({"standby": dict(service.standby) or None} if service.standby_period else {}),
     }
