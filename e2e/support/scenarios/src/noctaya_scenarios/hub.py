@@ -38,6 +38,11 @@ class Hub:
     def fault(self, *, effect: Object, **on: Any) -> None:
         self._call("POST", "faults", on=on, effect=effect)
 
+    def go_down(self) -> None:
+        """Answer 503 on Hugging Face's routes, until `heal`."""
+        for route in ("info", "tree", "resolve", "cache", "cdn"):
+            self.fault(route=route, effect={"status": 503})
+
     def heal(self) -> None:
         self._call("DELETE", "faults")
 

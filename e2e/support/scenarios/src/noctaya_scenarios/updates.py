@@ -44,7 +44,7 @@ class Models:
         self._spec = spec
         self._has_one_url = has_one_url
         self._hub = Hub(scene)
-        whole = _tiny_weights()
+        whole = tiny_weights()
         for name, content in {"first": whole, "second": whole, "cut": whole[: len(whole) // 2]}.items():
             file = {"base64": base64.b64encode(content).decode()}
             self._hub.repository(f"org/{name}", {f"{name}.gguf": file})
@@ -168,7 +168,7 @@ def _has_started(status: Object) -> bool:
     return bool(status["lastActivation"]["outcome"] == "Succeeded")
 
 
-def _tiny_weights() -> bytes:
+def tiny_weights() -> bytes:
     with tempfile.TemporaryDirectory() as folder:
         file = Path(folder, "model.gguf")
         write_shallow_model(file)
