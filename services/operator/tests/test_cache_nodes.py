@@ -291,7 +291,8 @@ async def test_a_start_that_replaces_its_cache_is_one_success() -> None:
         await cluster.scale(1, ready=1)
         status = cluster.status()
         assert (status["lastActivation"]["outcome"], status.get("recentActivations", [])) == ("Succeeded", [])
-        assert [reason for _, reason, _ in cluster.events()] == ["CacheReplaced", "Activated"]
+        reasons = [reason for _, reason, _ in cluster.events()]
+        assert reasons == ["CacheReplaced", "Repairing", "Repaired", "Activated"]
 
 
 @pytest.mark.parametrize("given", [{}, {"key": "topology.topolvm.io/node"}, {"bound": False}])
@@ -316,7 +317,7 @@ async def test_a_stranded_cache_is_replaced_on_demand(given: Object) -> None:
         await finish_download(cluster)
         assert (paused(cluster), cluster.condition("Degraded")[0]) == (False, "False")
         events = [event for event in cluster.events() if "TakeTurns" not in event]
-        assert events == [("Normal", "CacheReplaced", "ReplaceCache")]
+        assert events == [("Normal", "CacheReplaced", "ReplaceCache"), ("Normal", "Repairing", "Repair")]
 
 
 async def test_the_cache_of_an_engine_that_downloads_is_replaced_too() -> None:

@@ -75,6 +75,7 @@ def with_jobs(snapshot: Snapshot) -> Snapshot:
     if update is None or update.good is None:
         return replace(snapshot, plan=with_undo(snapshot.plan, objects))
     has_served = update.status.state is UpdateState.VERIFIED
+    commit = update.good.commit
     good = _as_found(update.good_plan, objects) if update.good_plan else None
     wanted = update.wanted_plan
     if wanted is not None:
@@ -89,7 +90,7 @@ def with_jobs(snapshot: Snapshot) -> Snapshot:
         return snapshot
     plan = replace(snapshot.plan, names=running.names, cache=running.cache, consent=running.consent)
     if update.runs_former and wanted is not None and job_hash(wanted) != job_hash(plan):
-        plan = plan.at_commit(update.good.commit)  # its weights may have been lost while others were tried
+        plan = plan.at_commit(commit)  # its weights may have been lost while others were tried
     return replace(snapshot, plan=plan, update=update)
 
 
