@@ -135,8 +135,10 @@ async def _check(container: Container) -> None:
     """Hash the weights. Unless they are damaged, remove the compiled kernels."""
     container.on_healthy(lambda port, path: True)
     findings = await _check_weights(container) if "--marker" in container.words else []
+    if "--repository" in container.words:
+        findings += await _check_hub_cache(container)
     kernels = container.value("--kernels")
-    if kernels and "damaged" not in findings and container.files_at(kernels):
+    if kernels and {"damaged", "set-aside"}.isdisjoint(findings) and container.files_at(kernels):
         disk, folder = container.locate(kernels, to_write=True)
         disk.remove(folder)
         findings.append("kernels")
@@ -154,6 +156,18 @@ async def _check_weights(container: Container) -> list[str]:
     if _size(differing):
         return ["damaged"]
     return ["patched"] if differing else []
+
+
+async def _check_hub_cache(container: Container) -> list[str]:
+    """Set aside the damaged files that an engine has downloaded, so that it fetches them again."""
+    repository = container.value("--repository")
+    disk, folder = container.locate(f"{names.HF_CACHE_DIR}/hub/{repository}", to_write=True)
+    container.state.journal.hashes.append(Work(container.pod, f"hf://{repository}", disk))
+    await asyncio.sleep(_size(disk.below(folder)) / HASHED_PER_SECOND)
+    damaged = [path for path, file in disk.below(folder).items() if file.wear]
+    for path in damaged:
+        disk.files[path.replace(folder, folder + _SET_ASIDE)] = disk.files.pop(path)
+    return ["set-aside"] if damaged else []
 
 
 async def _hash(container: Container, disk: Disk, target: str, marker: Marker) -> None:

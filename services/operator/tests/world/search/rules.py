@@ -223,12 +223,6 @@ def no_gpu_works(case: Case) -> bool:
     return is_bound or not case.visit.has_another_node
 
 
-def engine_keeps_its_own_files(case: Case) -> bool:
-    """The engine downloaded the damaged weights, and Noctaya deletes only what it has made."""
-    start = case.visit.last_start
-    return start is not None and start.downloads_itself and start.obstacle is Obstacle.WEIGHTS
-
-
 def source_went_bad(case: Case) -> bool:
     """The source got a bad commit. Rule 8 says whether that may be fetched."""
     start = case.visit.last_start
@@ -237,7 +231,7 @@ def source_went_bad(case: Case) -> bool:
     return bool(start.file.weights.defect) and start.file.weights.commit != Weights().commit
 
 
-BEYOND_REPAIR = (no_gpu_works, engine_keeps_its_own_files, source_went_bad)
+BEYOND_REPAIR = (no_gpu_works, source_went_bad)
 
 
 def spec_cannot_work(case: Case) -> bool:
