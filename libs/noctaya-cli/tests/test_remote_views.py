@@ -78,7 +78,7 @@ def test_list_shows_what_a_run_does_with_a_file_that_it_cannot_follow(run: Path,
     state |= {"models_file": str(file), "left_out": {"chat": "no weights"}, "edit_refusal": "still gets"}
     run.write_text(json.dumps(state))
     file.write_text("models: {chat: chat.gguf}")
-    assert "chat - left out hosted chat.gguf" in lines("list", "--file", str(file))
+    assert "chat - awake hosted hf://org/chat" in lines("list", "--file", str(file))
     file.write_text("models: [")
     assert "still gets" in noctaya("list", "--file", str(file)).stderr
 

@@ -158,7 +158,8 @@ class Update:
                 replica.stop(drain=0)
 
     def _judge_former(self, tried: Try) -> None:
-        if tried.service.file_watch.problem:
+        has_other_files = tried.plan.files.keys() - self._wanted.files.keys()
+        if has_other_files and tried.service.file_watch.problem:
             self._obstacle = FILES_GONE
         seen = tried.judge(time.monotonic(), needs_answer=self._compares, good=None)
         if self._compares and (seen.served or seen.failure):
