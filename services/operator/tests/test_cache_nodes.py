@@ -284,6 +284,7 @@ async def test_a_start_that_replaces_its_cache_is_one_success() -> None:
         await back_to_zero(cluster)
         await collect(cluster, JOBS, JOB)
         await collect(cluster, PVCS, CLAIM)
+        put_claim(cluster, cluster.the(PVCS, CLAIM))
         await cluster.settle(600)
         active = [{"type": kind, "status": "True"} for kind in ("Ready", "Active")]
         cluster.server.set_status(SCALED_OBJECTS, NAMESPACE, "chat", {"conditions": active})
@@ -291,8 +292,9 @@ async def test_a_start_that_replaces_its_cache_is_one_success() -> None:
         await cluster.scale(1, ready=1)
         status = cluster.status()
         assert (status["lastActivation"]["outcome"], status.get("recentActivations", [])) == ("Succeeded", [])
+        await cluster.scale(0)
         reasons = [reason for _, reason, _ in cluster.events()]
-        assert reasons == ["CacheReplaced", "Repairing", "Repaired", "Activated"]
+        assert reasons == ["CacheReplaced", "Repairing", "Activated", "Repaired"]
 
 
 @pytest.mark.parametrize("given", [{}, {"key": "topology.topolvm.io/node"}, {"bound": False}])

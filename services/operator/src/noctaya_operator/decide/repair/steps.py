@@ -14,6 +14,7 @@ from typing import Final
 
 from noctaya_api.keep import time_text
 from noctaya_api.v1alpha1.llmservice_repair import RepairState, RepairStatus, RepairStep
+from noctaya_api.v1alpha1.llmservice_status import ActivationOutcome
 
 from noctaya_operator.decide.consent import job_hash
 from noctaya_operator.decide.repair import check, words
@@ -189,8 +190,12 @@ def _has_started(repair: RepairStatus, snapshot: Snapshot) -> bool:
     """Tell whether a replica has turned ready since the last step, and none crashes beside it."""
     if snapshot.failure is not None:
         return False
-    since = datetime.fromisoformat(repair.since).timestamp()
-    return any(changed_at(pod, "Ready") >= since for pod in filter(is_ready, snapshot.backend_pods))
+    times = [changed_at(pod, "Ready") for pod in filter(is_ready, snapshot.backend_pods)]
+    # A replica may answer a gateway, and stop before the kubelet finds it ready.
+    start = snapshot.status.last_activation
+    if start is not None and start.outcome is ActivationOutcome.SUCCEEDED and start.ready:
+        times.append(datetime.fromisoformat(start.ready).timestamp())
+    return max(times, default=0.0) >= datetime.fromisoformat(repair.since).timestamp()
 
 
 def _with_avoided_node(repair: RepairStatus, snapshot: Snapshot) -> RepairStatus:
@@ -240,9 +245,9 @@ def _new(snapshot: Snapshot, before: RepairStatus | None) -> RepairStatus:
 
 def _repaired(repair: RepairStatus, snapshot: Snapshot) -> RepairStatus:
     """End a repair. If the new Pod went elsewhere by chance, the node is avoided from the next sleep on."""
-    working = {node_of([pod]) for pod in filter(is_ready, snapshot.backend_pods)}
-    is_suspect = repair.steps[-1] in {RepairStep.KERNELS, RepairStep.POD} and repair.node not in working
-    if not is_suspect:
+    nodes = {node_of([pod]) for pod in snapshot.backend_pods}
+    has_left = bool(nodes) and repair.node not in nodes
+    if not (has_left and repair.steps[-1] in {RepairStep.KERNELS, RepairStep.POD}):
         repair = repair.model_copy(update={"node": None})
     return _enter(RepairState.REPAIRED, repair, words.repaired(repair), snapshot)
 
