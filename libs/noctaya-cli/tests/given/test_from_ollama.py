@@ -54,7 +54,7 @@ def test_more_models_need_no_more_passes_over_the_file_or_the_store(
     monkeypatch.setattr(ollama_store, "stored_manifests", lists := Mock(wraps=ollama_store.stored_manifests))
     assert "5 models were added" in noctaya("add --from-ollama")
     assert (edits.call_count, [len(each.args) for each in lists.call_args_list].count(1)) == (2, 1)
-    assert default_path().read_text().splitlines()[4:6] == [
+    assert default_path().read_text().splitlines()[3:5] == [
         f'    "Model{number}": "ollama://Model{number}",' for number in (0, 1)
     ]
 
