@@ -36,7 +36,12 @@ from noctaya_gateway.errors import (
 from noctaya_gateway.exchange.context import SILENCE, ProxyContext
 from noctaya_gateway.exchange.ollama_client import OllamaClient
 from noctaya_gateway.exchange.own_answers import answer_open, is_show, own_answer
-from noctaya_gateway.exchange.preparation import Preparation, correct_held_name, may_read_whole
+from noctaya_gateway.exchange.preparation import (
+    Preparation,
+    correct_held_key,
+    correct_held_name,
+    may_read_whole,
+)
 from noctaya_gateway.exchange.sse import expects_events, may_expect_events
 from noctaya_gateway.exchange.standby_routes import check_standby_route
 from noctaya_gateway.exchange.store_changes import check_store_change
@@ -80,8 +85,8 @@ class Exchange:
     """One proxied request: the conversation of a client's connection."""
 
     __slots__ = (
-        "_names", "_ollama", "_permit", "_phase", "_preparation", "_slot", "_upstream", "_wait", "may_divert",
-        "request", "service", "transaction", "was_held",
+        "_auth", "_names", "_ollama", "_permit", "_phase", "_preparation", "_slot", "_upstream", "_wait",
+        "may_divert", "request", "service", "transaction", "was_held",
     )  # fmt: skip
 
     def __init__(
@@ -96,6 +101,7 @@ class Exchange:
         """True if its service has a fallback, and its head allows that."""
         self._phase = BODY
         self._names = service.names
+        self._auth = service.auth
         self._ollama: OllamaClient | None = None
         self._preparation = preparation
         self._permit: Permit | Tally | None = None
@@ -329,7 +335,7 @@ class Exchange:
             self.failed(error)
 
     def _note_wait(self) -> None:
-        """Count the wait, and give the body the name that the engine has now."""
+        """Count the wait, and give the request the name and the key that the engine has now."""
         transaction, service, waited = self.transaction, self.service, self._waited()
         if waited >= 0 and self._upstream is None:  # else its first wait was counted
             trace_id = transaction.trace.trace_id if transaction.trace is not None else ""
@@ -338,6 +344,9 @@ class Exchange:
             transaction.waited_for(service.timeline.find(transaction.activation_id))
         if self.was_held and (service.names is not self._names or not service.names.served):
             correct_held_name(transaction, service.names, at_arrival=self._names)
+        if service.auth.engine is not self._auth.engine:
+            self._auth = service.auth
+            correct_held_key(transaction, service)
 
     def heartbeat(self) -> None:
         """Send a heartbeat if the answer is a stream (rule G1).

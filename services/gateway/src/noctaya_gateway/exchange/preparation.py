@@ -12,6 +12,8 @@ from noctaya_gateway.bodies.model_name import body_fault, place_model, whole_mod
 from noctaya_gateway.bodies.refusals import has_sealed_thoughts
 from noctaya_gateway.bodies.renamed_request import PLAIN_LIMIT, rename_request
 from noctaya_gateway.catalogue.ollama import DELETE_PATH, MANAGEMENT_PATHS
+from noctaya_gateway.client.subprotocols import HEADER as SUBPROTOCOLS
+from noctaya_gateway.client.wire import without
 from noctaya_gateway.errors import BadRequest, GatewayError, LookupUnavailable
 from noctaya_gateway.exchange.own_answers import is_show
 from noctaya_gateway.exchange.stored import response_path
@@ -159,6 +161,13 @@ def correct_held_name(transaction: Transaction, names: ModelNames, *, at_arrival
     if served != model.name:
         rename_request(transaction.request, transaction.body, model, served)
         transaction.answer.rename(asked)
+
+
+def correct_held_key(transaction: Transaction, service: Service) -> None:
+    """Replace the key of a request that arrived for another engine. Raises AuthenticationUnavailable."""
+    request = transaction.request
+    request.passing = without(request.passing, CREDENTIAL_HEADERS - {SUBPROTOCOLS})
+    request.passing += service.auth.engine_lines()
 
 
 def _named_model(transaction: Transaction) -> NamedModel | None:
