@@ -85,6 +85,9 @@ async def _check_model(stage: Stage, name: str) -> Answer:
     if "fallback" in entry and not _is_own(answer):
         return answer  # the owner prefers another model's answer to a wait
     if stage.must_answer(name):
+        if answer.engine is None:  # it may have waited for the start that failed
+            await asyncio.sleep(SETTLING)
+            answer = await stage.answer(name)
         if not _is_wanted(stage, answer):
             await asyncio.sleep(IDLE if answer.engine else RECOVERY)  # a new try stops no engine that serves
             answer = await stage.answer(name)
@@ -138,7 +141,8 @@ def _check_status(stage: Stage, answer: Answer, state: RunState) -> None:
     if stage.can_work(name):
         require(not red or name in stage.shaken, "the status of a model that works is green", red)
         return
-    if not all(each.healthy for each in stage.engines(name)):
+    is_trying = any(view.update.state == "Trying" for view in views if view.update)
+    if is_trying or not all(each.healthy for each in stage.engines(name)):
         return  # a start that still goes on has no verdict
     require(red, "the status is red unless the model answers as it is written", answer)
     causes = mistakes_in(stage.models[name])

@@ -16,7 +16,7 @@ from noctaya_kit.simulation.gateway import Caller
 
 from .computer import Computer
 from .edits import SIZES, Entry, as_written, mistakes_in
-from .programs import GIB, LlamaServer, gguf_header, label_of
+from .programs import GIB, Build, LlamaServer, gguf_header, label_of
 
 ALIAS = "default"
 PATIENCE = 2 * 3600
@@ -151,7 +151,8 @@ class Stage:
             path.with_suffix(".new").replace(path)
             return
         self.shaken.add(name)
-        self.protected.discard(name)
+        if how == "half a cp":
+            self.protected.discard(name)
         parts = {"cp": [1], "slow cp": [0.1, 0.4, 0.7, 1], "half a cp": [0.5]}[how]
         self.copies[name] = self.computer.start(self._copy(name, path, parts))
         await asyncio.sleep(1)  # the run polls the files
@@ -210,6 +211,9 @@ class Stage:
     def note_excuses(self) -> None:
         self.protected = set(filter(self.has_policy, self.protected))
         self.shaken.update(name for name in SIZES if not self.must_answer(name))
+        for name, entry in self.models.items():
+            if Build.NEVER_LOADS in entry.get("program", ""):  # a load may take as long as a request waits
+                self.shaken.add(name)
         self.with_fallback.update(name for name, entry in self.models.items() if "fallback" in entry)
 
     def _save(self) -> None:

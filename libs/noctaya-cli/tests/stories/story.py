@@ -60,7 +60,6 @@ def _changes(name: str) -> st.SearchStrategy[Step]:
     return st.one_of(
         _step("edit", [name], declared),
         _step("edit", [name], usual),
-        _step("edit", [name], [{field: value} for field, value, _ in MISTAKES]),
         _step("export", [name], ["mv", "cp", "slow cp", "half a cp"]),
         st.sampled_from(
             [
@@ -96,7 +95,10 @@ def stories(draw: st.DrawFn) -> Story:
     steps: list[Step] = [("check",)]
     for _ in range(ROUNDS):
         name = draw(st.sampled_from(names))
-        changes = [draw(_changes(name)) for _ in range(draw(st.integers(1, 3)))]
+        changes = [draw(_changes(name)) for _ in range(draw(st.integers(1, 2)))]
+        if draw(st.booleans()):
+            field, value, _ = draw(st.sampled_from(MISTAKES))
+            changes.append(("edit", name, {field: value}))
         others = [draw(_meanwhile(names)) for _ in range(draw(st.integers(1, 4)))]
         steps += [*draw(st.permutations(changes + others)), ("check",)]
         steps += draw(st.sampled_from([[], [("undo",)]]))
