@@ -1,1 +1,1 @@
-"""`noctaya run` in virtual time. Needs `noctaya-cli` and `looptime`."""
+"""Noctaya in virtual time. Needs `noctaya-cli`, `noctaya-gateway`, `looptime` and Hypothesis."""
