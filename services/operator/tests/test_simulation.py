@@ -9,6 +9,8 @@ from typing import NoReturn
 
 import pytest
 from noctaya_operator.decide.update import access
+from world.kubernetes.containers import Container
+from world.programs import agent
 from world.search import Story, broken_rules
 from world.search.edits import MEANINGFUL, fields_of
 from world.search.manifests import KINDS
@@ -35,6 +37,36 @@ def test_a_made_up_story_can_be_stored() -> None:
 
 def test_each_meaningful_value_is_for_a_field_of_a_crd() -> None:
     assert MEANINGFUL.keys() <= {path for name in KINDS for path in fields_of(name)}
+
+
+def test_a_careless_agent_breaks_the_rules_for_repairs(monkeypatch: pytest.MonkeyPatch) -> None:
+    fetch, wait = agent._fetch, agent._wait
+
+    async def fetch_twice(*arguments: object) -> None:
+        await fetch(*arguments)
+        await fetch(*arguments)
+
+    async def ask_and_wait(container: Container) -> None:
+        await agent._look_up(container, "")
+        await wait(container)
+
+    monkeypatch.setattr(agent, "_fetch", fetch_twice)
+    monkeypatch.setattr(agent, "_wait", ask_and_wait)
+    monkeypatch.setattr(agent, "_REPAIR", "UNKNOWN")
+    monkeypatch.setattr(agent, "_SERVED_REVISION", "UNKNOWN")
+    objects = {"chat": {"updatePolicy": "Rollback", "cache.prewarm": True}}
+    steps = [
+        ("pause", 3600),
+        ("ask", "chat"),
+        ("pause", 3600),
+        ("push", "chat", "good"),
+        ("damage", "chat", "patch"),
+        ("damage", "chat", "cut_weights"),
+    ]
+
+    broken = broken_rules(Story("one GPU", objects, steps))
+
+    assert {each.rule.partition(".")[0] for each in broken} == {"8", "9", "11", "12"}
 
 
 def test_a_planted_fault_is_found_and_shrinks_to_a_test(monkeypatch: pytest.MonkeyPatch) -> None:
