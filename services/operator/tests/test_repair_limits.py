@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any
 
 from cluster import NAMESPACE
-from noctaya_operator.kube.resources import JOBS
+from noctaya_api import names
+from noctaya_operator.kube.resources import JOBS, SERVICES
 from world import Node, World, simulated
 
 HUB = "hf://org/model"
@@ -80,3 +82,33 @@ async def test_deleting_the_job_with_the_claim_leads_to_the_newest_commit() -> N
         await world.user.delete(JOBS, NAMESPACE, "chat-prewarm", propagation="Background")
         assert (await world.ask()).commit == world.outside.sources[HUB].commit
         assert "WeightsChanged" in {reason for _, reason, _ in world.events()}
+
+
+@simulated
+async def test_a_patch_that_has_served_outlasts_broken_gpus_and_needs_no_hub() -> None:
+    async with slept() as world:
+        world.cache().patch()
+        patches = world.cache().patches()
+        assert (await world.ask()).ok
+        await world.settle(SLEEP)
+
+        world.set_outage("hub", down=True)
+        for is_broken in (True, False):
+            for node in world.state.nodes.values():
+                node.has_broken_gpus = is_broken
+            assert (await world.ask()).ok is not is_broken
+            await world.settle(SLEEP)
+        assert world.cache().patches() == patches
+
+
+@simulated
+async def test_an_edited_record_starts_no_check_on_another_node() -> None:
+    async with slept() as world:
+        world.cache().empty()
+        assert (await world.ask()).ok
+        record = world.status()["repair"] | {"state": "Repairing", "steps": ["Check"], "node": "gpu-2"}
+        record["since"] = "2999-01-01T00:00:00Z"
+        patch = {"metadata": {"annotations": {names.ANNOTATION_REPAIR: json.dumps(record)}}}
+        await world.user.patch_merge(SERVICES, NAMESPACE, "chat-backend", patch)
+        await world.settle(30)
+        assert not world.state.journal.hashes

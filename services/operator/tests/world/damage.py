@@ -13,7 +13,7 @@ from noctaya_operator.kube.resources import PVCS
 from world.files import CONFIG, KERNELS, Disk, File, Wear
 from world.kubernetes.state import State
 from world.kubernetes.storage import claims_of, disk_of
-from world.machine import timestamp
+from world.machine import timestamp, wall
 
 ADDED = "chat_template.jinja"
 
@@ -50,7 +50,7 @@ class Cache:
                 del disk.files[path]
 
     def cut_weights(self) -> None:
-        self._wear_weights(Wear.CUT)
+        self._wear_weights(Wear.CUT, edited_at=wall())
 
     def rot_weights(self) -> None:
         self._wear_weights(Wear.ROTTEN)
@@ -62,9 +62,10 @@ class Cache:
 
     def patch(self) -> None:
         """Somebody edits the configuration of each prewarmed model, and adds a file to it."""
+        patch = File(wear=Wear.PATCHED, edited_at=wall())
         for disk, path, file in self._entries():
             if file.marker:
-                disk.files |= {f"{dirname(path)}/{name}": File(wear=Wear.PATCHED) for name in (CONFIG, ADDED)}
+                disk.files |= {f"{dirname(path)}/{name}": patch for name in (CONFIG, ADDED)}
 
     def lose_claim(self) -> None:
         """Somebody deletes the PVC, and the Pods that keep it from going."""
@@ -74,10 +75,10 @@ class Cache:
             if self._claim in claims_of(pod).values():
                 state.delete_pod(pod)
 
-    def _wear_weights(self, wear: Wear) -> None:
+    def _wear_weights(self, wear: Wear, edited_at: float = float("inf")) -> None:
         for disk, path, file in self._entries():
             if file.weights:
-                disk.files[path] = file._replace(wear=wear)
+                disk.files[path] = file._replace(wear=wear, edited_at=edited_at)
 
     def _entries(self) -> Iterator[tuple[Disk, str, File]]:
         for disk in self.disks:

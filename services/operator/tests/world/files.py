@@ -36,6 +36,8 @@ class File(NamedTuple):
     weights: Weights | None = None
     marker: Marker | None = None
     wear: Wear | None = None
+    edited_at: float = float("inf")
+    """When it was patched or cut."""
 
     @property
     def size(self) -> int:

@@ -133,6 +133,7 @@ def _add_check(check: argparse.ArgumentParser) -> None:
     check.add_argument("--marker", type=_absolute, help="hash the files that this marker lists")
     check.add_argument("--repository", default="", help="ORG/NAME that an engine has downloaded to /cache")
     check.add_argument("--kernels", type=_absolute, help="directory to remove unless the weights are damaged")
+    check.add_argument("--loaded-at", type=int, default=0, help="Unix time; earlier edits are no damage")
     check.set_defaults(command=_check, serve=False)
 
 
@@ -294,7 +295,13 @@ def _verify(run: Run, arguments: argparse.Namespace) -> None:
 def _check(run: Run, arguments: argparse.Namespace) -> None:
     from noctaya_prewarm.cache.check import check  # noqa: PLC0415
 
-    check(run, marker=arguments.marker, kernels=arguments.kernels, repository=arguments.repository)
+    check(
+        run,
+        marker=arguments.marker,
+        kernels=arguments.kernels,
+        repository=arguments.repository,
+        loaded_at=arguments.loaded_at,
+    )
 
 
 def _wait(run: Run, arguments: argparse.Namespace) -> None:

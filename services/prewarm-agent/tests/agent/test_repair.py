@@ -1,6 +1,7 @@
 """`check` finds damage, and a download with the setting `repair` undoes only that."""
 
 import os
+import time
 from pathlib import Path
 
 import pytest
@@ -25,9 +26,9 @@ def target(tmp_path: Path) -> Path:
     return tmp_path / "models" / "hf-0123456789abcdef"
 
 
-def findings(target: Path | None, kernels: Path | None = None) -> object:
+def findings(target: Path | None, kernels: Path | None = None, *, loaded_at: int = 0) -> object:
     run = Run(settings())
-    check(run, marker=target and target / MARKER, kernels=kernels)
+    check(run, marker=target and target / MARKER, kernels=kernels, loaded_at=loaded_at)
     return describe(run, None).get("findings", "")
 
 
@@ -67,6 +68,25 @@ def test_a_repair_keeps_added_files_and_sets_changed_ones_aside(
     assert [path.read_text() for path in target.glob("config.json.changed-*")] == ["patched"]
     assert (target / "tokenizer/vocab.txt").stat().st_ino == intact
     assert list(target.parent.iterdir()) == [target]
+
+
+@pytest.mark.parametrize(("name", "finding"), [(MODEL, "damaged"), ("config.json", "patched")])
+def test_an_edit_with_which_the_model_has_loaded_is_no_damage(
+    served: Served, target: Path, name: str, finding: str
+) -> None:
+    fetch(served, target)
+    edited = int(time.time()) + 100
+    rot(target / name)
+    assert findings(target, loaded_at=edited + 1) == finding
+
+    os.utime(target / name, (edited, edited))
+    assert findings(target, loaded_at=edited - 1) == finding
+    assert findings(target, loaded_at=edited + 1) == ""
+
+    (target / name).unlink()
+    os.utime(target, (edited, edited))
+    assert findings(target, loaded_at=edited - 1) == finding
+    assert findings(target, loaded_at=edited + 1) == ""
 
 
 def test_a_repair_takes_the_commit_that_served(served: Served, hub: Hub, target: Path) -> None:
@@ -147,12 +167,14 @@ def test_an_engines_own_client_replaces_the_weights_that_were_set_aside(
 ) -> None:
     from huggingface_hub import hf_hub_download  # it reads the environment on import
 
+    edited = int(time.time()) + 100
+
     def load() -> Path:
         return Path(hf_hub_download(REPOSITORY, MODEL, endpoint=served.url, cache_dir=tmp_path / "hf/hub"))
 
     def checked() -> list[str]:
         run = Run(settings())
-        check(run, marker=None, kernels=None, repository=REPOSITORY, cache=tmp_path)
+        check(run, marker=None, kernels=None, repository=REPOSITORY, loaded_at=edited + 1, cache=tmp_path)
         return run.findings
 
     open_source(parse_model_source(SOURCE), settings(served))  # turns the client's telemetry off
@@ -162,6 +184,10 @@ def test_an_engines_own_client_replaces_the_weights_that_were_set_aside(
     assert load().read_bytes() != content_of(WEIGHTS)
     assert checked() == ["set-aside"]
     assert load().read_bytes() == content_of(WEIGHTS)
+
+    weights.write_bytes(b"a patch that has served")
+    os.utime(weights, (edited, edited))
+    assert checked() == []
 
 
 def test_the_empty_marker_of_the_alpha_is_no_damage(target: Path) -> None:

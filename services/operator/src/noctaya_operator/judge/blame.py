@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from enum import Flag, auto
 from typing import Final
 
@@ -18,8 +19,8 @@ from noctaya_operator.judge.activation_record import records_of
 from noctaya_operator.judge.engine_failure import PERMANENT, failed_to_start, last_crash
 from noctaya_operator.judge.pod_wait import created_at
 from noctaya_operator.judge.state import backend_state
-from noctaya_operator.kube.objects import Object, key_of
-from noctaya_operator.kube.pods import container_status, node_of, state_of
+from noctaya_operator.kube.objects import Object, key_of, time_of
+from noctaya_operator.kube.pods import container_status, is_ready, node_of, state_of
 from noctaya_operator.plan.download import completion_time
 from noctaya_operator.snapshot import Snapshot
 
@@ -109,3 +110,11 @@ def has_served(snapshot: Snapshot) -> bool:
     if backend.serving:
         return not backend.rolling
     return any(start.outcome is ActivationOutcome.SUCCEEDED for start in records_of(snapshot.status))
+
+
+def last_load(snapshot: Snapshot) -> datetime | None:
+    """Find when an engine last began to read the cache, and went on to serve; None if that is unknown."""
+    starts = (each for each in records_of(snapshot.status) if each.outcome is ActivationOutcome.SUCCEEDED)
+    times = [time_of(start.started) for start in starts if not start.resident]
+    times += [created_at(pod, snapshot.now) for pod in filter(is_ready, snapshot.backend_pods)]
+    return max(filter(None, times), default=None)

@@ -152,7 +152,11 @@ async def _check_weights(container: Container) -> list[str]:
     if marker is None:
         return ["damaged"]
     await _hash(container, disk, dirname(path), marker)
-    differing = _differing(disk, dirname(path), marker, deep=True)
+    differing = {
+        place: file
+        for place, file in _differing(disk, dirname(path), marker, deep=True).items()
+        if not _is_working_patch(container, disk.files.get(place, File()))
+    }
     if _size(differing):
         return ["damaged"]
     return ["patched"] if differing else []
@@ -164,10 +168,15 @@ async def _check_hub_cache(container: Container) -> list[str]:
     disk, folder = container.locate(f"{names.HF_CACHE_DIR}/hub/{repository}", to_write=True)
     container.state.journal.hashes.append(Work(container.pod, f"hf://{repository}", disk))
     await asyncio.sleep(_size(disk.below(folder)) / HASHED_PER_SECOND)
-    damaged = [path for path, file in disk.below(folder).items() if file.wear]
+    files = disk.below(folder).items()
+    damaged = [path for path, file in files if file.wear and not _is_working_patch(container, file)]
     for path in damaged:
         disk.files[path.replace(folder, folder + _SET_ASIDE)] = disk.files.pop(path)
     return ["set-aside"] if damaged else []
+
+
+def _is_working_patch(container: Container, file: File) -> bool:
+    return file.edited_at < int(container.value("--loaded-at", "0"))
 
 
 async def _hash(container: Container, disk: Disk, target: str, marker: Marker) -> None:

@@ -16,7 +16,7 @@ from noctaya_api.model_source import parse_model_source
 from noctaya_service.weights.hub_cache import repository_folder
 
 from noctaya_prewarm.cache.gguf_links import has_links
-from noctaya_prewarm.cache.marker import AlphaMarker, read_marker
+from noctaya_prewarm.cache.marker import AlphaMarker, MarkedFile, read_marker
 from noctaya_prewarm.cache.repair import aside_name
 from noctaya_prewarm.cache.verify import list_problems
 from noctaya_prewarm.errors import BadSettings, IntegrityFault
@@ -32,11 +32,18 @@ logger = logging.getLogger(__name__)
 
 
 def check(
-    run: Run, *, marker: Path | None, kernels: Path | None, repository: str = "", cache: Path = _CACHE
+    run: Run,
+    *,
+    marker: Path | None,
+    kernels: Path | None,
+    repository: str = "",
+    loaded_at: int = 0,
+    cache: Path = _CACHE,
 ) -> None:
     """Hash a model. Unless it is damaged, remove the directory `kernels`.
 
     The model is that of `marker`, or a `repository` that an engine has downloaded into the `cache`.
+    An engine has loaded it at the Unix time `loaded_at`, so what people had changed by then is no damage.
 
     Raises:
         BadSettings: `kernels` is no directory for compiled code.
@@ -45,15 +52,15 @@ def check(
         raise BadSettings(f"--kernels needs a directory like {names.COMPILE_CACHE_DIR}/NAME, not {kernels}")
     run.outcome = "the cache was checked"
     if marker is not None:
-        run.findings += _check_weights(run, marker)
+        run.findings += _check_weights(run, marker, loaded_at)
     if repository:
-        run.findings += _check_blobs(run, cache, repository)
+        run.findings += _check_blobs(run, cache, repository, loaded_at)
     is_intact = {names.FINDING_DAMAGED, names.FINDING_SET_ASIDE}.isdisjoint(run.findings)
     if kernels is not None and is_intact:
         run.findings += _remove_kernels(run, kernels)
 
 
-def _check_weights(run: Run, marker: Path) -> list[str]:
+def _check_weights(run: Run, marker: Path, loaded_at: int) -> list[str]:
     try:
         found = read_marker(marker)
     except IntegrityFault:
@@ -65,18 +72,31 @@ def _check_weights(run: Run, marker: Path) -> list[str]:
 
     run.progress.enter(State.VERIFYING)
     run.progress.plan(total=found.total)
-    problems = list_problems(run, found, deep=True)
+    target = Path(found.target)
+    suspects = tuple(file for file in found.files if not _is_working_patch(target, file, loaded_at))
+    problems = list_problems(run, found.model_copy(update={"files": suspects}), deep=True)
     run.notes += tuple(map(str, problems))
-    lacks_links = parse_model_source(found.source).quantization and not has_links(Path(found.target))
+    lacks_links = parse_model_source(found.source).quantization and not has_links(target)
     if lacks_links or any(is_weights(problem.path) for problem in problems):
         return [names.FINDING_DAMAGED]
     return [names.FINDING_PATCHED] if problems else []
 
 
-def _check_blobs(run: Run, cache: Path, repository: str) -> list[str]:
+def _is_working_patch(target: Path, file: MarkedFile, loaded_at: int) -> bool:
+    """Tell whether a file was edited or deleted before the model last loaded. A bad disk changes no time."""
+    path = target / file.path
+    try:
+        status = (path if path.exists() else path.parent).stat()
+    except OSError:
+        return False
+    return file.mtime_ns not in {0, status.st_mtime_ns} and status.st_mtime < loaded_at
+
+
+def _check_blobs(run: Run, cache: Path, repository: str, loaded_at: int) -> list[str]:
     """Rename the damaged weights in Hugging Face's layout, so that the engine downloads them again."""
     roots = (root for folder in cache.iterdir() for root in (folder, folder / "hub"))
-    blobs = {blob for root in roots for blob in _weight_blobs(repository_folder(root, repository))}
+    folders = (repository_folder(root, repository) for root in roots)
+    blobs = {blob for folder in folders for blob in _weight_blobs(folder, loaded_at)}
     findings = []
     for blob in sorted(blobs):
         run.check()
@@ -89,13 +109,16 @@ def _check_blobs(run: Run, cache: Path, repository: str) -> list[str]:
     return findings
 
 
-def _weight_blobs(folder: Path) -> list[Path]:
-    """List a repository's files of weights that are named after their SHA-256."""
+def _weight_blobs(folder: Path, loaded_at: int) -> list[Path]:
+    """List a repository's files of weights that are named after their SHA-256, except working patches."""
     if not os.access(folder, os.R_OK):
         return []
-    linked = (path.resolve() for path in folder.glob("snapshots/**/*") if is_weights(path.name))
+    links = [path for path in folder.glob("snapshots/**/*") if is_weights(path.name) and path.is_file()]
+    # A link is made when its blob is complete, so a later write is a person's.
+    patches = {link.resolve() for link in links if link.lstat().st_mtime < link.stat().st_mtime < loaded_at}
+    linked = {link.resolve() for link in links} - patches
     blobs = (path for path in linked if path.parent == folder.resolve() / "blobs")
-    return [blob for blob in blobs if _SHA256.fullmatch(blob.name) and blob.is_file()]
+    return [blob for blob in blobs if _SHA256.fullmatch(blob.name)]
 
 
 def _remove_kernels(run: Run, kernels: Path) -> list[str]:

@@ -17,13 +17,13 @@ from noctaya_api.v1alpha1.llmservice_repair import RepairStatus, RepairStep
 
 from noctaya_operator.decide.repair.record import age, is_checking
 from noctaya_operator.decide.writes import Verb, Write, owned
-from noctaya_operator.judge.blame import Suspect, blame, has_served
+from noctaya_operator.judge.blame import Suspect, blame, has_served, last_load
 from noctaya_operator.kube.objects import Object, annotations_of, controlled_by, deleting
-from noctaya_operator.kube.pods import container_runs
+from noctaya_operator.kube.pods import container_runs, node_of
 from noctaya_operator.ownership import is_orphan_of
 from noctaya_operator.plan.download import JobState, job_state, last_report
 from noctaya_operator.render.repair import kernel_directory, render_repair_job
-from noctaya_operator.snapshot import Snapshot, pods_of
+from noctaya_operator.snapshot import Snapshot, engines, pods_of
 
 START_WITHIN: Final = 60.0
 """Seconds after which the repair goes on without a check that doesn't run."""
@@ -55,6 +55,8 @@ def arguments(snapshot: Snapshot, suspects: Suspect) -> list[str]:
     if plan.source.claim and plan.source.claim == plan.cache.claim_name:
         return []  # nothing is written to the volume of a source
     args = _weights_arguments(snapshot) if Suspect.WEIGHTS in suspects else []
+    if args and (loaded := last_load(snapshot)):
+        args += ["--loaded-at", str(int(loaded.timestamp()))]
     if Suspect.KERNELS in suspects and plan.serving.keeps_compiled:
         args += ["--kernels", kernel_directory(plan, plan.cache)]
     return args
@@ -89,7 +91,7 @@ def job_writes(snapshot: Snapshot, repair: RepairStatus | None) -> Iterator[Writ
         is_ours = controlled_by(job, snapshot.service) or is_orphan_of(job, snapshot.service)
         if is_ours and not deleting(job):
             yield Write(Verb.DELETE, ref, _STEP, job, optional=True)
-    elif checking is not None:
+    elif checking is not None and _has_engine_on(checking.node, snapshot):
         found = blame(snapshot, snapshot.backend_pods)
         suspects = found.suspects if found else Suspect.WEIGHTS
         if RepairStep.WEIGHTS in checking.steps:
@@ -97,6 +99,11 @@ def job_writes(snapshot: Snapshot, repair: RepairStatus | None) -> Iterator[Writ
         if args := arguments(snapshot, suspects):
             new = render_repair_job(snapshot.plan, args, checking)
             yield Write(Verb.CREATE, ref, _STEP, owned(new, snapshot.service), optional=True)
+
+
+def _has_engine_on(node: str | None, snapshot: Snapshot) -> bool:
+    """Confirm the record's node. Others can edit the record, and the Job overrides a template's affinity."""
+    return any(node_of([pod]) == node for pod in engines(snapshot.pods))
 
 
 def _weights_arguments(snapshot: Snapshot) -> list[str]:

@@ -22,7 +22,7 @@ from noctaya_operator.decide.repair.record import age, is_checking, is_downloadi
 from noctaya_operator.decide.turns.contenders import changed_at
 from noctaya_operator.decide.update.jobs import brings
 from noctaya_operator.decide.update.record import downloaded_commit
-from noctaya_operator.judge.blame import Blame, Suspect, blame, can_roll_back, has_served
+from noctaya_operator.judge.blame import Blame, Suspect, blame, can_roll_back, has_served, last_load
 from noctaya_operator.judge.pod_wait import created_at
 from noctaya_operator.judge.start import CLUSTER_DELAY, judge_start, live_stamp
 from noctaya_operator.judge.state import backend_state
@@ -73,6 +73,7 @@ def _useful_steps(found: Blame, repair: RepairStatus, snapshot: Snapshot) -> lis
     has_download = _has_download(snapshot)
     may_move = Suspect.NODE in suspects and snapshot.has_other_node
     has_own_files = snapshot.plan.replicas_download and has_served(snapshot)
+    has_new_patch = repair.patched and last_load(snapshot) is not None
     steps = [
         # The Pod has found no weights, so there is nothing to check.
         (RepairStep.REFILL, Suspect.EMPTY_CACHE in suspects and has_download),
@@ -82,8 +83,9 @@ def _useful_steps(found: Blame, repair: RepairStatus, snapshot: Snapshot) -> lis
         (RepairStep.POD if backend_state(snapshot).serving else RepairStep.NODE, may_move),
         # With PerReplica, a new Pod has new weights and no kernels.
         (RepairStep.POD, Suspect.WEIGHTS in suspects and has_own_files and not repair.steps),
-        # Somebody may have changed config.json on purpose, so that is undone last.
-        (RepairStep.WEIGHTS, Suspect.WEIGHTS in suspects and repair.patched and has_download),
+        # Somebody may have changed config.json on purpose, so that is undone last, and only if it came
+        # after a start that succeeded.
+        (RepairStep.WEIGHTS, Suspect.WEIGHTS in suspects and has_new_patch and has_download),
     ]
     # A check that finds damaged weights spares the kernels, so their download allows one more.
     is_fresh_download = repair.steps[-2:] == [RepairStep.CHECK, RepairStep.WEIGHTS]
