@@ -252,6 +252,7 @@ def test_a_container_in_the_background_is_left_out(host: Host, flags: str) -> No
         ("mine docker run -e A -eB=1", "A: x, B: x, C: secret", ["add -e C after `run`"]),
         ("docker run --name a --rm -i -d=false -v/data:/d", "DOCKER_HOST: x, CUDA_VISIBLE_DEVICES: '0'", []),
         ("mine podman run --name a --replace --env 'HF_*'", "HF_TOKEN: x", []),
+        ("mine docker run -d", "", []),
         ("mine run -dt", "A: x", []),
     ],
 )

@@ -77,10 +77,20 @@ def test_a_model_of_the_command_line_is_planned_again(host: Host) -> None:
         ("image --host 0.0.0.0", "image", "the engine's address"),
         ("image", "image --api-key a", "--api-key"),
         ("image", "-v /a:/a newer", ""),
+        ("-v/a:/a image", "image", "-v"),
+        ("--mount type=bind,src=/a,dst=/a image", "--mount type=bind,src=/a,dst=/a,ro image", "--mount"),
+        ("-P image", "image", "-P"),
+        ("--pid=host image", "image", "--pid"),
+        ("image", "--read-only image", "--read-only"),
+        ("-e HF_TOKEN image", "image", "the variable HF_TOKEN"),
+        ("image --host 192.0.2.1", "image --host 127.0.0.1", "the engine's address"),
+        ("image -v --temp 1 --host localhost", "image -v --tmep 1 -ub 64", ""),
     ],
 )
-def test_a_rollback_restores_no_access(host: Host, before: str, after: str, named: str) -> None:
-    entries = (f"{{command: 'docker run --rm {each} --port ${{PORT}}'}}" for each in (before, after))
+@pytest.mark.parametrize("form", ["{}", '/bin/sh -c "{}"'])
+def test_a_rollback_restores_no_access(host: Host, form: str, before: str, after: str, named: str) -> None:
+    lines = (form.format(f"docker run --rm {each} --port ${{PORT}}") for each in (before, after))
+    entries = (f"{{command: '{line}'}}" for line in lines)
     obstacle = find_obstacle(*(planned(host, each) for each in entries))
     assert obstacle.removeprefix("the edit changed ").partition(",")[0] == named
 

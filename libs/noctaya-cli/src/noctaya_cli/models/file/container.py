@@ -7,7 +7,7 @@ from itertools import dropwhile
 from pathlib import PurePath
 from typing import Final
 
-_PROGRAMS: Final = frozenset({"docker", "podman", "nerdctl"})
+CONTAINER_PROGRAMS: Final = frozenset({"docker", "podman", "nerdctl"})
 _SWITCHES: Final = frozenset(
     {
         *("--detach", "--interactive", "--tty", "--rm", "--rmi", "--replace", "--init", "--quiet"),
@@ -33,7 +33,9 @@ _OUTER_VARIABLE: Final = re.compile(
 
 
 def detaches(words: Sequence[str]) -> bool:
-    """Tell whether a command leaves its container in the background."""
+    """Tell whether a command leaves its container in the background. A script may wait for it."""
+    if PurePath(words[0]).name not in {*CONTAINER_PROGRAMS, "sudo", "env"}:
+        return False
     return "--detach" in dict(_options(_run_arguments(words)))
 
 
@@ -60,7 +62,7 @@ def container_warnings(words: Sequence[str], variables: Iterable[str]) -> Iterat
 
 def _run_arguments(words: Sequence[str]) -> Sequence[str]:
     """Return what follows `docker run`, also behind `sudo`; nothing for another command."""
-    call = list(dropwhile(lambda word: PurePath(word).name not in _PROGRAMS, words))
+    call = list(dropwhile(lambda word: PurePath(word).name not in CONTAINER_PROGRAMS, words))
     for index, word in enumerate(call):
         if word in {"compose", "exec"}:
             break
