@@ -39,6 +39,7 @@ class Build(StrEnum):
     ANSWERS_500 = "answers-500"
     DIES_AT_A_REQUEST = "dies-at-a-request"
     NEVER_ANSWERS = "never-answers"
+    REFUSES_THE_PROBE = "refuses-the-probe"
 
 
 def gguf_header(label: str, size: int) -> bytes:
@@ -154,7 +155,9 @@ class LlamaServer(Engine):
                 self._fail("CUDA error: an illegal memory access was encountered")
             case Build.ANSWERS_500:
                 connection.reply(500, {"error": {"message": "Compute error"}})
-            case Build.GOOD if not self.hangs:
+            case Build.REFUSES_THE_PROBE if "max_tokens" in request:
+                connection.reply(400, {"error": {"message": "Unsupported parameter: max_tokens"}})
+            case Build.GOOD | Build.REFUSES_THE_PROBE if not self.hangs:
                 message = {"role": "assistant", "content": self._label if is_intact else NONSENSE}
                 connection.reply(
                     200, {"choices": [{"message": message, "finish_reason": "stop"}], "pid": self.pid}

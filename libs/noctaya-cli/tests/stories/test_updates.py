@@ -110,6 +110,20 @@ async def test_a_probe_that_the_previous_settings_fail_too_condemns_nothing() ->
 
 
 @simulated
+async def test_an_edit_that_refuses_the_probe_is_unconfirmed_until_it_answers() -> None:
+    async with served(minReplicas=1) as stage:
+        await stage.edit("small", program(Build.REFUSES_THE_PROBE))
+        await asyncio.sleep(30)
+        update = (await view(stage)).update
+        assert update.word == "unconfirmed"
+        assert "status 400" in update.doubt
+
+        await stage.answer("small")
+        update = (await view(stage)).update
+        assert (update.word, update.limitation) == ("verified", "")
+
+
+@simulated
 async def test_an_entry_that_cannot_be_planned_is_not_called_left_out() -> None:
     async with served() as stage:
         await stage.edit("chat", {"source": "./missing.gguf"})
@@ -126,7 +140,9 @@ async def test_a_sleeping_model_is_planned_for_its_new_file() -> None:
         path, header = stage.computer.home / "small.gguf", gguf_header("grown", 5 * GIB)
         path.write_bytes(header)
         assert "incomplete" in (await stage.answer("small")).text
-        assert "cut off" in (await view(stage)).problem.message
+        problem = (await view(stage)).problem
+        assert problem.reason == "FilesIncomplete"
+        assert "cut off" in problem.message
 
         os.truncate(path, len(header) + 5 * GIB)
         stage.computer.touch(path)

@@ -9,6 +9,7 @@ from noctaya_cli.errors import OptionError
 from noctaya_cli.planner.target import value_at
 from noctaya_cli.views.objects import Object
 from noctaya_cli.views.service_view import view_of
+from noctaya_cli.views.update import update_of
 
 
 def rolls_back(service: Object) -> bool:
@@ -86,9 +87,9 @@ def check_update(service: Object) -> None:
 
 def update_notes(service: Object) -> Iterator[str]:
     """Say of a ready service that its change has not started yet, or has not answered."""
-    unanswered = value_at(service, "status.update.lastGood.unanswered", "")
-    if unanswered and update_state(service) == UpdateState.VERIFIED:
-        yield f"warning: {unanswered}; send a request to check that the update answers"
+    update = update_of(value_at(service, "status", {}))
+    if update and update.doubt:
+        yield f"warning: {update.doubt}"
     if update_state(service) != UpdateState.UNTRIED:
         return
     advice = _postponement(service) or "--preload or --update-policy Verify tries it now"

@@ -14,6 +14,7 @@ from noctaya_service.process.threads import in_daemon_thread
 from noctaya_cli.local.gateway_files import FILES_INCOMPLETE, files_notice
 from noctaya_cli.local.replicas.replica import Replica, ReplicaPhase
 from noctaya_cli.local.status import Phase
+from noctaya_cli.local.trouble import Trouble
 from noctaya_cli.models.on_disk.model_files import (
     ModelFiles,
     is_mapped,
@@ -22,6 +23,7 @@ from noctaya_cli.models.on_disk.model_files import (
     what_is_lacking,
 )
 from noctaya_cli.models.on_disk.mounts import BRIEF_SECONDS, await_files
+from noctaya_cli.views.remedies import INCOMPLETE_FILES
 
 INTERVAL: Final = 0.1
 SLOW_INTERVAL: Final = 0.5
@@ -71,6 +73,11 @@ class FileWatch:
         if not self.holds:
             return None
         return (Phase.DEGRADED, self.problem) if self.problem else (Phase.PENDING, WAITING)
+
+    @property
+    def trouble(self) -> Trouble | None:
+        """The `problem` as a condition of the service."""
+        return Trouble(INCOMPLETE_FILES, self.problem) if self.problem else None
 
     @property
     def notice(self) -> str:

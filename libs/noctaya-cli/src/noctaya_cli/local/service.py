@@ -415,7 +415,7 @@ class LocalService:
         return self._stopper.state is not None or (self._claim is not None and self._claim.draining)
 
     def _trouble(self) -> Trouble | None:
-        return self._watch.trouble(self.replicas.replicas, self.failures.last)
+        return self.file_watch.trouble or self._watch.trouble(self.replicas.replicas, self.failures.last)
 
     def _replica_event(self, kind: EventKind, name: str, details: Mapping[str, object]) -> None:
         if replica := next((each for each in self.replicas.replicas if each.name == name), None):

@@ -510,6 +510,7 @@ _WRITING: Final = frozenset(
 """Steps that write or read objects: what went wrong is the API server's answer."""
 
 
+INCOMPLETE_FILES: Final = "FilesIncomplete"
 REPLICA_FAILED: Final = "ReplicaFailed"
 RUN_UNRESPONSIVE: Final = "RunUnresponsive"
 
@@ -518,6 +519,10 @@ LOCAL_REMEDIES: Final[dict[str, Remedy]] = {
         "The edited model did not start or did not answer, so its previous settings are running.",
         "Correct the edit or undo it, since the next run has no previous settings. "
         "`noctaya logs SERVICE --failed` shows the output of an engine that crashed.",
+    ),
+    INCOMPLETE_FILES: Remedy(
+        "A file of the model is missing or incomplete, so no engine is started.",
+        "Finish the copy, put the file back, or name another `source`. The run notices it by itself.",
     ),
     REPLICA_FAILED: Remedy(
         "The engine keeps exiting, or can't be started.",

@@ -31,7 +31,17 @@ class UpdateView:
     @property
     def word(self) -> str:
         """The state for people."""
+        if self.doubt:
+            return "unconfirmed"
         return "rolled back" if self.is_rolled_back else self.state.lower()
+
+    @property
+    def doubt(self) -> str:
+        """A warning about a change that was accepted without an answer; empty once a client has got one."""
+        unanswered = self.last_good.get("unanswered")
+        if not unanswered or self.state != UpdateState.VERIFIED:
+            return ""
+        return f"{unanswered}; send a request to check that the update answers"
 
     @property
     def message(self) -> str:
@@ -111,7 +121,7 @@ class UpdateView:
         """The lines of `explain` and of the page, under their labels."""
         has_failed = self.is_rolled_back or self.state == UpdateState.FAILED
         # The message of a failure is shown among the problems.
-        summary = self.word if has_failed else f"{self.word}: {self.message}"
+        summary = self.word if has_failed else f"{self.word}: {self.doubt or self.message}"
         if self.next_try:
             summary += f"; {self.next_try}"
         return {

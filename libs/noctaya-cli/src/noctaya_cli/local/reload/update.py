@@ -101,9 +101,16 @@ class Update:
         """How the wanted revision is probed; None if it is not."""
         if self._status is None or self._is_excused:
             return None
+        if self._status.state is UpdateState.VERIFIED and self._unanswered:
+            return Mode.WATCH
         if self._status.state in {UpdateState.UNPROVEN, UpdateState.VERIFIED, UpdateState.ROLLED_BACK}:
             return None
         return Mode.PROVE_OR_SERVE if self._obstacle else Mode.PROVE
+
+    @property
+    def _unanswered(self) -> str:
+        """Why the last good revision was accepted without an answer; empty if it has given one."""
+        return (self._good.record.unanswered or "") if self._good else ""
 
     def _follow_spec(self, service: LocalService) -> None:
         plan, now = self._wanted, datetime.now(UTC)
@@ -115,7 +122,7 @@ class Update:
             revision=self._revision,
             attempt=short_digest([plan.defect, plan.engine_version, plan.endpoint.activation_timeout], 8),
             obstacle=self._obstacle,
-            limitation=(self._good.record.unanswered or "") if self._good else "",
+            limitation=self._unanswered,
             downloads=self._downloads,
             refusal=self._refusal(service),
             may_retry=all(each.phase is ReplicaPhase.BACKOFF for each in service.replicas.live),
@@ -141,7 +148,11 @@ class Update:
     def _judge_wanted(self, tried: Try) -> None:
         good = self._good
         if good is not None and good.record.revision == self._revision:
-            self._good = good._replace(plan=self._wanted)
+            record = good.record
+            if record.unanswered and tried.finding.outcome is Outcome.ANSWERED:
+                record = record.model_copy(update={"unanswered": None})
+                self._advance(Seen(former=record))
+            self._good = _Good(self._wanted, record)
             return
         seen = tried.judge(time.monotonic(), needs_answer=self._mode is not None, good=self.way_back)
         if seen.served:
@@ -193,8 +204,11 @@ class Update:
         before, self._status = self._status, status
         if before is not None and (before.state, before.revision) == (status.state, status.revision):
             return
+        view = UpdateView(_in_local_words(status).manifest(), {})
         if status.state in FAILED:
-            self._say(EventKind.WARNING, UpdateView(_in_local_words(status).manifest(), {}).cause)
+            self._say(EventKind.WARNING, view.cause)
+        elif view.doubt:
+            self._say(EventKind.WARNING, view.doubt)
         elif before is not None and before.reason and status.state is UpdateState.VERIFIED:
             self._say(EventKind.NOTE, "its settings are in force as they are written")
 
