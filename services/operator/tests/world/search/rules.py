@@ -119,7 +119,10 @@ def names_and_access_hold(case: Case) -> Findings:
         yield "3. a model's name reaches other weights", named
     if refused_spec_changes_nothing(case):
         return
-    if visit.is_new_pod and (withdrawn := _grants(pod.spec) - _grants(visit.manifests)):
+    withdrawn = _grants(pod.spec) - _grants(visit.manifests)
+    if old_weights_are_on_the_volume(case):
+        withdrawn.discard('"models"')
+    if visit.is_new_pod and withdrawn:
         yield "3. a new Pod has access that was withdrawn", sorted(withdrawn)
     runtime = visit.manifests[pod.labels[names.LABEL_RUNTIME]]
     has_left_it = field(visit.service, "runtime.name") != runtime["metadata"]["name"]
@@ -275,6 +278,13 @@ def old_weights_need_the_disk(case: Case) -> bool:
     """The last good weights stay until the new ones have served, so they keep their volume."""
     update = case.visit.update
     return update.get("reason") in {"ApplyCachePVC", "ApplyPrewarmJob"} or "cache.size" in update["message"]
+
+
+def old_weights_are_on_the_volume(case: Case) -> bool:
+    """Naming other weights withdraws no access. Until they serve, the former `pvc://` source is mounted."""
+    if not case.is_protected or answers_as_written(case.visit):
+        return False
+    return any(field(each, "model.source.uri", "").startswith("pvc://") for each in case.services)
 
 
 def has_a_fallback(case: Case) -> bool:

@@ -147,6 +147,8 @@ def stories(draw: st.DrawFn, length: int = STEPS) -> Story:
         selected = {"labels.gateway": GATEWAY}
     objects |= {name: draw(_mix(_SERVICE_FEATURES)) | selected for name in services}
     for service in map(objects.get, services):
+        if service.get("cache.strategy") == "HostPath":
+            objects["engine"].pop("podSecurity.level", None)  # which would refuse it
         needs_cache = service.get("model.source", {}).get("uri", "").startswith(("s3", "oci"))
         if needs_cache and service.get("cache.strategy") == "None":
             del service["cache.strategy"]
