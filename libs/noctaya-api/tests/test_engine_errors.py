@@ -237,3 +237,15 @@ def test_a_huge_repetitive_log_gives_a_bounded_answer(unit: str) -> None:
 def test_any_log_gives_printable_text(log: str) -> None:
     assert error_line(log).isprintable()
     assert log_excerpt(log).replace("\n", "").isprintable()
+
+
+def test_a_failed_assertion_is_shown_and_not_its_backtrace() -> None:
+    assertion = "gguf.cpp:143: GGML_ASSERT(!key.empty()) failed"
+    backtrace = "/llama/bin/llama-server(+0x5b678)[0x55b0cf3bb678]\n" * 30
+    assert error_line(f"/src/ggml/src/{assertion}\n{backtrace}") == assertion
+
+
+def test_an_empty_gguf_file_is_broken() -> None:
+    cause = known_cause("0.00.021.399 E gguf_init_from_file_ptr: failed to read magic")
+    assert cause is not None
+    assert cause.name == "BrokenWeights"

@@ -9,7 +9,7 @@ from noctaya_api.model_source import parse_model_source
 from noctaya_model_hub import Effect, Hub, Match, Served
 from noctaya_prewarm.cache import disk
 from noctaya_prewarm.cache.check import check
-from noctaya_prewarm.errors import BadSettings, PrewarmError
+from noctaya_prewarm.errors import BadSettings, NoSpace, PrewarmError
 from noctaya_prewarm.process.run import Run
 from noctaya_prewarm.process.termination import describe
 from noctaya_prewarm.sources.source import open_source
@@ -131,6 +131,19 @@ def test_a_full_cache_loses_its_damaged_weights_only_to_a_source_that_answers(
     assert_whole(target, hub)
 
 
+def test_a_full_cache_keeps_weights_that_were_edited(
+    served: Served, target: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    fetch(served, target)
+    edited = (target / MODEL).read_bytes() + b"tuned"
+    (target / MODEL).write_bytes(edited)
+    os.utime(target / MODEL, (1, 1))
+    monkeypatch.setattr(disk, "free_bytes", lambda _: 0 if (target / MODEL).exists() else 2**30)
+    with pytest.raises(NoSpace):
+        fetch(served, target, repair=True)
+    assert (target / MODEL).read_bytes() == edited
+
+
 def test_the_lost_links_of_a_gguf_come_back(served: Served, hub: Hub, target: Path) -> None:
     hub.create("org/gguf", {"model-Q4_K_M.gguf": b"GGUF"})
     fetch(served, target, source="hf://org/gguf:Q4_K_M")
@@ -190,7 +203,20 @@ def test_an_engines_own_client_replaces_the_weights_that_were_set_aside(
     assert checked() == []
 
 
-def test_the_empty_marker_of_the_alpha_is_no_damage(target: Path) -> None:
+def test_a_download_whose_files_were_all_emptied_is_repaired(served: Served, target: Path) -> None:
+    fetch(served, target)
+    for path in files_of(target):
+        path.write_bytes(b"")
+    assert findings(target, loaded_at=int(time.time()) + 100) == ""
+    assert findings(target) == "damaged"
+
+    fetch(served, target, repair=True)
+    assert findings(target) == ""
+    assert (target / MODEL).read_bytes() == content_of(WEIGHTS)
+
+
+def test_the_empty_marker_of_the_alpha_is_no_damage(tmp_path: Path) -> None:
+    target = tmp_path / f"sha256-{'0' * 64}"
     target.mkdir()
     (target / MARKER).touch()
     assert findings(target) == ""

@@ -40,6 +40,7 @@ _LLAMACPP_ERROR: Final = re.compile(r"\d{1,9}(?:\.\d{1,3}){3} E (.+)")
 _LLAMACPP_PLAIN: Final = re.compile(r"(?:ggml|gguf|llama|alloc)_\w{1,60}: ")
 """A line of llama.cpp without time and level: from an older build, from Ollama's runner, or from Vulkan."""
 _LLAMACPP_ABORT: Final = re.compile(r"(?:\d{1,9}(?:\.\d{1,3}){3} E )?((?:CUDA|ROCm) error: .+)")
+_ASSERTION: Final = re.compile(r"[\w.-]{1,60}:\d{1,6}: GGML_ASSERT\(.+")
 _SURVIVED: Final = re.compile(r"preset\.ini$|pinned memory|failed to initialize (?:CUDA|ROCm)")
 """llama.cpp goes on without presets, which `--offline` always misses, without pinning, and without a GPU."""
 _EXCEPTION: Final = re.compile(r"[\w.]{0,120}(?:Error|Exception): | +Value error, ")
@@ -178,7 +179,7 @@ CAUSES: Final = (
         remedy="the weights are damaged or in another format: check the file, and download it again",
         signs=(
             *("corrupted or incomplete", "invalid magic", "not in gguf format", "exceeds file size"),
-            "error while deserializing header",
+            *("failed to read magic", "error while deserializing header"),
         ),
     ),
     Cause(
@@ -249,10 +250,18 @@ def _find_error(lines: Sequence[str]) -> tuple[int, str]:
     errors = _errors(lines)
     index, message = next(errors, (-1, ""))
     if index < max(0, len(lines) - LAST_LINES):
-        return len(lines) - 1, _json_message(_message(lines[-1]))
+        return _last_words(lines)
     if _CONSEQUENCE.search(message):  # the server only points to the error of its core or a worker
         index = next((index for index, message in errors if not _CONSEQUENCE.search(message)), index)
     return _with_details(lines, index)
+
+
+def _last_words(lines: Sequence[str]) -> tuple[int, str]:
+    """A failed assertion of ggml, since a backtrace follows it; else the last line."""
+    for index in reversed(range(len(lines))[-ABORT_LINES:]):
+        if "GGML_ASSERT" in lines[index] and (found := _ASSERTION.search(lines[index])):
+            return index, found[0]
+    return len(lines) - 1, _json_message(_message(lines[-1]))
 
 
 def _llamacpp_errors(lines: Sequence[str]) -> Iterator[tuple[int, str]]:

@@ -17,6 +17,7 @@ from noctaya_service.weights.hub_cache import repository_folder
 
 from noctaya_prewarm.cache.gguf_links import has_links
 from noctaya_prewarm.cache.marker import AlphaMarker, MarkedFile, read_marker
+from noctaya_prewarm.cache.prune import is_model_name
 from noctaya_prewarm.cache.repair import aside_name
 from noctaya_prewarm.cache.verify import list_problems
 from noctaya_prewarm.errors import BadSettings, IntegrityFault
@@ -68,7 +69,7 @@ def _check_weights(run: Run, marker: Path, loaded_at: int) -> list[str]:
     if found is None:
         return [names.FINDING_DAMAGED]
     if isinstance(found, AlphaMarker):
-        return []  # it lists no files
+        return [names.FINDING_DAMAGED] if _was_emptied(marker, loaded_at) else []  # it lists no files
 
     run.progress.enter(State.VERIFYING)
     run.progress.plan(total=found.total)
@@ -80,6 +81,13 @@ def _check_weights(run: Run, marker: Path, loaded_at: int) -> list[str]:
     if lacks_links or any(is_weights(problem.path) for problem in problems):
         return [names.FINDING_DAMAGED]
     return [names.FINDING_PATCHED] if problems else []
+
+
+def _was_emptied(marker: Path, loaded_at: int) -> bool:
+    """Tell whether an empty marker is neither the alpha's nor one with which the model has loaded."""
+    folder = marker.parent.name
+    is_download = is_model_name(folder) and not folder.startswith("sha256-")
+    return is_download and marker.stat().st_mtime >= loaded_at
 
 
 def _is_working_patch(target: Path, file: MarkedFile, loaded_at: int) -> bool:
