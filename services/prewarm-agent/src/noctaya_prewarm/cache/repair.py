@@ -31,6 +31,11 @@ def aside_name(name: str, status: os.stat_result) -> str:
     return f"{name}{_ASIDE}{int(status.st_mtime)}"
 
 
+def _is_plain_damage(status: os.stat_result, download: MarkedFile) -> bool:
+    """Tell whether a file that differs from its download was cut short, or has changed without a write."""
+    return status.st_size < download.size or status.st_mtime_ns == download.mtime_ns
+
+
 class Repair:
     """One repair, while the lease is held. Its methods raise OSError and PrewarmError."""
 
@@ -68,11 +73,15 @@ class Repair:
     def make_room(self, paths: Iterable[str]) -> None:
         """Remove the weights among files that are about to be replaced, and their copies that were set aside.
 
-        The caller has found the disk full and the source readable.
+        The caller has found the disk full and the source readable. What a person may have edited stays.
         """
         weights = set(filter(is_weights, paths))
-        for path, _ in list(self.tree.files()):
-            if str(path).partition(_ASIDE)[0] in weights:
+        listed = {file.path: file for file in self._listed if file.path in weights}
+        for path, status in list(self.tree.files()):
+            download = listed.get(str(path).partition(_ASIDE)[0])
+            if download is None:
+                continue
+            if str(path) in self.intact or _is_plain_damage(status, download):
                 self.tree.remove(path)
                 self.intact.pop(str(path), None)
                 self._run.notes += (f"{path} was deleted, because the cache has no room for two copies",)
