@@ -72,13 +72,12 @@ class ModelRequired(GatewayError):
 
     status, code, type, param = 400, "model_required", INVALID_REQUEST, "model"
 
-    def __init__(self, fault: str, names: Iterable[str]) -> None:
+    def __init__(self, fault: str, names: Iterable[str], *, in_body: bool = False) -> None:
         listed = list(itertools.islice(names, LISTED_NAMES + 1))
         more = ", and others that GET /v1/models lists" if len(listed) > LISTED_NAMES else ""
         served = ", ".join(listed[:LISTED_NAMES]) + more if listed else "none"
-        super().__init__(
-            f"{fault} Set `model` in the body, or add ?model=NAME to the URL. Available models: {served}."
-        )
+        other_way = "" if in_body else ", or add ?model=NAME to the URL"
+        super().__init__(f"{fault} Set `model` in the body{other_way}. Available models: {served}.")
 
 
 class WrongTask(GatewayError):
@@ -131,6 +130,15 @@ class AdminRoute(GatewayError):
             f"{request} may reach an admin route of the engine, which needs an admin key. Use a key with "
             "admin=true, or add the path to the runtime's allowedAdminPaths."
         )
+
+
+class LimitedKey(GatewayError):
+    """A key that is limited to some models asked for what may reach another one (403)."""
+
+    status, code, type, reason = 403, "admin_route", PERMISSION, "admin_route"
+
+    def __init__(self, what: str) -> None:
+        super().__init__(f"This API key is limited to some models, so it can't use {what}.")
 
 
 class ClosedRoute(GatewayError):

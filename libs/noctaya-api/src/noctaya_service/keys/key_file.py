@@ -9,6 +9,10 @@ and `concurrent` limit the requests a minute and at a time; 0 is no limit, and w
 service's default. `tpm` limits the tokens a minute and has no default. Keys of one name are one client's and
 share the strictest of their limits. `admin=true` opens the engine's administrative routes.
 
+A key that is limited to some models has a line that begins with its name, which releases before 0.11 refuse:
+
+    name=app key=sk-6f1c... models=sql,qwen-fast rpm=60
+
 Each line is judged alone and without the service's defaults, so a mistake affects one key, and no later
 change of a service can make a file invalid.
 """
@@ -17,6 +21,7 @@ from __future__ import annotations
 
 import hashlib
 import re
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -51,6 +56,10 @@ _NOT_ONE_KEY: Final = {
 }
 """Pastes from an environment file or a list. Such a word stays one key, since a client may be sending it."""
 _CONTROL: Final = re.compile(rb"[\x00-\x1f\x7f]")
+_KEY: Final = b"key="
+_MODELS: Final = b"models="
+_MODEL: Final = re.compile(r"[\w/.@][-\w/.@:+~]*")
+_LIMITED_FORM: Final = "name=NAME key=KEY models=A,B"
 
 
 class KeyNumbers:
@@ -111,6 +120,8 @@ class ClientKey:
     name: str
     limits: KeyLimits
     admin: bool = False
+    models: tuple[str, ...] | None = None
+    """The only names of models and variants that it may use; None for all."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,6 +135,7 @@ class KeyLine:
     tpm: int | None = None
     numbered: bool = False
     """Whether the name was assigned, for lack of `name=`."""
+    models: tuple[str, ...] | None = None
 
 
 _IGNORED: Final = KeyLine("(ignored)", None, None, admin=False)
@@ -156,12 +168,26 @@ class KeySet:
             _strictest((other.concurrent for other in same), default.concurrent),
             _strictest((other.tpm for other in same), 0),
         )
-        return ClientKey(line.name, limits, line.admin)
+        return ClientKey(line.name, limits, line.admin, line.models)
 
 
 def digest_of(secret: bytes) -> bytes:
     """What a key is stored and looked up by."""
     return hashlib.sha256(secret).digest()
+
+
+def key_on(text: bytes) -> bytes:
+    """Return the key on one of the `numbered_lines`, whether or not that line is valid."""
+    words = text.split()
+    labelled = _values(_KEY, words) if _is_limited(words) else []
+    return labelled[0] if labelled else words[0]
+
+
+def parse_models(names: Sequence[str]) -> tuple[str, ...]:
+    """Return the names to which a key is limited, each once. Raises ValueError, which quotes none."""
+    if not all(map(_MODEL.fullmatch, names)):
+        raise ValueError("models are whole names with commas between them, without quotes or patterns")
+    return tuple(dict.fromkeys(names))
 
 
 def parse_keys(
@@ -171,28 +197,29 @@ def parse_keys(
 
     Whether the key on an invalid line works depends on that line alone, so a restart brings no outage. If
     it works, it has the name and limits of its `previous` line, or else the line's valid ones. It never has
-    `admin`, which the edit may have been meant to take away.
+    `admin`, which the edit may have been meant to take away. A limited key on an invalid line never works.
 
     Raises:
         ValueError: no key is usable. The message holds no key.
     """
     keys = KeySet()
     found: list[tuple[int, bytes, KeyLine]] = []
-    for number, text in numbered_lines(content):
-        secret, *words = text.split()
+    lines = [(number, key_on(text), text.split()) for number, text in numbered_lines(content)]
+    uses = Counter(secret for _, secret, _ in lines)
+    limited = {secret for _, secret, words in lines if _is_limited(words)}
+    for number, secret, words in lines:
         digest = digest_of(secret)
-        try:
-            line = _parse_line(secret, words)
-        except ValueError as error:
-            if not _begins_with_key(secret, words):
-                keys.errors.append(f"line {number}: {error}; the line is ignored")
-                found.append((number, b"", _IGNORED))
-                continue
-            keys.errors.append(f"line {number}: {error}; its key works, but maybe with other limits")
-            line = replace((previous or {}).get(digest) or _valid_part(secret, words), admin=False)
+        if secret not in limited:
+            line, mistake = _judge_plain(secret, words[1:], (previous or {}).get(digest))
+        elif uses[secret] > 1:
+            line, mistake = _IGNORED, "a key with models= must be on one line only; the key is disabled"
         else:
-            if extra := next((text for form, text in _NOT_ONE_KEY.items() if form.fullmatch(secret)), ""):
-                keys.errors.append(f"line {number}: the whole word counts as one key, with the {extra}")
+            line, mistake = _judge_limited(words)
+        if mistake:
+            keys.errors.append(f"line {number}: {mistake}")
+        if line is _IGNORED:
+            found.append((number, b"", _IGNORED))
+            continue
         if len(secret) < SHORT or not secret.isascii():
             keys.weak.append(number)
         found.append((number, digest, line))
@@ -200,6 +227,60 @@ def parse_keys(
         raise ValueError(keys.errors[0] if keys.errors else why_empty(content, "key"))
     _add_named(keys, found, numbers or KeyNumbers())
     return keys
+
+
+def _judge_plain(secret: bytes, words: list[bytes], previous: KeyLine | None) -> tuple[KeyLine, str]:
+    """Return what counts of the line of a key for all models, and its mistake or empty text."""
+    try:
+        line = _parse_line(secret, words)
+    except ValueError as error:
+        if not _begins_with_key(secret, words):
+            return _IGNORED, f"{error}; the line is ignored"
+        line = replace(previous or _valid_part(secret, words), admin=False)
+        return line, f"{error}; its key works, but maybe with other limits"
+    for form, extra in _NOT_ONE_KEY.items():
+        if form.fullmatch(secret):
+            return line, f"the whole word counts as one key, with the {extra}"
+    return line, ""
+
+
+def _is_limited(words: list[bytes]) -> bool:
+    """Tell whether a line is meant to limit its key to some models."""
+    if any(word.lower().startswith(_MODELS) for word in words):
+        return True
+    return bool(_ATTRIBUTE.match(words[0]) and _values(_KEY, words))
+
+
+def _judge_limited(words: list[bytes]) -> tuple[KeyLine, str]:
+    """Return what counts of the line of a limited key, and its mistake or empty text."""
+    first, *rest = words
+    try:
+        if first.startswith(b"name="):
+            return _parse_limited(words), ""
+        if first.lower().startswith((_KEY, _MODELS)) or not _begins_with_key(first, rest):
+            return _IGNORED, f"write a limited key as {_LIMITED_FORM}; the key is disabled"
+        # Such a key has always worked, so an upgrade must not lock its client out.
+        line = _parse_limited([_KEY + first, *rest])
+    except ValueError as error:
+        return _IGNORED, f"{error}; the key is disabled"
+    return line, f"releases before 0.11 let this key use all models; write it as {_LIMITED_FORM}"
+
+
+def _parse_limited(words: list[bytes]) -> KeyLine:
+    secrets, lists = _values(_KEY, words), _values(_MODELS, words)
+    others = [word for word in words if not word.startswith((_KEY, _MODELS))]
+    if (len(secrets), len(lists)) != (1, 1) or not all(map(_ATTRIBUTE.match, others)):
+        raise ValueError(f"write a limited key as {_LIMITED_FORM}, and then only rpm=, tpm= or concurrent=")
+    if not secrets[0] or any(form.fullmatch(secrets[0]) for form in _NOT_ONE_KEY):
+        raise ValueError("key= is one key, without quotes or commas")
+    line = _parse_line(secrets[0], others)
+    if line.admin:
+        raise ValueError("a key with models= can't have admin=true")
+    return replace(line, models=parse_models(lists[0].decode("utf-8", "replace").split(",")))
+
+
+def _values(label: bytes, words: list[bytes]) -> list[bytes]:
+    return [word.removeprefix(label) for word in words if word.startswith(label)]
 
 
 def _add_named(keys: KeySet, found: list[tuple[int, bytes, KeyLine]], numbers: KeyNumbers) -> None:

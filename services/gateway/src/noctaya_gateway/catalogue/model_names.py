@@ -129,6 +129,10 @@ class ModelNames:
     def _by_lower_case(self) -> dict[str, str]:
         return _in_both_spellings({name.lower(): served for name, served in self._engine_names.items()})
 
+    def declares(self, asked: str) -> bool:
+        """Tell whether `asked` is one of the service's names. Patterns don't count."""
+        return asked in self._engine_names
+
     def knows(self, asked: str) -> bool:
         """Whether `asked` is one of the service's names, or matches one of its patterns."""
         return asked in self._engine_names or self._patterns.match(asked) is not None

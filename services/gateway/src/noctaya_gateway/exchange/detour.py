@@ -13,7 +13,15 @@ from noctaya_gateway.bodies.model_name import locate_model
 from noctaya_gateway.bodies.remote_request import remote_path
 from noctaya_gateway.bodies.renamed_request import rename_request
 from noctaya_gateway.client.wire import without
-from noctaya_gateway.errors import ColdStart, EngineError, GatewayError, NotTaken, OtherWeights, TurnTimeout
+from noctaya_gateway.errors import (
+    ColdStart,
+    EngineError,
+    GatewayError,
+    NotTaken,
+    OtherWeights,
+    TurnTimeout,
+    Unauthorized,
+)
 from noctaya_gateway.exchange.place import Holder, Place
 from noctaya_gateway.exchange.stored import response_path
 from noctaya_gateway.exchange.transaction import Transaction
@@ -23,6 +31,7 @@ from noctaya_gateway.fallback.tries import refusal_of
 from noctaya_gateway.keys.authenticator import CREDENTIAL_HEADERS
 from noctaya_gateway.keys.usage import Tally
 from noctaya_gateway.line.replica_choice import Preference
+from noctaya_gateway.services.key_scope import may_use_main
 from noctaya_gateway.services.target_choice import can_stand_in
 
 if TYPE_CHECKING:
@@ -111,6 +120,8 @@ class Detour:
         """
         asked, fallback, attempt = self._exchange.service, self.service, self.transaction
         self._key = fallback.auth.check(credentials_of(attempt.request))
+        if not may_use_main(self._key, fallback.names):
+            raise Unauthorized
         self._copy_request()
         attempt.stored, attempt.preference = followed, holder and Preference(holder=holder)
         # Services with one key file share its quotas, against which the model has counted the request.

@@ -34,6 +34,7 @@ from noctaya_gateway.errors import (
     Unreachable,
 )
 from noctaya_gateway.exchange.context import SILENCE, ProxyContext
+from noctaya_gateway.exchange.limited import check_limited_head, passes_limited_body
 from noctaya_gateway.exchange.ollama_client import OllamaClient
 from noctaya_gateway.exchange.own_answers import answer_open, is_show, own_answer
 from noctaya_gateway.exchange.preparation import (
@@ -86,7 +87,7 @@ class Exchange:
 
     __slots__ = (
         "_auth", "_names", "_ollama", "_permit", "_phase", "_preparation", "_slot", "_upstream", "_wait",
-        "may_divert", "request", "service", "transaction", "was_held",
+        "may_divert", "must_check_body", "request", "service", "transaction", "was_held",
     )  # fmt: skip
 
     def __init__(
@@ -99,6 +100,7 @@ class Exchange:
         """True for a request that has waited, which gets its heartbeats from the service from then on."""
         self.may_divert = False
         """True if its service has a fallback, and its head allows that."""
+        self.must_check_body = False
         self._phase = BODY
         self._names = service.names
         self._auth = service.auth
@@ -137,6 +139,11 @@ class Exchange:
                 return
             if (key := transaction.key) is None:
                 key = transaction.key = service.auth.check(request.credentials)
+            if key is not None and key.models is not None:
+                self.must_check_body = True
+                if reply := check_limited_head(transaction, service):
+                    self.reply(reply)
+                    return
             changes_store = not (request.wakes or request.safe) and request.target in MANAGEMENT_PATHS
             if changes_store and (pull := check_store_change(service, request, key)):
                 self._preparation = pull
@@ -195,6 +202,8 @@ class Exchange:
         if upstream is not None and sending:
             upstream.send_more(data)
         elif self._phase is BODY:
+            if self.must_check_body and not passes_limited_body(self):
+                return
             if self._preparation is None and (self.service.balancer.has_choice or transaction.stored):
                 self._preparation = Preparation()
             if self._preparation is not None:

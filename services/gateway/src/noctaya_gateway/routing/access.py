@@ -22,6 +22,7 @@ from noctaya_gateway.keys.authenticator import FORMS, is_cacheable, presented_di
 from noctaya_gateway.keys.shared_file import Clock, Credentials, KeyFile
 from noctaya_gateway.routing.listing import there_are, unknown_model
 from noctaya_gateway.routing.names import ListedService, Names
+from noctaya_gateway.services.key_scope import granted_names
 from noctaya_gateway.services.service import Service
 
 _Group = list[tuple[int, Service]]
@@ -146,9 +147,23 @@ class Access:
         """The services that these credentials open. Raises as `require_key`."""
         return self._services(self.require_key(credentials))
 
+    def granted(self, service: Service, credentials: Credentials) -> tuple[str, ...] | None:
+        """Return the names of a limited key that lead to `service`; None if the credentials open all."""
+        try:
+            names = granted_names(service.auth.check(credentials), service.names)
+        except (Unauthorized, AuthenticationUnavailable):
+            return ()
+        if names is None:
+            return None
+        return tuple(name for name in names if service.key in self._names.owners(name))
+
+    def whole_services(self, credentials: Credentials) -> list[Service]:
+        """Return the services that these credentials open with all their models. Raises as `require_key`."""
+        return [each for each in self.services(credentials) if self.granted(each, credentials) is None]
+
     def models(self, credentials: Credentials) -> Iterator[str]:
         """The models that these credentials may use. Raises as `require_key`."""
-        listed = self._listed(self.require_key(credentials))
+        listed = self._listed(self.require_key(credentials), credentials)
         return (model_id for service in listed for model_id in service.ids)
 
     def unknown_model(self, name: str, credentials: Credentials) -> UnknownModel:
@@ -157,14 +172,17 @@ class Access:
         if self.has_keys and not files and len(self._open) > LISTED_NAMES:
             # The search for a similar name takes the longer the more there are.
             return unknown_model(name, (), choices=self._open_models, keyed=True)
-        return unknown_model(name, list(self._listed(files)), keyed=self.has_keys)
+        return unknown_model(name, list(self._listed(files, credentials)), keyed=self.has_keys)
 
     @cached_property
     def _open_models(self) -> str:
-        return there_are(list(self._listed(())))
+        return there_are(list(self._listed((), ())))
 
     def _services(self, files: Iterable[KeyFile]) -> Iterator[Service]:
         return (service for _, service in heapq.merge(self._open, *(self._by_file[file] for file in files)))
 
-    def _listed(self, files: Iterable[KeyFile]) -> Iterator[ListedService]:
-        return (self._names.listed(service.key) for service in self._services(files) if not service.leaving)
+    def _listed(self, files: Iterable[KeyFile], credentials: Credentials) -> Iterator[ListedService]:
+        for service in self._services(files):
+            if not service.leaving:
+                listed, granted = self._names.listed(service.key), self.granted(service, credentials)
+                yield listed if granted is None else listed._replace(ids=granted, names=granted)

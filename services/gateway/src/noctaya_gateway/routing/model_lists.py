@@ -41,7 +41,7 @@ def describe_service(
     entries = []
     for name in models.tag_names(ids) if path == ollama.TAGS_PATH else ids:
         shared = targets(name)
-        if next((target for target in shared if not target.leaving), service) is not service:
+        if not is_first_target(service, shared):
             continue
         if path == ollama.TAGS_PATH:
             abouts = [target.models.about(name) for target in shared or (service,)]
@@ -52,6 +52,11 @@ def describe_service(
         else:
             entries.append(describe_name(name, shared or (service,), listed.created))
     return entries
+
+
+def is_first_target(service: Service, targets: Sequence[Service]) -> bool:
+    """Tell whether `service` lists a name. Only a list alias has `targets`."""
+    return next((target for target in targets if not target.leaving), service) is service
 
 
 def describe_name(name: str, targets: Sequence[Service], created: int) -> str:

@@ -126,7 +126,7 @@ class Router:
     def _search_everywhere(self, path: str) -> bool:
         """Begin to search for the stored object at `path`; False if that is empty."""
         if path:
-            services = list(self._table.access.services(self.request.credentials))
+            services = self._table.access.whole_services(self.request.credentials)
             self._wait_for(self._route_by_id(path, services))
         return bool(path)
 

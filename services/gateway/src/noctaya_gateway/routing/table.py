@@ -27,12 +27,14 @@ from noctaya_gateway.errors import (
     Unauthorized,
     UnknownModel,
 )
+from noctaya_gateway.exchange.limited import describe_granted
 from noctaya_gateway.fallback.consent import declines_fallback
 from noctaya_gateway.keys.cors import Cors
 from noctaya_gateway.keys.shared_file import Credentials
 from noctaya_gateway.routing.access import Access
-from noctaya_gateway.routing.model_lists import describe_name, describe_service
+from noctaya_gateway.routing.model_lists import describe_name, describe_service, is_first_target
 from noctaya_gateway.routing.names import Names
+from noctaya_gateway.services.key_scope import may_use
 from noctaya_gateway.services.service import Service
 from noctaya_gateway.services.settings import ServiceSettings
 from noctaya_gateway.services.target_choice import choose_target, suited_targets
@@ -238,10 +240,12 @@ class ServiceTable:
         service = self._services[owners[0]] if len(owners) == 1 else None
         if service is not None and (service.remote is None or self._consented((service,), name, request)):
             try:
-                return service, service.auth.check(credentials)
+                key = service.auth.check(credentials)
+                if key is None or key.models is None or may_use(key, name, service.names):
+                    return service, key
             except Unauthorized:
                 pass
-        elif allowed := self._allowed(owners, credentials):
+        elif allowed := self._allowed(name, credentials):
             if not (targets := self._consented(allowed, name, request)):
                 raise UnknownModel(
                     f"Only remote models can answer for {name!r}, and the request's header "
@@ -256,7 +260,7 @@ class ServiceTable:
         if not request.target.startswith(b"/api/"):
             return name
         names, credentials = self._names, request.credentials
-        allowed = (each for each in names.spellings(name) if self._allowed(names.owners(each), credentials))
+        allowed = (each for each in names.spellings(name) if self._allowed(each, credentials))
         return next(allowed, name)
 
     def targets(
@@ -264,7 +268,7 @@ class ServiceTable:
     ) -> tuple[Service, ...]:
         """The targets of a list alias that key and `request` allow, in order; empty for every other name."""
         owners = self._names.owners(name)
-        return self._consented(self._allowed(owners, credentials), name, request) if len(owners) > 1 else ()
+        return self._consented(self._allowed(name, credentials), name, request) if len(owners) > 1 else ()
 
     def _consented(
         self, targets: tuple[Service, ...], name: str, request: Request | None
@@ -278,12 +282,13 @@ class ServiceTable:
         later = self._names.later_targets(name)
         return tuple(each for each in targets if each.key not in later)
 
-    def _allowed(self, keys: Iterable[str], credentials: Credentials) -> tuple[Service, ...]:
+    def _allowed(self, name: str, credentials: Credentials) -> tuple[Service, ...]:
         allowed = []
-        for key in keys:
+        for key in self._names.owners(name):
+            service = self._services[key]
             with suppress(Unauthorized, AuthenticationUnavailable):
-                self._services[key].auth.check(credentials)
-                allowed.append(self._services[key])
+                if may_use(service.auth.check(credentials), name, service.names):
+                    allowed.append(service)
         return tuple(allowed)
 
     def is_list(self, request: Request) -> bool:
@@ -300,8 +305,13 @@ class ServiceTable:
             partial(self.targets, credentials=request.credentials),
         )
         for service in self.access.services(request.credentials):
-            listed = not service.leaving and self._services.get(service.key) is service
-            yield describe_service(path, service, self._names, targets) if listed else []
+            if service.leaving or self._services.get(service.key) is not service:
+                yield []
+            elif (granted := self.access.granted(service, request.credentials)) is None:
+                yield describe_service(path, service, self._names, targets)
+            else:
+                names = [name for name in granted if is_first_target(service, targets(name))]
+                yield describe_granted(path, service, names)
 
     def render_list(self, request: Request, entries: Iterable[str]) -> Reply:
         """The answer to a request for the list."""
@@ -312,6 +322,8 @@ class ServiceTable:
         path, credentials = request.target.partition(b"?")[0], request.credentials
         if name := model_in_path(path):
             targets = self.targets(name, credentials) or (self.by_name(name, credentials),)
+            if self.access.granted(targets[0], credentials) is not None:
+                return text_reply(describe_granted(path, targets[0], [name])[0])
             return text_reply(describe_name(name, targets, self._names.listed(targets[0].key).created))
         if path == ollama.VERSION_PATH:
             self.access.require_key(credentials)

@@ -5,13 +5,13 @@ No message holds a key.
 
 import re
 import secrets
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from noctaya_service.keys.key_file import KeyLine, KeySet, digest_of, parse_keys
+from noctaya_service.keys.key_file import KeyLine, KeySet, digest_of, key_on, parse_keys
 from noctaya_service.process.secret_file import encoding_of, numbered_lines
 
 from noctaya_cli.errors import OptionError
@@ -66,6 +66,15 @@ def keys_in(content: bytes) -> KeySet:
     return keys
 
 
+def unknown_models(lines: Iterable[KeyLine], names: Sequence[str]) -> Iterator[str]:
+    """Warn of each model of a limited key that is none of `names`; those are empty if they are unknown."""
+    known = {name.removesuffix(":latest") for name in names}
+    for line in lines if known else ():
+        for model in line.models or ():
+            if model.removesuffix(":latest") not in known:
+                yield f"the key {line.name} names {model}, which may not exist; {suggestion(model, names)}"
+
+
 def with_key(content: bytes, key: str, line: KeyLine) -> bytes:
     """The file with one more key. Raises OptionError if its name is taken."""
     keys = keys_in(content)
@@ -101,7 +110,7 @@ def merged(stored: bytes, known: AbstractSet[bytes], file: bytes) -> Merge:
     """Three-way merge of a key file into a cluster's `stored` keys; `known` is that of the last Merge."""
     live, wanted = keys_in(stored).lines, keys_in(file).lines
     # Comments stay behind, since they may hold keys that were commented out.
-    keys = {digest_of(key): key for key in (text.split()[0] for _, text in numbered_lines(file))}
+    keys = {digest_of(key): key for key in (key_on(text) for _, text in numbered_lines(file))}
     texts = {digest: _line_text(keys[digest], line) for digest, line in wanted.items()}
     added = [each for each in wanted if each not in live and each not in known]
     withheld = [each for each in wanted if each not in live and each in known]
@@ -126,14 +135,17 @@ def _parsed(content: bytes) -> KeySet:
 
 
 def _line_text(key: bytes, line: KeyLine) -> bytes:
-    attributes = {"name": line.name, "rpm": line.rpm, "tpm": line.tpm, "concurrent": line.concurrent}
+    attributes = {"rpm": line.rpm, "tpm": line.tpm, "concurrent": line.concurrent}
     text = "".join(f" {name}={value}" for name, value in attributes.items() if value is not None)
-    return key + text.encode() + (b" admin=true" if line.admin else b"")
+    name = f"name={line.name}".encode()
+    if line.models is not None:
+        return b"%b key=%b models=%b%b" % (name, key, ",".join(line.models).encode(), text.encode())
+    return b"%b %b%b" % (key, name, text.encode()) + (b" admin=true" if line.admin else b"")
 
 
 def _key_on(text: bytes) -> bytes:
-    """The first word of a line; empty for a comment."""
-    return next((words.split()[0] for _, words in numbered_lines(b"  " + text)), b"")
+    """The key on a line; empty for a comment."""
+    return next((key_on(words) for _, words in numbered_lines(b"  " + text)), b"")
 
 
 def _decoded(content: bytes) -> tuple[bytes, bytes]:
