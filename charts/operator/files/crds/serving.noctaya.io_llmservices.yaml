@@ -861,6 +861,112 @@ spec:
                 - Rollback
                 - Verify
                 type: string
+              variants:
+                description: Further names of the model, each with a LoRA adapter, request parameters,
+                  or both.
+                items:
+                  description: A further name of the model. It shares the model's queue and replicas.
+                  properties:
+                    adapter:
+                      description: The LoRA adapter that answers. If absent, the model itself does.
+                      properties:
+                        allowTags:
+                          description: Allow a tag in an oci:// uri. The first download pins its digest
+                            in status.model. Off by default.
+                          type: boolean
+                        endpoint:
+                          description: URL of a hub mirror or S3 server. For an oci:// registry without
+                            TLS, its http:// URL.
+                          maxLength: 1024
+                          pattern: ^https?://[^/?#@\s]+(/[^?#@\s]*)?$
+                          type: string
+                        files:
+                          description: Filters the files to prewarm.
+                          properties:
+                            exclude:
+                              description: Glob patterns for files to skip, even if included.
+                              items:
+                                maxLength: 256
+                                minLength: 1
+                                type: string
+                              maxItems: 64
+                              type: array
+                            include:
+                              description: 'Glob patterns for the paths to download; * means every file.
+                                Without any pattern: the configuration, the tokenizer and one copy of
+                                the weights.'
+                              items:
+                                maxLength: 256
+                                minLength: 1
+                                type: string
+                              maxItems: 64
+                              type: array
+                          type: object
+                        region:
+                          description: S3 region; detected if absent.
+                          pattern: ^[a-z0-9-]{1,63}$
+                          type: string
+                        secretRef:
+                          description: 'Secret in the namespace of the service with the credentials. oci://:
+                            type kubernetes.io/dockerconfigjson. hf:// and modelscope://: key token. s3://:
+                            keys AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and, where needed, AWS_SESSION_TOKEN.
+                            A key ca.crt adds certificate authorities.'
+                          properties:
+                            name:
+                              default: ''
+                              description: Name of the object, in the same namespace.
+                              type: string
+                          type: object
+                          x-kubernetes-map-type: atomic
+                        uri:
+                          description: Where the adapter is, in any form of model.source.uri.
+                          maxLength: 1024
+                          minLength: 1
+                          type: string
+                      required:
+                      - uri
+                      type: object
+                      x-kubernetes-validations:
+                      - message: secretRef is not used with a pvc:// uri
+                        rule: '!has(self.secretRef) || !self.uri.matches(''(?i)^pvc://'')'
+                      - message: secretRef.name must not be empty
+                        rule: '!has(self.secretRef) || (has(self.secretRef.name) && size(self.secretRef.name)
+                          > 0)'
+                      - message: endpoint is not used with a pvc:// uri
+                        rule: '!has(self.endpoint) || !self.uri.matches(''(?i)^pvc://'')'
+                      - message: region is only used with an s3:// uri
+                        rule: '!has(self.region) || self.uri.matches(''(?i)^s3://'')'
+                      - message: files is only used with hf://, modelscope:// and s3:// uris
+                        rule: '!has(self.files) || self.uri.matches(''(?i)^(hf|huggingface|modelscope|s3)://'')'
+                      - message: allowTags is only used with an oci:// uri
+                        rule: '!has(self.allowTags) || !self.allowTags || self.uri.matches(''(?i)^oci://'')'
+                    defaults:
+                      description: Members of OpenAI's chat request, and `think`, for requests that don't
+                        set them.
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    name:
+                      description: The name that clients send as `model`.
+                      maxLength: 63
+                      pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                      type: string
+                    overrides:
+                      description: Like defaults, but they replace what the client sends.
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    version:
+                      description: Any text. Change it to fetch the adapter again from the same URI, as
+                        after retraining.
+                      maxLength: 128
+                      type: string
+                  required:
+                  - name
+                  type: object
+                maxItems: 500
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
             required:
             - model
             - runtime
@@ -2219,6 +2325,40 @@ spec:
                 - since
                 - asOf
                 type: object
+              variants:
+                description: The state of each entry of spec.variants.
+                items:
+                  description: What is true of one variant now.
+                  properties:
+                    digest:
+                      description: The version of the adapter that answers, if any.
+                      type: string
+                    message:
+                      description: Why the variant is Pending or Failed.
+                      type: string
+                    name:
+                      description: Name of the variant.
+                      type: string
+                    rank:
+                      description: The rank of that version.
+                      format: int32
+                      maximum: 2147483647
+                      minimum: -2147483648
+                      type: integer
+                    state:
+                      description: The state of what the spec asks for. While it is Pending or Failed,
+                        the version in digest still answers.
+                      enum:
+                      - Pending
+                      - Ready
+                      - Failed
+                      type: string
+                  required:
+                  - name
+                  - state
+                  type: object
+                type: array
+                x-kubernetes-list-type: atomic
             type: object
         required:
         - spec

@@ -8,12 +8,13 @@ from pydantic import Field
 
 from noctaya_api.names import MAX_LLMSERVICE_NAME_LENGTH, MAX_STORED_LLMSERVICE_NAME_LENGTH
 from noctaya_api.v1alpha1._common_metadata import CommonMetadata
-from noctaya_api.v1alpha1.base import KubeModel, ObjectMeta, Rule
+from noctaya_api.v1alpha1.base import LIST_MAP_KEYS, LIST_TYPE, KubeModel, ObjectMeta, Rule
 from noctaya_api.v1alpha1.core import LocalObjectReference
 from noctaya_api.v1alpha1.llmservice_delivery import Cache, Model
 from noctaya_api.v1alpha1.llmservice_scaling import Endpoint, Scaling
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 from noctaya_api.v1alpha1.llmservice_update import UpdatePolicy
+from noctaya_api.v1alpha1.llmservice_variants import Variants
 from noctaya_api.v1alpha1.pod_template import PodTemplate
 from noctaya_api.v1alpha1.scalars import Int32, Quantity
 from noctaya_api.v1alpha1.service_names import name_rules
@@ -104,6 +105,12 @@ class LLMServiceSpec(KubeModel):
     """What the user asks for."""
 
     model: Model = Field(description="The model to serve.")
+    variants: Variants = Field(
+        default_factory=list,
+        exclude_if=lambda value: not value,
+        description="Further names of the model, each with a LoRA adapter, request parameters, or both.",
+        json_schema_extra={LIST_TYPE: "map", LIST_MAP_KEYS: ["name"]},
+    )
     runtime: RuntimeRef = Field(description="The InferenceRuntime that serves it.")
     resources: Resources = Field(default=Resources(), description="Resources of one backend replica.")
     scaling: Scaling = Field(default=Scaling(), description="How many replicas run, and when.")

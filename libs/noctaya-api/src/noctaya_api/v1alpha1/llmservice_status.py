@@ -17,6 +17,7 @@ from noctaya_api.v1alpha1.llmservice_scaling import Authentication
 from noctaya_api.v1alpha1.llmservice_schedule import ScheduleStatus
 from noctaya_api.v1alpha1.llmservice_update import TrialStatus, UpdateStatus
 from noctaya_api.v1alpha1.llmservice_usage import UsageStatus
+from noctaya_api.v1alpha1.llmservice_variants import VariantStatus
 from noctaya_api.v1alpha1.scalars import GoDuration, Int32, Int64, Timestamp
 
 Count = Annotated[Int64, Field(ge=0)]
@@ -340,6 +341,12 @@ class LLMServiceStatus(KubeModel):
     )
     model: ModelStatus | None = Field(default=None, description="The resolved version of the weights.")
     prewarm: PrewarmStatus | None = Field(default=None, description="Download progress.")
+    variants: list[VariantStatus] = Field(
+        default_factory=list,
+        exclude_if=lambda value: not value,
+        description="The state of each entry of spec.variants.",
+        json_schema_extra={LIST_TYPE: "atomic"},
+    )
     keep: KeepStatus | None = Field(
         default=None, description="Whether the service is kept awake or asleep, whatever its demand."
     )
