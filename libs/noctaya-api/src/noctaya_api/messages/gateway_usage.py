@@ -113,6 +113,10 @@ class ServiceUsage(_Document):
     fallback_for: tuple[FallbackUsage, ...] | None = Field(
         default=None, description="the part of `keys` that it answered as a fallback; absent if there is none"
     )
+    variants: Mapping[str, KeyUsage] | None = Field(
+        default=None,
+        description="the part of `keys` that was for variants, by their name; absent without any",
+    )
     active: NonNegativeInt = Field(default=0, description="running and held requests that keep it awake")
     idle_seconds: Seconds | None = Field(
         default=None, description="since the last such request ended; absent while active, or if none came"

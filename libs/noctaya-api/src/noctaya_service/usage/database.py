@@ -17,6 +17,8 @@ FALLBACKS: Final = "fallbacks"
 """The table of the part of `traffic` that a service answered as a fallback. Older files lack it."""
 BUSY_WAITS: Final = "busy_waits"
 """Further columns of `traffic`. They have their own table, because older releases insert whole rows."""
+VARIANTS: Final = "variants"
+"""The table of the part of `traffic` that was for a service's variants. Older files lack it."""
 COLUMNS: Final = {
     "traffic": (
         "since", "requests", "input_tokens", "output_tokens", "estimated_input_tokens",
@@ -27,6 +29,10 @@ COLUMNS: Final = {
         "wait_seconds",
     ),
     FALLBACKS: ("since", "requests", "input_tokens", "output_tokens"),
+    VARIANTS: (
+        "since", "requests", "input_tokens", "output_tokens", "estimated_input_tokens",
+        "estimated_output_tokens",
+    ),
     BUSY_WAITS: ("since", "busy_waited", "busy_wait_seconds"),
 }  # fmt: skip
 """The numbers of each table of sums."""
@@ -65,7 +71,7 @@ class RowKey(NamedTuple):
     service: str
     label: str
     """A key's name in `traffic`; `accelerator` or `replica`, the unit, in `time`; in `fallbacks` the
-    model that was asked for, a blank, and the reason."""
+    model that was asked for, a blank, and the reason; in `variants` the variant's name."""
 
 
 class Rates(NamedTuple):
@@ -126,7 +132,7 @@ def transaction(path: Path, *, write: bool) -> Iterator[sqlite3.Connection]:
                 for statement in _SCHEMA:
                     database.execute(statement)
             present = {name for (name,) in database.execute("SELECT name FROM sqlite_master")}
-            for table in {FALLBACKS, BUSY_WAITS} - present:
+            for table in {FALLBACKS, BUSY_WAITS, VARIANTS} - present:
                 # The version stays, so that older releases can go on with the file. A reader changes nothing.
                 database.execute(f"CREATE {'' if write else 'TEMP '}{_TABLES[table]}")
             yield database
