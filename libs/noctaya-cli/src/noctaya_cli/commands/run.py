@@ -64,7 +64,7 @@ class RunCommand(TyperCommand):
 
     def _synonyms(self, option: str) -> list[str]:
         """List this command's options that mean the same as another program's option."""
-        from noctaya_cli.models.file.reading import setting_meant_by  # noqa: PLC0415 - slow to load
+        from noctaya_cli.models.file.advice import setting_meant_by  # noqa: PLC0415 - slow to load
 
         meant = setting_meant_by(option)
         return [each.opts[0] for each in self.params if each.name == meant]

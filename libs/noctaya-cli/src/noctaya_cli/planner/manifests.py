@@ -38,6 +38,7 @@ from noctaya_cli.planner.sizing import as_stored
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.standby import resident_memory
 from noctaya_cli.planner.target import START_SECONDS, Object, StoredModel, Target, engine_args_of, value_at
+from noctaya_cli.planner.variants import variant_fields
 from noctaya_cli.text.amounts import MAX_CONCURRENCY
 from noctaya_cli.text.notes import SHORTAGE_ANNOTATION, shortage_annotation
 from noctaya_cli.text.sizes import GIB, MIB
@@ -144,6 +145,7 @@ def service_manifest(
     fields = _given(
         model=_given(source=_source(spec), task=str(task or "")),
         runtime=_given(name=runtime, argsOverride=[*launch.args, *arguments]),
+        variants=variant_fields(spec),
         resources=resources,
         scaling=scaling | _given(standby=spec.standby, priority=spec.priority, concurrency=concurrency),
         cache=cache,
@@ -169,7 +171,7 @@ def service_manifest(
 
 
 def command_fields(spec: ModelSpec) -> Object:
-    """Return the `scaling` and the `endpoint` of a model with a `command`. Raises OptionError."""
+    """Return `scaling`, `endpoint` and `variants` of a model with a `command`. Raises OptionError."""
     machine = Target(is_machine=True)
     scaling = {
         "activationTimeout": f"{START_SECONDS}s",
@@ -177,7 +179,8 @@ def command_fields(spec: ModelSpec) -> Object:
         **replica_fields(spec, machine, scales=False),
         **_given(priority=spec.priority, concurrency=spec.concurrency),
     }
-    return {"scaling": scaling, "endpoint": _endpoint(spec, machine, None) | _fallback(spec, spec.task or "")}
+    endpoint = _endpoint(spec, machine, None) | _fallback(spec, spec.task or "")
+    return _given(scaling=scaling, endpoint=endpoint, variants=variant_fields(spec))
 
 
 def _update_policy(spec: ModelSpec, target: Target, stored: StoredModel | None) -> str:

@@ -74,6 +74,16 @@ class ModelSpec(Settings):
         return self.contents
 
     @property
+    def has_adapters(self) -> bool:
+        """Whether one of its variants has an adapter."""
+        return any(each.adapter for each in self.variants)
+
+    @property
+    def adapter_claims(self) -> dict[str, Path]:
+        """The folder or file behind each claim that stands for an adapter on this machine."""
+        return {adapter_claim(each.adapter): Path(each.adapter) for each in self.variants if each.is_local}
+
+    @property
     def selector(self) -> dict[str, str]:
         """The labels that its nodes must have."""
         return labels_of(self.node_selector)
@@ -107,6 +117,11 @@ def engine_settings(spec: ModelSpec) -> ModelSpec:
     """Leave out the settings that change neither a model's fit nor its engine's command line."""
     others = (name for name, each in SETTINGS.items() if not each.restarts)
     return replace(spec.without(others), is_fallback=False)
+
+
+def adapter_claim(path: str) -> str:
+    """Name the claim that stands for an adapter's path in a manifest."""
+    return f"adapter-{short_digest(path, 16)}"
 
 
 def short_digest(value: object, length: int) -> str:

@@ -16,7 +16,7 @@ PORT: Final = "${PORT}"
 HEALTH_PATH: Final = "/health"
 COMMAND_SETTINGS: Final = frozenset(
     {
-        *("task", "context_length", "concurrency", "env", "memory"),
+        *("task", "context_length", "concurrency", "env", "memory", "variants"),
         *("min_replicas", "max_replicas", "sleep_after", "preload", "priority", "update_policy"),
         *FALLBACK_SETTINGS,
     }

@@ -7,6 +7,7 @@ from typing import Annotated, Any, Final, Literal
 
 from noctaya_api.aliases import is_model_name
 from noctaya_api.hub_page import read_address
+from noctaya_api.model_source import parse_model_source
 from noctaya_core.cluster.queues import VOLCANO
 from noctaya_core.remote_models import url_problem
 from pydantic import (
@@ -26,6 +27,7 @@ from noctaya_cli.models.file.command import HEALTH_PATH, command_words, health_p
 from noctaya_cli.models.settings.declaration import Kind
 from noctaya_cli.models.settings.declared import FALLBACK_SETTINGS, FILE_SETTINGS, SETTINGS, GivenSettings
 from noctaya_cli.models.settings.kinds import TOKENS
+from noctaya_cli.models.settings.variant import VariantSetting
 
 MAX_MODELS: Final = 1000
 DEFAULT_SLEEP_AFTER: Final = 3600.0
@@ -33,6 +35,7 @@ SLEEP_AFTER_NAMES: Final = ("sleepAfter", *FILE_SETTINGS["sleep_after"].other_na
 SETTING_FIELDS: Final = {name for each in FILE_SETTINGS.values() for name in (each.name, *each.other_names)}
 FALLBACK_FIELDS: Final = tuple(FILE_SETTINGS[name].name for name in FALLBACK_SETTINGS)
 """The settings that a model can have, but `defaults` can't."""
+_ANY_SCALAR: Final = {"type": ["string", "number", "null"]}
 _MAX_URL_LENGTH: Final = 2048
 _REQUEST_PATH: Final = re.compile(r"/(chat/completions|completions|responses|messages|embeddings|models)$")
 
@@ -127,14 +130,59 @@ class SettingFields(_Fields):
         return GivenSettings.of(self.parsed)
 
 
-class ModelFields(SettingFields):
+def _adapter(value: Any) -> str:
+    """Refuse an empty `adapter` too, since the base would then answer under the variant's name."""
+    if not isinstance(value, str) or not value.strip() or not value.strip().isprintable():
+        raise ValueError("expected one path or URI, such as ./sql-lora or hf://ORG/NAME")
+    text = value.strip()
+    if page := read_address(text):
+        raise ValueError(f"this is the address of a page; write {page.uri}")
+    if "://" in text:
+        parse_model_source(text, allow_tags=True)
+    return text
+
+
+class VariantFields(_Fields):
+    """A further name of a model, with a LoRA adapter, parameters, or both."""
+
+    adapter: Annotated[str, BeforeValidator(_adapter)] = ""
+    """The URI of a LoRA adapter; on one machine also its folder or GGUF file."""
+    defaults: dict[str, Any] | None = None
+    """Parameters for requests that lack them: the members of OpenAI's chat request, and think."""
+    overrides: dict[str, Any] | None = None
+    """Parameters that replace those of a request."""
+    version: Annotated[Annotated[str, Field(max_length=64)] | None, WithJsonSchema(_ANY_SCALAR)] = None
+    """Any text. A change of it fetches the adapter again."""
+
+
+def _variant(value: Any) -> VariantFields:
+    return VariantFields.model_validate({"adapter": value} if isinstance(value, str) else value or {})
+
+
+class ServedFields(SettingFields):
+    """The settings of a model that is not remote."""
+
+    variants: dict[str, Annotated[VariantFields, PlainValidator(_variant, str | VariantFields)]] | None = None
+    """Further names that this model's engine answers to, each with its adapter or its settings."""
+
+    @property
+    def parsed(self) -> dict[str, Any]:
+        """See SettingFields."""
+        variants = tuple(
+            VariantSetting(name, each.adapter, each.defaults or {}, each.overrides or {}, each.version or "")
+            for name, each in (self.variants or {}).items()
+        )
+        return super().parsed | {"variants": variants or None}
+
+
+class ModelFields(ServedFields):
     """A model with settings of its own."""
 
     source: Annotated[str, Field(min_length=1)]
     """An hf://, modelscope://, s3:// or ollama:// URI, a GGUF file, or a folder."""
 
 
-class CommandFields(SettingFields):
+class CommandFields(ServedFields):
     """On one machine: a model whose server is started by a command of your own."""
 
     command: Annotated[tuple[str, ...], BeforeValidator(command_words, str | list[str | float | bool])]

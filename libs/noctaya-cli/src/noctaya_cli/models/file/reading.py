@@ -19,11 +19,10 @@ from noctaya_service.text.yaml_documents import Document, YamlError, read_docume
 from pydantic import ValidationError
 
 from noctaya_cli.errors import OptionError
+from noctaya_cli.models.file.advice import EXPECTED_KEYS, field_message, keys_advice
 from noctaya_cli.models.file.command import unfit_fields
 from noctaya_cli.models.file.container import container_warnings
 from noctaya_cli.models.file.fields import (
-    FALLBACK_FIELDS,
-    MAX_MODELS,
     SETTING_FIELDS,
     SLEEP_AFTER_NAMES,
     CommandFields,
@@ -31,13 +30,12 @@ from noctaya_cli.models.file.fields import (
     ModelFields,
     RemoteFields,
     SettingFields,
-    is_remote,
-    means_url,
     queue_conflict,
     replicas_problem,
 )
 from noctaya_cli.models.file.remote import RemoteEntry, fallback_problems, plain_http_warning
-from noctaya_cli.models.file.values import MAX_EXPANDED, TOO_LARGE, ValueReader
+from noctaya_cli.models.file.values import MAX_EXPANDED, TOO_LARGE, ValueReader, is_in_parameters
+from noctaya_cli.models.file.variants import variant_problems
 from noctaya_cli.models.naming import service_name, services_meant, services_of
 from noctaya_cli.models.on_disk.folders import files_below
 from noctaya_cli.models.on_disk.mounts import hung_paths
@@ -45,6 +43,7 @@ from noctaya_cli.models.settings.arguments import arguments_in, has_keys_line, v
 from noctaya_cli.models.settings.declared import FALLBACK_SETTINGS, FILE_SETTINGS, GivenSettings, Settings
 from noctaya_cli.models.settings.kinds import suggestion
 from noctaya_cli.models.settings.selector import merged_labels, selector_text
+from noctaya_cli.models.settings.variant import VariantSetting
 from noctaya_cli.state import home_directory
 from noctaya_cli.text.amounts import YEAR, duration_text
 
@@ -53,13 +52,6 @@ NO_KEYS: Final = "none"
 DEFAULT_KEY_FILE: Final = "keys.txt"
 _MAX_PROBLEMS: Final = 20
 _KEYS_FIELD: Final = re.compile(r"(api[-_]?)?keys?([-_]?file)?", re.IGNORECASE)
-_SECRET_FIELD: Final = re.compile("key|token|secret|auth|password", re.IGNORECASE)
-_MAY_HOLD_SECRETS: Final = frozenset({"args", "command", "env", "url", "keyFile"})
-_MISPLACED_KEYS: Final = (
-    "write `keys:` at the start of its line; indented, it would leave the models open to anyone"
-)
-_MISPLACED_KEY_FILE: Final = "belongs under its remote model; indent it as far as that model's `url`"
-_EXPECTED_KEYS: Final = "expected one path, such as keys.txt, or none; `noctaya keys add NAME` makes a key"
 _SWITCH_WORDS: Final = frozenset({"true", "false", "yes", "no", "on", "off"})
 _ZERO_IDLE_TIME: Final = (
     "0 stops the model as soon as it is idle; write 0s if you mean that, or never to keep it loaded"
@@ -68,35 +60,6 @@ _MANIFEST_FIELD: Final = re.compile(r"""^[^#\n]*?\b(?:apiVersion|kind)["']?\s*:"
 _OWN_FIELD: Final = re.compile(
     r"""^[ \t{]*["']?(?:models?|defaults|aliases|keys|listNames)["']?\s*:""", re.MULTILINE | re.IGNORECASE
 )
-_FOREIGN_WORDS: Final = {
-    "use source": "model path uri from file repo",
-    "use url for a remote model": "baseurl apibase endpoint",
-    "use context": "ctx nctx ctxsize numctx contextsize contextlength contextwindow maxmodellen",
-    "use acceleratorMemory for the size of a card, or memory for the model's share of it": "gpumemory vram",
-    "use minReplicas and maxReplicas": "replicas replicacount min max minscale maxscale scaling",
-    "use concurrency": "parallel nparallel numparallel np slots maxnumseqs maxrunningrequests "
-    "concurrencylimit maxconcurrentrequests",
-    "use sleepAfter": "ttl keepalive keepwarm idletimeout unloadafter",
-    "use source and args; Noctaya writes the command": "flags parameters",
-    "use source and args, or command for a server of your own": "cmd",
-    "use healthPath, beside command": "checkendpoint",
-    "it belongs under a model that has command in place of source": "command healthpath",
-    "aliases go at the top of the file, as NAME: MODEL": "alias aliases",
-    "`noctaya keys add NAME` makes a key, and names its file in keys": "apikey apikeys",
-    "models that fit run together by themselves": "groups",
-    "leave it out; Noctaya runs the engine": "proxy cmdstop healthchecktimeout startport",
-    "use defaults, or YAML anchors in a section whose name begins with x-": "macros",
-    "use preload: true": "hooks",
-    "the model's name is the word before the colon; a comment can describe it": "name description",
-}
-_EXPECTED: Final = {
-    "missing": "is required, such as hf://ORG/NAME or the path of a GGUF file",
-    "dict_type": "expected lines of NAME: VALUE, without dashes and with a space after the colon",
-    "model_type": "expected lines of FIELD: VALUE, without dashes and with a space after the colon",
-    "string_type": "expected one path or URI",
-    "string_too_short": "expected one path or URI",
-    "too_long": f"expected at most {MAX_MODELS} models",
-}
 _ADVICE: Final = {
     "mapping values are not allowed": "check the indentation and the colon of this line and the one above, "
     "or put a value with a colon in quotes",
@@ -166,6 +129,12 @@ class ModelsFile:
         return next((each for each in self.remotes if label == distinct_label(each.name)), None)
 
     @property
+    def bases(self) -> dict[str, Entry]:
+        """The model of each variant, by the variant's name."""
+        own = (*self.entries, *self.commands)
+        return {variant.name: entry for entry in own for variant in entry.settings.variants}
+
+    @property
     def models(self) -> tuple[Entry | RemoteEntry, ...]:
         """All its models, remote or not."""
         return (*self.entries, *self.commands, *self.remotes)
@@ -221,7 +190,7 @@ def parse_models_file(text: str, path: Path) -> ModelsFile:
             )
         reader = ValueReader()
         value = reader.read(document)
-        if misplaced := [(place, _keys_advice(place, value)) for place in _misplaced_keys(value, path)]:
+        if misplaced := [(place, keys_advice(place, value)) for place in _misplaced_keys(value, path)]:
             raise _mistakes(path, document, misplaced)
         fields = FileFields.model_validate(_without_empty_sections(value))
     except YamlError as error:
@@ -231,7 +200,7 @@ def parse_models_file(text: str, path: Path) -> ModelsFile:
         errors = [
             each for each in error.errors() if (each["type"], each["loc"][-1:]) != ("missing", ("url",))
         ]
-        problems = [(each["loc"], _message(each, value)) for each in errors[:_MAX_PROBLEMS]]
+        problems = [(each["loc"], field_message(each, value)) for each in errors[:_MAX_PROBLEMS]]
         raise _mistakes(path, document, problems) from error
     own = {name: each for name, each in fields.models.items() if not isinstance(each, RemoteFields)}
     stated = [each.settings for each in own.values()]
@@ -241,7 +210,7 @@ def parse_models_file(text: str, path: Path) -> ModelsFile:
     by_label = {distinct_label(name): name for name in fields.models}
     labels = {each.fallback: distinct_label(each.fallback) for each in stated if each.fallback}
     fallbacks = {written: by_label[label] for written, label in labels.items() if label in by_label}
-    if problems := [
+    if problems := list(variant_problems(fields)) or [
         *_name_problems(fields),
         *_alias_problems(fields, path),
         *_contradictions(own, fields.defaults),
@@ -283,7 +252,7 @@ def parse_models_file(text: str, path: Path) -> ModelsFile:
     aliases |= {alias: tuple(dict.fromkeys(targets)) for alias, targets in _targets_of(fields).items()}
     keys = path_in(path, fields.keys) if fields.keys else None
     if keys is not None and str(fields.keys).lower() in _SWITCH_WORDS and not os.path.lexists(keys):
-        raise _mistakes(path, document, [(("keys",), _EXPECTED_KEYS)])
+        raise _mistakes(path, document, [(("keys",), EXPECTED_KEYS)])
     # A key file may be called `none`, and then it still protects the models.
     is_open = keys is not None and str(fields.keys).lower() == NO_KEYS and not os.path.lexists(keys)
     doubts = [(place, _ZERO_IDLE_TIME) for place in _zero_idle_times(value)]
@@ -323,8 +292,13 @@ def settings_here(file: ModelsFile, entry: Entry) -> GivenSettings:
         settings = replace(settings, update_policy=policy, given=settings.given | {"update_policy"})
     if "/" in settings.program:  # as in a shell, a bare name is looked up on PATH
         settings = replace(settings, program=str(path_in(file.path, settings.program)))
+    settings = replace(settings, variants=tuple(_variant_here(file, each) for each in settings.variants))
     arguments = arguments_in(folder, settings.engine_args)
     return replace(settings, engine_args=arguments, env=variables_in(folder, settings.env))
+
+
+def _variant_here(file: ModelsFile, variant: VariantSetting) -> VariantSetting:
+    return variant._replace(adapter=str(path_in(file.path, variant.adapter))) if variant.is_local else variant
 
 
 def command_here(file: ModelsFile, entry: Entry) -> tuple[str, ...]:
@@ -372,17 +346,6 @@ def _misplaced_keys(document: Any, path: Path) -> Iterator[FieldPath]:
                 yield from _inner_keys(value, (section, name))
 
 
-def _keys_advice(place: FieldPath, document: Any) -> str:
-    return _MISPLACED_KEY_FILE if _is_remote_key_file(str(place[-1]), document) else _MISPLACED_KEYS
-
-
-def _is_remote_key_file(field: str, document: Any) -> bool:
-    """Tell whether a stray field is the `keyFile` that a remote model lacks, and not the file's `keys`."""
-    models = document["models"].values() if isinstance(document.get("models"), dict) else ()
-    is_lacking = any(is_remote(each) and "keyFile" not in each for each in models)
-    return is_lacking and re.sub("[-_]", "", field.lower()) == "keyfile"
-
-
 def _is_model(target: str, models: Mapping[str, Any], path: Path) -> bool:
     """Tell whether an alias's target is an entry, or a GGUF file in an entry's folder."""
     sources = (each.get("source") if isinstance(each, dict) else each for each in models.values())
@@ -407,6 +370,8 @@ def _zero_idle_times(document: Mapping[str, Any]) -> Iterator[FieldPath]:
 
 
 def _inner_keys(value: Any, place: FieldPath) -> Iterator[FieldPath]:
+    if is_in_parameters(place):  # a response's schema may have a property of that name
+        return
     if isinstance(value, dict):
         for name, each in value.items():
             yield from [(*place, name)] if name == "keys" else _inner_keys(each, (*place, name))
@@ -500,75 +465,6 @@ def _alias_problems(fields: FileFields, path: Path) -> Iterator[tuple[FieldPath,
             yield ("aliases", alias), f"there is no model {missing[0]}; {advice}"
         elif (alias in services or alias in fields.models) and alias not in targets:
             yield ("aliases", alias), "a model has this name already"
-
-
-def _field_names(fields: type[SettingFields | RemoteFields | FileFields]) -> list[str]:
-    return [str(each.alias) for each in fields.model_fields.values()]
-
-
-def _message(error: Mapping[str, Any], document: Any) -> str:
-    if tuple(error["loc"]) == ("keys",):
-        return _EXPECTED_KEYS
-    if tuple(error["loc"]) == ("models",) and error["type"] == "dict_type":
-        return "expected a line NAME: SOURCE for each model, without a dash, such as chat: hf://Qwen/Qwen3-8B"
-    if error["type"] != "extra_forbidden":
-        message = _EXPECTED.get(error["type"], str(error["msg"]).removeprefix("Value error, "))
-        # Arguments and variables may hold secrets, and so may a file that was named by mistake.
-        is_setting = len(error["loc"]) > 1 and error["loc"][-1] not in _MAY_HOLD_SECRETS
-        is_shown = is_setting and isinstance(error["input"], str)
-        return f"{error['input'][:40]!r}: {message}" if is_shown else message
-    return _unknown_field(error["loc"], document)
-
-
-def _unknown_field(place: FieldPath, document: Any) -> str:
-    *parents, name = map(str, place)
-    if parents[:1] == ["models"] and is_remote(document["models"][parents[1]]):
-        return _not_for_remote(name)
-    if parents[:1] == ["models"] and name == "keyFile":
-        return "is for a remote model, which has url in place of source"
-    if parents[:1] == ["models"] and name == "source":
-        return "a model has either source or command; for another build of its engine, use program"
-    known = _field_names({"models": ModelFields}.get(parents[0], SettingFields) if parents else FileFields)
-    if parents[:1] == ["models"] and "command" in document["models"][parents[1]]:
-        known = _field_names(CommandFields)
-    if not parents and (advice := _right_place(name, document)):
-        return advice
-    if parents and name in SLEEP_AFTER_NAMES:
-        return "is given twice, in two spellings"
-    word = re.sub("[-_]", "", name.lower())
-    is_singular = f"{word}s" in known or f"{word}es" in known
-    hints = (hint for hint, words in _FOREIGN_WORDS.items() if word in words.split() and not is_singular)
-    return f"unknown field; {next(hints, '') or suggestion(name, known)}"
-
-
-def setting_meant_by(option: str) -> str | None:
-    """Name the setting for which other programs have this option, such as concurrency for --parallel."""
-    word = re.sub("[-_]", "", option.lower())
-    for name, each in FILE_SETTINGS.items():
-        if word in _FOREIGN_WORDS.get(f"use {each.name}", "").split():
-            return name
-    return None
-
-
-def _right_place(field: str, document: Any) -> str:
-    """Say where a model's field belongs that stands at the top of the file; empty for another word."""
-    if field in {*FALLBACK_FIELDS, "source", "url", "command", "healthPath"}:
-        return "belongs under a model"
-    if field in SETTING_FIELDS:
-        return "belongs under defaults, or under a model"
-    return _MISPLACED_KEY_FILE if _is_remote_key_file(field, document) else ""
-
-
-def _not_for_remote(field: str) -> str:
-    if field == "source":
-        return "a model has either source, to run here, or url, to be a remote model"
-    if field in SETTING_FIELDS:
-        return "does not apply to a remote model, which is always awake and has no engine here"
-    if means_url(field):
-        return "unknown field; use url"
-    if _SECRET_FIELD.search(field):
-        return "unknown field; save the key in a file of its own, and give that file's path as keyFile"
-    return f"unknown field; {suggestion(field, _field_names(RemoteFields))}"
 
 
 def _mistakes(path: Path, document: Document, problems: list[tuple[FieldPath, str]]) -> OptionError:

@@ -116,7 +116,7 @@ class EntryModels:
     def __init__(self, file: ModelsFile) -> None:
         self._base = file.path.absolute().parent
         self._services = {each.service for each in file.models}
-        self._taken = set(file.aliases)
+        self._taken = {*file.aliases, *file.bases}
         self._numbered = set(file.aliases)
         self._unseen = iter(file.entries)
         self._folders: dict[str, list[Located]] = {}
@@ -142,6 +142,10 @@ class EntryModels:
         found = self._resolve(entry)
         if found[0].folder is None:
             return [replace(found[0], name=entry.service)]
+        if len(found) > 1 and entry.settings.variants:
+            raise OptionError(
+                f"`variants` need one model, and this folder has {len(found)}; name one as `source`"
+            )
         if len(found) * size_of(entry.settings) > MAX_EXPANDED:
             raise OptionError(TOO_LARGE)
         if entry.name not in self._folders:

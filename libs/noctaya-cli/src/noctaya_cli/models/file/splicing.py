@@ -225,6 +225,8 @@ class _Editor:
             return f"{{{', '.join(pairs)}}}"
         if isinstance(value, list):
             return f"[{', '.join(map(self._flow, value))}]"
+        if not isinstance(value, str):
+            return json.dumps(value)
         with suppress(ValueError):
             if value and not self._is_json and (_PLAIN.fullmatch(value) or isinstance(value, _Unquoted)):
                 read = plain_value(value)

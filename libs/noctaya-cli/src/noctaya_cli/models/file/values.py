@@ -1,12 +1,14 @@
 """The values of a models file as they were typed, also where YAML has cut them at a comma."""
 
 import re
+from collections.abc import Sequence
 from itertools import pairwise
 from typing import Any, Final
 
 import yaml
 from noctaya_core.manifests.files import UNDECODABLE
 from noctaya_service.text.yaml_documents import Document, YamlError
+from noctaya_service.text.yaml_scalars import plain_value
 
 from noctaya_cli.models.settings.arguments import (
     SPLIT_FLAGS,
@@ -36,6 +38,7 @@ class ValueReader:
 
     def __init__(self) -> None:
         self._left = MAX_EXPANDED
+        self._place: list[str] = []
         self.doubts: list[tuple[int, str]] = []
         """The line and the warning for each value that may be meant otherwise than it is read."""
 
@@ -53,6 +56,8 @@ class ValueReader:
                 items.append(self._value(*each, field=_FREE_TEXT if is_text else f"{field}[]"))
             return self._rejoined(node, items) if field in {*_WORDS, "env"} and node.flow_style else items
         text = self._text(node, may_be_quote=field == _FREE_TEXT)
+        if is_in_parameters(self._place):
+            return _json_value(node)
         if field in _WORDS and node.style == ">" and has_comment(text):  # type: ignore[attr-defined]
             raise _at(node, f"{field}: > joins the lines, so a comment would hide the rest; write {field}: |")
         is_engines = field in {"args[]", "command[]", "env[]", _FREE_TEXT} and text
@@ -67,7 +72,9 @@ class ValueReader:
                 fields[name], before = f"{fields[name]},{self._text(key)}", key
             else:
                 name, before = self._text(key), item
+                self._place.append(name)
                 fields[name] = self._value(item, value[name], field="env[]" if field == "env" else name)
+                self._place.pop()
         return fields
 
     def _text(self, node: yaml.Node, *, may_be_quote: bool = False) -> str:
@@ -101,6 +108,21 @@ class ValueReader:
                 self.doubts.append((node.start_mark.line + 1, f"{flag[:40]} {_SEPARATE_VALUES}"))
                 groups.append([item])
         return [",".join(group) for group in groups]
+
+
+def is_in_parameters(place: Sequence[str | int]) -> bool:
+    """Tell whether a place is among a variant's parameters, where 0.7 is a number and "0.7" is text."""
+    match place:
+        case ["models", _, "variants", _, "defaults" | "overrides", _, *_]:
+            return True
+    return False
+
+
+def _json_value(node: yaml.Node) -> Any:
+    try:
+        return plain_value(node.value) if _is_plain(node) else node.value
+    except ValueError as error:
+        raise _at(node, str(error)) from None
 
 
 def _touch(left: yaml.Node, right: yaml.Node) -> bool:

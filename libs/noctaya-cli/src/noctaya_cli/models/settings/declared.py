@@ -11,6 +11,7 @@ from noctaya_api.v1alpha1.task import Task
 
 from noctaya_cli.models.settings import kinds
 from noctaya_cli.models.settings.declaration import Command, Flag, InFile, Kind, Setting
+from noctaya_cli.models.settings.variant import VariantSetting
 from noctaya_cli.text.amounts import MAX_CONCURRENCY, MAX_REPLICAS
 
 if TYPE_CHECKING:
@@ -514,6 +515,8 @@ class Settings:
             is_cluster_only=True,
         ),
     )
+    # The file has a section for these. `ModelSpec.adapters` has what they mean for the engine.
+    variants: tuple[VariantSetting, ...] = setting(default=(), kind=Kind(tuple, ""), restarts=False)
 
     def has(self, name: str) -> bool:
         """Tell whether a setting differs from its default."""
