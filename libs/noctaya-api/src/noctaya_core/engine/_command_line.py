@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from typing import Any, Final
 
-from noctaya_core.engine._served_names import VARIABLES
+from noctaya_core.engine._served_names import VARIABLES, engine_commands
 from noctaya_core.engine._shell import UNKNOWN, Command, Script, ShellSyntaxError
 from noctaya_core.engine.expansion import substitute
 
@@ -62,6 +64,25 @@ def container_commands(
 def runs_script(command: Sequence[str], args: Sequence[str]) -> bool:
     """Whether the container runs `sh -c`, so that further arguments don't reach the engine."""
     return bool(_script((*command, *args), has_command=bool(command)))
+
+
+def with_arguments(
+    command: Sequence[str], args: Sequence[str], added: Sequence[str]
+) -> tuple[list[str], list[str]]:
+    """Return a container's command and arguments, with more arguments at the end of the engine's own."""
+    added = [word.replace("$", "$$") for word in added]
+    words = [*command, *args]
+    script = _script(words, has_command=bool(command))
+    if not script:
+        return list(command), [*args, *added]
+    text = script[0]
+    # Kubernetes turns `$$` into `$`. The filler keeps each character in its place.
+    parsed = Script(text.replace("$$", "_$"), env={}, arguments=script[1:], watched=(), limit=str)
+    with suppress(ShellSyntaxError):  # the shell reports it
+        for engine in reversed(engine_commands(list(parsed.commands()))):
+            text = f"{text[: engine.end]} {shlex.join(added)}{text[engine.end :]}"
+    words[-len(script)] = text
+    return words[: len(command)], words[len(command) :]
 
 
 def _script(words: Sequence[str], *, has_command: bool) -> Sequence[str]:

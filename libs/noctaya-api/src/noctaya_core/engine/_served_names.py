@@ -70,6 +70,28 @@ def read_names(commands: Sequence[Command], family: Family, *, model_path: str, 
     )
 
 
+def engine_commands(commands: Sequence[Command]) -> list[Command]:
+    """Find the commands that start the engine. A script may have one in each branch."""
+    commands = [command for command in commands if command.words[:1] not in {("echo",), ("printf",)}]
+    known = [command for command in commands if _starts_known_engine(command)]
+    named = [command for command in commands if any(map(_sets_names, command.words))]
+    return known or named or commands[-1:]
+
+
+def model_argument(words: Sequence[str], family: Family, model_path: str) -> str:
+    """Read the path or repository that an engine's command loads; empty if it doesn't say."""
+    syntax = FAMILIES[family].naming
+    flagged = [values for flag, values in _flags(words, syntax) if flag in syntax.model_flags]
+    return "".join(_default_name(family, flagged[-1] if flagged else [], words, model_path))
+
+
+def _starts_known_engine(command: Command) -> bool:
+    """Tell a start from a command such as `chmod +x llama-server`."""
+    engine = _known_engine(command)
+    arguments = engine[1].words[1:] if engine else ()
+    return any(word.startswith(("-", "serve", UNKNOWN)) for word in arguments)
+
+
 def _known_engine(command: Command) -> tuple[Family, Command] | None:
     """The family whose program a command runs, and the command from that program on."""
     words = [word.rpartition("/")[2] for word in command.words]

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 UNKNOWN: Final = "\0"
@@ -46,6 +46,8 @@ class Command:
 
     words: tuple[str, ...]
     env: Mapping[str, str]
+    end: int = field(default=0, compare=False)
+    """Where its last word ends in the script."""
 
 
 class Script:
@@ -85,6 +87,7 @@ class Script:
         words: list[str] = []
         heredocs: list[str] = []
         before = ""
+        end = 0
         while self._match(_GAP) is not None and self._at < len(self._text):
             if redirection := self._match(_REDIRECTION):
                 self._match(_GAP)
@@ -93,13 +96,14 @@ class Script:
                     heredocs.append(target)
             elif (operator := self._match(_OPERATOR)) is None:
                 words.append(self._word())
+                end = self._at
             elif operator == "(" and words and words[-1].endswith("="):  # an array
                 self._nested("(", ")")
                 words[-1] += UNKNOWN
             else:
                 chained = before in {"&&", "||", "|"} or operator in {"|", "&"}
                 if command := self._command(words, chained=chained):
-                    yield command
+                    yield replace(command, end=end)
                 if words or operator != "\n":  # a chain goes on after `&&` at the end of a line
                     before = operator
                     self._end_command(operator)
@@ -125,8 +129,8 @@ class Script:
         if self._builtin(words[start], words[start + 1 :], chained=chained):
             return None
         env = {name: self._variables.get(name, UNKNOWN) for name in self._watched if name in self._exported}
-        fields = (field for word in words[start:] for field in word.split(_SPLIT) if field)
-        return Command(tuple(field.replace(_QUOTED, "") for field in fields), env | own)
+        fields = (part for word in words[start:] for part in word.split(_SPLIT) if part)
+        return Command(tuple(part.replace(_QUOTED, "") for part in fields), env | own)
 
     def _builtin(self, name: str, operands: list[str], *, chained: bool) -> bool:
         """Apply a command of the shell that changes variables. False for any other command."""

@@ -13,15 +13,19 @@ from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
 
-from noctaya_core.engine._command_line import container_commands
+from noctaya_core.engine._adapter_flags import adapter_launch, adapter_support
+from noctaya_core.engine._command_line import container_commands, with_arguments
 from noctaya_core.engine._downloads import download_args
 from noctaya_core.engine._environment import compile_directory, family_env, generic_env, kernel_env
 from noctaya_core.engine._model_files import Container, model_file
-from noctaya_core.engine._served_names import ServedNames, read_names
+from noctaya_core.engine._served_names import ServedNames, engine_commands, read_names
+from noctaya_core.engine._shell import Command
+from noctaya_core.engine.adapters import AdapterSupport, EngineAdapters
 from noctaya_core.engine.drain import Drain, plan_drain
 from noctaya_core.engine.families import FAMILIES, NAME_FLAG, REVISION_FLAG
 from noctaya_core.engine.ipv6 import missing_host, with_ipv6_host
 from noctaya_core.engine.options import names_repository, options
+from noctaya_core.engine.settings import CommandLine
 from noctaya_core.engine.storage import Storage, token_secret
 from noctaya_core.engine.template import TemplateContext, TemplateError, render
 from noctaya_core.pod_template.merge import container_of, merge_templates
@@ -31,6 +35,7 @@ from noctaya_core.standby.plan import plan_standby, standby_notes
 EnvEntry = Mapping[str, Any]
 USER_ENV: Final = {"HOME": "/tmp", "USER": "engine"}  # noqa: S108  in the engine's own file system
 """For a user that the image doesn't know: it has no home, and Python's `getpass` fails without a name."""
+_ANY_ADAPTER: Final = AdapterSupport()
 
 
 class EnginePlanError(ValueError):
@@ -73,6 +78,8 @@ class EnginePlan:
     """Arguments for the prewarm agent's `download` that keep the files which this engine may load."""
     standby: EngineSettings | None = None
     """For the supervisor that has to start the engine; None without standby."""
+    adapter_support: AdapterSupport = _ANY_ADAPTER
+    """What the engine can do with the adapters of variants."""
 
 
 def plan_engine(
@@ -83,11 +90,15 @@ def plan_engine(
     *,
     local: bool = False,
     ipv6: bool = False,
+    adapters: EngineAdapters | None = None,
+    version: tuple[int, ...] = (),
 ) -> EnginePlan:
     """Plan the engine of a service. Raises EnginePlanError.
 
     `local` plans a process on this machine: it listens on loopback at `$(PORT)`, runs as the current user,
     and gets no flag that depends on the image's version. `ipv6` plans a Pod that is reached over IPv6.
+    `adapters` are those of the variants. Their flags depend on the image's version, or on the `version` of
+    the local program.
     """
     spec, traits = runtime.spec, FAMILIES[runtime.spec.family]
     path = storage.directory or source.path
@@ -145,12 +156,20 @@ def plan_engine(
         # Unlike vLLM, SGLang then refuses 127.0.0.1.
         standby = replace(standby, settings=standby.settings.model_copy(update={"host": "::1"}))
 
-    entries = _entries(own_env, env | user)
-    served = _served_names(service, runtime, command, (*args, *override), entries, model_path=path)
+    args += override
+    commands, line = _read_container(service, runtime, command, args, _entries(own_env, env | user))
+    # The names are read first, since no client may ask for an adapter's folder.
+    served = _served_names(service, runtime, commands, model_path=path)
+    support = adapter_support(spec.family, line, path)
+    if adapters and not support.obstacle:
+        version = version if local else traits.version_of(spec.container.image)
+        launch = adapter_launch(spec.family, adapters, line, version)
+        command, args = with_arguments(command, args, launch.args)
+        env, generic = {**env, **launch.env}, {**generic, **launch.env}
     return EnginePlan(
         command=tuple(command),
-        args=(*args, *override),
-        env=entries,
+        args=tuple(args),
+        env=_entries(own_env, env | user),
         generic_env=_entries(own_env, generic | user),
         models=served.names,
         drain=drain,
@@ -167,6 +186,7 @@ def plan_engine(
         if _agent_chooses(service, source, storage)
         else (),
         standby=standby.settings if standby else None,
+        adapter_support=support,
     )
 
 
@@ -178,16 +198,14 @@ def _agent_chooses(service: LLMService, source: ModelSource, storage: Storage) -
     return bool(storage.directory) and is_folder and (spec is None or spec.file_filter == FileFilter())
 
 
-def _served_names(
+def _read_container(
     service: LLMService,
     runtime: InferenceRuntime,
     command: Sequence[str],
     args: Sequence[str],
     env: Sequence[EnvEntry],
-    *,
-    model_path: str,
-) -> ServedNames:
-    """The names that the service states, else those of the command line with the Pod's variables."""
+) -> tuple[list[Command], CommandLine]:
+    """The commands that the container runs with the Pod's variables, and what the engine gets of them."""
     container: Mapping[str, Any] = {"name": names.CONTAINER_SERVING, "env": [dict(entry) for entry in env]}
     templates = (owner.spec.pod_template for owner in (runtime, service))
     if valid := [template for template in templates if template and not template_problems(template)]:
@@ -196,6 +214,15 @@ def _served_names(
     commands = container_commands(
         command, args, container.get("env", ()), env_from=bool(container.get("envFrom"))
     )
+    words = [word for engine in engine_commands(commands)[-1:] for word in engine.words]
+    variables = {entry["name"]: str(entry.get("value") or "") for entry in container.get("env", ())}
+    return commands, CommandLine(words, variables)
+
+
+def _served_names(
+    service: LLMService, runtime: InferenceRuntime, commands: Sequence[Command], *, model_path: str
+) -> ServedNames:
+    """The names that the service states, else those of the command line."""
     read = read_names(commands, runtime.spec.family, model_path=model_path, service=service.name)
     if stated := service.spec.model.served_names:
         usable = tuple(dict.fromkeys(stated)) if all(map(is_model_name, stated)) else ()

@@ -1,0 +1,98 @@
+"""Which LoRA adapters an engine can apply, and which change of them needs a new engine."""
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import Final
+
+from noctaya_core.engine.description import Format
+from noctaya_core.engine.settings import Option
+
+MAX_RANK: Final = Option("--max-lora-rank")
+VLLM_SLOTS: Final = Option("--max-loras")
+RANKS: Final = (16, 32, 64, 128, 256, 320, 512)
+"""The sizes of a slot that vLLM takes, from its default upwards."""
+RANK_BUDGET: Final = 256
+"""The ranks of all slots together. A higher rank gets fewer slots, so a model's size needs no adapter."""
+MAX_SLOTS: Final = 8
+
+
+def slots_for(rank: int) -> int:
+    """Count the adapters that vLLM applies at once. Their number plays no part, so adding one is free."""
+    return max(1, min(MAX_SLOTS, RANK_BUDGET // rank))
+
+
+@dataclass(frozen=True, kw_only=True, order=True)
+class AdapterVersion:
+    """An adapter that has passed its check, in a folder that never changes."""
+
+    folder: str
+    """NAME-DIGEST."""
+    digest: str
+    rank: int
+    file: str = ""
+    """The name of the GGUF file in the folder, for llama.cpp."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class EngineAdapters:
+    """What an engine is told of its variants' adapters at its start. Another value means an update."""
+
+    directory: str
+    """Where the engine sees the folders. It must exist at the start."""
+    rank: int = 0
+    """The size of its slots; 0 for an engine that finds that out itself."""
+    versions: tuple[AdapterVersion, ...] | None = None
+    """All that it has; None if it loads any folder on demand."""
+
+    def applies(self, version: AdapterVersion) -> bool:
+        """Tell whether this engine can answer with a version."""
+        if self.versions is None:
+            return version.rank <= self.rank
+        return any(each.folder == version.folder for each in self.versions)
+
+
+@dataclass(frozen=True, kw_only=True)
+class AdapterSupport:
+    """What the engine of a service can do with adapters, given its owner's flags."""
+
+    obstacle: str = ""
+    """Why it applies none, and the remedy."""
+    format: Format = Format.TRANSFORMERS
+    """GGUF, or PEFT's folders for a model in the format of Transformers."""
+    base_name: str = ""
+    """What `base_model_name_or_path` must be in adapter_config.json; empty if the engine ignores it."""
+    loads_on_demand: bool = False
+    stated_rank: int = 0
+    """The owner's `--max-lora-rank`."""
+
+    def refusal(self, version: AdapterVersion) -> str:
+        """Say why no start of this engine can apply a version; empty if one can."""
+        if self.obstacle:
+            return self.obstacle
+        if 0 < self.stated_rank < version.rank:
+            return f"its rank is {version.rank}, but the engine has --max-lora-rank {self.stated_rank}"
+        if self.loads_on_demand and version.rank > RANKS[-1]:
+            return f"its rank is {version.rank}, but the engine takes at most {RANKS[-1]}"
+        return ""
+
+    def for_engine(
+        self, versions: Iterable[AdapterVersion], directory: str, *, rank: int = 0, is_shared: bool = True
+    ) -> EngineAdapters | None:
+        """Choose what the engine starts with; None if it starts as it does without adapters.
+
+        Args:
+            versions: the version that each variant should answer with.
+            directory: where the engine sees their folders.
+            rank: that of the engine so far. It never falls, since that would only cost a restart.
+            is_shared: whether running replicas see a folder that is added later.
+        """
+        if self.obstacle:
+            return None
+        usable = tuple(sorted(version for version in versions if not self.refusal(version)))
+        if not self.loads_on_demand:
+            return EngineAdapters(directory=directory, versions=usable) if usable else None
+        needed = max([rank, *(version.rank for version in usable)])
+        if not needed:
+            return None
+        size = self.stated_rank or next((each for each in RANKS if each >= needed), RANKS[-1])
+        return EngineAdapters(directory=directory, rank=size, versions=None if is_shared else usable)
