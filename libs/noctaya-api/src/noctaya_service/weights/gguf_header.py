@@ -72,6 +72,10 @@ class Header:
     """By their keys."""
     tensors: dict[str, int] = field(default_factory=dict)
     """Bytes of each, with its padding."""
+    shapes: dict[str, tuple[int, ...]] = field(default_factory=dict)
+    """The dimensions of each; a matrix has its inputs first."""
+    kinds: dict[str, int] = field(default_factory=dict)
+    """The number of each tensor's type."""
     tensor_count: int = 0
     parameters: int = 0
     """Numbers in all tensors."""
@@ -218,6 +222,8 @@ def _read_tensor(reader: _Reader, header: Header) -> tuple[int, int, str]:
         raise BadHeader(f"it has a tensor with more than {_MAX_DIMENSIONS} dimensions")
     *shape, kind, offset = struct.unpack(f"<{dimensions}QIQ", reader.take(8 * dimensions + 12))
     header.parameters += math.prod(shape)
+    header.shapes[name] = tuple(shape)
+    header.kinds[name] = kind
     if kind not in _BLOCKS:
         return offset, 1, name
     numbers, size = _BLOCKS[kind]

@@ -38,6 +38,8 @@ class ModelListing(_Document):
     """The source's `config.json`."""
     params: dict[str, Any] | None = None
     """The source's `params.json`, the configuration of Mistral's own format."""
+    adapter_config: dict[str, Any] | None = None
+    """The `adapter_config.json` of PEFT; empty if it can't be read."""
     model_file: str = ""
     """The selected GGUF file, or its first shard; empty unless `files` hold exactly one GGUF model."""
     projector_file: str = ""

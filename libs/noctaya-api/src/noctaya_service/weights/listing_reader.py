@@ -1,6 +1,7 @@
 """Fills a model's listing from its small files and GGUF headers, wherever they lie."""
 
 import json
+import posixpath
 import re
 from collections import Counter
 from collections.abc import Callable, Mapping
@@ -9,6 +10,7 @@ from typing import Any, Final
 
 from noctaya_api.gguf_names import shards
 
+from noctaya_service.weights.adapter_files import CONFIG, peft_folders
 from noctaya_service.weights.gguf_header import (
     MAX_HEADER_BYTES,
     MAX_TEMPLATE_BYTES,
@@ -45,6 +47,9 @@ def read_details(listing: ModelListing, sizes: Mapping[str, int], open_file: Ope
     """
     files = _Files(sizes, open_file)
     details = {"config": files.object("config.json"), "params": files.object("params.json")}
+    if folders := peft_folders(sizes):
+        # It is read apart from the others, since a damaged adapter beside a model does the model no harm.
+        details["adapter_config"] = _Files(sizes, open_file).object(posixpath.join(folders[0], CONFIG)) or {}
     headers = _gguf_details(files, listing)
     notes = [f"{path} can't be read: {why}" for path, why in files.damaged.items()]
     if details["config"] is not None or details["params"] is not None:
@@ -92,7 +97,7 @@ class _Files:
         if (content := self.content(path, limit)) is None:
             return None
         try:
-            return _parse(content, kind)
+            return parse_document(content, kind)
         except ValueError as error:
             self.damaged[path] = str(error)
             return None
@@ -175,7 +180,7 @@ def _tensors(files: _Files, first: Header, others: tuple[str, ...]) -> dict[str,
     return dict(sizes)
 
 
-def _parse(content: bytes, kind: type) -> Any:
+def parse_document(content: bytes, kind: type) -> Any:
     """A JSON object or list. Raises ValueError."""
     if what := impostor(content[:64]):
         raise ValueError(f"it is {what}")
