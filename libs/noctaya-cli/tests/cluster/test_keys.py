@@ -127,3 +127,17 @@ def test_a_second_deployment_respects_both_sides(space: Namespace) -> None:
     space.deploy(b"z name=noctaya-locked")
     assert space.deploy(b"a name=ann") == [withheld]
     assert not any(accepted(space.stored(), key) for key in "abcez")
+
+
+def test_a_deployment_keeps_changes_and_revokes_limits(space: Namespace) -> None:
+    space.gateway()
+    space.service("chat")
+    added = space.run("add", "web", "--models=chat")
+    assert "warning" not in added.stderr
+    web = f"name=web key={added.stdout.strip()} models=chat\n".encode()
+    space.deploy(b"sk-1 name=app\n")
+    for line in (b"name=app key=sk-1 models=a,b\n", b"name=app key=sk-1 models=a rpm=2\n"):
+        assert space.deploy(line) == ["key app changed"]
+        assert (space.stored(), space.deploy(line)) == (web + line, [])
+    assert space.deploy(b"name=app key=sk-1 model=a\n")[-1] == "key app revoked"
+    assert space.stored() == web

@@ -14,6 +14,7 @@ from noctaya_cli.commands.options import Context, Format, Kubeconfig, Namespace,
 from noctaya_cli.commands.output import complain, exit_on_error, fail, note, show, show_json, terminal_width
 from noctaya_cli.text.naming import service_name
 from noctaya_cli.text.table import draw_table
+from noctaya_cli.text.words import listed
 
 if TYPE_CHECKING:
     from noctaya_cli.control.cluster_keys import ClusterKeys
@@ -50,6 +51,10 @@ KeyFile = Annotated[
     typer.Option("--api-key-file", metavar="FILE", help="Key file, instead of the models file's."),
 ]
 Gateway = Annotated[str | None, _owner("--gateway", "LLMGateway")]
+Models = Annotated[
+    list[str] | None,
+    typer.Option(metavar="NAMES", help="Limit the key to these models or variants, such as chat,sql."),
+]
 Service = Annotated[str | None, _owner("--service", "LLMService")]
 
 
@@ -57,6 +62,7 @@ Service = Annotated[str | None, _owner("--service", "LLMService")]
 def add(
     name: Name,
     *,
+    models: Models = None,
     rpm: Annotated[int | None, _limit("Requests per minute")] = None,
     tpm: Annotated[int | None, _limit("Tokens per minute")] = None,
     concurrent: Annotated[int | None, _limit("Open requests")] = None,
@@ -73,7 +79,7 @@ def add(
     from noctaya_service.keys.key_file import LARGEST, LARGEST_TPM, NAME, NAME_RULE, KeyLine  # noqa: PLC0415
 
     from noctaya_cli.control.local_keys import LocalKeys  # noqa: PLC0415
-    from noctaya_cli.models.file.key_file import PLACEHOLDER, keys_in, new_key  # noqa: PLC0415
+    from noctaya_cli.models.file.key_file import PLACEHOLDER, keys_in, new_key, unknown_models  # noqa: PLC0415
 
     if name == PLACEHOLDER or not NAME.fullmatch(name):
         raise typer.BadParameter(f"the name {name} is reserved" if name == PLACEHOLDER else NAME_RULE)
@@ -81,10 +87,17 @@ def add(
     for option, (value, largest) in limits.items():
         if (value or 0) > largest:
             raise typer.BadParameter(f"{option} is at most {largest}")
+    if models and admin:
+        raise typer.BadParameter("give either --models or --admin, since an admin key can change any model")
+    line = KeyLine(name, rpm, concurrent, admin, tpm, models=_names_in(models) if models else None)
     with _store(file, key_file, gateway, service, namespace, context, kubeconfig) as store:
-        keys = keys_in(store.add(key := new_key(), KeyLine(name, rpm, concurrent, admin, tpm)))
+        keys = keys_in(store.add(key := new_key(), line))
         typer.echo(key)
         note(f"added the key {name} to {store.place}; it is not shown again")
+        if line.models is not None:
+            note(f"it opens only {listed(line.models, most=_SHOWN)}; gateways before 0.11 refuse it")
+            for sentence in unknown_models([line], store.model_names()):
+                complain(sentence, level="warning")
         if not store.required and (older := [each for each in keys.by_name if each != name]):
             note(f"the keys that were there work too, such as {', '.join(older[:_SHOWN])}")
         _report(store, keys.errors, changed=True)
@@ -111,7 +124,9 @@ def list_keys(
 
     with _store(file, key_file, gateway, service, namespace, context, kubeconfig) as store:
         keys = keys_in(store.read() if store.exists else b"")
-        fields = ("name", "rpm", "tpm", "concurrent", "admin")
+        fields = ["name", "rpm", "tpm", "concurrent", "admin"]
+        if any(line.models for line in keys.lines.values()):
+            fields.append("models")
         rows = [{field: getattr(line, field) for field in fields} for line in keys.lines.values()]
         if output is Format.JSON:
             source = store.place if store.required else None
@@ -123,7 +138,7 @@ def list_keys(
                 return
             note(f"these keys are in {store.place}, but {store.subject} does not name that file")
         if rows:
-            cells = [list(map(_cell, row.values())) for row in rows]
+            cells = [[_cell(field, row[field]) for field in fields] for row in rows]
             show(draw_table([field.upper() for field in fields], cells, width=terminal_width()))
         else:
             note(f"{store.place} has no key, so every request is refused")
@@ -191,7 +206,18 @@ def _report(store: LocalKeys | ClusterKeys, mistakes: list[str], *, changed: boo
         note(sentence)
 
 
-def _cell(value: object) -> str:
+def _names_in(options: list[str]) -> tuple[str, ...]:
+    from noctaya_service.keys.key_file import parse_models  # noqa: PLC0415
+
+    try:
+        return parse_models([name.strip() for option in options for name in option.split(",")])
+    except ValueError as error:
+        raise typer.BadParameter(str(error), param_hint="--models") from None
+
+
+def _cell(field: str, value: Any) -> str:
+    if field == "models":
+        return ",".join(value or ["(all)"])
     if isinstance(value, bool):
         return "yes" if value else "no"
     return "-" if value is None else str(value or "unlimited")

@@ -43,6 +43,15 @@ class ClusterKeys:
         """The key file."""
         return read_keys(self._cluster, self._namespace, self._ref)
 
+    def model_names(self) -> list[str]:
+        """Return the names that the namespace's manifests give to models."""
+        names = [alias for gateway in self._gateways for alias in gateway.spec.aliases]
+        for service in self._services:
+            names.append(service.name)
+            names += service.spec.model.served_names
+            names += (variant.name for variant in service.spec.variants)
+        return names
+
     def add(self, key: str, line: KeyLine) -> bytes:
         """Store a key, have the owner ask for keys, and return the key file."""
         if isinstance(self._owner, LLMService) and self._owner.spec.endpoint.public:

@@ -13,7 +13,13 @@ from noctaya_cli.errors import OptionError
 from noctaya_cli.local.runs import RunState, read_runs
 from noctaya_cli.models.file.editing import Editor, edit_file, locked, not_changed, replace_file, with_keys
 from noctaya_cli.models.file.key_file import content_of, with_key, without_key
-from noctaya_cli.models.file.reading import DEFAULT_KEY_FILE, default_path, path_in, read_models_file
+from noctaya_cli.models.file.reading import (
+    DEFAULT_KEY_FILE,
+    ModelsFile,
+    default_path,
+    path_in,
+    read_models_file,
+)
 
 RELOAD_TIMEOUT: Final = 10.0
 """Seconds to wait for a run to follow its models file."""
@@ -39,6 +45,13 @@ class LocalKeys:
     def read(self) -> bytes:
         """The key file."""
         return content_of(self._path)
+
+    def model_names(self) -> list[str]:
+        """Return the names in the models file; none without such a file."""
+        if self._models is not None:
+            with suppress(OptionError):
+                return _names_in(read_models_file(self._models))
+        return []
 
     def add(self, key: str, line: KeyLine) -> bytes:
         """Store a key, name its file in the models file, and return the key file."""
@@ -105,6 +118,13 @@ class LocalKeys:
         except OSError as error:
             raise not_changed(self._path, error) from error
         return content
+
+
+def _names_in(file: ModelsFile) -> list[str]:
+    """List the names of a file's models, aliases and variants."""
+    names = [each.service for each in (*file.entries, *file.commands)]
+    names += (each.service for each in file.remotes)
+    return [*names, *file.aliases, *file.bases]
 
 
 def _live_runs() -> list[RunState]:

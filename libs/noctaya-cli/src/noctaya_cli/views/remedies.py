@@ -458,7 +458,8 @@ REMEDIES: Final[dict[str, Remedy]] = {
     ),
     CommandReason.KEY_FILE_MALFORMED: Remedy(
         "A line of the key file is invalid. Its key may be ignored or have other limits.",
-        "Correct the line in the Secret; the gateway's log gives its number.",
+        "Correct the line in the Secret; the gateway's log gives its number. "
+        "A key with `models=` needs gateways of 0.11.0 or newer.",
     ),
     NAME_LEADS_NOWHERE: Remedy(
         "An alias of an LLMGateway is invalid or names no service, or several services claim a model name.",

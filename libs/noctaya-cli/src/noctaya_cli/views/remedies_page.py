@@ -113,7 +113,8 @@ CLIENTS = (
     (
         "403 `admin_route`",
         "Use a key with `admin=true`, or [allow the path](security.md#administrative-routes). "
-        "With `scaling.standby`, [only inference and reads pass](contracts.md#standby).",
+        "With `scaling.standby`, [only inference and reads pass](contracts.md#standby). "
+        "A [limited key](security.md#limit-a-key-to-some-models) opens fewer routes.",
     ),
     (
         "403 `origin_not_allowed`",

@@ -30,11 +30,11 @@ _FORM_TYPE: Final = re.compile(
     rb'multipart/form-data;(?: ?charset=[-\w]+;)? ?boundary=("?)(?P<boundary>[-\w\'()+./:=?]+)\1',
     re.IGNORECASE,
 )
-_OTHER_HEADERS: Final = rb"(?:\r\ncontent-(?:type|length|transfer-encoding):[^\r\n]*+)*+"
+_OTHER_HEADERS: Final = rb"(?:\r\ncontent-(?:type|length|transfer-encoding):[^\r\n]*+)*"
 _FIELD_HEAD: Final = re.compile(
     _OTHER_HEADERS
     + rb'\r\ncontent-disposition: ?form-data; ?name=("?)(?P<name>[-\w.\[\]]++)\1'
-    + rb'(?P<file>; ?filename\*?=(?:"(?:[^"\\\r\n]|\\(?!"))*+"|[^\s;"]++)){0,2}'
+    + rb'(?P<file>; ?filename\*?=(?:"(?:[^"\\\r\n]|\\(?!"))*"|[^\s;"]++)){0,2}'
     + _OTHER_HEADERS
     + rb"\r\n\r\n",
     re.IGNORECASE,

@@ -1,0 +1,75 @@
+"""`noctaya keys add --models`, and the line that it writes."""
+
+import json
+from pathlib import Path
+
+import pytest
+from noctaya_cli.models.file.key_file import merged
+from noctaya_service.keys.key_file import ClientKey, KeyLimits, parse_keys
+
+from .test_keys import accepted, file, keys
+
+__all__ = ["file"]
+
+KEY = "sk-0123456789abcdef0123"
+LINE = f"name=app key={KEY} models=sql,qwen3:4b"
+
+
+def test_a_limited_key_is_added_listed_and_revoked(file: Path) -> None:
+    other = keys("add", "ann").stdout
+    key = keys("add", "app", "--models=sql, org/qwen3:4b", "--models=sql", "--rpm=5").stdout
+    assert accepted(file.read_bytes(), key) == ClientKey("app", KeyLimits(5), models=("sql", "org/qwen3:4b"))
+    assert [row.split()[-1] for row in keys("list").stdout.splitlines()] == [
+        "MODELS",
+        "(all)",
+        "sql,org/qwen3:4b",
+    ]
+    assert [row["models"] for row in json.loads(keys("list", "-ojson").stdout)["keys"]] == [
+        None,
+        ["sql", "org/qwen3:4b"],
+    ]
+    keys("revoke", "app")
+    assert file.read_text() == f"{other.strip()} name=ann\n"
+
+
+@pytest.mark.parametrize("words", [[""], ["a,"], ["a b"], ["a*"], ["a\nb"], ["#a"], ["a", "--admin"]])
+def test_a_wrong_list_makes_no_key(file: Path, words: list[str]) -> None:
+    keys("add", "app", "--models", *words, code=2)
+    assert not file.exists()
+
+
+def test_a_mistyped_name_gets_a_warning(file: Path) -> None:
+    file.with_name("models.yaml").write_text(
+        "models:\n  Chat: {source: 'hf://a/b', variants: {sql: 'hf://a/c'}}\n"
+    )
+    assert "warning" not in keys("add", "one", "--models=Chat:latest,sql").stderr
+    assert "did you mean Chat?" in keys("add", "two", "--models=Chatt").stderr
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        *(LINE + end for end in (",", ", b", ";b", "*", " rmp=3", " rpm=x", " admin=true", " models=b")),
+        *(LINE.replace("models=", typed) for typed in ("model=", "Models=", "models = ", "#", "\nmodels=")),
+        *(LINE.replace("name=app", typed) for typed in ("", "app", "nme=app", "name=", "- name=app")),
+        *(LINE.replace("key=", typed) for typed in ("", "key= ", "\nkey=")),
+        LINE.replace(KEY, f'"{KEY}"'),
+        f"{LINE}\n{KEY}",
+        f"{KEY}\n{LINE}",
+        f"{KEY} models=",
+        f"{KEY} models=sql rmp=3",
+    ],
+)
+def test_a_mistake_disables_only_its_key(line: str) -> None:
+    found = parse_keys(f"sk-other name=ann\n{line}".encode(), parse_keys(LINE.encode()).lines)
+    assert list(found.by_name) == ["ann"]
+    assert found.errors[0].startswith("line 2: ")
+    assert found.errors[-1].endswith("the key is disabled")
+    assert KEY not in str(found.errors)
+
+
+def test_a_limit_typed_after_a_key_applies_and_is_deployed_in_the_safe_form() -> None:
+    typed = f"{KEY} name=app models=sql,qwen3:4b".encode()
+    assert accepted(typed, KEY) == accepted(LINE.encode(), KEY)
+    assert "before 0.11" in parse_keys(typed).errors[0]
+    assert merged(b"", set(), typed).content.decode() == LINE + "\n"
