@@ -137,7 +137,7 @@ def test_vllm_takes_tools_only_with_its_flags() -> None:
 
 
 def test_llamacpp_answers_to_any_name_and_applies_adapters_by_number() -> None:
-    with openai_client("llamacpp", adapters={"sql": "/a"}, apply_adapters=False) as client:
+    with openai_client("llamacpp", adapters={"sql": "/a"}, scales={"/a": 0}) as client:
         assert chat(client, "sql") == ("m", TEXT)
         tuned = chat(client, "m", extra_body={"lora": [{"id": 0, "scale": 1}]})
     assert tuned == ("m", TEXT.replace("/w", "/w+/a"))

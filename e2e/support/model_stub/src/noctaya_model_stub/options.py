@@ -18,6 +18,7 @@ PROGRAMS = {"vllm": "vllm", "llama-server": "llamacpp", "ollama": "ollama"}
 """The family of a stub that was started through a link with this name."""
 LLAMACPP_SLOTS = 4
 VLLM_SLOTS = 256
+VLLM_RANKS = (1, 8, 16, 32, 64, 128, 256, 320, 512)
 SGLANG_HEALTH_DELAY = 1.1  # its /health generates a token and checks for it a second later
 
 
@@ -161,6 +162,26 @@ def _read_vllm(options: argparse.Namespace) -> None:
     if options.auto_tools and not options.tool_parser:
         raise BadInput("--enable-auto-tool-choice requires --tool-call-parser")
     options.store = os.environ.get("VLLM_ENABLE_RESPONSES_API_STORE") == "1"
+    _read_resolver(options, words)
+
+
+def _read_resolver(options: argparse.Namespace, words: list[str]) -> None:
+    """Take up what lets vLLM load adapters on demand."""
+    parser = _parser()
+    parser.add_argument("--enable-lora", action="store_true")
+    parser.add_argument("--max-lora-rank", type=int, choices=VLLM_RANKS, default=Settings.max_rank)
+    parser.add_argument("--max-loras", type=int, default=1)
+    parser.add_argument("--max-cpu-loras", type=int)
+    flags, _ = parser.parse_known_args(words)
+    options.max_rank = flags.max_lora_rank if flags.enable_lora else 0
+    options.kept_adapters = flags.max_cpu_loras or flags.max_loras
+    if options.kept_adapters < flags.max_loras:
+        raise BadInput("--max-cpu-loras must be at least --max-loras")
+    folder = os.environ.get("VLLM_LORA_RESOLVER_CACHE_DIR", "")
+    if folder and not Path(folder).is_dir():
+        raise BadInput("VLLM_LORA_RESOLVER_CACHE_DIR must be set to a valid directory")
+    if os.environ.get("VLLM_ALLOW_RUNTIME_LORA_UPDATING", "").lower() in {"1", "true"}:
+        options.resolver_folder = folder
 
 
 def _with_dashes(word: str) -> str:
@@ -185,8 +206,8 @@ def _read_llamacpp(options: argparse.Namespace) -> None:
     parser.add_argument("--ctx-size", "-c", default=env("LLAMA_ARG_CTX_SIZE", "0"))
     parser.add_argument("--host", default=env("LLAMA_ARG_HOST", options.host))
     parser.add_argument("--port", default=env("LLAMA_ARG_PORT", options.port))
-    parser.add_argument("--lora", action="append", default=[])
-    parser.add_argument("--lora-init-without-apply", action="store_true")
+    parser.add_argument("--lora", action="extend", default=[], type=_whole_adapters)
+    parser.add_argument("--lora-scaled", action="extend", dest="lora", type=_scaled_adapters)
     flags, _ = parser.parse_known_args()
     options.weights, options.host = flags.model, flags.host
     options.port = integer("--port", flags.port, highest=65535)
@@ -194,8 +215,17 @@ def _read_llamacpp(options: argparse.Namespace) -> None:
     _set_names(options, ",".join(aliases).split(","))
     options.embeddings = flags.embeddings
     options.context_length = integer("--ctx-size", flags.ctx_size) or Settings.context_length
-    options.adapters = {path: path for paths in flags.lora for path in paths.split(",")}
-    options.apply_adapters = not flags.lora_init_without_apply
+    options.scales = dict(flags.lora)  # --lora-init-without-apply changes none of them
+    options.adapters = {path: path for path in options.scales}
+
+
+def _whole_adapters(text: str) -> list[tuple[str, float]]:
+    return [(path, 1.0) for path in text.split(",")]
+
+
+def _scaled_adapters(text: str) -> list[tuple[str, float]]:
+    pairs = (each.split(":") for each in text.split(","))
+    return [(path, float(scale)) for path, scale in pairs]
 
 
 def _read_ollama(options: argparse.Namespace) -> None:

@@ -84,7 +84,10 @@ class Settings(Behaviour):
     tool_parser: bool = True  # vllm: --tool-call-parser
     auto_tools: bool = True  # vllm: --enable-auto-tool-choice
     store: bool = False  # vllm: keeps responses
-    apply_adapters: bool = True  # llamacpp: without --lora-init-without-apply
+    resolver_folder: str = ""  # vllm: loads the adapters in it on demand
+    max_rank: int = 16  # vllm: of those; 0 without --enable-lora
+    kept_adapters: int = 1  # vllm: how many of those stay in memory
+    scales: dict[str, float] = field(default_factory=dict)  # llamacpp: of adapters by path; 1 if absent
     embeddings: bool = False  # llamacpp: --embeddings
     models_folder: Path | None = None  # ollama: without one, it has the models that are named above
     api_keys: tuple[str, ...] = ()  # vllm, sglang: --api-key

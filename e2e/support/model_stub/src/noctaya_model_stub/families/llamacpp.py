@@ -86,10 +86,10 @@ class LlamaCpp(Engine):
                 raise Refusal(400, "item['content'] is not an array")
             if not item["content"]:
                 raise Refusal(400, "item['content'] is empty")
-        chosen = body.get("lora", self._adapters())
+        chosen = [] if path == MESSAGES else body.get("lora", [])  # that API drops the member
         if not isinstance(chosen, list) or not all(isinstance(each, dict) for each in chosen):
             raise Refusal(400, "Error: 'lora' must be an array of objects with 'id' and 'scale' fields")
-        numbers = [each.get("id") for each in chosen if each.get("scale")]
+        numbers = [each.get("id") for each in chosen or self._adapters() if each.get("scale")]
         applied = [each["path"] for each in self._adapters() if each["id"] in numbers]
         return self._names[0], "+".join([self.settings.weights, *applied])
 
@@ -101,5 +101,7 @@ class LlamaCpp(Engine):
         return super().send(answer)
 
     def _adapters(self) -> list[Object]:
-        paths, scale = self.settings.adapters.values(), float(self.settings.apply_adapters)
-        return [{"id": number, "path": path, "scale": scale} for number, path in enumerate(paths)]
+        paths, scales = self.settings.adapters.values(), self.settings.scales
+        return [
+            {"id": number, "path": path, "scale": scales.get(path, 1.0)} for number, path in enumerate(paths)
+        ]

@@ -13,6 +13,7 @@ from ..connection import Request, Response
 from ..generator import Generator
 from .engine import COUNT_TOKENS, MESSAGES, PROMPT_FIELDS, RESPONSES, Engine
 from .plain import CHAT, COMPLETIONS, Plain, Refusal
+from .vllm_resolver import Resolver
 from .vllm_store import ResponseStore
 
 VERSION = "0.35.0"
@@ -59,6 +60,7 @@ class Vllm(Engine, LenientVllm):
         super().__init__(generator)
         self._names = [self.settings.model, *self.settings.other_names]
         self._store = ResponseStore(generator)
+        self._resolver = Resolver(self.settings)
 
     async def close(self) -> None:
         await self._store.close()
@@ -94,7 +96,7 @@ class Vllm(Engine, LenientVllm):
     def model_list(self) -> Object:
         root, length = self.settings.weights or self.settings.model, self.settings.context_length
         cards = [_card(name, root=root, parent=None, max_model_len=length) for name in self._names]
-        for name, path in self.settings.adapters.items():
+        for name, path in (self.settings.adapters | self._resolver.paths).items():
             cards.append(_card(name, root=path, parent=self.settings.model, max_model_len=None))
         return {"object": "list", "data": cards}
 
@@ -110,6 +112,8 @@ class Vllm(Engine, LenientVllm):
         if name in self.settings.adapters:
             return name, f"{self.settings.weights}+{self.settings.adapters[name]}"
         if name not in self._names:
+            if (weights := self._resolver.weights(name)) is not None:
+                return name, weights
             message = f"The model `{name}` does not exist. Valid aliases: {', '.join(self._names)}."
             raise Refusal(404, message, param="model")
         return self.settings.model, self.settings.weights
