@@ -199,7 +199,7 @@ def test_waits_for_a_start_stand_apart_from_those_at_a_busy_model(api: FakeApi, 
         api.texts[path(objects.shared_pod(number=number))] = page({"models/code": {"eve": busy}})
     assert "FOR A START WHILE BUSY code 4 (14.0s) 2 (5.0s)" in " ".join(usage("code").stdout.split())
     header, row, *_ = csv.reader(io.StringIO(usage("code", "-o", "csv").stdout))
-    assert (header[-2:], row[-2:]) == (["requests_busy_waited", "busy_wait_seconds"], ["2", "5"])
+    assert (header[-3:-1], row[-3:-1]) == (["requests_busy_waited", "busy_wait_seconds"], ["2", "5"])
 
 
 def test_estimates_stand_apart_from_reported_tokens(api: FakeApi, usage: Command) -> None:

@@ -1,4 +1,4 @@
-"""The model that a name means: a service, a remote model, or an alias of some of them."""
+"""The model that a name means: a service, a variant, a remote model, or an alias of some of them."""
 
 from collections.abc import Callable
 from contextlib import suppress
@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from difflib import get_close_matches
 from fnmatch import fnmatchcase
 
-from noctaya_cli.control.choice import FIRST_STEPS, NO_RUN, Place, Purpose, choose, local_controls
+from noctaya_cli.control.choice import FIRST_STEPS, NO_RUN, Place, Purpose, choose, find_base, local_controls
 from noctaya_cli.control.interface import Control
 from noctaya_cli.control.local import LocalControl
 from noctaya_cli.errors import ClusterError, NoCluster
@@ -26,7 +26,7 @@ class Model:
 
 
 def find_model(place: Place, name: str, *, service: str | None, remark: Callable[[str], None]) -> Model:
-    """Find the service `service`, or else ask the gateways where `name` leads. Raises ClusterError."""
+    """Find the service `service`, or else the variant or the alias `name`. Raises ClusterError."""
     absent: ClusterError | None = None
     if service is not None:
         try:
@@ -34,6 +34,14 @@ def find_model(place: Place, name: str, *, service: str | None, remark: Callable
             return Model(service, chosen, [view_of(chosen.model(service))])
         except ClusterError as error:
             absent = error
+    variant = name.removesuffix(":latest")
+    if base := find_base(place, variant):
+        return Model(variant, base[0], [base[1]])
+    return _by_other_name(place, name, service, absent)
+
+
+def _by_other_name(place: Place, name: str, service: str | None, absent: ClusterError | None) -> Model:
+    """Ask the gateways where `name` leads. `absent` says why `service` was not found."""
     runs = [each for each in local_controls(place) if place.run in (None, each.run.state.pid)]
     try:
         cluster = place.cluster_to_list(beside_runs=bool(runs), everywhere=False)

@@ -14,6 +14,9 @@ from noctaya_cli.errors import ClusterError, NotAllowed, NotThere
 from noctaya_cli.text.words import listed
 from noctaya_cli.views.objects import Object, key_of
 from noctaya_cli.views.remote import no_engine, remotes_of
+from noctaya_cli.views.variants import (
+    variants_of,
+)
 
 NOT_INSTALLED: Final = "this cluster has no LLMServices: the CRDs of Noctaya are not installed"
 SHOWN: Final = 5
@@ -58,6 +61,11 @@ def absent(cluster: Reader, namespace: str, name: str) -> ClusterError:
         if remote := find_remote(cluster, namespace, name):
             owner = remote["status"]["gateway"]
             return ClusterError(f"{no_engine(name)}; it is in spec.remoteModels of the LLMGateway {owner}")
+        for service in cluster.items(services_path(namespace)):
+            if any(each.name == name for each in variants_of(service)):
+                return ClusterError(
+                    f"{name} is no LLMService, but one of the variants of {key_of(service)[1]}"
+                )
     said = f"there is no LLMService {name} in namespace {namespace}"
     everywhere, here = _looked(cluster, None), _looked(cluster, namespace)
     if everywhere is None and here is None:
@@ -69,9 +77,7 @@ def absent(cluster: Reader, namespace: str, name: str) -> ClusterError:
         return ClusterError(f"{said}; there is one in {listed(elsewhere)}: add -n {elsewhere[0]}")
     names = sorted({each for space, each in known if space == namespace})
     close = get_close_matches(name, names, n=SHOWN)
-    if close or names:
-        return ClusterError(f"{said}; there is {listed(close or names)}")
-    return ClusterError(said)
+    return ClusterError(f"{said}; there is {listed(close or names)}" if names else said)
 
 
 def elsewhere(cluster: Reader) -> str:

@@ -59,6 +59,9 @@ def chat(  # noqa: PLR0917 - typer turns parameters into options
         for target in model.targets:
             if target.update and target.update.is_rolled_back:
                 note(f"{target.name}: {target.update.cause}")
+            variant = target.variant(model.name)
+            if variant and variant.trouble:
+                note(f"{variant.name}: {variant.trouble}")
         conversation = Conversation(model, api_key=api_key.strip(), remark=note, system=system)
         if prompt is None and can_ask():
             _converse(conversation, history=not no_history)

@@ -7,19 +7,21 @@ changes what a command acts on.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from difflib import get_close_matches
 from enum import Enum, auto
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from noctaya_cli.cluster.access import connect
+from noctaya_cli.cluster.access import connect, services_path
 from noctaya_cli.control.interface import Control
 from noctaya_cli.control.local import LocalControl
 from noctaya_cli.errors import ClusterError, NoCluster, NoKubeconfig
 from noctaya_cli.local.machine import replica_logs
 from noctaya_cli.local.runs import Run, read_runs
 from noctaya_cli.text.words import listed
+from noctaya_cli.views.service_view import ServiceView, view_of
 
 if TYPE_CHECKING:
     from noctaya_cli.control.cluster import ClusterControl
@@ -125,6 +127,20 @@ def choose(place: Place, name: str, purpose: Purpose, *, remark: Callable[[str],
     return _one_of(here, name, live, place)
 
 
+def find_base(place: Place, variant: str) -> tuple[Control, ServiceView] | None:
+    """Find the service that has a variant of this name. As in `choose`, the cluster comes first."""
+    found: list[tuple[Control, ServiceView]] = []
+    with suppress(ClusterError):
+        if not place.only_local:
+            cluster = place.cluster()
+            services = cluster.cluster.items(services_path(cluster.namespace))
+            found += ((cluster, view_of(each)) for each in services)
+    for control in local_controls(place):
+        if place.run in (None, control.run.state.pid):
+            found += ((control, each.view) for each in control.run.state.services)
+    return next(((control, view) for control, view in found if view.variant(variant)), None)
+
+
 def _nowhere(error: NoCluster) -> str:
     """Say that there is neither a run nor a cluster. Only a user who has named a kubeconfig hears of it."""
     if isinstance(error, NoKubeconfig):
@@ -155,6 +171,8 @@ def _not_here(name: str, live: Sequence[Run], place: Place) -> str:
         return NO_RUN if place.run is None else f"{NO_RUN} as process {place.run}"
     if reasons := [run.state.left_out[name] for run in live if name in run.state.left_out]:
         return f"{name} is not served: {reasons[0]}"
+    if bases := [each.name for run in live for each in run.state.services if each.view.variant(name)]:
+        return f"{name} is a variant of {bases[0]}, and has no engine of its own; name {bases[0]} instead"
     names = sorted({service.name for run in live for service in run.state.models})
     if close := get_close_matches(name, names, n=NAMES_SHOWN):
         return f"there is no {name} on this machine (did you mean {' or '.join(close)}?)"

@@ -18,6 +18,7 @@ from noctaya_service.usage.database import (
     FALLBACKS,
     FILE_NAME,
     RATES,
+    VARIANTS,
     Numbers,
     Rates,
     RowKey,
@@ -172,11 +173,17 @@ def _rows(namespace: str, name: str, tables: _Tables) -> Iterator[ServiceRow]:
         key: Traffic(since=since, all_since=since, counts=_counts(numbers | tables[BUSY_WAITS].get(key, {})))
         for key, numbers in sorted(tables["traffic"].items())
     }
+    variants = {
+        variant: Traffic(since=since, all_since=since, counts=_counts(numbers))
+        for variant, numbers in sorted(tables[VARIANTS].items())
+    }
     for unit, numbers in sorted(tables["time"].items()) or [(NO_ENGINE, {})]:
         traffic = sum(keys.values(), Traffic(since=since, all_since=since))
         hours = _hours(unit, defaultdict(float, numbers), since)
-        yield ServiceRow(namespace=namespace, name=name, hours=hours, traffic=traffic, keys=keys)
-        keys = {}
+        yield ServiceRow(
+            namespace=namespace, name=name, hours=hours, traffic=traffic, keys=keys, variants=variants
+        )
+        keys, variants = {}, {}
 
 
 def _counts(numbers: Numbers) -> KeyUsage:

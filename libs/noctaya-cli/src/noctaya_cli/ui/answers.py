@@ -10,6 +10,7 @@ from contextlib import aclosing, suppress
 from typing import Any, Final, Literal
 
 from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_api.v1alpha1.llmservice_variants import MAX_VARIANT_NAME_LENGTH
 from noctaya_api.v1alpha1.task import Task
 from noctaya_core.engine.families import FAMILIES
 from pydantic import BaseModel, Field
@@ -41,12 +42,14 @@ class Question(BaseModel):
     """False for a base model, which has no chat template."""
     family: Family = Family.CUSTOM
     """Engines differ in their API for reranking."""
+    variant: str = Field(default="", max_length=MAX_VARIANT_NAME_LENGTH)
+    """Empty for the model itself."""
 
     def request(self, model: str) -> tuple[str, dict[str, Any], dict[str, str]]:
         """The path, the body and the headers."""
         path, body = self._call()
         # The API server keeps the header Authorization for itself.
-        return path, {"model": model, **body}, {"x-api-key": self.key} if self.key else {}
+        return path, {"model": self.variant or model, **body}, {"x-api-key": self.key} if self.key else {}
 
     def _call(self) -> tuple[str, dict[str, Any]]:
         if self.task is Task.EMBED:

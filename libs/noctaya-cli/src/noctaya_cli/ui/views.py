@@ -21,6 +21,10 @@ from noctaya_cli.views.memory import memory_json
 from noctaya_cli.views.next_sleep import next_sleep, sleep_text
 from noctaya_cli.views.service_view import ServiceView
 from noctaya_cli.views.state import State
+from noctaya_cli.views.variants import (
+    tally,
+    worst_first,
+)
 from noctaya_cli.views.waterfall import Waterfall
 
 LOG_LINES: Final = 300
@@ -38,6 +42,7 @@ def fleet(control: Control) -> dict[str, Any]:
             **row,
             "label": _label(control, each.name),
             "note": _note(each, now),
+            "variants": [{"name": variant.name, "state": variant.state} for variant in each.variants],
             "kept": each.kept(now),
             "stopping": each.stopping,
             "deviceWait": _device_wait(each) if found.memory else "",
@@ -68,6 +73,10 @@ def service(control: Control, name: str) -> dict[str, Any]:
     return {
         **explain.json_of(found),
         "facts": explain.facts_of(found),
+        "variants": [
+            each.json | {"source": each.source, "trouble": each.trouble}
+            for each in worst_first(view.variants)
+        ],
         "example": f"curl {curl_arguments(label, view.task, url=view.url, keyed=False)}",
         "start": picture and _start(picture, found.meanings),
     }
@@ -116,6 +125,8 @@ def _note(view: ServiceView, now: datetime) -> str:
     notes = view.notes(now)
     if view.update and view.update.is_pending:
         notes.append(f"update: {view.update.message}")
+    if any(each.trouble for each in view.variants):
+        notes.append(f"variants: {tally(view.variants)}")
     if notes:
         return "; ".join(notes)
     if (kept := view.kept(now)) != "-":

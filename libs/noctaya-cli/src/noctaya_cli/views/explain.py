@@ -31,6 +31,11 @@ from noctaya_cli.views.service_advice import advice_on, local_findings
 from noctaya_cli.views.service_view import DELETING, NO_TURN_HELPS, Problem, ServiceView
 from noctaya_cli.views.state import State
 from noctaya_cli.views.status import service_json
+from noctaya_cli.views.variants import (
+    FAILED,
+    draw_variants,
+    tally,
+)
 from noctaya_cli.views.waterfall import (
     LOCAL_MEANING,
     MEANING,
@@ -102,6 +107,8 @@ def draw_explanation(found: Explanation, *, width: int) -> Iterator[str]:
         yield "  the operator has not applied its latest spec yet"
     yield ""
     yield from _problems(found, width=width)
+    if service.variants:
+        yield from ("", "Variants:", *draw_variants(service.variants, width=width))
     if (picture := found.picture) is not None:
         yield ""
         yield from draw_text(picture, width=width, meanings=found.meanings)
@@ -134,6 +141,7 @@ def facts_of(found: Explanation) -> dict[str, str]:
         "Task": service.task,
         "Runtime": service.runtime,
         **(service.update.facts if service.update else {}),
+        "Variants": tally(service.variants),
         "URL": service.url,
         "Gateway": _gateway_line(found.gateway) if found.gateway else service.gateway,
         "Fallback": service.fallback and _fallback_line(service),
@@ -338,6 +346,9 @@ def _verdict(found: Explanation) -> str:
     but = but or _busy_verdict(found)
     if service.problems:
         return f"Its update has failed, and {but}." if but else "It can answer with its last good revision."
+    if failed := sum(each.state == FAILED for each in service.variants):
+        rest = f"and {but}" if but else "but its other names can answer"
+        return f"{counted(failed, 'variant')} failed, {rest}."
     if service.remote and not but:
         return "Nothing is known to be wrong. Only a request shows whether its server answers."
     return f"Nothing has failed, but {but}." if but else "Nothing is wrong."

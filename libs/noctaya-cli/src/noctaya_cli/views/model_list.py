@@ -16,8 +16,15 @@ from noctaya_cli.views.remedies import CommandReason
 from noctaya_cli.views.service_view import ServiceView
 from noctaya_cli.views.state import REMOTE_PHASE, State
 from noctaya_cli.views.status import Fleet, replicas_json
+from noctaya_cli.views.variants import (
+    VariantView,
+    draw_failures,
+    tally,
+    worst_first,
+)
 
 ESTIMATE_NOTE: Final = "~ marks an estimate of the most that a model takes; it may be using less."
+_VARIANTS_SHOWN: Final = 10
 _JSON_STATES: Final[Mapping[str, str]] = {
     Phase.PREWARMING: "downloading",
     Phase.SCALED_TO_ZERO: "not loaded",
@@ -45,6 +52,7 @@ class ModelRow:
     fallback: str = ""
     size: int | None = None
     """Bytes of its files; None if unknown."""
+    variants: tuple[VariantView, ...] = ()
 
     @property
     def state(self) -> State:
@@ -63,6 +71,7 @@ def rows_of(fleet: Fleet) -> list[ModelRow]:
             problem=problem.message if (problem := each.failure or each.problem) else "",
             url=fleet.address or each.url,
             fallback=each.fallback,
+            variants=each.variants,
         )
         for each in fleet.services
     ]
@@ -70,19 +79,26 @@ def rows_of(fleet: Fleet) -> list[ModelRow]:
 
 def draw_list(rows: Sequence[ModelRow], *, width: int | None) -> Iterator[str]:
     """The table of `list`, and each problem in full."""
-    columns = {
-        "NAME": [row.name for row in rows],
-        "SIZE": [decimal(row.size) if row.size else "-" for row in rows],
-        "STATE": [str(row.state) for row in rows],
-        "FALLBACK": [row.fallback or "-" for row in rows],
-        "SOURCE": [row.source or "-" for row in rows],
-    }
+    titles = ["NAME", "SIZE", "STATE", "FALLBACK", "SOURCE"]
     if not any(row.fallback for row in rows):
-        del columns["FALLBACK"]
-    yield from draw_table(tuple(columns), list(zip(*columns.values(), strict=True)), width=width)
+        titles.remove("FALLBACK")
+    lines = [[cells.get(title) or "-" for title in titles] for row in rows for cells in _list_cells(row)]
+    yield from draw_table(titles, lines, width=width)
     for row in rows:
         if row.problem:
             yield from folded(f"✖ {row.name}: {row.problem}", width=width, first="", rest="  ")
+        yield from draw_failures(row.name, row.variants, width=width)
+
+
+def _list_cells(row: ModelRow) -> Iterator[dict[str, str]]:
+    """Yield the cells of a model's line, and of its first variants."""
+    size = decimal(row.size) if row.size else ""
+    yield {"NAME": row.name, "SIZE": size, "STATE": row.state, "FALLBACK": row.fallback, "SOURCE": row.source}
+    variants = worst_first(row.variants)
+    for each in variants[:_VARIANTS_SHOWN]:
+        yield {"NAME": f"  {each.name}", "STATE": each.state, "SOURCE": each.source}
+    if rest := variants[_VARIANTS_SHOWN:]:
+        yield {"NAME": f"  {len(rest)} more", "SOURCE": f"{tally(rest)}; -o json lists all"}
 
 
 def draw_loaded(rows: Sequence[ModelRow], *, now: datetime, width: int | None) -> Iterator[str]:
@@ -126,6 +142,7 @@ def list_json(rows: Sequence[ModelRow]) -> list[dict[str, Any]]:
             **_common_json(row),
             "bytes": row.size,
             "problem": row.problem or None,
+            **({"variants": [each.json for each in row.variants]} if row.variants else {}),
             **({"fallback": row.fallback} if row.fallback else {}),
         }
         for row in rows

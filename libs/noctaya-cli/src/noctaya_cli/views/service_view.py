@@ -53,6 +53,10 @@ from noctaya_cli.views.remedies import CommandReason
 from noctaya_cli.views.repair import RepairView, repair_of
 from noctaya_cli.views.state import REMOTE_PHASE, STATE_OF_PHASE, State
 from noctaya_cli.views.update import UPDATE, UpdateView, update_of
+from noctaya_cli.views.variants import (
+    VariantView,
+    variants_of,
+)
 from noctaya_cli.views.waterfall import age
 
 QUIET = frozenset(
@@ -178,6 +182,7 @@ class ServiceView:
     update: UpdateView | None = None
     """None under the policy Replace, and on this machine."""
     repair: RepairView | None = None
+    variants: tuple[VariantView, ...] = ()
     numbers: GatewayNumbers | None = None
     """None if no gateway was asked, or none has answered."""
     last_request: LastRequest = LastRequest()  # noqa: RUF009 - it is frozen
@@ -275,6 +280,10 @@ class ServiceView:
     @property
     def _degraded(self) -> Problem | None:
         return next((each for each in self.problems if each.condition == ConditionType.DEGRADED), None)
+
+    def variant(self, name: str) -> VariantView | None:
+        """Find the variant of this name."""
+        return next((each for each in self.variants if each.name == name), None)
 
     def notes(self, now: datetime) -> list[str]:
         """Say what it waits for or is busy with, beyond its state."""
@@ -390,6 +399,7 @@ def view_of(service: Mapping[str, Any]) -> ServiceView:
         model=old_source or str(source.get("uri") or "-"),
         update=update,
         repair=repair_of(status),
+        variants=variants_of(service),
         task=str(field(spec, "model").get("task") or ""),
         ready=integer_of(status.get("replicas")),
         wanted=integer_of(status.get("desiredReplicas")) or None,

@@ -18,14 +18,18 @@ from noctaya_cli.views.next_sleep import next_sleep, sleep_json, sleep_text
 from noctaya_cli.views.service_advice import advice_on
 from noctaya_cli.views.service_view import ENGINE_FAILED, Problem, ServiceView
 from noctaya_cli.views.update import UPDATE
+from noctaya_cli.views.variants import (
+    draw_failures,
+    tally,
+)
 
 WIDE: Final = 110
 """Columns from which a run with an address for all models also shows each model's own."""
-OPTIONAL: Final = frozenset({"KEPT", "LAST WAKE", "SLEEPS", "FALLBACK", "GATEWAY", "UPDATE"})
+OPTIONAL: Final = frozenset({"KEPT", "LAST WAKE", "SLEEPS", "FALLBACK", "GATEWAY", "UPDATE", "VARIANTS"})
 """Columns that are left out while they have only dashes."""
 SPARE: Final = (
     *("LAST COLD START", "QUEUE", "LAST WAKE", "KEPT", "GATEWAY", "FALLBACK"),
-    *("DEMAND", "REQUESTS", "SLEEPS", "REPLICAS", "UPDATE", "URL"),
+    *("DEMAND", "REQUESTS", "SLEEPS", "REPLICAS", "VARIANTS", "UPDATE", "URL"),
 )
 """Columns that a narrow terminal does without, the first one first."""
 
@@ -92,6 +96,7 @@ def _draw_notes(fleet: Fleet, *, now: datetime, everywhere: bool, width: int | N
             notes.insert(0, f"schedule {'; '.join(schedule_lines(service.schedule))}")
         for note in notes:
             yield from folded(f"{name}: {note}", width=width, first="", rest="  ")
+        yield from draw_failures(name, service.variants, width=width)
 
 
 def _draw_services(fleet: Fleet, *, now: datetime, everywhere: bool, width: int | None) -> Iterator[str]:
@@ -112,6 +117,7 @@ def _draw_services(fleet: Fleet, *, now: datetime, everywhere: bool, width: int 
         "FALLBACK": lambda each: each.fallback or "-",
         "GATEWAY": lambda each: each.gateway or "-",
         "UPDATE": lambda each: each.update.word if each.update else "-",
+        "VARIANTS": lambda each: tally(each.variants) or "-",
         "URL": lambda each: each.url,
     }
     wanted = {
@@ -227,6 +233,7 @@ def service_json(service: ServiceView, now: datetime) -> dict[str, Any]:
         **({"fallback": service.fallback} if service.fallback else {}),
         **({"update": service.update.json} if service.update else {}),
         **({"repair": service.repair.json} if service.repair else {}),
+        **({"variants": [each.json for each in service.variants]} if service.variants else {}),
         "gateway": service.gateway or None,
         **({"standby": dict(service.standby) or None} if service.standby_period else {}),
     }

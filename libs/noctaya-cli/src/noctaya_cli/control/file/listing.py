@@ -11,10 +11,13 @@ from noctaya_api.model_source import ModelSource
 from noctaya_cli.control.file.following import runs_of
 from noctaya_cli.control.local import LocalControl
 from noctaya_cli.errors import ModelUnavailable, OptionError
-from noctaya_cli.models.file.reading import ModelsFile, read_models_file
+from noctaya_cli.models.file.reading import Entry, ModelsFile, read_models_file
 from noctaya_cli.models.file.sources import EntryModels, Located, command_problem, resolve_source
 from noctaya_cli.views.model_list import ModelRow, rows_of
 from noctaya_cli.views.state import State
+from noctaya_cli.views.variants import (
+    VariantView,
+)
 from noctaya_cli.weights.contents import Neighbours, list_neighbours, read_contents
 from noctaya_cli.weights.weights_cache import downloaded_size
 
@@ -38,18 +41,29 @@ def file_rows(file: ModelsFile) -> Iterator[ModelRow]:
                 continue  # a folder, whose models the run has under their own names
             rows = [replace(row, unserved=State.LEFT_OUT, problem=str(error))]
         for found in rows:
-            live = served.pop(found.service, found)
+            live = _with_variants(served.pop(found.service, found), entry)
             yield replace(live, name=found.name, source=live.source or found.source, size=found.size)
     for entry in file.commands:
         row = ModelRow(name=entry.name, service=entry.service, source="", fallback=entry.settings.fallback)
         if problem := command_problem(file, entry):
             row = replace(row, unserved=State.LEFT_OUT, problem=problem)
-        yield replace(served.pop(entry.service, row), name=entry.name, source=entry.source)
+        live = _with_variants(served.pop(entry.service, row), entry)
+        yield replace(live, name=entry.name, source=entry.source)
     for remote in file.remotes:
         row = ModelRow(name=remote.name, service=remote.service, source=remote.url)
         live = served.pop(remote.service, row)
         yield replace(live, name=remote.name, source=live.source or remote.url)
     yield from with_sizes(list(served.values()))
+
+
+def _with_variants(row: ModelRow, entry: Entry) -> ModelRow:
+    """Add the file's variants that no run has."""
+    written = {
+        each.name: VariantView(each.name, State.NOT_SERVED, each.adapter, each.defaults, each.overrides)
+        for each in entry.settings.variants
+    }
+    served = {each.name: each for each in row.variants}
+    return replace(row, variants=tuple((written | served).values()))
 
 
 def _row_of(located: Located, entry: ModelRow) -> ModelRow:

@@ -91,6 +91,11 @@ def field_message(error: Mapping[str, Any], document: Any) -> str:
         is_setting = len(error["loc"]) > 1 and error["loc"][-1] not in _MAY_HOLD_SECRETS
         is_shown = is_setting and isinstance(error["input"], str)
         return f"{error['input'][:40]!r}: {message}" if is_shown else message
+    match error["loc"]:
+        case ["models", _, "variants", variant, field]:
+            return _not_for_variant(variant, field)
+        case ["variants"] | ["defaults", "variants"]:
+            return "belongs under a model"
     return _unknown_field(error["loc"], document)
 
 
@@ -98,10 +103,6 @@ def _unknown_field(place: FieldPath, document: Any) -> str:
     *parents, name = map(str, place)
     if parents[:1] == ["models"] and is_remote(document["models"][parents[1]]):
         return _not_for_remote(name)
-    if parents[2:3] == ["variants"]:
-        return _not_for_variant(parents[3], name)
-    if name == "variants":
-        return "belongs under a model"
     if parents[:1] == ["models"] and name == "keyFile":
         return "is for a remote model, which has url in place of source"
     if parents[:1] == ["models"] and name == "source":

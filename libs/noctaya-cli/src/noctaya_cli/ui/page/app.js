@@ -7,7 +7,7 @@ import { $, draw, drawTail, h, isAtEnd, isSelected } from "./dom.js";
 import { clock, count, idOf, plural } from "./format.js";
 import { memoryBars } from "./memory.js";
 import { addressLine, badge, matches, modelTable, summary } from "./models.js";
-import { fallbackUsage, keyUsage, serviceUsage, timeline, usageNotes } from "./usage.js";
+import { fallbackUsage, keyUsage, serviceUsage, timeline, usageNotes, variantUsage } from "./usage.js";
 
 let place = null; // {id, title}
 let chosen = null; // {place, namespace, name}
@@ -120,6 +120,7 @@ function showUsage() {
   const [seconds, local] = [Number($("range").value), place?.id !== "cluster"];
   draw($("timeline"), report ? timeline(report, { seconds, wanted, label, local }) : none);
   draw($("usage-services"), services.length ? serviceUsage(services, label) : none);
+  draw($("usage-variants"), services.some((each) => each.variants) && variantUsage(services, label));
   draw($("usage-keys"), keys.length > 0 && keyUsage(keys, keyLabel, written));
   const fallbacks = report?.fallbacks.filter((row) => [row.model, row.fallback].some((name) => wanted({ ...row, name })));
   draw($("usage-fallbacks"), fallbacks?.length > 0 && fallbackUsage(fallbacks, label, written));
@@ -159,6 +160,9 @@ function showKinds() {
   $("example").hidden = kinds.length > 0 || !service.data;
   draw($("example"), "Try it with an audio file: ", h("code", service.data?.example));
   draw($("dialect"), kinds.map((kind) => h("option", { key: kind, value: kind }, KINDS[kind].name)));
+  const variants = row?.variants.map((each) => each.name) ?? [];
+  $("variant").hidden = !variants.length;
+  draw($("variant"), ["", ...variants].map((name) => h("option", { key: name, value: name }, name || "No variant")));
   $("prompt").placeholder = KINDS[$("dialect").value]?.hint ?? "";
 }
 
@@ -181,7 +185,8 @@ function ask() {
   $("prompt").setCustomValidity(kind === "rerank" && linesOf(prompt).length < 2 ? KINDS.rerank.hint : "");
   if (answer?.open || !$("try").reportValidity()) return;
   answer = new Answer();
-  answer.read(chosen, { prompt, key, task: KINDS[kind].task, chat: kind === "chat" }, showAnswer);
+  const variant = $("variant").value;
+  answer.read(chosen, { prompt, key, variant, task: KINDS[kind].task, chat: kind === "chat" }, showAnswer);
   showAnswer();
   service.refresh();
 }

@@ -1,12 +1,12 @@
 // What `noctaya explain` says of the chosen model.
 
-import { h } from "./dom.js";
+import { h, table } from "./dom.js";
 import { clock, percent } from "./format.js";
 
 /** Text whose `commands` are set as code. */
 export const withCode = (text) => text.split("`").map((part, index) => (index % 2 ? h("code", part) : part));
 
-export function explanation({ problems, facts, replicaLimit, start, remarks, remote }) {
+export function explanation({ problems, facts, replicaLimit, start, remarks, remote, variants }) {
   return [
     h("div", problems.map((problem) => h("div.problem",
       h("strong", problem.reason), h("p", problem.message),
@@ -14,10 +14,20 @@ export function explanation({ problems, facts, replicaLimit, start, remarks, rem
     h("dl.facts", Object.entries(facts).map(([name, text]) =>
       h("div", { key: name }, h("dt", name), h("dd", ["Turn", "Schedule"].includes(name) ? withCode(text) : text)))),
     h("div", replicaLimit?.remedy && h("p.quiet", withCode(replicaLimit.remedy))),
+    h("div", variants.length > 0 && variantTable(variants)),
     !remote && h("div", { id: "start" }, h("h3", "Last start"),
       start ? phases(start) : h("p.quiet", "None is on record.")),
     h("div.notes", remarks.map((remark) => h("p", remark))),
   ];
+}
+
+function variantTable(variants) {
+  const rows = variants.map(({ name, state, source, trouble }) => h("tr", { key: name },
+    h("th", { scope: "row", title: name }, name),
+    h(state === "failed" ? "td.bad" : "td", state),
+    h(trouble ? "td.cause" : "td.quiet", { title: source }, trouble || source)));
+  return h("div.scroll", { id: "variants", tabindex: 0, role: "region", "aria-label": "Variants" },
+    table([["Variant"], ["State"], ["Source or cause", ".cause"]], rows));
 }
 
 function phases({ title, seconds, failed, bars, remarks }) {

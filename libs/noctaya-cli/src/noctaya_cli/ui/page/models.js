@@ -13,9 +13,11 @@ const UNREACHED = "the numbers can't be read";
 /** The state of a row of `status` or of an answer of `explain`. */
 export const badge = ({ state }) => h(`span.badge.${state}`, state);
 
+const hasProblem = ({ problems, variants }) => problems.length > 0 || variants.some((each) => each.state === "failed");
+
 export function matches(service, filter) {
   const reasons = service.problems.map((each) => each.reason);
-  const names = [idOf(service), service.label];
+  const names = [idOf(service), service.label, ...service.variants.map((each) => each.name)];
   const text = [...names, service.task, service.state, service.update?.state, ...reasons].join(" ");
   return filter.toLowerCase().split(/\s+/).every((word) => text.toLowerCase().includes(word));
 }
@@ -50,7 +52,7 @@ export function modelTable(services, { chosen, label }) {
       hasRoom && h("td.number.spare", service.room ? `${service.running} of ${service.room}` : service.running || ""),
       h(service.queue ? "td.number.strong" : "td.number.quiet", service.queue ?? UNKNOWN),
       h("td.number.spare", service.lastColdStart?.replace(/(\d)s( so far)?/, "$1 s") ?? UNKNOWN),
-      h(service.problems.length ? "td.note.bad" : waits ? "td.note.quiet.whole" : "td.note.quiet",
+      h(hasProblem(service) ? "td.note.bad" : waits ? "td.note.quiet.whole" : "td.note.quiet",
         { title: note || null }, note));
   });
   const shown = { Task: hasTasks, Replicas: hasReplicas, Running: hasRoom };
@@ -61,7 +63,7 @@ export function modelTable(services, { chosen, label }) {
 export function summary(services, { data: usage, error }, ended, fileProblems) {
   const inState = (...states) => services.filter((each) => states.includes(each.state)).length;
   const own = services.length - inState("remote");
-  const problems = services.filter((each) => each.problems.length).length;
+  const problems = services.filter(hasProblem).length;
   const queued = services.some((each) => each.queue != null) && sum(services, (each) => each.queue ?? 0);
   const busy = services.filter((each) => each.waiting).length;
   const allHours = engineHours(usage?.services ?? []);

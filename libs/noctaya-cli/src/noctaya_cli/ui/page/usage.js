@@ -23,8 +23,8 @@ export const engineHours = (rows) => rows.flatMap((each) => each.hours ?? []).fi
 
 function trafficCells(traffic) {
   if (!traffic) return TRAFFIC.map(() => h("td.number", UNKNOWN));
-  const uncounted = plural(traffic.answersWithoutUsage, "answer");
-  const title = `since ${clock(traffic.since)}; ${uncounted} without usage`;
+  const uncounted = traffic.answersWithoutUsage ? `; ${plural(traffic.answersWithoutUsage, "answer")} without usage` : "";
+  const title = `since ${clock(traffic.since)}${uncounted}`;
   return [
     h("td.number", { title }, (traffic.partial ? "≥ " : "") + count(traffic.requests)),
     Object.entries(ESTIMATES).map(([field, estimate]) => h("td.number", { title }, tokens([traffic], [field]),
@@ -59,6 +59,14 @@ export function serviceUsage(services, label) {
   return limited([...columns, ["Starts", ".number"], ...TRAFFIC], sorted, (row) =>
     h("tr", { key: idOf(row) }, h("th.name", { scope: "row", title: idOf(row) }, label(row)),
       hoursCells(row.hours), trafficCells(row.traffic)));
+}
+
+export function variantUsage(services, label) {
+  const rows = services.flatMap((service) => service.variants?.map((each) => ({ ...each, service })) ?? []);
+  const busiest = rows.toSorted((one, other) => other.traffic.requests - one.traffic.requests);
+  return limited([["By variant", ".name"], ["Model"], ...TRAFFIC], busiest, ({ name, service, traffic }) =>
+    h("tr", { key: `${idOf(service)} ${name}` },
+      h("th.name", { scope: "row", title: name }, name), h("td.quiet", label(service)), trafficCells(traffic)));
 }
 
 export function keyUsage(keys, label, written) {

@@ -65,6 +65,7 @@ def report_of(
     ledgers = {key_of(each): _ledger(each, now) for each in objects}
     totals_by_service = defaultdict[Key, list[Traffic]](list)
     by_key = defaultdict[Key, defaultdict[str, list[Traffic]]](lambda: defaultdict(list))
+    by_variant = defaultdict[Key, defaultdict[str, list[Traffic]]](lambda: defaultdict(list))
     unread: set[Key] = set()
     entries: list[tuple[Key, ServiceUsage]] = []
     readings = list(readings)
@@ -80,20 +81,28 @@ def report_of(
         for name, usage in entry.keys.items():
             shown = _shown_name(entry, name, renumber=service[0] in renumbered)
             by_key[service][shown].append(replace(period, counts=usage))
+        for name, usage in (entry.variants or {}).items():
+            by_variant[service][name].append(replace(period, counts=usage))
     if renumbered:
         notes = (*notes, "keys without name= are numbered as in their file now; logs may have older numbers")
     rows = []
     for service, ledger in sorted(ledgers.items()):
-        traffic, keys_of_service = None, {}
+        traffic, keys_of_service, variants = None, {}, {}
         if periods := totals_by_service.get(service):
             # A key that one replica never saw was still counted there, so all share the service's period.
             nothing = replace(reduce(add, periods), partial=service in unread)
             keys_of_service = {name: sum(each, nothing) for name, each in sorted(by_key[service].items())}
+            variants = {name: sum(each, nothing) for name, each in sorted(by_variant[service].items())}
             traffic = sum(keys_of_service.values(), nothing)
         hours = None if ledger is None else ledger.hours
         rows.append(
             ServiceRow(
-                namespace=service[0], name=service[1], hours=hours, traffic=traffic, keys=keys_of_service
+                namespace=service[0],
+                name=service[1],
+                hours=hours,
+                traffic=traffic,
+                keys=keys_of_service,
+                variants=variants,
             )
         )
     return UsageReport(

@@ -13,6 +13,10 @@ from pydantic.alias_generators import to_camel
 
 NO_ENGINE: Final = "none"
 """The unit of a remote model's hours, which are all 0."""
+_OF_VARIANTS: Final = (
+    *("since", "allSince", "partial", "requests"),
+    *("inputTokens", "outputTokens", "estimatedInputTokens", "estimatedOutputTokens"),
+)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -82,6 +86,8 @@ class ServiceRow:
     traffic: Traffic | None
     keys: Mapping[str, Traffic] = field(default_factory=dict)
     """By key name; the empty name stands for requests without a key."""
+    variants: Mapping[str, Traffic] = field(default_factory=dict)
+    """The part of `traffic` that was for each variant. Only its requests and tokens are kept."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -230,13 +236,20 @@ def time_text(moment: datetime) -> str:
     return moment.astimezone(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 
+def variant_json(traffic: Traffic) -> dict[str, Any]:
+    """The counts that are kept for a variant."""
+    return {name: value for name, value in traffic_json(traffic).items() if name in _OF_VARIANTS}
+
+
 def _service(row: ServiceRow) -> dict[str, Any]:
+    variants = [{"name": name, "traffic": variant_json(each)} for name, each in row.variants.items()]
     return {
         "namespace": row.namespace,
         "name": row.name,
         "hours": row.hours and hours_json(row.hours),
         "traffic": row.traffic and traffic_json(row.traffic),
         "keys": [{"name": name, "traffic": traffic_json(each)} for name, each in row.keys.items()],
+        **({"variants": variants} if variants else {}),
     }
 
 

@@ -2,7 +2,8 @@
 
 A `service` row has all numbers of a service, and its `key` rows split the requests among key names. An empty
 number is unknown, or does not apply to the row. `service-day` and `key-day` rows split both by date. A
-`fallback` row has the part of a service's requests that it has answered in place of another model.
+`fallback` row has the part of a service's requests that it has answered in place of another model, and a
+`variant` row the part that was for one of its variants.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from typing import Any, Final
 
 from noctaya_core.manifests.loading import printable
 
-from noctaya_cli.views.usage.report import UsageReport, hours_json, time_text, traffic_json
+from noctaya_cli.views.usage.report import UsageReport, hours_json, time_text, traffic_json, variant_json
 
 _HOURS: Final = {
     "since": "hours_since",
@@ -48,7 +49,7 @@ _BUSY: Final = {"busyWaited": "requests_busy_waited", "busyWaitSeconds": "busy_w
 """These come last, so that the columns of earlier releases keep their places."""
 COLUMNS: Final = (
     *("row", "namespace", "service", "key", "until", *_HOURS.values(), *_TRAFFIC.values(), "day"),
-    *("fallback_for", "fallback_reason", *_BUSY.values()),
+    *("fallback_for", "fallback_reason", *_BUSY.values(), "variant"),
 )
 _FORMULA_SIGNS: Final = frozenset("=+-@＝＋－＠")
 _SEPARATORS: Final = {ord(";"): r"\x3b"}
@@ -74,6 +75,9 @@ def csv_of(report: UsageReport) -> str:
         for key, used in row.keys.items():
             traffic = _cells(_TRAFFIC | _BUSY, traffic_json(used))
             writer.writerow({"row": f"key{suffix}", **names, "key": _text(key), **traffic})
+        for variant, used in row.variants.items():
+            traffic = {_TRAFFIC[name]: _value(value) for name, value in variant_json(used).items()}
+            writer.writerow({"row": f"variant{suffix}", **names, "variant": _text(variant), **traffic})
     for each in report.fallbacks:
         writer.writerow(
             {

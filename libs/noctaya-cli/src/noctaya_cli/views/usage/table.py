@@ -29,6 +29,8 @@ ESTIMATED: Final = "ESTIMATED"
 """A further column, shown if any tokens were estimated."""
 WAITS: Final = ("FOR A START", "WHILE BUSY")
 FALLBACKS: Final = ("ANSWERED BY", "WHY", "REQUESTS", "INPUT", "OUTPUT")
+VARIANTS: Final = ("OF", "REQUESTS", "INPUT", "OUTPUT")
+_VARIANTS_SHOWN: Final = 20
 _TITLES: Final = {
     "accelerator": "Accelerator hours",
     "replica": "Time on CPUs and uncounted accelerators",
@@ -73,6 +75,10 @@ def draw_usage(report: UsageReport, *, everywhere: bool, width: int | None) -> I
     if any(key.name for key in report.keys):
         by_key = [(key.namespace, key.name or NO_KEY, _cells(key.traffic, report.now)) for key in report.keys]
         lines += section("By key:", "KEY", header, by_key)
+    if variants := [each for row in report.services for each in _variant_rows(row, report.now)]:
+        lines += section(
+            "By variant:", "VARIANT", (*VARIANTS, ESTIMATED) if estimated else VARIANTS, variants
+        )
     if waits := _wait_rows(report.services):
         lines += section("Why requests waited:", "SERVICE", WAITS, waits)
     if fallbacks := [_fallback_row(each) for each in report.fallbacks if not each.day]:
@@ -183,6 +189,17 @@ def _cells(traffic: Traffic | None, now: datetime) -> tuple[str, ...]:
         _seconds(traffic.counts.longest_wait_seconds) + more if traffic.counts.waited else "-",
         f"~{traffic.counts.estimated_tokens:,}" if traffic.counts.estimated_tokens else "-",
     )
+
+
+def _variant_rows(service: ServiceRow, now: datetime) -> Iterator[Row]:
+    """Yield a service's busiest variants, and the sum of the others."""
+    busiest = sorted(service.variants.items(), key=lambda each: -each[1].counts.requests)
+    shown = dict(busiest[:_VARIANTS_SHOWN])
+    if rest := [traffic for _, traffic in busiest[_VARIANTS_SHOWN:]]:
+        shown[f"({len(rest)} more)"] = reduce(add, rest)
+    for name, traffic in shown.items():
+        _, requests, tokens_in, tokens_out, *_, estimate = _cells(traffic, now)
+        yield service.namespace, name, (printable(service.name), requests, tokens_in, tokens_out, estimate)
 
 
 def _wait_rows(services: Sequence[ServiceRow]) -> list[Row]:
