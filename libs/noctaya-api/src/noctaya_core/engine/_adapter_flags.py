@@ -1,4 +1,4 @@
-"""The flags and variables by which each family takes the adapters of variants. The owner's values win."""
+"""The flags and variables by which each family takes the adapters of variants."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
@@ -23,17 +23,25 @@ _COPIES: Final = Option("--data-parallel-size", "-dp")
 _RESOLVER: Final = "lora_filesystem_resolver"
 _RESOLVER_FOLDER: Final = "VLLM_LORA_RESOLVER_CACHE_DIR"
 _LATE_LOADING: Final = "VLLM_ALLOW_RUNTIME_LORA_UPDATING"
+_ANY_NAME: Final = "VLLM_SKIP_MODEL_NAME_VALIDATION"
+"""With it, the base answers under every name."""
 
 _SCALED: Final = "--lora-scaled"
+_SLOT_CACHE: Final = Option("--cache-prompt", variable="LLAMA_ARG_CACHE_PROMPT")
 _HOST_CACHE: Final = Option("--cache-ram", "-cram", variable="LLAMA_ARG_CACHE_RAM")
 _SCALE_AFTER_COLON: Final = (7440,)
 """About here, llama.cpp's `FILE SCALE` became `FILE:SCALE,...`."""
-_CACHE_KNOWS_ADAPTERS: Final = (12359,)
+_HOST_CACHE_KNOWS_ADAPTERS: Final = (12359,)
 """llama.cpp 1.0.0."""
 
 _PATHS: Final = Option("--lora-paths", "--lora-path")
 _STRICT: Final = Option("--lora-strict-loading", "--no-lora-strict-loading")
 _STRICT_SINCE: Final = (1, 0)
+
+ADAPTER_VARIABLES: Final = frozenset(
+    (_RESOLVER_FOLDER, _LATE_LOADING, _ANY_NAME, "VLLM_PLUGINS", _SLOT_CACHE.variable, _HOST_CACHE.variable)
+)
+"""The owner's variables that these rules read."""
 
 
 def adapter_support(family: Family, line: CommandLine, model_path: str) -> AdapterSupport:
@@ -68,6 +76,7 @@ def _vllm_obstacle(line: CommandLine, base_name: str) -> str:
         "--api-server-count": line.number(_API_SERVERS) > 1,
         _RESOLVER_FOLDER: _RESOLVER_FOLDER in line.env,
         _LATE_LOADING: line.env.get(_LATE_LOADING, "1").lower() not in {"1", "true"},
+        _ANY_NAME: line.is_on(Option(variable=_ANY_NAME)),
     }
     for setting, is_in_the_way in conflicts.items():
         if is_in_the_way:
@@ -86,7 +95,7 @@ def _vllm_launch(adapters: EngineAdapters, line: CommandLine, _version: Version)
     args += line.default(VLLM_SLOTS, slots)
     if line.number(_COPIES) > 1:
         args += line.default(_API_SERVERS, 1)  # the default is one for each copy, which the resolver forbids
-    return Launch(args=args, env={_LATE_LOADING: "1", _RESOLVER_FOLDER: adapters.directory})
+    return Launch(args=args, env={_LATE_LOADING: "1", _RESOLVER_FOLDER: adapters.directory, _ANY_NAME: "0"})
 
 
 def _llamacpp_launch(adapters: EngineAdapters, line: CommandLine, version: Version) -> Launch:
@@ -96,12 +105,15 @@ def _llamacpp_launch(adapters: EngineAdapters, line: CommandLine, version: Versi
         args = tuple(word for file in files for word in (_SCALED, file, "0"))
     else:
         args = (_SCALED, ",".join(f"{file}:0" for file in files))
-    if version >= _CACHE_KNOWS_ADAPTERS:
-        return Launch(args=args)
-    # Its cache in RAM would give one adapter's prompt to another, so even a stated size has to yield.
-    if line.has(_HOST_CACHE):
-        return Launch(args=(*args, _HOST_CACHE.flags[0], "0"))
-    return Launch(args=args, env={_HOST_CACHE.variable: "0"})  # builds without that cache refuse the flag
+    # A request without `lora` would continue from another adapter's cache. The gateway turns the cache on
+    # again for each request to which it can add that member.
+    turned_off: dict[Option, tuple[str, ...]] = {_SLOT_CACHE: ("--no-cache-prompt",)}
+    if version < _HOST_CACHE_KNOWS_ADAPTERS:
+        turned_off[_HOST_CACHE] = ("--cache-ram", "0")
+    # Old builds would refuse these flags, and ignore the variables. Only a flag overrules a stated value.
+    for option in filter(line.has, turned_off):
+        args += turned_off[option]
+    return Launch(args=args, env={option.variable: "0" for option in turned_off})
 
 
 def _sglang_support(line: CommandLine, _model_path: str) -> AdapterSupport:

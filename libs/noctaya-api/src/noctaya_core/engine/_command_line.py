@@ -8,6 +8,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
+from noctaya_core.engine._adapter_flags import ADAPTER_VARIABLES
 from noctaya_core.engine._served_names import VARIABLES, engine_commands
 from noctaya_core.engine._shell import UNKNOWN, Command, Script, ShellSyntaxError
 from noctaya_core.engine.expansion import substitute
@@ -16,6 +17,7 @@ MAX_EXPANDED: Final = 1 << 20
 """Characters that all references together may expand to. Nested references grow exponentially."""
 MAX_SCRIPT_LENGTH: Final = 128 * 1024
 """Linux starts no process with a longer argument."""
+_WATCHED: Final = VARIABLES | ADAPTER_VARIABLES
 _SHELL: Final = re.compile(r"(.*/)?(ba|da|a|z|k)?sh")
 _SCRIPT_OPTION: Final = re.compile(r"-[a-bd-z]*c[a-z]*")
 
@@ -27,7 +29,7 @@ def container_commands(
     *,
     env_from: bool,
 ) -> list[Command]:
-    """The container's command, or the commands of its shell script, with the variables that set names.
+    """The container's command, or the commands of its shell script, with the variables of interest.
 
     `env_from` says that the container gets further variables from a ConfigMap or a Secret.
     """
@@ -50,12 +52,12 @@ def container_commands(
     words = tuple(substitute(word, lookup) for word in (*command, *args))
     script = _script(words, has_command=bool(command))
     if not script:
-        return [Command(words, {name: variables[name] for name in VARIABLES if name in variables})]
+        return [Command(words, {name: variables[name] for name in _WATCHED if name in variables})]
     if len(script[0]) > MAX_SCRIPT_LENGTH:
         return []
     try:
         return list(
-            Script(script[0], env=variables, arguments=script[1:], watched=VARIABLES, limit=limit).commands()
+            Script(script[0], env=variables, arguments=script[1:], watched=_WATCHED, limit=limit).commands()
         )
     except ShellSyntaxError:
         return []

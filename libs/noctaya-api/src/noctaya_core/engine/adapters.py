@@ -4,6 +4,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
+from noctaya_api.messages.adapters import GGUF_FILE
+
 from noctaya_core.engine.description import Format
 from noctaya_core.engine.settings import Option
 
@@ -29,7 +31,7 @@ class AdapterVersion:
     """NAME-DIGEST."""
     digest: str
     rank: int
-    file: str = ""
+    file: str = GGUF_FILE
     """The name of the GGUF file in the folder, for llama.cpp."""
 
 

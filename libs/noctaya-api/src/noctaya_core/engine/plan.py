@@ -214,9 +214,8 @@ def _read_container(
     commands = container_commands(
         command, args, container.get("env", ()), env_from=bool(container.get("envFrom"))
     )
-    words = [word for engine in engine_commands(commands)[-1:] for word in engine.words]
-    variables = {entry["name"]: str(entry.get("value") or "") for entry in container.get("env", ())}
-    return commands, CommandLine(words, variables)
+    engines = engine_commands(commands)
+    return commands, CommandLine(engines[-1].words, engines[-1].env) if engines else CommandLine()
 
 
 def _served_names(
